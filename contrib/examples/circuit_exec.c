@@ -49,21 +49,18 @@ run(char **command)
 
 	if (pid == 0) {
 		execvp(command[0], command);
-		fprintf(stderr, "circuit_exec: %s: %s\n", command[0],
-		    strerror(errno));
+		fprintf(stderr, "circuit_exec: %s: %s\n", command[0], strerror(errno));
 		_exit(STATUS_NO_COMMAND);
 	}
 	if (pid < 0 || waitpid(pid, &status, 0) != pid) {
 		fprintf(stderr, "circuit_exec: %s\n", strerror(errno));
 		return STATUS_NO_COMMAND;
 	}
-	return WIFEXITED(status) ? WEXITSTATUS(status) :
-	    128 + WTERMSIG(status);
+	return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
 static int
-run_if_allowed(struct regent_circuit *circuit, const struct options *options,
-    char **command)
+run_if_allowed(struct regent_circuit *circuit, const struct options *options, char **command)
 {
 	struct regent_circuit_decision decision;
 	unsigned call = REGENT_CALL_OK;
@@ -79,8 +76,7 @@ run_if_allowed(struct regent_circuit *circuit, const struct options *options,
 	if (!allowed) {
 		fprintf(stderr, "circuit_exec: %s", decision.reason);
 		if (decision.retry_after_ms != 0) /* 0 means unknown. */
-			fprintf(stderr, "; retry in %lld ms",
-			    (long long)decision.retry_after_ms);
+			fprintf(stderr, "; retry in %lld ms", (long long)decision.retry_after_ms);
 		fputc('\n', stderr);
 		return STATUS_DENIED;
 	}
@@ -99,8 +95,8 @@ run_if_allowed(struct regent_circuit *circuit, const struct options *options,
 static int
 usage(void)
 {
-	fputs("usage: circuit_exec [-d DIR] [-r REQUEST] [-s MILLISECONDS] "
-	    "CIRCUIT COMMAND...\n", stderr);
+	fputs("usage: circuit_exec [-d DIR] [-r REQUEST] [-s MILLISECONDS] CIRCUIT COMMAND...\n",
+	    stderr);
 	return STATUS_USAGE;
 }
 
@@ -130,8 +126,7 @@ main(int argc, char **argv)
 		return usage();
 	e = regent_circuit_open(options.dir, argv[optind], &circuit);
 	if (e != 0) {
-		fprintf(stderr, "circuit_exec: %s: %s\n", argv[optind],
-		    strerror(e));
+		fprintf(stderr, "circuit_exec: %s: %s\n", argv[optind], strerror(e));
 		return STATUS_USAGE;
 	}
 	status = run_if_allowed(circuit, &options, argv + optind + 1);

@@ -42,8 +42,7 @@ read_file(const char *path, size_t *ret_len)
 }
 
 static int
-open_policy(const char *path, struct regent_policy **ret,
-    struct regent_errors **errors)
+open_policy(const char *path, struct regent_policy **ret, struct regent_errors **errors)
 {
 	struct regent_module module = { .file = path };
 	size_t len = strlen(path);
@@ -51,8 +50,9 @@ open_policy(const char *path, struct regent_policy **ret,
 	char *text;
 
 	if (len < 5 || strcmp(path + len - 5, ".rego") != 0)
-		return regent_policy_open(path, NULL, ret, errors) ==
-		    REGENT_OK ? 0 : print_errors(*errors);
+		return regent_policy_open(path, NULL, ret, errors) == REGENT_OK ?
+		    0 :
+		    print_errors(*errors);
 	text = read_file(path, &module.len);
 	if (text == NULL)
 		return 1;
@@ -63,16 +63,14 @@ open_policy(const char *path, struct regent_policy **ret,
 }
 
 static int
-eval_line(struct regent_eval *eval, const struct regent_query *query,
-    const char *line, size_t len)
+eval_line(struct regent_eval *eval, const struct regent_query *query, const char *line, size_t len)
 {
 	const char *json;
 
 	if (regent_eval_set_input_json(eval, line, len) != REGENT_OK ||
 	    regent_eval_run(eval, query) != REGENT_OK)
 		return print_errors(regent_eval_errors(eval));
-	json = regent_value_to_json(regent_eval_memory(eval),
-	    regent_eval_result(eval), NULL);
+	json = regent_value_to_json(regent_eval_memory(eval), regent_eval_result(eval), NULL);
 	puts(json != NULL ? json : "");
 	return 0;
 }
@@ -95,8 +93,7 @@ main(int argc, char **argv)
 		return STATUS_USAGE;
 	}
 	status = open_policy(argv[1], &policy, &errors);
-	if (status == 0 && regent_query_new(policy, argv[2], &query,
-	    &errors) != REGENT_OK)
+	if (status == 0 && regent_query_new(policy, argv[2], &query, &errors) != REGENT_OK)
 		status = print_errors(errors);
 	regent_eval_set_batch(eval, true);
 	while (query != NULL && (len = getline(&line, &size, stdin)) > 0)

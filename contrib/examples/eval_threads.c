@@ -55,19 +55,16 @@ struct worker {
 };
 
 static bool
-eval_request(struct regent_eval *eval, struct regent_memory *memory,
-    struct worker *worker, long i)
+eval_request(struct regent_eval *eval, struct regent_memory *memory, struct worker *worker, long i)
 {
 	struct regent_value values[3];
 
 	regent_memory_reset(memory);
-	if (regent_value_string(memory, i % 2 == 0 ? "small" : "large", 5,
-	    &values[0]) != REGENT_OK)
+	if (regent_value_string(memory, i % 2 == 0 ? "small" : "large", 5, &values[0]) != REGENT_OK)
 		return false;
 	values[1] = regent_value_int(i % 100);
 	values[2] = regent_value_int(10);
-	if (regent_eval_set_input_slots(eval, worker->slots, values, 3) !=
-	    REGENT_OK ||
+	if (regent_eval_set_input_slots(eval, worker->slots, values, 3) != REGENT_OK ||
 	    regent_eval_run(eval, worker->query) != REGENT_OK)
 		return false;
 	worker->allowed += regent_value_is_true(regent_eval_result(eval));
@@ -89,8 +86,8 @@ work(void *data)
 }
 
 static long
-run_threads(const struct regent_query *query, const struct regent_slots *slots,
-    size_t n, long requests)
+run_threads(const struct regent_query *query, const struct regent_slots *slots, size_t n,
+    long requests)
 {
 	struct worker workers[THREADS_MAX];
 	pthread_t threads[THREADS_MAX];
@@ -98,10 +95,10 @@ run_threads(const struct regent_query *query, const struct regent_slots *slots,
 	long allowed = 0, failed = 0;
 
 	for (started = 0; started < n; started++) {
-		workers[started] = (struct worker){ .query = query,
-			.slots = slots, .requests = requests };
-		if (pthread_create(&threads[started], NULL, work,
-		    &workers[started]) != 0)
+		workers[started] = (struct worker){
+			.query = query, .slots = slots, .requests = requests
+		};
+		if (pthread_create(&threads[started], NULL, work, &workers[started]) != 0)
 			break;
 	}
 	for (size_t i = 0; i < started; i++) {
@@ -109,8 +106,8 @@ run_threads(const struct regent_query *query, const struct regent_slots *slots,
 		allowed += workers[i].allowed;
 		failed += workers[i].failed;
 	}
-	printf("%zu threads, %ld requests each: %ld allowed, %ld failed\n",
-	    started, requests, allowed, failed);
+	printf("%zu threads, %ld requests each: %ld allowed, %ld failed\n", started, requests,
+	    allowed, failed);
 	return failed;
 }
 
@@ -125,15 +122,13 @@ cancel(void *eval)
 static enum regent_status
 run_until_stopped(const struct regent_query *query, bool cancelled)
 {
-	const struct regent_limits limits = { .size = sizeof(limits),
-		.memory = 16 << 20 };
+	const struct regent_limits limits = { .size = sizeof(limits), .memory = 16 << 20 };
 	struct regent_eval *eval = regent_eval_new();
 	enum regent_status status = REGENT_FAILED;
 	pthread_t thread;
 
 	if (regent_eval_set_limits(eval, &limits) == REGENT_OK) {
-		bool started = cancelled && pthread_create(&thread, NULL,
-		    cancel, eval) == 0;
+		bool started = cancelled && pthread_create(&thread, NULL, cancel, eval) == 0;
 
 		status = regent_eval_run(eval, query);
 		printf("%s\n", regent_status_text(status));
@@ -147,15 +142,14 @@ run_until_stopped(const struct regent_query *query, bool cancelled)
 static bool
 run_all(struct regent_policy *policy, size_t n, long requests)
 {
-	static const char *const texts[] = { "data.quota.allow",
-		"data.quota.forever", "data.quota.greedy" };
+	static const char *const texts[] = { "data.quota.allow", "data.quota.forever",
+		"data.quota.greedy" };
 	struct regent_query *queries[3] = { NULL, NULL, NULL };
 	struct regent_slots *slots = NULL;
 	bool ok = regent_slots_new(fields, 3, &slots) == REGENT_OK;
 
 	for (size_t i = 0; i < 3 && ok; i++)
-		ok = regent_query_new(policy, texts[i], &queries[i], NULL) ==
-		    REGENT_OK;
+		ok = regent_query_new(policy, texts[i], &queries[i], NULL) == REGENT_OK;
 	ok = ok && run_threads(queries[0], slots, n, requests) == 0;
 	ok = ok && run_until_stopped(queries[1], true) == REGENT_CANCELLED;
 	ok = ok && run_until_stopped(queries[2], false) == REGENT_LIMIT;
@@ -169,26 +163,22 @@ int
 main(int argc, char **argv)
 {
 	static int64_t limits[] = { 50, 90 };
-	const struct regent_builtin builtin = { "shop.quota", 1,
-		"(string) number", quota, limits };
+	const struct regent_builtin builtin = { "shop.quota", 1, "(string) number", quota, limits };
 	const struct regent_policy_options options = {
-		.size = sizeof(options), .builtins = &builtin,
-		.n_builtins = 1 };
-	const struct regent_module module = { "quota.rego", policy_text,
-		sizeof(policy_text) - 1 };
+		.size = sizeof(options), .builtins = &builtin, .n_builtins = 1
+	};
+	const struct regent_module module = { "quota.rego", policy_text, sizeof(policy_text) - 1 };
 	long n = argc > 1 ? atol(argv[1]) : 4;
 	long requests = argc > 2 ? atol(argv[2]) : 1000;
 	struct regent_policy *policy;
 	struct regent_errors *errors;
 	bool ok;
 
-	if (n < 1 || n > THREADS_MAX || requests < 0 ||
-	    requests > REQUESTS_MAX) {
+	if (n < 1 || n > THREADS_MAX || requests < 0 || requests > REQUESTS_MAX) {
 		fprintf(stderr, "usage: eval_threads [THREADS [REQUESTS]]\n");
 		return 64;
 	}
-	if (regent_policy_new(&module, 1, &options, &policy, &errors) !=
-	    REGENT_OK) {
+	if (regent_policy_new(&module, 1, &options, &policy, &errors) != REGENT_OK) {
 		fprintf(stderr, "%s\n", regent_errors_text(errors));
 		regent_errors_free(errors);
 		return 1;

@@ -109,8 +109,9 @@ map_loader(const char *path, long page)
 			size = (long)(elf.segments[i].p_vaddr + elf.segments[i].p_memsz);
 	base = sys(0, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0, SYS_mmap);
 	for (int i = 0; i < elf.header.e_phnum; i++)
-		if (base < 0 || (elf.segments[i].p_type == PT_LOAD &&
-		    map_segment(fd, &elf.segments[i], base, page) < 0))
+		if (base < 0 ||
+		    (elf.segments[i].p_type == PT_LOAD &&
+			map_segment(fd, &elf.segments[i], base, page) < 0))
 			fail("cannot map ", path);
 	sys(fd, 0, 0, 0, 0, 0, SYS_close);
 	return base;

@@ -173,8 +173,7 @@ typedef void regent_state_fn(void *arg, enum regent_circuit_state from,
  *
  * Returns 0, EINVAL for an empty or overlong name, ENAMETOOLONG for an overlong
  * directory, or ENOMEM. A missing agent or circuit is not an error. */
-int regent_circuit_open(const char *dir, const char *name,
-    struct regent_circuit **ret);
+int regent_circuit_open(const char *dir, const char *name, struct regent_circuit **ret);
 
 /* Opens a circuit that never uses an agent, such as for a unit test. `clock` drives its
  * local breaker, and may be NULL. Returns 0 or ENOMEM. */
@@ -186,15 +185,14 @@ void regent_circuit_close(struct regent_circuit *circuit);
 /* Checks whether a call is allowed. Fills `decision` and returns its `allow`. A
  * denial is counted as a rejection automatically. The permit of a probe that is
  * never reported is reclaimed at its deadline. */
-bool regent_circuit_check(struct regent_circuit *circuit,
-    struct regent_circuit_decision *decision);
+bool regent_circuit_check(struct regent_circuit *circuit, struct regent_circuit_decision *decision);
 
 /* Like regent_circuit_check(), with sticky sampling. `caller` is any `len`
  * bytes that identify a session, user or request. When the circuit admits a
  * fraction of calls, all calls of one caller pass or none do, and an admitted
  * caller stays admitted as the fraction grows. */
-bool regent_circuit_check_for(struct regent_circuit *circuit,
-    const char *caller, size_t len, struct regent_circuit_decision *decision);
+bool regent_circuit_check_for(struct regent_circuit *circuit, const char *caller, size_t len,
+    struct regent_circuit_decision *decision);
 
 /* Reports the outcome of a call that `decision` allowed. `call` is a
  * combination of enum regent_call flags, and `latency_ns` is negative if
@@ -202,15 +200,14 @@ bool regent_circuit_check_for(struct regent_circuit *circuit,
  * unknown, the ring is full or this user has no ring. The caller need not
  * handle that. */
 bool regent_circuit_report(struct regent_circuit *circuit,
-    const struct regent_circuit_decision *decision, unsigned call,
-    int64_t latency_ns);
+    const struct regent_circuit_decision *decision, unsigned call, int64_t latency_ns);
 
 /* Like regent_circuit_check(), but if the table denies the call, sends
  * `request` (`len` bytes of JSON) to the agent, whose policy may allow it.
  * Without a response within `timeout_us`, the denial applies. This function
  * makes system calls and blocks for up to that long. */
-bool regent_circuit_check_request(struct regent_circuit *circuit, const char *request,
-    size_t len, uint32_t timeout_us, struct regent_circuit_decision *decision);
+bool regent_circuit_check_request(struct regent_circuit *circuit, const char *request, size_t len,
+    uint32_t timeout_us, struct regent_circuit_decision *decision);
 
 /* Checks the circuit, calls `fn` and reports the outcome, with retries as the options and
  * the call settings allow. It sleeps between attempts. Returns the last attempt's result,
@@ -227,21 +224,17 @@ void regent_circuit_force(struct regent_circuit *circuit, enum regent_circuit_mo
 
 /* Sets the handle's one listener, or removes it if `fn` is NULL. It runs in order, without
  * locks, in a thread that uses the handle for a call, its settings or its metrics. */
-void regent_circuit_on_state_change(struct regent_circuit *circuit, regent_state_fn *fn,
-    void *arg);
+void regent_circuit_on_state_change(struct regent_circuit *circuit, regent_state_fn *fn, void *arg);
 
 /* Reads the handle's metrics. */
-void regent_circuit_get_metrics(struct regent_circuit *circuit,
-    struct regent_circuit_metrics *ret);
+void regent_circuit_get_metrics(struct regent_circuit *circuit, struct regent_circuit_metrics *ret);
 
 /* Reads the call settings. Without an agent, they are the last known ones. Under overload,
  * the agent's limit lowers `max_concurrency` and turns retries off. */
-void regent_circuit_get_settings(struct regent_circuit *circuit,
-    struct regent_call_settings *ret);
+void regent_circuit_get_settings(struct regent_circuit *circuit, struct regent_call_settings *ret);
 
 /* Reads the circuit's status without consuming a probe permit. */
-void regent_circuit_get_status(struct regent_circuit *circuit,
-    struct regent_circuit_status *ret);
+void regent_circuit_get_status(struct regent_circuit *circuit, struct regent_circuit_status *ret);
 
 /* Returns the number of reports that this handle has dropped. */
 uint64_t regent_circuit_dropped(const struct regent_circuit *circuit);

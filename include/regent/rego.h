@@ -66,8 +66,7 @@ struct regent_errors; /* A nonempty list of errors. */
 /* Returns the number of errors. */
 size_t regent_errors_count(const struct regent_errors *errors);
 /* Returns the i-th error, or NULL if `i` is out of range. */
-const struct regent_error *regent_errors_get(const struct regent_errors *errors,
-    size_t i);
+const struct regent_error *regent_errors_get(const struct regent_errors *errors, size_t i);
 /* Returns all errors as `regent` prints them, without a final newline. */
 const char *regent_errors_text(const struct regent_errors *errors);
 
@@ -125,50 +124,47 @@ enum regent_status regent_value_double(struct regent_memory *memory, double d,
     struct regent_value *ret);
 /* Creates an arbitrary-precision number from JSON text. Returns REGENT_INVALID
  * if it is malformed. */
-enum regent_status regent_value_number(struct regent_memory *memory,
-    const char *text, size_t len, struct regent_value *ret);
+enum regent_status regent_value_number(struct regent_memory *memory, const char *text, size_t len,
+    struct regent_value *ret);
 /* Creates a string from a copy of the text, which may contain NUL. Returns
  * REGENT_INVALID if it is too long or not UTF-8. */
-enum regent_status regent_value_string(struct regent_memory *memory,
-    const char *text, size_t len, struct regent_value *ret);
+enum regent_status regent_value_string(struct regent_memory *memory, const char *text, size_t len,
+    struct regent_value *ret);
 /* Creates an array of `n` values, whose contents must outlive it. Returns
  * REGENT_INVALID if one is undefined or there are too many. */
 enum regent_status regent_value_array(struct regent_memory *memory,
     const struct regent_value *items, size_t n, struct regent_value *ret);
 
 /* Like regent_value_array(), but creates a set and drops duplicates. */
-enum regent_status regent_value_set(struct regent_memory *memory,
-    const struct regent_value *items, size_t n, struct regent_value *ret);
+enum regent_status regent_value_set(struct regent_memory *memory, const struct regent_value *items,
+    size_t n, struct regent_value *ret);
 
 /* Like regent_value_array(), but creates an object. The last duplicate key wins. */
 enum regent_status regent_value_object(struct regent_memory *memory,
-    const struct regent_value *keys, const struct regent_value *values,
-    size_t n, struct regent_value *ret);
+    const struct regent_value *keys, const struct regent_value *values, size_t n,
+    struct regent_value *ret);
 /* Returns a deep copy of `value` in `memory`. */
-struct regent_value regent_value_copy(struct regent_memory *memory,
-    struct regent_value value);
+struct regent_value regent_value_copy(struct regent_memory *memory, struct regent_value value);
 
 /* Parses JSON as OPA does: numbers keep their digits, and the last duplicate
  * key wins. The limits are 256 MiB and 1,000 levels. Returns REGENT_SYNTAX and
  * sets `*errors` (optional), which the caller frees. */
-enum regent_status regent_value_from_json(struct regent_memory *memory,
-    const char *text, size_t len, struct regent_value *ret,
-    struct regent_errors **errors);
+enum regent_status regent_value_from_json(struct regent_memory *memory, const char *text,
+    size_t len, struct regent_value *ret, struct regent_errors **errors);
 /* Like regent_value_from_json(), for MessagePack: nil, bool, int, finite float,
  * str, array and map. A set is ext type 1 around an array, and a number that
  * does not fit int64 is ext type 2 around its text. */
-enum regent_status regent_value_from_msgpack(struct regent_memory *memory,
-    const void *bytes, size_t len, struct regent_value *ret,
-    struct regent_errors **errors);
+enum regent_status regent_value_from_msgpack(struct regent_memory *memory, const void *bytes,
+    size_t len, struct regent_value *ret, struct regent_errors **errors);
 /* Encodes a value as compact, NUL-terminated JSON in `memory`. `ret_len` is
  * optional. Sets become arrays, and non-string keys become their JSON text.
  * Returns NULL for undefined. */
-const char *regent_value_to_json(struct regent_memory *memory,
-    struct regent_value value, size_t *ret_len);
+const char *regent_value_to_json(struct regent_memory *memory, struct regent_value value,
+    size_t *ret_len);
 /* Like regent_value_to_json(), for MessagePack. Equal values give equal bytes,
  * except for numbers that are written differently. */
-const void *regent_value_to_msgpack(struct regent_memory *memory,
-    struct regent_value value, size_t *ret_len);
+const void *regent_value_to_msgpack(struct regent_memory *memory, struct regent_value value,
+    size_t *ret_len);
 
 /* Returns the type of a value. */
 enum regent_type regent_value_type(struct regent_value value);
@@ -190,8 +186,7 @@ struct regent_value regent_value_item(struct regent_value value, size_t i);
 /* Returns an object's i-th key, or undefined. */
 struct regent_value regent_value_key(struct regent_value value, size_t i);
 /* Returns an object's value for a string key, or undefined. */
-struct regent_value regent_value_get(struct regent_value value,
-    const char *key);
+struct regent_value regent_value_get(struct regent_value value, const char *key);
 /* Compares values in Rego's total order. Returns a negative number, 0 or a
  * positive number. */
 int regent_value_compare(struct regent_value a, struct regent_value b);
@@ -204,8 +199,7 @@ struct regent_builtin_call; /* A builtin call in progress. */
 struct regent_memory *regent_builtin_memory(struct regent_builtin_call *call);
 /* Sets the call's error message, copying up to 1,000 bytes. Returns
  * REGENT_FAILED, for use in `return regent_builtin_fail(call, "...")`. */
-enum regent_status regent_builtin_fail(struct regent_builtin_call *call,
-    const char *text);
+enum regent_status regent_builtin_fail(struct regent_builtin_call *call, const char *text);
 /* Charges `n` steps of fuel; call it in long loops. If it returns false, the
  * fuel is exhausted or the evaluation was canceled, and the builtin should
  * return REGENT_LIMIT. */
@@ -256,9 +250,9 @@ struct regent_policy_options {
  * invalid modules. Returns REGENT_INVALID for a wrong `size`, data that is not
  * an object, or a builtin with an invalid or reserved name, too many operands
  * or a mismatched type. */
-enum regent_status regent_policy_new(const struct regent_module *modules,
-    size_t n, const struct regent_policy_options *options,
-    struct regent_policy **ret, struct regent_errors **errors);
+enum regent_status regent_policy_new(const struct regent_module *modules, size_t n,
+    const struct regent_policy_options *options, struct regent_policy **ret,
+    struct regent_errors **errors);
 /* Like regent_policy_new(), for a .tar.gz bundle in memory. Its data is merged
  * with that of the options and takes precedence. */
 enum regent_status regent_policy_from_bundle(const void *bytes, size_t len,
@@ -266,9 +260,8 @@ enum regent_status regent_policy_from_bundle(const void *bytes, size_t len,
     struct regent_errors **errors);
 /* Like regent_policy_from_bundle(), for a bundle directory or .tar.gz file.
  * Returns REGENT_IO if it cannot be read. */
-enum regent_status regent_policy_open(const char *path,
-    const struct regent_policy_options *options, struct regent_policy **ret,
-    struct regent_errors **errors);
+enum regent_status regent_policy_open(const char *path, const struct regent_policy_options *options,
+    struct regent_policy **ret, struct regent_errors **errors);
 /* Adds a reference and returns `policy`. */
 struct regent_policy *regent_policy_ref(struct regent_policy *policy);
 
@@ -282,8 +275,8 @@ struct regent_query; /* A prepared query. */
 /* Prepares a query such as "data.authz.allow" or "x := data.limits[_]; x > 3".
  * The query holds a reference to the policy. Returns REGENT_SYNTAX and sets
  * `*errors` (optional), which the caller frees. */
-enum regent_status regent_query_new(struct regent_policy *policy,
-    const char *text, struct regent_query **ret, struct regent_errors **errors);
+enum regent_status regent_query_new(struct regent_policy *policy, const char *text,
+    struct regent_query **ret, struct regent_errors **errors);
 
 /* Frees the query. Accepts NULL. */
 void regent_query_free(struct regent_query *query);
@@ -333,13 +326,13 @@ void regent_eval_reset(struct regent_eval *eval);
 /* Parses JSON, as regent_value_from_json() does, and makes it the input. On
  * REGENT_SYNTAX, see regent_eval_errors(). The whole text is validated, but if
  * the context repeats one query, only the parts that it can read are decoded. */
-enum regent_status regent_eval_set_input_json(struct regent_eval *eval,
-    const char *text, size_t len);
+enum regent_status regent_eval_set_input_json(struct regent_eval *eval, const char *text,
+    size_t len);
 
 /* Like regent_eval_set_input_json(), for MessagePack, which is always decoded in
  * full. */
-enum regent_status regent_eval_set_input_msgpack(struct regent_eval *eval,
-    const void *bytes, size_t len);
+enum regent_status regent_eval_set_input_msgpack(struct regent_eval *eval, const void *bytes,
+    size_t len);
 /* Sets the input to a borrowed value. Undefined means no input. */
 void regent_eval_set_input(struct regent_eval *eval, struct regent_value input);
 /* Sets the input from one value per slot. The slots and the values' contents
@@ -347,12 +340,10 @@ void regent_eval_set_input(struct regent_eval *eval, struct regent_value input);
  * them, are omitted. Returns REGENT_INVALID, leaving the input unchanged, for a
  * wrong type or count. */
 enum regent_status regent_eval_set_input_slots(struct regent_eval *eval,
-    const struct regent_slots *slots, const struct regent_value *values,
-    size_t n);
+    const struct regent_slots *slots, const struct regent_value *values, size_t n);
 /* Replaces the policy's base documents with borrowed `data`; undefined restores
  * them. Returns REGENT_INVALID if it is not an object. */
-enum regent_status regent_eval_set_data(struct regent_eval *eval,
-    struct regent_value data);
+enum regent_status regent_eval_set_data(struct regent_eval *eval, struct regent_value data);
 /* Sets the resource limits. Returns REGENT_INVALID for a wrong `size`. */
 enum regent_status regent_eval_set_limits(struct regent_eval *eval,
     const struct regent_limits *limits);
@@ -383,14 +374,12 @@ void regent_net_free(struct regent_net *net);
 /* Borrows `net` until the next reset; NULL disables network access. An
  * evaluation blocks on its requests until they finish or regent_eval_cancel()
  * is called. */
-void regent_eval_set_net(struct regent_eval *eval,
-    const struct regent_net *net);
+void regent_eval_set_net(struct regent_eval *eval, const struct regent_net *net);
 
 /* Evaluates a query. Returns REGENT_FAILED, REGENT_LIMIT or REGENT_CANCELLED,
  * with details in regent_eval_errors(). An undefined result is not a failure.
  * Results are valid until the next run, reset or free. */
-enum regent_status regent_eval_run(struct regent_eval *eval,
-    const struct regent_query *query);
+enum regent_status regent_eval_run(struct regent_eval *eval, const struct regent_query *query);
 /* Cancels the current run and all later ones until the next reset. Thread-safe. */
 void regent_eval_cancel(struct regent_eval *eval);
 
@@ -400,12 +389,10 @@ struct regent_value regent_eval_result(const struct regent_eval *eval);
 size_t regent_eval_count(const struct regent_eval *eval);
 /* Returns the value of expression `expr` in the i-th result, or undefined if
  * either is out of range. */
-struct regent_value regent_eval_value(const struct regent_eval *eval, size_t i,
-    size_t expr);
+struct regent_value regent_eval_value(const struct regent_eval *eval, size_t i, size_t expr);
 
 /* Returns the variables of the i-th result as an object, or undefined. */
-struct regent_value regent_eval_bindings(const struct regent_eval *eval,
-    size_t i);
+struct regent_value regent_eval_bindings(const struct regent_eval *eval, size_t i);
 /* Returns the errors of the last run or input, or NULL if it succeeded. The
  * context owns them. */
 const struct regent_errors *regent_eval_errors(const struct regent_eval *eval);

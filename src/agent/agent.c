@@ -159,8 +159,7 @@ open_otlp_exporter(struct agent *agent, const struct agent_config *config,
 
 	buf_printf(&instance, "%s/%s", config->region, config->id);
 	e = otlp_exporter_new(&agent->loop, &config->otlp,
-	    &(struct otlp_resource){ .service = "regent-agent",
-		.instance = buf_cstr(&instance) },
+	    &(struct otlp_resource){ .service = "regent-agent", .instance = buf_cstr(&instance) },
 	    agent->runtime->metrics, ret, diag);
 	buf_fini(&instance);
 	return e;
@@ -204,18 +203,18 @@ apply_reload(void *data, const void *config, struct diag *diag)
 static void
 plan_descriptors(const struct agent_config *config)
 {
-	fd_budget_init(OPEN_FILES, (const unsigned[FD_CONSUMER__COUNT]){
-	    [FD_STREAMING_SERVER] = config->socket[0] != '\0' ? 2 : 1,
-	    [FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
-	    /* Scrapes, the API server, pods, and token reviews. */
-	    [FD_HTTP_CLIENT] = (config->kubernetes ? 3U : 1U) + agent_reviews_tokens(config),
-	    [FD_HOOKS] = !config->kubernetes || value_defined(config->plugins) });
+	fd_budget_init(OPEN_FILES,
+	    (const unsigned[FD_CONSUMER__COUNT]){
+		[FD_STREAMING_SERVER] = config->socket[0] != '\0' ? 2 : 1,
+		[FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
+		/* Scrapes, the API server, pods, and token reviews. */
+		[FD_HTTP_CLIENT] = (config->kubernetes ? 3U : 1U) + agent_reviews_tokens(config),
+		[FD_HOOKS] = !config->kubernetes || value_defined(config->plugins) });
 }
 
 /* Constructs all components. The caller must call agent_close() even after a failure. */
 static enum err
-agent_open(struct agent *agent, const struct agent_config *config,
-    struct diag *diag)
+agent_open(struct agent *agent, const struct agent_config *config, struct diag *diag)
 {
 	const struct agent_runtime *runtime;
 	enum err e;
@@ -226,11 +225,11 @@ agent_open(struct agent *agent, const struct agent_config *config,
 		return e;
 	runtime = agent->runtime;
 	if (runtime->pki != NULL)
-		agent->cert_watcher = daemon_credentials_new(&agent->loop,
-		    runtime->pki, on_certificate_loaded, agent);
+		agent->cert_watcher = daemon_credentials_new(&agent->loop, runtime->pki,
+		    on_certificate_loaded, agent);
 	else
-		log_info("running without credentials (--pki-dir), so "
-		    "controllers are not authenticated");
+		log_info("running without credentials (--pki-dir), so controllers are not "
+			 "authenticated");
 	if (agent->on_progress == NULL) /* Embedded agents would share the process's one watcher. */
 		cert_files_watch(&agent->loop, list_cert_files, config);
 	e = agent_state_open(runtime, &agent->state, diag);
@@ -244,22 +243,19 @@ agent_open(struct agent *agent, const struct agent_config *config,
 	agent->polled_metrics = polled_metrics_new(runtime, agent->state, agent->kubernetes,
 	    agent->plugins);
 	agent->actuator = actuator_open(runtime, agent->state, agent->kubernetes, agent->plugins);
-	e = agent_ingest_open(runtime, agent->state, agent->breakers,
-	    agent->actuator, &agent->ingest, diag);
+	e = agent_ingest_open(runtime, agent->state, agent->breakers, agent->actuator,
+	    &agent->ingest, diag);
 	if (e == OK)
-		e = agent_api_open(runtime, agent->state, agent->breakers,
-		    &agent->api, diag);
+		e = agent_api_open(runtime, agent->state, agent->breakers, &agent->api, diag);
 	if (e != OK)
 		return e;
-	agent->envoy = envoy_new(runtime, agent->state, agent->breakers,
-	    agent->ingest, agent->api);
-	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers,
-	    agent->actuator, on_state_changed, agent);
-	agent->operator = operator_new(runtime, agent->state, agent->kubernetes,
+	agent->envoy = envoy_new(runtime, agent->state, agent->breakers, agent->ingest, agent->api);
+	agent->sync = agent_sync_open(runtime, agent->state, agent->breakers, agent->actuator,
+	    on_state_changed, agent);
+	agent->operator= operator_new(runtime, agent->state, agent->kubernetes,
 	    agent->polled_metrics, agent->actuator, agent->sync);
-	e = agent_listeners_open(runtime, agent->state, agent->breakers,
-	    agent->ingest, agent->api, agent->envoy, agent->sync,
-	    &agent->listeners, diag);
+	e = agent_listeners_open(runtime, agent->state, agent->breakers, agent->ingest, agent->api,
+	    agent->envoy, agent->sync, &agent->listeners, diag);
 	if (e == OK)
 		e = open_otlp_exporter(agent, config, &agent->otlp_exporter, diag);
 	if (e != OK)
@@ -300,8 +296,7 @@ on_stop_timer(void *data)
 {
 	struct agent *agent = data;
 
-	if (agent_sync_is_reporting(agent->sync) &&
-	    clock_mono_ns() < agent->stop_deadline_ns)
+	if (agent_sync_is_reporting(agent->sync) && clock_mono_ns() < agent->stop_deadline_ns)
 		net_timer_start(agent->stop_timer, LINGER_MS, 0);
 	else
 		uv_stop(&agent->loop);
@@ -321,8 +316,7 @@ static void
 on_stop_signal(void *data)
 {
 	struct agent *agent = data;
-	bool connected =
-	    connectivity_has_leader(agent_state_connectivity(agent->state));
+	bool connected = connectivity_has_leader(agent_state_connectivity(agent->state));
 
 	daemon_set_shutdown_step("stop serving requests");
 	config_reloader_stop(agent->reloader);
@@ -337,14 +331,12 @@ on_stop_signal(void *data)
 	daemon_set_shutdown_step("deliver the last reports");
 	agent->stop_deadline_ns = clock_mono_ns() + STOP_TIMEOUT_MS * NS_PER_MS;
 	agent->stop_timer = net_timer_new(&agent->loop, on_stop_timer, agent);
-	net_timer_start(agent->stop_timer,
-	    connected ? STOP_TIMEOUT_MS : LINGER_MS, 0);
+	net_timer_start(agent->stop_timer, connected ? STOP_TIMEOUT_MS : LINGER_MS, 0);
 	agent_sync_goodbye(agent->sync, on_goodbye_acknowledged, agent);
 }
 
 enum err
-agent_run(const struct agent_config *config, struct config_reloader *reloader,
-    struct diag *diag)
+agent_run(const struct agent_config *config, struct config_reloader *reloader, struct diag *diag)
 {
 	static const struct config_reload_ops reload_ops = { check_reload, apply_reload };
 	/* The loop is never closed, because a scale command may still be running. */
@@ -360,10 +352,10 @@ agent_run(const struct agent_config *config, struct config_reloader *reloader,
 	daemon_handle_stop_signals(&agent.loop, on_stop_signal, &agent);
 	agent.reloader = reloader;
 	config_reloader_start(reloader, &agent.loop, agent.runtime->metrics, &reload_ops, &agent);
-	log_info("started regent-agent: version=%s agent=%s region=%s "
-	    "controllers=%zu address=%s socket=%s", REGENT_VERSION, config->id,
-	    config->region, agent.runtime->n_controllers, config->http_address,
-	    config->socket);
+	log_info("started regent-agent: version=%s agent=%s region=%s controllers=%zu address=%s "
+		 "socket=%s",
+	    REGENT_VERSION, config->id, config->region, agent.runtime->n_controllers,
+	    config->http_address, config->socket);
 	net_loop_set_low_latency();
 	daemon_notify("READY=1");
 	IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_DEFAULT));
@@ -385,19 +377,19 @@ on_progress_timer(void *data)
 
 	agent->on_progress(agent->progress_arg,
 	    agent_sync_is_current(agent->sync) ?
-	    state_cache_revision(agent_state_cache(agent->state)) : 0);
+		state_cache_revision(agent_state_cache(agent->state)) :
+		0);
 }
 
 enum err
-agent_run_embedded(const struct agent_config *config,
-    agent_progress_fn *on_progress, void *arg, struct diag *diag)
+agent_run_embedded(const struct agent_config *config, agent_progress_fn *on_progress, void *arg,
+    struct diag *diag)
 {
 	struct agent agent = { .on_progress = on_progress, .progress_arg = arg };
 	enum err e = agent_open(&agent, config, diag);
 
 	if (e == OK) {
-		struct net_timer *timer =
-		    net_timer_new(&agent.loop, on_progress_timer, &agent);
+		struct net_timer *timer = net_timer_new(&agent.loop, on_progress_timer, &agent);
 
 		net_timer_start(timer, PROGRESS_MS, PROGRESS_MS);
 		IGNORE_RESULT(uv_run(&agent.loop, UV_RUN_DEFAULT));

@@ -50,7 +50,8 @@ run(const struct agent_config *config, struct config_reloader *reloader)
 	struct diag diag = { 0 };
 
 	return sp_check_library(&diag) == OK && agent_run(config, reloader, &diag) == OK ?
-	    STATUS_OK : print_error(&diag, STATUS_FAILED);
+	    STATUS_OK :
+	    print_error(&diag, STATUS_FAILED);
 }
 
 static int
@@ -78,8 +79,7 @@ main(int argc, char **argv)
 	config_reload_catch_signal();
 	file_open_standard();
 	argv = redact_arguments(arena, argc, argv);
-	switch (config_load(&agent_program, argc, argv, arena, &config, &subcommand,
-	    &diag)) {
+	switch (config_load(&agent_program, argc, argv, arena, &config, &subcommand, &diag)) {
 	case CONFIG_SHOWN:
 		status = STATUS_OK;
 		goto out;
@@ -104,9 +104,8 @@ main(int argc, char **argv)
 	daemon_configure_log(config.log_format, config.verbose);
 	log_output_start();
 	reloader = config_reloader_new(&agent_program, argc, argv, &config, sizeof(config));
-	status = agent_enroll(arena, &config, &diag) == OK ?
-	    run(&config, reloader) :
-	    print_error(&diag, STATUS_FAILED);
+	status = agent_enroll(arena, &config, &diag) == OK ? run(&config, reloader) :
+							     print_error(&diag, STATUS_FAILED);
 out:
 	config_reloader_free(reloader);
 	arena_free(arena);

@@ -25,11 +25,15 @@ check_connections(const struct agent_config *config, struct arena *arena, struct
 		buf_printf(summary, " Agent %s/%s connects to %zu controller%s.", config->region,
 		    config->id, runtime->n_controllers, runtime->n_controllers == 1 ? "" : "s");
 	e = preflight_http((struct http_listener_config){ .address = config->http_address,
-	    .pki = runtime->pki, .insecure = config->insecure, .tokens = config->http_tokens },
+			       .pki = runtime->pki,
+			       .insecure = config->insecure,
+			       .tokens = config->http_tokens },
 	    config->grpc_address, diag);
 	if (e == OK && config->socket[0] != '\0')
-		e = preflight_for_key("socket", net_address_parse(
-		    arena_printf(arena, "unix:%s", config->socket), &socket, diag), diag);
+		e = preflight_for_key("socket",
+		    net_address_parse(arena_printf(arena, "unix:%s", config->socket), &socket,
+			diag),
+		    diag);
 	if (e == OK)
 		e = preflight_ports(all, ARRAY_LEN(all), summary, diag);
 	if (e == OK)

@@ -14,7 +14,8 @@ enum {
 static struct value
 bounded_list(struct value list)
 {
-	return list.tag != VALUE_ARRAY ? value_array(NULL, 0) :
+	return list.tag != VALUE_ARRAY ?
+	    value_array(NULL, 0) :
 	    value_array(list.items, MIN(list.len, (uint32_t)CHECKS_MAX));
 }
 
@@ -37,8 +38,8 @@ const char *
 node_name(const struct node *node, struct arena *arena)
 {
 	return node->member != 0 ? arena_printf(arena, "controller %" PRIu64, node->member) :
-	    arena_printf(arena, "agent " STR_FMT "/" STR_FMT, STR_ARG(node->region),
-		STR_ARG(node->agent));
+				   arena_printf(arena, "agent " STR_FMT "/" STR_FMT,
+				       STR_ARG(node->region), STR_ARG(node->agent));
 }
 
 static void
@@ -61,17 +62,19 @@ check_disk(const struct node *node, struct node_problems *out)
 
 	if (!node_disk_is_low(&node->status))
 		return;
-	add(out, &(struct node_problem){
-	    .type = node->member == 0 ? PROBLEM_AGENT_DISK_LOW :
-		full ? PROBLEM_DISK_FULL : PROBLEM_DISK_LOW,
-	    .summary = arena_printf(out->arena, "The disk of %s is %s",
-		node_name(node, out->arena), full ? "full" : "nearly full"),
-	    .cause = arena_printf(out->arena, "%" PRIu64 " of %" PRIu64 " MiB are free. %s",
-		node->status.disk_free >> 20, node->status.disk_size >> 20, node->member != 0 ?
-		"A controller exits when it cannot write its Raft log." :
-		"An agent that cannot save its state restarts from an older one."),
-	    .remedy = "Free space on the file system of its data-dir, or enlarge it.",
-	    .command = "regent help sizing" });
+	add(out,
+	    &(struct node_problem){ .type = node->member == 0 ? PROBLEM_AGENT_DISK_LOW :
+		    full				      ? PROBLEM_DISK_FULL :
+								PROBLEM_DISK_LOW,
+		.summary = arena_printf(out->arena, "The disk of %s is %s",
+		    node_name(node, out->arena), full ? "full" : "nearly full"),
+		.cause = arena_printf(out->arena, "%" PRIu64 " of %" PRIu64 " MiB are free. %s",
+		    node->status.disk_free >> 20, node->status.disk_size >> 20,
+		    node->member != 0 ?
+			"A controller exits when it cannot write its Raft log." :
+			"An agent that cannot save its state restarts from an older one."),
+		.remedy = "Free space on the file system of its data-dir, or enlarge it.",
+		.command = "regent help sizing" });
 }
 
 static void
@@ -79,15 +82,18 @@ check_disk_wait(const struct node *node, struct node_problems *out)
 {
 	if (node->status.disk_wait_s < DISK_STALLED_S)
 		return;
-	add(out, &(struct node_problem){ .type = PROBLEM_AGENT_DISK_STALLED,
-	    .summary = arena_printf(out->arena, "The disk of %s does not respond",
-		node_name(node, out->arena)),
-	    .cause = arena_printf(out->arena, "An operation has been waiting for %" PRIu64 " s. "
-		"The agent works from memory, and would restart from an older state.",
-		node->status.disk_wait_s),
-	    .remedy = "Repair or unfreeze the file system of its data-dir. Do not restart the "
-		"agent before that.",
-	    .command = "regent help failure-modes" });
+	add(out,
+	    &(struct node_problem){ .type = PROBLEM_AGENT_DISK_STALLED,
+		.summary = arena_printf(out->arena, "The disk of %s does not respond",
+		    node_name(node, out->arena)),
+		.cause = arena_printf(out->arena,
+		    "An operation has been waiting for %" PRIu64
+		    " s. The agent works from memory, and would restart from an older state.",
+		    node->status.disk_wait_s),
+		.remedy =
+		    "Repair or unfreeze the file system of its data-dir. Do not restart the agent "
+		    "before that.",
+		.command = "regent help failure-modes" });
 }
 
 struct expiry {
@@ -112,49 +118,61 @@ add_expiry(const struct node *node, int64_t now_ns, const struct expiry *expiry,
 	if (expiry->until_ns <= 0)
 		return;
 	clock_format_rfc3339(expiry->until_ns, until);
-	add(out, &(struct node_problem){ .type = types[node->member != 0][expired],
-	    .instance = expiry->instance,
-	    .summary = arena_printf(out->arena, "The %s of %s %s", expiry->subject,
-		node_name(node, out->arena), expired ? "has expired" : "expires soon"),
-	    .cause = arena_printf(out->arena, "%s %s %s%s.", expiry->effect,
-		expired ? "since" : "after", until, expiry->note),
-	    .remedy = expiry->remedy, .command = expiry->command });
+	add(out,
+	    &(struct node_problem){ .type = types[node->member != 0][expired],
+		.instance = expiry->instance,
+		.summary = arena_printf(out->arena, "The %s of %s %s", expiry->subject,
+		    node_name(node, out->arena), expired ? "has expired" : "expires soon"),
+		.cause = arena_printf(out->arena, "%s %s %s%s.", expiry->effect,
+		    expired ? "since" : "after", until, expiry->note),
+		.remedy = expiry->remedy,
+		.command = expiry->command });
 }
 
 static struct expiry
 own_expiry(const struct node *node, int64_t now_ns, struct arena *arena)
 {
 	return (struct expiry){ .until_ns = node->status.certificate_until,
-		.subject = "certificate", .effect = "New connections are refused",
-		.note = arena_printf(arena, ", when the certificate or its CA %s. Only those "
-		    "opened with an earlier certificate can stay",
+		.subject = "certificate",
+		.effect = "New connections are refused",
+		.note = arena_printf(arena,
+		    ", when the certificate or its CA %s. Only those opened with an earlier "
+		    "certificate can stay",
 		    now_ns >= node->status.certificate_until ? "expired" : "expires"),
 		.remedy = "Issue a new certificate into its pki-dir. It needs no restart.",
 		.command = node->member != 0 ?
-		    arena_printf(arena, "regent auth cert issue CA_DIR member/%" PRIu64
-			" PKI_DIR --host HOST", node->member) :
-		    arena_printf(arena, "regent auth cert issue CA_DIR agent/" STR_FMT "/" STR_FMT
-			" PKI_DIR", STR_ARG(node->region), STR_ARG(node->agent)) };
+		    arena_printf(arena,
+			"regent auth cert issue CA_DIR member/%" PRIu64 " PKI_DIR --host HOST",
+			node->member) :
+		    arena_printf(arena,
+			"regent auth cert issue CA_DIR agent/" STR_FMT "/" STR_FMT " PKI_DIR",
+			STR_ARG(node->region), STR_ARG(node->agent)) };
 }
 
 static struct expiry
 file_expiry(const struct node_certificate *file, int64_t now_ns, struct arena *arena)
 {
 	if (str_eq_c(file->name, "issuer"))
-		return (struct expiry){ .instance = file->name, .until_ns = file->until,
-			.subject = "issuer", .note = "",
+		return (struct expiry){ .instance = file->name,
+			.until_ns = file->until,
+			.subject = "issuer",
+			.note = "",
 			.effect = "Every agent that it has enrolled or renewed is refused",
-			.remedy = now_ns >= file->until ? "Create a new issuer in its pki-dir. "
-			    "Then restart each refused agent with a new join token." :
+			.remedy = now_ns >= file->until ?
+			    "Create a new issuer in its pki-dir. Then restart each refused agent "
+			    "with a new join token." :
 			    "Create a new issuer in its pki-dir. It needs no restart, and agents "
 			    "renew their certificates within two days.",
 			.command = "regent auth issuer init CA_DIR PKI_DIR" };
-	return (struct expiry){ .instance = file->path, .until_ns = file->until,
+	return (struct expiry){ .instance = file->path,
+		.until_ns = file->until,
 		.subject = arena_printf(arena, STR_FMT " certificate", STR_ARG(file->name)),
 		.effect = arena_printf(arena, "Connections that rely on " STR_FMT " fail",
-		    STR_ARG(file->path)), .note = "",
+		    STR_ARG(file->path)),
+		.note = "",
 		.remedy = str_eq_c(file->name, "front-proxy-ca-file") ?
-		    "Replace that file, and restart the controller." : "Replace that file.",
+		    "Replace that file, and restart the controller." :
+		    "Replace that file.",
 		.command = "regent help tls" };
 }
 
@@ -181,14 +199,15 @@ check_reload(const struct node *node, struct node_problems *out)
 {
 	if (node->status.reload_error.len == 0)
 		return;
-	add(out, &(struct node_problem){
-	    .type = node->member != 0 ? PROBLEM_RELOAD_FAILED : PROBLEM_AGENT_RELOAD_FAILED,
-	    .summary = arena_printf(out->arena, "The configuration of %s was not reloaded",
-		node_name(node, out->arena)),
-	    .cause = arena_printf(out->arena, STR_FMT, STR_ARG(node->status.reload_error)),
-	    .remedy = "Correct the file and send SIGHUP again. Until then, a restart may fail.",
-	    .command = node->member != 0 ? "regentd --config FILE --check" :
-		"regent-agent --config FILE --check" });
+	add(out,
+	    &(struct node_problem){
+		.type = node->member != 0 ? PROBLEM_RELOAD_FAILED : PROBLEM_AGENT_RELOAD_FAILED,
+		.summary = arena_printf(out->arena, "The configuration of %s was not reloaded",
+		    node_name(node, out->arena)),
+		.cause = arena_printf(out->arena, STR_FMT, STR_ARG(node->status.reload_error)),
+		.remedy = "Correct the file and send SIGHUP again. Until then, a restart may fail.",
+		.command = node->member != 0 ? "regentd --config FILE --check" :
+					       "regent-agent --config FILE --check" });
 }
 
 static void
@@ -200,15 +219,17 @@ check_sources(const struct node *node, struct node_problems *out)
 		node_check_read(node->status.sources.items[i], &source);
 		if (source.error.len == 0 || source.name.len == 0)
 			continue;
-		add(out, &(struct node_problem){ .type = PROBLEM_AGENT_SOURCE_FAILING,
-		    .instance = source.name,
-		    .summary = arena_printf(out->arena, "A metric source of %s fails",
-			node_name(node, out->arena)),
-		    .cause = arena_printf(out->arena, STR_FMT ": " STR_FMT, STR_ARG(source.name),
-			STR_ARG(source.error)),
-		    .remedy = "Restart or repair the exporter or process, or correct `sources` in "
-			"the agent's configuration.",
-		    .command = "regent help metric-sources" });
+		add(out,
+		    &(struct node_problem){ .type = PROBLEM_AGENT_SOURCE_FAILING,
+			.instance = source.name,
+			.summary = arena_printf(out->arena, "A metric source of %s fails",
+			    node_name(node, out->arena)),
+			.cause = arena_printf(out->arena, STR_FMT ": " STR_FMT,
+			    STR_ARG(source.name), STR_ARG(source.error)),
+			.remedy =
+			    "Restart or repair the exporter or process, or correct `sources` in "
+			    "the agent's configuration.",
+			.command = "regent help metric-sources" });
 	}
 }
 
@@ -226,16 +247,19 @@ check_unknown(const struct node *node, struct node_problems *out)
 			    STR_ARG(object.name));
 	}
 	if (names.len != 0)
-		add(out, &(struct node_problem){ .type = PROBLEM_AGENT_UNKNOWN_OBJECTS,
-		    .summary = arena_printf(out->arena, "Metrics sent to %s are dropped",
-			node_name(node, out->arena)),
-		    .cause = arena_printf(out->arena, "These targets or circuits are unknown or "
-			"ambiguous in its region, " STR_FMT ": %s.", STR_ARG(node->region),
-			buf_cstr(&names)),
-		    .remedy = "If they are in another region, correct the agent's `region`. "
-			"Otherwise create them, or correct the names in the application or in "
-			"`sources`.",
-		    .command = "regent target list" });
+		add(out,
+		    &(struct node_problem){ .type = PROBLEM_AGENT_UNKNOWN_OBJECTS,
+			.summary = arena_printf(out->arena, "Metrics sent to %s are dropped",
+			    node_name(node, out->arena)),
+			.cause = arena_printf(out->arena,
+			    "These targets or circuits are unknown or ambiguous in its "
+			    "region, " STR_FMT ": %s.",
+			    STR_ARG(node->region), buf_cstr(&names)),
+			.remedy =
+			    "If they are in another region, correct the agent's `region`. "
+			    "Otherwise create them, or correct the names in the application or in "
+			    "`sources`.",
+			.command = "regent target list" });
 	buf_fini(&names);
 }
 
@@ -248,14 +272,15 @@ check_limited(const struct node *node, struct node_problems *out)
 		node_check_read(node->status.limited.items[i], &refusal);
 		if (refusal.name.len == 0)
 			continue;
-		add(out, &(struct node_problem){ .type = PROBLEM_QUOTA_REACHED,
-		    .instance = refusal.name,
-		    .summary = arena_printf(out->arena, "Applications exceed a limit of %s",
-			node_name(node, out->arena)),
-		    .cause = arena_printf(out->arena, "It refuses more, because " STR_FMT ".",
-			STR_ARG(refusal.name)),
-		    .remedy = "Reduce that use, or spread the applications over more agents.",
-		    .command = "regent help limits" });
+		add(out,
+		    &(struct node_problem){ .type = PROBLEM_QUOTA_REACHED,
+			.instance = refusal.name,
+			.summary = arena_printf(out->arena, "Applications exceed a limit of %s",
+			    node_name(node, out->arena)),
+			.cause = arena_printf(out->arena, "It refuses more, because " STR_FMT ".",
+			    STR_ARG(refusal.name)),
+			.remedy = "Reduce that use, or spread the applications over more agents.",
+			.command = "regent help limits" });
 	}
 }
 
@@ -265,7 +290,8 @@ limit_problem_type(enum limit_id id)
 	enum limit_report report = limit_infos[id].report;
 
 	return report == LIMIT_REPORT_AGENT ? PROBLEM_AGENT_LIMIT_REACHED :
-	    report == LIMIT_REPORT_NOTICE ? PROBLEM_LIMIT_ENFORCED : PROBLEM_QUOTA_REACHED;
+	    report == LIMIT_REPORT_NOTICE   ? PROBLEM_LIMIT_ENFORCED :
+					      PROBLEM_QUOTA_REACHED;
 }
 
 /* A limit that only a newer version knows is skipped. */
@@ -278,12 +304,14 @@ check_limits(const struct node *node, struct node_problems *out)
 
 		if (id == LIMIT_ID__COUNT)
 			continue;
-		add(out, &(struct node_problem){ .type = limit_problem_type(id),
-		    .instance = str_from_c(limit_infos[id].name),
-		    .summary = arena_printf(out->arena, "A limit of %s is reached: %s",
-			node_name(node, out->arena), limit_infos[id].what),
-		    .cause = limit_infos[id].effect, .remedy = limit_infos[id].remedy,
-		    .command = "regent help limits" });
+		add(out,
+		    &(struct node_problem){ .type = limit_problem_type(id),
+			.instance = str_from_c(limit_infos[id].name),
+			.summary = arena_printf(out->arena, "A limit of %s is reached: %s",
+			    node_name(node, out->arena), limit_infos[id].what),
+			.cause = limit_infos[id].effect,
+			.remedy = limit_infos[id].remedy,
+			.command = "regent help limits" });
 	}
 }
 
@@ -333,15 +361,18 @@ node_check_controllers(const struct node *node, size_t n_expected, unsigned grac
 		if (is_unreached(all.items[i], grace_s, &controller))
 			buf_printf(&errors, "%s" STR_FMT ": " STR_FMT, errors.len == 0 ? "" : "; ",
 			    STR_ARG(controller.name), STR_ARG(controller.error));
-	add(out, &(struct node_problem){ .type = PROBLEM_AGENT_DISCONNECTED,
-	    .summary = arena_printf(out->arena, "The reports of %s reach %zu of %zu controllers",
-		node_name(node, out->arena), n, n_expected),
-	    .cause = errors.len != 0 ? arena_strdup(out->arena, buf_cstr(&errors)) :
-		"Its configuration omits the others, which decide without its metrics "
-		"when they lead.",
-	    .remedy = errors.len != 0 ? connection_remedy(buf_cstr(&errors)) :
-		"List every controller in the agent's `controllers`.",
-	    .command = "regent help ports" });
+	add(out,
+	    &(struct node_problem){ .type = PROBLEM_AGENT_DISCONNECTED,
+		.summary = arena_printf(out->arena,
+		    "The reports of %s reach %zu of %zu controllers", node_name(node, out->arena),
+		    n, n_expected),
+		.cause = errors.len != 0 ?
+		    arena_strdup(out->arena, buf_cstr(&errors)) :
+		    "Its configuration omits the others, which decide without its metrics when "
+		    "they lead.",
+		.remedy = errors.len != 0 ? connection_remedy(buf_cstr(&errors)) :
+					    "List every controller in the agent's `controllers`.",
+		.command = "regent help ports" });
 	buf_fini(&errors);
 }
 
@@ -351,17 +382,21 @@ connection_remedy(const char *error)
 	static const struct {
 		const char *part, *remedy;
 	} remedies[] = {
-		{ "expired", "Replace the expired certificate with regent auth cert issue. "
-		    "If its dates are right, correct the clock." },
+		{ "expired",
+		    "Replace the expired certificate with regent auth cert issue. If its dates are "
+		    "right, correct the clock." },
 		{ "not yet valid", "Synchronize the clocks of both hosts with NTP." },
 		{ "revoked", "Replace the revoked certificate with regent auth cert issue." },
-		{ "certificate", "Give both sides certificates from the same CA, and compare "
-		    "them with regent auth cert show." },
-		{ "TLS", "Check that no firewall or proxy blocks the port, and that both sides or "
+		{ "certificate",
+		    "Give both sides certificates from the same CA, and compare them with regent "
+		    "auth cert show." },
+		{ "TLS",
+		    "Check that no firewall or proxy blocks the port, and that both sides or "
 		    "neither have a pki-dir." },
 		{ "resolve", "Correct the host name or its DNS record." },
-		{ "onnection refused", "Start regentd there. If it runs, check the address, and "
-		    "open the port in the firewall." },
+		{ "onnection refused",
+		    "Start regentd there. If it runs, check the address, and open the port in the "
+		    "firewall." },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(remedies); i++)

@@ -23,7 +23,7 @@ enum problem_category {
 #define X(id, name) CATEGORY_##id,
 	PROBLEM_CATEGORIES(X)
 #undef X
-	CATEGORY_COUNT
+	    CATEGORY_COUNT
 };
 
 enum problem_type {

@@ -6,11 +6,11 @@ rollout_state_get(const struct row_rollout *rollout)
 {
 	switch (rollout->phase) {
 	case ROW_DONE: /* A watch is inconclusive if it cannot roll back. */
-		return rollout->verdict == ROW_VERDICT_INCONCLUSIVE ?
-		    ROLLOUT_STATE_INCONCLUSIVE : ROLLOUT_STATE_PROMOTED;
+		return rollout->verdict == ROW_VERDICT_INCONCLUSIVE ? ROLLOUT_STATE_INCONCLUSIVE :
+								      ROLLOUT_STATE_PROMOTED;
 	case ROW_WAITING:
-		return rollout->verdict == ROW_VERDICT_INCONCLUSIVE ?
-		    ROLLOUT_STATE_INCONCLUSIVE : ROLLOUT_STATE_PAUSED;
+		return rollout->verdict == ROW_VERDICT_INCONCLUSIVE ? ROLLOUT_STATE_INCONCLUSIVE :
+								      ROLLOUT_STATE_PAUSED;
 	case ROW_STOPPED:
 		if (rollout->aborted && rollout->verdict != ROW_VERDICT_FAILED)
 			return ROLLOUT_STATE_ABORTED;
@@ -40,8 +40,9 @@ rollout_state_name(enum rollout_state state)
 bool
 rollout_needs_attention(const struct row_rollout *rollout)
 {
-	return rollout->known && !rollout->aborted && (rollout->phase == ROW_STOPPED ||
-	    rollout_state_get(rollout) == ROLLOUT_STATE_INCONCLUSIVE);
+	return rollout->known && !rollout->aborted &&
+	    (rollout->phase == ROW_STOPPED ||
+		rollout_state_get(rollout) == ROLLOUT_STATE_INCONCLUSIVE);
 }
 
 struct str

@@ -46,8 +46,8 @@ block_data(struct arena_block *block)
 static struct arena_block *
 block_new(size_t size)
 {
-	struct arena_block *block = ARENA_ALIGN + size == MEM_HUGE ?
-	    mem_alloc_huge() : mem_alloc(ARENA_ALIGN + size);
+	struct arena_block *block = ARENA_ALIGN + size == MEM_HUGE ? mem_alloc_huge() :
+								     mem_alloc(ARENA_ALIGN + size);
 
 	assert(sizeof(struct arena_block) <= ARENA_ALIGN);
 	block->size = size;
@@ -72,8 +72,10 @@ arena_new(void)
 	struct arena *arena = mem_alloc(sizeof(*arena));
 
 	/* Zero-byte allocations point at the arena itself, so they are never NULL. */
-	*arena = (struct arena){ .at = (char *)arena, .end = (char *)arena,
-		.next_size = ARENA_BLOCK_MIN, .size_max = ARENA_BLOCK_MAX };
+	*arena = (struct arena){ .at = (char *)arena,
+		.end = (char *)arena,
+		.next_size = ARENA_BLOCK_MIN,
+		.size_max = ARENA_BLOCK_MAX };
 	return arena;
 }
 
@@ -141,8 +143,7 @@ arena_reset(struct arena *arena)
 uint8_t *
 arena_hints_create(struct arena *arena, enum arena_hints kind)
 {
-	size_t size = kind == ARENA_HINTS_JSON ? ARENA_JSON_HINT_BYTES :
-						  ARENA_HINT_BYTES;
+	size_t size = kind == ARENA_HINTS_JSON ? ARENA_JSON_HINT_BYTES : ARENA_HINT_BYTES;
 
 	assert(arena->hints[kind] == NULL);
 	arena->hints[kind] = memset(mem_alloc(size), 0, ARENA_HINT_BYTES);
@@ -184,8 +185,7 @@ static size_t
 padded_size(size_t size)
 {
 	assert(size <= SIZE_MAX / 2);
-	return ((size + ARENA_ALIGN - 1) & ~(size_t)(ARENA_ALIGN - 1)) +
-	    ARENA_GAP;
+	return ((size + ARENA_ALIGN - 1) & ~(size_t)(ARENA_ALIGN - 1)) + ARENA_GAP;
 }
 
 bool
@@ -194,8 +194,7 @@ arena_extend(struct arena *arena, void *p, size_t size, size_t more)
 	size_t old = padded_size(size), grown = padded_size(more);
 
 	assert(more >= size);
-	if ((char *)p + old != arena->at ||
-	    (size_t)(arena->end - arena->at) < grown - old)
+	if ((char *)p + old != arena->at || (size_t)(arena->end - arena->at) < grown - old)
 		return false;
 	arena->bytes += grown - old;
 	arena->at += grown - old;
@@ -224,8 +223,7 @@ arena_bytes_from(const struct arena *arena, const void *ptr)
 {
 	uintptr_t from = (uintptr_t)ptr, to = (uintptr_t)arena->at;
 
-	return from >= (uintptr_t)block_data(arena->blocks) && from <= to ?
-	    to - from : 0;
+	return from >= (uintptr_t)block_data(arena->blocks) && from <= to ? to - from : 0;
 }
 
 char *

@@ -153,8 +153,7 @@ uint8_t *arena_hints_create(struct arena *arena, enum arena_hints kind);
 static inline uint8_t *
 arena_hints(struct arena *arena, enum arena_hints kind)
 {
-	return arena->hints[kind] != NULL ? arena->hints[kind] :
-					     arena_hints_create(arena, kind);
+	return arena->hints[kind] != NULL ? arena->hints[kind] : arena_hints_create(arena, kind);
 }
 
 /* Returns the number of bytes allocated since the last reset. */
@@ -171,8 +170,7 @@ arena_room(const struct arena *arena, size_t size)
 {
 	if (arena->budget == 0)
 		return true;
-	return arena->bytes <= arena->budget &&
-	    size <= arena->budget - arena->bytes;
+	return arena->bytes <= arena->budget && size <= arena->budget - arena->bytes;
 }
 
 /* Returns true if `size` bytes would fit within the budget of the empty arena. */

@@ -17,8 +17,7 @@ bytes_put_u64(unsigned char *p, uint64_t n)
 static inline uint32_t
 bytes_get_u32(const unsigned char *p)
 {
-	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 |
-	    (uint32_t)p[2] << 8 | p[3];
+	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 | (uint32_t)p[2] << 8 | p[3];
 }
 
 /* Loads a 64-bit integer from `p`. */

@@ -111,8 +111,7 @@ clock_format_rfc3339(int64_t wall_ns, char out[RFC3339_MAX])
 
 /* Parses `width` digits and then `separator`, unless that is NUL. Advances `*at`. */
 static bool
-parse_digits(struct str text, size_t *at, unsigned width, char separator,
-    int64_t *ret)
+parse_digits(struct str text, size_t *at, unsigned width, char separator, int64_t *ret)
 {
 	int64_t n = 0;
 
@@ -137,8 +136,7 @@ parse_fraction(struct str text, size_t *at, int64_t *ret_ns)
 	*ret_ns = 0;
 	if (*at >= text.len || text.p[*at] != '.')
 		return true;
-	for (from = ++*at; *at < text.len && text.p[*at] >= '0' &&
-	    text.p[*at] <= '9'; ++*at) {
+	for (from = ++*at; *at < text.len && text.p[*at] >= '0' && text.p[*at] <= '9'; ++*at) {
 		unit /= 10;
 		*ret_ns += (text.p[*at] - '0') * unit;
 	}
@@ -157,9 +155,8 @@ parse_zone(struct str text, size_t *at, int64_t *ret_s)
 	if (*at + 6 != text.len || (text.p[*at] != '+' && text.p[*at] != '-'))
 		return false;
 	sign = text.p[(*at)++] == '-' ? -1 : 1;
-	if (!parse_digits(text, at, 2, ':', &hours) ||
-	    !parse_digits(text, at, 2, '\0', &minutes) || hours > 23 ||
-	    minutes > 59)
+	if (!parse_digits(text, at, 2, ':', &hours) || !parse_digits(text, at, 2, '\0', &minutes) ||
+	    hours > 23 || minutes > 59)
 		return false;
 	*ret_s = sign * (hours * 3600 + minutes * 60);
 	return true;
@@ -171,18 +168,15 @@ clock_parse_rfc3339(struct str text, int64_t *ret_ns)
 	int64_t year, month, day, hour, minute, second, ns, zone, sec;
 	size_t at = 0;
 
-	if (!parse_digits(text, &at, 4, '-', &year) ||
-	    !parse_digits(text, &at, 2, '-', &month) ||
-	    !parse_digits(text, &at, 2, 'T', &day) ||
-	    !parse_digits(text, &at, 2, ':', &hour) ||
+	if (!parse_digits(text, &at, 4, '-', &year) || !parse_digits(text, &at, 2, '-', &month) ||
+	    !parse_digits(text, &at, 2, 'T', &day) || !parse_digits(text, &at, 2, ':', &hour) ||
 	    !parse_digits(text, &at, 2, ':', &minute) ||
-	    !parse_digits(text, &at, 2, '\0', &second) ||
-	    !parse_fraction(text, &at, &ns) || !parse_zone(text, &at, &zone) ||
-	    month < 1 || month > 12 || day < 1 || day > 31 || hour > 23 ||
-	    minute > 59 || second > 59)
+	    !parse_digits(text, &at, 2, '\0', &second) || !parse_fraction(text, &at, &ns) ||
+	    !parse_zone(text, &at, &zone) || month < 1 || month > 12 || day < 1 || day > 31 ||
+	    hour > 23 || minute > 59 || second > 59)
 		return false;
-	sec = days_from_date(year, (unsigned)month, day) * DAY_S + hour * 3600 +
-	    minute * 60 + second - zone;
+	sec = days_from_date(year, (unsigned)month, day) * DAY_S + hour * 3600 + minute * 60 +
+	    second - zone;
 	if (sec > INT64_MAX / NS_PER_S - 1 || sec < INT64_MIN / NS_PER_S + 1)
 		return false;
 	*ret_ns = sec * NS_PER_S + ns;
@@ -195,8 +189,8 @@ clock_parse_duration(const char *text, int64_t *ret_ns)
 	static const struct {
 		const char *name;
 		double ns;
-	} units[] = { { "ns", 1 }, { "us", 1e3 }, { "ms", 1e6 }, { "s", 1e9 },
-		{ "m", 60e9 }, { "h", 3600e9 }, { "d", 24 * 3600e9 } };
+	} units[] = { { "ns", 1 }, { "us", 1e3 }, { "ms", 1e6 }, { "s", 1e9 }, { "m", 60e9 },
+		{ "h", 3600e9 }, { "d", 24 * 3600e9 } };
 	const char *at = text;
 	double total = 0;
 
@@ -205,12 +199,11 @@ clock_parse_duration(const char *text, int64_t *ret_ns)
 		double number = strtod(at, &end);
 		size_t len = strspn(end, "dhmnsu"), i = 0;
 
-		while (i < ARRAY_LEN(units) && (strlen(units[i].name) != len ||
-		    strncmp(units[i].name, end, len) != 0))
+		while (i < ARRAY_LEN(units) &&
+		    (strlen(units[i].name) != len || strncmp(units[i].name, end, len) != 0))
 			i++;
 		/* strtod() also accepts exponents and hexadecimal numbers. */
-		if (i == ARRAY_LEN(units) || end == at ||
-		    end != at + strspn(at, "0123456789."))
+		if (i == ARRAY_LEN(units) || end == at || end != at + strspn(at, "0123456789."))
 			break;
 		total += number * units[i].ns;
 		at = end + len;
@@ -225,8 +218,10 @@ clock_parse_duration(const char *text, int64_t *ret_ns)
 bool
 clock_parse_duration_in(struct str text, const char *unit, int64_t *ret)
 {
-	int64_t ns, unit_ns = strcmp(unit, "us") == 0 ? NS_PER_US :
-	    strcmp(unit, "ms") == 0 ? NS_PER_MS : NS_PER_S;
+	int64_t ns,
+	    unit_ns = strcmp(unit, "us") == 0 ? NS_PER_US :
+	    strcmp(unit, "ms") == 0	      ? NS_PER_MS :
+						NS_PER_S;
 	char copy[64] = "";
 
 	if (text.len == 0 || text.len >= sizeof(copy))

@@ -7,8 +7,8 @@
 bool
 rune_is_control(uint32_t rune)
 {
-	return rune < 0x20 || (rune >= 0x7f && rune <= 0x9f) || rune == 0x61c ||
-	    rune == 0x200e || rune == 0x200f || (rune >= 0x2028 && rune <= 0x202e) ||
+	return rune < 0x20 || (rune >= 0x7f && rune <= 0x9f) || rune == 0x61c || rune == 0x200e ||
+	    rune == 0x200f || (rune >= 0x2028 && rune <= 0x202e) ||
 	    (rune >= 0x2066 && rune <= 0x2069);
 }
 

@@ -42,12 +42,11 @@ enum err err_from_name(const char *name);
 
 /* Fills `diag` (which may be NULL) and returns `e`, so that one can write
  * `return err_set(diag, ERR_LIMIT, "...")`. */
-enum err err_set(struct diag *diag, enum err e, const char *fmt, ...)
-    PRINTF_LIKE(3, 4);
+enum err err_set(struct diag *diag, enum err e, const char *fmt, ...) PRINTF_LIKE(3, 4);
 /* Works like err_set() and also records a location. `file` may be NULL; `row`
  * and `col` may be 0. */
-enum err err_at(struct diag *diag, enum err e, const char *file, unsigned row,
-    unsigned col, const char *fmt, ...) PRINTF_LIKE(6, 7);
+enum err err_at(struct diag *diag, enum err e, const char *file, unsigned row, unsigned col,
+    const char *fmt, ...) PRINTF_LIKE(6, 7);
 /* Sets the message "<context>: <strerror(errno)>" and returns ERR_IO. */
 enum err err_errno(struct diag *diag, const char *context);
 

@@ -77,7 +77,7 @@ fair_queue_start(struct fair_queue *queue, size_t running_max)
 	struct fair_lane *lane, *best = NULL;
 	struct fair_item *item;
 
-	TAILQ_FOREACH(lane, &queue->turns, link) {
+	TAILQ_FOREACH (lane, &queue->turns, link) {
 		if (lane->n_running < (best == NULL ? running_max : best->n_running))
 			best = lane;
 		if (lane->n_running == 0)

@@ -29,8 +29,7 @@ file_fail(struct diag *diag, const char *path)
 }
 
 static enum err
-file_read_fd(int fd, const char *path, size_t max, struct buf *buf,
-    struct diag *diag)
+file_read_fd(int fd, const char *path, size_t max, struct buf *buf, struct diag *diag)
 {
 	size_t start = buf->len;
 
@@ -39,8 +38,7 @@ file_read_fd(int fd, const char *path, size_t max, struct buf *buf,
 
 		if (buf->len == buf->cap)
 			buf_reserve(buf, FILE_CHUNK);
-		n = read(fd, buf->data + buf->len,
-		    MIN(buf->cap - buf->len, (size_t)FILE_CHUNK));
+		n = read(fd, buf->data + buf->len, MIN(buf->cap - buf->len, (size_t)FILE_CHUNK));
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0) {
@@ -52,8 +50,7 @@ file_read_fd(int fd, const char *path, size_t max, struct buf *buf,
 		buf->len += (size_t)n;
 		if (buf->len - start > max) {
 			buf->len = start;
-			return err_at(diag, ERR_LIMIT, path, 0, 0,
-			    "larger than %zu bytes", max);
+			return err_at(diag, ERR_LIMIT, path, 0, 0, "larger than %zu bytes", max);
 		}
 	}
 }
@@ -72,8 +69,7 @@ file_read(const char *path, size_t max, struct buf *buf, struct diag *diag)
 }
 
 enum err
-file_read_regular(const char *path, size_t max, struct buf *buf,
-    struct diag *diag)
+file_read_regular(const char *path, size_t max, struct buf *buf, struct diag *diag)
 {
 	/* O_NONBLOCK keeps open() and read() from blocking on a FIFO. */
 	int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
@@ -111,9 +107,9 @@ file_check_private(const char *path, struct diag *diag)
 
 	if (stat(path, &st) != 0 || (st.st_mode & (S_IWGRP | S_IRWXO)) == 0)
 		return OK;
-	return err_at(diag, ERR_DENIED, path, 0, 0, "other users can read or "
-	    "modify this secret (mode %03o): run chmod 600 on it (in a Kubernetes "
-	    "volume, set defaultMode: 0440), and replace it if it may have leaked",
+	return err_at(diag, ERR_DENIED, path, 0, 0,
+	    "other users can read or modify this secret (mode %03o): run chmod 600 on it (in a "
+	    "Kubernetes volume, set defaultMode: 0440), and replace it if it may have leaked",
 	    (unsigned)st.st_mode & 0777);
 }
 
@@ -196,8 +192,7 @@ file_sync_dir(const char *path, struct diag *diag)
 }
 
 static enum err
-file_write_temp(const char *temp_path, mode_t mode, const void *p, size_t len,
-    struct diag *diag)
+file_write_temp(const char *temp_path, mode_t mode, const void *p, size_t len, struct diag *diag)
 {
 	enum err e;
 	int fd;
@@ -209,8 +204,7 @@ file_write_temp(const char *temp_path, mode_t mode, const void *p, size_t len,
 	if (fd < 0)
 		return file_fail(diag, temp_path);
 	e = file_write_all(fd, p, len, NULL);
-	if (e != OK || (mode != 0600 && fchmod(fd, mode) != 0) ||
-	    fsync(fd) != 0)
+	if (e != OK || (mode != 0600 && fchmod(fd, mode) != 0) || fsync(fd) != 0)
 		e = file_fail(diag, temp_path);
 	if (close(fd) != 0 && e == OK)
 		e = file_fail(diag, temp_path);
@@ -218,14 +212,12 @@ file_write_temp(const char *temp_path, mode_t mode, const void *p, size_t len,
 }
 
 static enum err
-file_replace(const char *path, mode_t mode, const void *p, size_t len,
-    struct diag *diag)
+file_replace(const char *path, mode_t mode, const void *p, size_t len, struct diag *diag)
 {
 	char temp_path[PATH_MAX], parent[PATH_MAX];
 	enum err e;
 
-	if (snprintf(temp_path, sizeof(temp_path), "%s.new", path) >=
-	    (int)sizeof(temp_path))
+	if (snprintf(temp_path, sizeof(temp_path), "%s.new", path) >= (int)sizeof(temp_path))
 		return err_at(diag, ERR_LIMIT, path, 0, 0, "path too long");
 	IGNORE_RESULT(snprintf(parent, sizeof(parent), "%s", path));
 	e = file_write_temp(temp_path, mode, p, len, diag);
@@ -242,15 +234,13 @@ out:
 }
 
 enum err
-file_write_atomic(const char *path, const void *p, size_t len,
-    struct diag *diag)
+file_write_atomic(const char *path, const void *p, size_t len, struct diag *diag)
 {
 	return file_replace(path, 0600, p, len, diag);
 }
 
 enum err
-file_write_public(const char *path, const void *p, size_t len,
-    struct diag *diag)
+file_write_public(const char *path, const void *p, size_t len, struct diag *diag)
 {
 	return file_replace(path, 0644, p, len, diag);
 }
@@ -262,8 +252,7 @@ file_make_dirs(const char *path, struct diag *diag)
 	size_t i, len = strlen(path);
 
 	if (len == 0 || len >= sizeof(part))
-		return err_at(diag, ERR_LIMIT, path, 0, 0,
-		    "path empty or too long");
+		return err_at(diag, ERR_LIMIT, path, 0, 0, "path empty or too long");
 	for (i = 1; i <= len; i++) {
 		if (path[i] != '/' && path[i] != '\0')
 			continue;
@@ -276,8 +265,7 @@ file_make_dirs(const char *path, struct diag *diag)
 }
 
 static int
-file_remove_one(const char *path, const struct stat *st, int kind,
-    struct FTW *ftw)
+file_remove_one(const char *path, const struct stat *st, int kind, struct FTW *ftw)
 {
 	UNUSED(st);
 	UNUSED(kind);
@@ -288,8 +276,8 @@ file_remove_one(const char *path, const struct stat *st, int kind,
 enum err
 file_remove_tree(const char *path, struct diag *diag)
 {
-	if (nftw(path, file_remove_one, FILE_TREE_FDS,
-	    FTW_DEPTH | FTW_PHYS) != 0 && errno != ENOENT)
+	if (nftw(path, file_remove_one, FILE_TREE_FDS, FTW_DEPTH | FTW_PHYS) != 0 &&
+	    errno != ENOENT)
 		return file_fail(diag, path);
 	return OK;
 }

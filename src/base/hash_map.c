@@ -138,8 +138,7 @@ map_rebuild(struct map *map)
 			map->entries[live++] = map->entries[i];
 	assert(live == map->n);
 	map->n_entries = live;
-	map->entries = mem_realloc(map->entries,
-	    n_slots * 3 / 4 * sizeof(*map->entries));
+	map->entries = mem_realloc(map->entries, n_slots * 3 / 4 * sizeof(*map->entries));
 	mem_free(map->slots);
 	map->slots = mem_calloc(n_slots, sizeof(*map->slots));
 	map->n_slots = n_slots;

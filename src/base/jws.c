@@ -49,8 +49,7 @@ static const struct {
 	[JWS_RSA] = { "RSA", "an RSA key", "crypto/rsa: verification error" },
 	[JWS_PSS] = { "RSA", "an RSA key", "crypto/rsa: verification error" },
 	[JWS_ECDSA] = { "EC", "an ECDSA key", "invalid ECDSA signature" },
-	[JWS_EDDSA] = { "ED25519", "an Ed25519 key",
-	    "invalid EdDSA signature" },
+	[JWS_EDDSA] = { "ED25519", "an Ed25519 key", "invalid EdDSA signature" },
 };
 
 const struct jws_alg *
@@ -65,7 +64,7 @@ jws_alg_find(struct str name)
 /* -- base64url ------------------------------------------------------------- */
 
 static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-    "abcdefghijklmnopqrstuvwxyz0123456789-_";
+			     "abcdefghijklmnopqrstuvwxyz0123456789-_";
 
 void
 jws_encode(struct str bytes, struct buf *out)
@@ -93,8 +92,7 @@ jws_decode(struct str text, struct buf *out)
 	bool ok = text.len % 4 != 1;
 
 	for (size_t i = 0; i < text.len && ok; i++) {
-		const char *digit = memchr(digits, text.p[i],
-		    sizeof(digits) - 1);
+		const char *digit = memchr(digits, text.p[i], sizeof(digits) - 1);
 
 		ok = digit != NULL;
 		word = word << 6 | (unsigned)(ok ? digit - digits : 0);
@@ -162,8 +160,8 @@ has_curve(EVP_PKEY *key, const char *curve)
 
 /* Parses `text` and checks that the key matches the algorithm. */
 static MUST_CHECK enum err
-parse_key(const struct jws_alg *alg, struct str text, bool private_only,
-    struct jws_key *ret, struct diag *diag)
+parse_key(const struct jws_alg *alg, struct str text, bool private_only, struct jws_key *ret,
+    struct diag *diag)
 {
 	EVP_PKEY *key;
 
@@ -177,15 +175,13 @@ parse_key(const struct jws_alg *alg, struct str text, bool private_only,
 	key = read_key(text, private_only);
 
 	if (key == NULL)
-		return err_set(diag, ERR_REFUSED,
-		    "failed to parse PEM block containing the key");
+		return err_set(diag, ERR_REFUSED, "failed to parse PEM block containing the key");
 	if (!EVP_PKEY_is_a(key, kinds[alg->kind].type) ||
 	    (alg->curve != NULL && !has_curve(key, alg->curve))) {
 		EVP_PKEY_free(key);
-		return err_set(diag, ERR_REFUSED,
-		    "wrong key type for %s: %s%s%s is required", alg->name,
-		    kinds[alg->kind].name, alg->curve == NULL ? "" :
-		    " on the curve ", alg->curve == NULL ? "" : alg->curve);
+		return err_set(diag, ERR_REFUSED, "wrong key type for %s: %s%s%s is required",
+		    alg->name, kinds[alg->kind].name, alg->curve == NULL ? "" : " on the curve ",
+		    alg->curve == NULL ? "" : alg->curve);
 	}
 	ret->pkey = key;
 	return OK;
@@ -199,8 +195,8 @@ jws_rsa_is_secure(EVP_PKEY *key)
 	bool ok;
 
 	ok = bits >= JWS_KEY_BITS_MIN && bits <= JWS_KEY_BITS_MAX &&
-	    EVP_PKEY_get_bn_param(key, OSSL_PKEY_PARAM_RSA_E, &e) == 1 &&
-	    BN_is_odd(e) && !BN_is_one(e);
+	    EVP_PKEY_get_bn_param(key, OSSL_PKEY_PARAM_RSA_E, &e) == 1 && BN_is_odd(e) &&
+	    !BN_is_one(e);
 	BN_free(e);
 	return ok;
 }
@@ -212,8 +208,7 @@ is_usable(const struct jws_alg *alg, const struct jws_key *key)
 	const char *type = kinds[alg->kind].type;
 
 	if (type == NULL || key->pkey == NULL)
-		return type == NULL && key->secret.p != NULL &&
-		    key->secret.len <= INT_MAX;
+		return type == NULL && key->secret.p != NULL && key->secret.len <= INT_MAX;
 	return EVP_PKEY_is_a(key->pkey, type) &&
 	    (strcmp(type, "RSA") != 0 || jws_rsa_is_secure(key->pkey));
 }
@@ -222,18 +217,16 @@ is_usable(const struct jws_alg *alg, const struct jws_key *key)
 static EVP_MD_CTX *
 digest_context_new(const struct jws_alg *alg, EVP_PKEY *key, bool verify, int salt)
 {
-	const EVP_MD *md = alg->digest == NULL ? NULL :
-	    EVP_get_digestbyname(alg->digest);
+	const EVP_MD *md = alg->digest == NULL ? NULL : EVP_get_digestbyname(alg->digest);
 	EVP_MD_CTX *ctx = EVP_MD_CTX_new();
 	EVP_PKEY_CTX *pctx = NULL;
 	bool ok;
 
 	assert(ctx != NULL);
 	ok = (verify ? EVP_DigestVerifyInit(ctx, &pctx, md, NULL, key) :
-	    EVP_DigestSignInit(ctx, &pctx, md, NULL, key)) == 1;
+		       EVP_DigestSignInit(ctx, &pctx, md, NULL, key)) == 1;
 	if (ok && alg->kind == JWS_PSS)
-		ok = EVP_PKEY_CTX_set_rsa_padding(pctx,
-		    RSA_PKCS1_PSS_PADDING) == 1 &&
+		ok = EVP_PKEY_CTX_set_rsa_padding(pctx, RSA_PKCS1_PSS_PADDING) == 1 &&
 		    EVP_PKEY_CTX_set_rsa_pss_saltlen(pctx, salt) == 1;
 	if (ok)
 		return ctx;
@@ -265,8 +258,7 @@ from_der(EVP_PKEY *key, struct buf *der, size_t from)
 
 	if (sig == NULL)
 		return false;
-	ok = n <= NUMBER_BYTES_MAX &&
-	    BN_bn2binpad(ECDSA_SIG_get0_r(sig), raw, n) > 0 &&
+	ok = n <= NUMBER_BYTES_MAX && BN_bn2binpad(ECDSA_SIG_get0_r(sig), raw, n) > 0 &&
 	    BN_bn2binpad(ECDSA_SIG_get0_s(sig), raw + n, n) > 0;
 	ECDSA_SIG_free(sig);
 	der->len = from;
@@ -285,16 +277,13 @@ to_der(EVP_PKEY *key, bool lax, struct str raw, struct buf *out)
 	BIGNUM *r, *s;
 	int len;
 
-	if ((!lax && raw.len != 2 * (size_t)number_bytes(key)) ||
-	    raw.len > JWS_KEY_BYTES_MAX)
+	if ((!lax && raw.len != 2 * (size_t)number_bytes(key)) || raw.len > JWS_KEY_BYTES_MAX)
 		return false;
 	sig = ECDSA_SIG_new();
 	r = BN_bin2bn(p, (int)half, NULL);
 	s = BN_bin2bn(p + half, (int)(raw.len - half), NULL);
-	MUST(sig != NULL && r != NULL && s != NULL &&
-	    ECDSA_SIG_set0(sig, r, s) == 1);
-	if (BN_num_bits(r) > NUMBER_BITS_MAX ||
-	    BN_num_bits(s) > NUMBER_BITS_MAX) {
+	MUST(sig != NULL && r != NULL && s != NULL && ECDSA_SIG_set0(sig, r, s) == 1);
+	if (BN_num_bits(r) > NUMBER_BITS_MAX || BN_num_bits(s) > NUMBER_BITS_MAX) {
 		ECDSA_SIG_free(sig);
 		return false;
 	}
@@ -313,24 +302,22 @@ hmac(const struct jws_alg *alg, struct str key, struct str input,
     unsigned char out[EVP_MAX_MD_SIZE], unsigned *ret_len)
 {
 	MUST(HMAC(EVP_get_digestbyname(alg->digest), key.p, (int)key.len,
-	    (const unsigned char *)input.p, input.len, out, ret_len) != NULL);
+		 (const unsigned char *)input.p, input.len, out, ret_len) != NULL);
 }
 
 static bool
-sign(const struct jws_alg *alg, EVP_PKEY *key, struct str input,
-    struct buf *out)
+sign(const struct jws_alg *alg, EVP_PKEY *key, struct str input, struct buf *out)
 {
 	const unsigned char *p = (const unsigned char *)input.p;
-	EVP_MD_CTX *ctx = digest_context_new(alg, key, false,
-	    RSA_PSS_SALTLEN_DIGEST);
+	EVP_MD_CTX *ctx = digest_context_new(alg, key, false, RSA_PSS_SALTLEN_DIGEST);
 	size_t from = out->len, len = 0;
 	bool ok;
 
 	ok = ctx != NULL && EVP_DigestSign(ctx, NULL, &len, p, input.len) == 1;
 	if (ok) {
 		buf_reserve(out, len);
-		ok = EVP_DigestSign(ctx, (unsigned char *)out->data + from,
-		    &len, p, input.len) == 1;
+		ok = EVP_DigestSign(ctx, (unsigned char *)out->data + from, &len, p, input.len) ==
+		    1;
 	}
 	if (ok) {
 		out->len = from + len;
@@ -343,8 +330,8 @@ sign(const struct jws_alg *alg, EVP_PKEY *key, struct str input,
 }
 
 enum err
-jws_sign_with(const struct jws_alg *alg, const struct jws_key *key,
-    struct str input, struct buf *out, struct diag *diag)
+jws_sign_with(const struct jws_alg *alg, const struct jws_key *key, struct str input,
+    struct buf *out, struct diag *diag)
 {
 	unsigned char mac[EVP_MAX_MD_SIZE];
 	bool ok = is_usable(alg, key);
@@ -357,13 +344,11 @@ jws_sign_with(const struct jws_alg *alg, const struct jws_key *key,
 		ok = sign(alg, key->pkey, input, out);
 	}
 	ERR_clear_error();
-	return ok ? OK : err_set(diag, ERR_REFUSED,
-	    "the key cannot sign with %s", alg->name);
+	return ok ? OK : err_set(diag, ERR_REFUSED, "the key cannot sign with %s", alg->name);
 }
 
 static bool
-verify(const struct jws_alg *alg, EVP_PKEY *key, bool lax, struct str input,
-    struct str signature)
+verify(const struct jws_alg *alg, EVP_PKEY *key, bool lax, struct str input, struct str signature)
 {
 	EVP_MD_CTX *ctx = digest_context_new(alg, key, true,
 	    lax ? RSA_PSS_SALTLEN_AUTO : RSA_PSS_SALTLEN_DIGEST);
@@ -374,16 +359,17 @@ verify(const struct jws_alg *alg, EVP_PKEY *key, bool lax, struct str input,
 		ok = to_der(key, lax, signature, &der);
 		signature = buf_str(&der);
 	}
-	ok = ok && EVP_DigestVerify(ctx, (const unsigned char *)signature.p,
-	    signature.len, (const unsigned char *)input.p, input.len) == 1;
+	ok = ok &&
+	    EVP_DigestVerify(ctx, (const unsigned char *)signature.p, signature.len,
+		(const unsigned char *)input.p, input.len) == 1;
 	EVP_MD_CTX_free(ctx);
 	buf_fini(&der);
 	return ok;
 }
 
 bool
-jws_verify_with(const struct jws_alg *alg, const struct jws_key *key, bool lax,
-    struct str input, struct str signature)
+jws_verify_with(const struct jws_alg *alg, const struct jws_key *key, bool lax, struct str input,
+    struct str signature)
 {
 	unsigned char mac[EVP_MAX_MD_SIZE];
 	bool ok = is_usable(alg, key);
@@ -391,8 +377,7 @@ jws_verify_with(const struct jws_alg *alg, const struct jws_key *key, bool lax,
 
 	if (ok && alg->kind == JWS_HMAC) {
 		hmac(alg, key->secret, input, mac, &n);
-		ok = signature.len == n &&
-		    CRYPTO_memcmp(signature.p, mac, n) == 0;
+		ok = signature.len == n && CRYPTO_memcmp(signature.p, mac, n) == 0;
 	} else if (ok) {
 		ok = verify(alg, key->pkey, lax, input, signature);
 	}
@@ -401,8 +386,8 @@ jws_verify_with(const struct jws_alg *alg, const struct jws_key *key, bool lax,
 }
 
 enum err
-jws_sign(const struct jws_alg *alg, struct str text, struct str input,
-    struct buf *out, struct diag *diag)
+jws_sign(const struct jws_alg *alg, struct str text, struct str input, struct buf *out,
+    struct diag *diag)
 {
 	struct jws_key key;
 	enum err e = parse_key(alg, text, true, &key, diag);
@@ -415,8 +400,8 @@ jws_sign(const struct jws_alg *alg, struct str text, struct str input,
 }
 
 enum err
-jws_verify(const struct jws_alg *alg, struct str text, struct str input,
-    struct str signature, struct diag *diag)
+jws_verify(const struct jws_alg *alg, struct str text, struct str input, struct str signature,
+    struct diag *diag)
 {
 	struct jws_key key;
 	enum err e = parse_key(alg, text, false, &key, diag);
@@ -426,6 +411,7 @@ jws_verify(const struct jws_alg *alg, struct str text, struct str input,
 		return e;
 	ok = jws_verify_with(alg, &key, false, input, signature);
 	EVP_PKEY_free(key.pkey);
-	return ok ? OK : err_set(diag, ERR_REFUSED,
-	    "failed to verify JWT signature: %s", kinds[alg->kind].verify_error);
+	return ok ? OK :
+		    err_set(diag, ERR_REFUSED, "failed to verify JWT signature: %s",
+			kinds[alg->kind].verify_error);
 }

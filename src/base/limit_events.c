@@ -8,11 +8,13 @@
 enum { AT_ONCE_S = 120 }; /* Outlasts the pauses between reports and scrapes. */
 
 const struct limit_info limit_infos[LIMIT_ID__COUNT] = {
+/* clang-format off */
 #define LIMIT(ident, value, unit, report, what, why) \
 	{ #ident, LIMIT_REPORT_##report, \
 	    LIMIT_REPORT_##report == LIMIT_REPORT_AT_ONCE ? AT_ONCE_S : LIMIT_GAP_S, \
 	    sizeof(unit) == 1 ? #value " " what : #value " " unit " " what, why ".", \
 	    "Find the clients, agents or objects that cause this load, and reduce it." },
+/* clang-format on */
 #define QUOTA(ident, name, report, recent_s, what, effect, remedy) \
 	{ name, LIMIT_REPORT_##report, recent_s, what, effect, remedy },
 #include "base/resource_limits.def"
@@ -57,8 +59,7 @@ limit_find(struct str name)
 static bool
 is_recent(const struct streak *streak, int64_t now_s)
 {
-	return streak->n_seconds != 0 &&
-	    now_s - streak->last_s <= limit_infos[streak->id].recent_s;
+	return streak->n_seconds != 0 && now_s - streak->last_s <= limit_infos[streak->id].recent_s;
 }
 
 /* Returns the streak of a limit and scope, which may be a new one. */
@@ -128,8 +129,9 @@ limit_events_list(struct arena *arena, struct limit_event **ret_events)
 		bool waits = report == LIMIT_REPORT_SUSTAINED || report == LIMIT_REPORT_NOTICE;
 
 		if (is_recent(s, now_s) && (!waits || s->n_seconds >= LIMIT_SUSTAINED_S))
-			avec_push(arena, &events, ((struct limit_event){ s->id,
-			    str_from_c(arena_strdup(arena, s->scope)) }));
+			avec_push(arena, &events,
+			    ((struct limit_event){
+				s->id, str_from_c(arena_strdup(arena, s->scope)) }));
 	}
 	MUST(pthread_mutex_unlock(&mutex) == 0);
 	*ret_events = events.items;

@@ -99,8 +99,8 @@ plain_len(const char *text, size_t len)
 {
 	size_t n = 0;
 
-	while (n < len && text[n] > ' ' && text[n] <= '~' && text[n] != '"' &&
-	    text[n] != '\\' && text[n] != '=')
+	while (n < len && text[n] > ' ' && text[n] <= '~' && text[n] != '"' && text[n] != '\\' &&
+	    text[n] != '=')
 		n++;
 	return n;
 }
@@ -112,8 +112,7 @@ is_bare(struct str text, bool allow_spaces)
 	uint32_t rune;
 
 	for (size_t i = plain_len(text.p, text.len); i < text.len; i++)
-		if (control_len(text, i, &rune) != 0 ||
-		    strchr("\"\\=", text.p[i]) != NULL ||
+		if (control_len(text, i, &rune) != 0 || strchr("\"\\=", text.p[i]) != NULL ||
 		    (text.p[i] == ' ' && !allow_spaces))
 			return false;
 	return text.len != 0;
@@ -130,8 +129,7 @@ append_token(struct writer *out, struct str text, bool allow_spaces)
 	for (size_t i = 0; i < text.len; i++) {
 		uint32_t rune;
 		size_t n_control = control_len(text, i, &rune);
-		size_t n_plain = plain_len(text.p + i,
-		    MIN(text.len - i, out->size - out->len - 2));
+		size_t n_plain = plain_len(text.p + i, MIN(text.len - i, out->size - out->len - 2));
 		char escape[8] = { text.p[i] };
 
 		if (n_plain != 0 && append(out, str_from(text.p + i, n_plain), 2)) {
@@ -143,8 +141,7 @@ append_token(struct writer *out, struct str text, bool allow_spaces)
 			escape[1] = text.p[i] == '\n' ? 'n' : text.p[i];
 		} else if (n_control != 0) {
 			i += n_control - 1;
-			IGNORE_RESULT(snprintf(escape, sizeof(escape),
-			    "\\u%04x", (uint16_t)rune));
+			IGNORE_RESULT(snprintf(escape, sizeof(escape), "\\u%04x", (uint16_t)rune));
 		}
 		if (!append(out, str_from_c(escape), 2))
 			break;
@@ -217,8 +214,7 @@ log_vformat(char *record, size_t size, const char *fmt, va_list ap)
 	for (unsigned n = 0; *next != '\0' && n < FIELDS_MAX; n++) {
 		struct str key = str_from(next, key_prefix_len(next));
 
-		if ((n == 0 && !append(&out, STR(":"), key.len + 3)) ||
-		    !append(&out, key, 3))
+		if ((n == 0 && !append(&out, STR(":"), key.len + 3)) || !append(&out, key, 3))
 			break;
 		next += key.len;
 		start = MIN(end + (n == 0) + key.len, len); /* The first follows a colon. */
@@ -240,8 +236,7 @@ scan_token(const char *text, bool is_message)
 	size_t i = 1;
 
 	if (text[0] != '"') {
-		i = is_message ? (size_t)(find_message_end(text) - text) :
-		    strcspn(text, " ");
+		i = is_message ? (size_t)(find_message_end(text) - text) : strcspn(text, " ");
 		return is_bare(str_from(text, i), is_message) ? i : 0;
 	}
 	for (; text[i += plain_len(text + i, all.len - i)] != '"'; i++) {
@@ -253,8 +248,7 @@ scan_token(const char *text, bool is_message)
 			continue;
 		i++;
 		if (text[i] != '"' && text[i] != '\\' && text[i] != 'n' &&
-		    (text[i] != 'u' ||
-			strspn(text + i + 1, "0123456789abcdef") < 4))
+		    (text[i] != 'u' || strspn(text + i + 1, "0123456789abcdef") < 4))
 			return 0;
 	}
 	return i + 1;
@@ -265,13 +259,11 @@ static bool
 append_field(struct writer *line, struct str key, struct str token)
 {
 	bool json = line->json;
-	bool needs_quotes = token.p[0] != '"' &&
-	    (json || memchr(token.p, ' ', token.len) != NULL);
+	bool needs_quotes = token.p[0] != '"' && (json || memchr(token.p, ' ', token.len) != NULL);
 	struct str quote = needs_quotes ? STR("\"") : STR("");
-	const char *separator = line->len == 0 ? (json ? "{\"" : "") :
-	    (json ? ",\"" : " ");
-	const struct str parts[] = { str_from_c(separator), key,
-		json ? STR("\":") : STR("="), quote, token, quote };
+	const char *separator = line->len == 0 ? (json ? "{\"" : "") : (json ? ",\"" : " ");
+	const struct str parts[] = { str_from_c(separator), key, json ? STR("\":") : STR("="),
+		quote, token, quote };
 
 	for (size_t i = 0; i < ARRAY_LEN(parts); i++)
 		if (!append(line, parts[i], sizeof("}\n")))
@@ -290,12 +282,10 @@ append_header(struct writer *line, enum log_level level)
 
 	clock_format_rfc3339(ms / 1000 * NS_PER_S, time);
 	len = strlen(time) - 1; /* Overwrite the Z. */
-	IGNORE_RESULT(snprintf(time + len, sizeof(time) - len, ".%03uZ",
-	    (unsigned)(ms % 1000)));
+	IGNORE_RESULT(snprintf(time + len, sizeof(time) - len, ".%03uZ", (unsigned)(ms % 1000)));
 	return append_field(line, STR("time"), str_from_c(time)) &&
 	    append_field(line, STR("level"), str_from_c(level_names[level])) &&
-	    (!line->json || append_field(line, STR("program"),
-		str_from_c(log_state.program)));
+	    (!line->json || append_field(line, STR("program"), str_from_c(log_state.program)));
 }
 
 static void
@@ -316,8 +306,7 @@ write_record(enum log_level level, const char *record)
 	struct writer line = { data, 0, sizeof(data), log_state.format == LOG_JSON };
 	size_t len = scan_token(record, true);
 
-	if (len == 0 || !utf8_valid(str_from_c(record)) ||
-	    !append_header(&line, level) ||
+	if (len == 0 || !utf8_valid(str_from_c(record)) || !append_header(&line, level) ||
 	    !append_field(&line, STR("msg"), str_from(record, len)))
 		return false;
 	record += len + (record[len] == ':');
@@ -349,8 +338,7 @@ should_log(enum log_level level)
 	if (level >= LOG_ERROR || log_state.level == LOG_DEBUG)
 		return true;
 	now = clock_mono_ns() / NS_PER_S;
-	if (now != previous &&
-	    atomic_compare_exchange_strong(&current_second, &previous, now)) {
+	if (now != previous && atomic_compare_exchange_strong(&current_second, &previous, now)) {
 		unsigned n = atomic_exchange(&n_lines, 0);
 
 		if (n > LINES_PER_SECOND_MAX)

@@ -23,8 +23,7 @@ enum log_format { LOG_TEXT, LOG_JSON };
 
 /* Sets the output format and the lowest level that is logged. Call it before
  * starting threads. `program` must stay valid until the process exits. */
-void log_init(const char *program, enum log_format format,
-    enum log_level level);
+void log_init(const char *program, enum log_format format, enum log_level level);
 /* Parses "text" or "json". Returns false for any other name. */
 bool log_format_parse(const char *name, enum log_format *ret_format);
 
@@ -39,8 +38,7 @@ void log_line(enum log_level level, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* Formats a record for log_record(), such as `cannot bind: port=80 error="in
  * use"`. The record is truncated to `size` bytes, which must be at least 16,
  * and stays well-formed. */
-void log_vformat(char *record, size_t size, const char *fmt, va_list ap)
-    PRINTF_LIKE(3, 0);
+void log_vformat(char *record, size_t size, const char *fmt, va_list ap) PRINTF_LIKE(3, 0);
 /* Logs a record from log_vformat(). Text that is not a well-formed record is
  * logged as a message without fields. */
 void log_record(enum log_level level, const char *record);

@@ -28,7 +28,8 @@ static struct {
 	_Atomic uint64_t stalled_at; /* `finished` when a flush last timed out. */
 	_Atomic uint64_t n_dropped;
 	struct sigaction previous[ARRAY_LEN(fatal_signals)];
-} queue = { .lock = PTHREAD_MUTEX_INITIALIZER, .filled = PTHREAD_COND_INITIALIZER,
+} queue = { .lock = PTHREAD_MUTEX_INITIALIZER,
+	.filled = PTHREAD_COND_INITIALIZER,
 	.stalled_at = UINT64_MAX };
 
 /* Writes whole lines of up to PIPE_BUF bytes at a time, so that other writers of the

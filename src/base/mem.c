@@ -86,8 +86,8 @@ static struct {
 static void *
 huge_map(void)
 {
-	char *p = mmap(NULL, 2 * MEM_HUGE, PROT_READ | PROT_WRITE,
-	    MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	char *p = mmap(NULL, 2 * MEM_HUGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1,
+	    0);
 	size_t before;
 
 	if (p == MAP_FAILED)

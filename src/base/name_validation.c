@@ -21,8 +21,8 @@ is_allowed(const char *extra_chars, char c)
 {
 	if (extra_chars[0] == '\0' || is_control(c))
 		return !is_control(c);
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-	    (c >= '0' && c <= '9') || strchr(extra_chars, c) != NULL;
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+	    strchr(extra_chars, c) != NULL;
 }
 
 /* Returns the offset of the first invalid byte, or the length if there is none. */
@@ -44,25 +44,22 @@ name_is_valid(enum name_kind kind, struct str name)
 }
 
 enum err
-name_check(enum name_kind kind, struct str name, const char *label,
-    struct diag *diag)
+name_check(enum name_kind kind, struct str name, const char *label, struct diag *diag)
 {
 	size_t invalid;
 
 	if (name.len == 0)
 		return err_set(diag, ERR_INVAL, "the %s is empty", label);
 	if (name.len > kinds[kind].bytes)
-		return err_set(diag, ERR_INVAL,
-		    "the %s is too long: %zu bytes, the limit is %zu", label,
-		    name.len, kinds[kind].bytes);
+		return err_set(diag, ERR_INVAL, "the %s is too long: %zu bytes, the limit is %zu",
+		    label, name.len, kinds[kind].bytes);
 	invalid = find_invalid(kind, name);
 	if (invalid == name.len)
 		return OK;
 	if (is_control(name.p[invalid])) /* The byte is not printable. */
 		return err_set(diag, ERR_INVAL,
-		    "the %s contains the byte "
-		    "0x%02x: it must contain %s",
-		    label, (unsigned char)name.p[invalid], kinds[kind].description);
-	return err_set(diag, ERR_INVAL, "the %s \"" STR_FMT "\" must contain %s",
-	    label, STR_ARG(name), kinds[kind].description);
+		    "the %s contains the byte 0x%02x: it must contain %s", label,
+		    (unsigned char)name.p[invalid], kinds[kind].description);
+	return err_set(diag, ERR_INVAL, "the %s \"" STR_FMT "\" must contain %s", label,
+	    STR_ARG(name), kinds[kind].description);
 }

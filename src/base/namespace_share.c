@@ -28,14 +28,15 @@ namespace_share_has_room(const struct namespace_share *share, struct str namespa
 {
 	uint64_t own = namespace_share_used(share, namespace);
 
-	return n == 0 || (share->used + n <= share->capacity && (namespace.len == 0 ||
-	    own + n <= fair_share(share->capacity, share->used - own, FAIR_ANY_NUMBER)));
+	return n == 0 ||
+	    (share->used + n <= share->capacity &&
+		(namespace.len == 0 ||
+		    own + n <= fair_share(share->capacity, share->used - own, FAIR_ANY_NUMBER)));
 }
 
 /* The text omits the size of the share, which would reveal what the others use. */
 enum err
-namespace_share_refuse(const struct namespace_share *share, struct str namespace,
-    struct diag *diag)
+namespace_share_refuse(const struct namespace_share *share, struct str namespace, struct diag *diag)
 {
 	char text[DIAG_TEXT_MAX];
 
@@ -43,9 +44,9 @@ namespace_share_refuse(const struct namespace_share *share, struct str namespace
 		IGNORE_RESULT(snprintf(text, sizeof(text), "the limit of %" PRIu64 " %s is reached",
 		    share->capacity, share->resource));
 	else
-		IGNORE_RESULT(snprintf(text, sizeof(text), "namespace " STR_FMT " has used its "
-		    "share of the %" PRIu64 " %s", STR_ARG(namespace), share->capacity,
-		    share->resource));
+		IGNORE_RESULT(snprintf(text, sizeof(text),
+		    "namespace " STR_FMT " has used its share of the %" PRIu64 " %s",
+		    STR_ARG(namespace), share->capacity, share->resource));
 	if (share->observer.fn != NULL)
 		share->observer.fn(share->observer.arg, namespace, text);
 	return err_set(diag, ERR_BUSY, "%s", text);
@@ -55,7 +56,8 @@ enum err
 namespace_share_check(const struct namespace_share *share, struct str namespace, uint64_t n,
     struct diag *diag)
 {
-	return namespace_share_has_room(share, namespace, n) ? OK :
+	return namespace_share_has_room(share, namespace, n) ?
+	    OK :
 	    namespace_share_refuse(share, namespace, diag);
 }
 

@@ -57,8 +57,7 @@ read_bytes(struct proto *proto, struct str *ret)
 {
 	uint64_t len;
 
-	if (!proto_next_number(proto, &len) ||
-	    len > (size_t)(proto->end - proto->p))
+	if (!proto_next_number(proto, &len) || len > (size_t)(proto->end - proto->p))
 		return proto_fail(proto);
 	*ret = str_from((const char *)proto->p, (size_t)len);
 	proto->p += len;

@@ -45,8 +45,7 @@ struct proto_field {
 static inline struct proto
 proto_from(struct str message)
 {
-	const unsigned char *p = (const unsigned char *)(message.p == NULL ?
-	    "" : message.p);
+	const unsigned char *p = (const unsigned char *)(message.p == NULL ? "" : message.p);
 
 	return (struct proto){ p, p + message.len, false };
 }

@@ -15,9 +15,8 @@
 static bool
 is_secret_name(const char *name, size_t len)
 {
-	static const char *const words[] = { "auth", "authorization", "credential",
-		"jwt", "key", "passwd", "password", "secret", "sig", "signature",
-		"token", "webhook" };
+	static const char *const words[] = { "auth", "authorization", "credential", "jwt", "key",
+		"passwd", "password", "secret", "sig", "signature", "token", "webhook" };
 
 	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		size_t n = strlen(words[i]);
@@ -47,7 +46,8 @@ redact_assignment(char *name, const char *end)
 		return false;
 	len = (size_t)(equals - name);
 	return (is_secret_name(name, len) ||
-	    str_find(str_from(name, len), STR(".headers."), 0) >= 0) && mask(equals + 1, end);
+		   str_find(str_from(name, len), STR(".headers."), 0) >= 0) &&
+	    mask(equals + 1, end);
 }
 
 bool

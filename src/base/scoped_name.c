@@ -29,7 +29,8 @@ scoped_name_namespace(struct str name)
 	size_t n_slashes = count_slashes(name);
 
 	return n_slashes < 2 ? STR("") :
-	    n_slashes == 2 ? region_key_region(name) : region_key_namespace(name);
+	    n_slashes == 2   ? region_key_region(name) :
+			       region_key_namespace(name);
 }
 
 struct str

@@ -20,8 +20,7 @@ sha256_bytes(const void *p, size_t len, unsigned char out[SHA256_SIZE])
 {
 	struct sha256 sha;
 
-	MUST(SHA256_Init(&sha.ctx) == 1 &&
-	    SHA256_Update(&sha.ctx, p, len) == 1 &&
+	MUST(SHA256_Init(&sha.ctx) == 1 && SHA256_Update(&sha.ctx, p, len) == 1 &&
 	    SHA256_Final(out, &sha.ctx) == 1);
 }
 

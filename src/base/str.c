@@ -43,16 +43,14 @@ str_ends_with(struct str s, struct str suffix)
 bool
 str_is_below(struct str path, struct str folder)
 {
-	return path.len > folder.len && path.p[folder.len] == '/' &&
-	    str_starts_with(path, folder);
+	return path.len > folder.len && path.p[folder.len] == '/' && str_starts_with(path, folder);
 }
 
 bool
 str_is_identifier(struct str s)
 {
 	/* Bitmap of identifier characters: digits, letters and the underscore. */
-	static const uint64_t identifier_chars[4] = { 0x03ff000000000000,
-		0x07fffffe87fffffe };
+	static const uint64_t identifier_chars[4] = { 0x03ff000000000000, 0x07fffffe87fffffe };
 	uint64_t all = 1;
 
 	for (size_t i = 0; i < s.len; i++) {
@@ -94,9 +92,8 @@ str_find(struct str s, struct str needle, size_t from)
 		return -1; /* An empty slice may have a NULL pointer. */
 	/* Prefer memchr(): sanitizers check the whole remainder on every
 	 * memmem() call. */
-	hit = needle.len == 1 ?
-	    memchr(s.p + from, needle.p[0], s.len - from) :
-	    memmem(s.p + from, s.len - from, needle.p, needle.len);
+	hit = needle.len == 1 ? memchr(s.p + from, needle.p[0], s.len - from) :
+				memmem(s.p + from, s.len - from, needle.p, needle.len);
 	return hit == NULL ? -1 : hit - s.p;
 }
 
@@ -115,8 +112,7 @@ str_distance(struct str a, struct str b)
 		for (size_t k = 1; k <= b.len; k++) {
 			row[k] = MIN(MIN(last[k], row[k - 1]) + 1,
 			    last[k - 1] + (a.p[i - 1] != b.p[k - 1]));
-			if (i > 1 && k > 1 && a.p[i - 1] == b.p[k - 2] &&
-			    a.p[i - 2] == b.p[k - 1])
+			if (i > 1 && k > 1 && a.p[i - 1] == b.p[k - 2] && a.p[i - 2] == b.p[k - 1])
 				row[k] = MIN(row[k], older[k - 2] + 1);
 		}
 		next = older;
@@ -174,8 +170,7 @@ buf_vprintf(struct buf *buf, const char *fmt, va_list ap)
 	assert(len >= 0);
 	if ((size_t)len >= room) {
 		buf_reserve(buf, (size_t)len + 1);
-		IGNORE_RESULT(vsnprintf(buf->data + buf->len, (size_t)len + 1, fmt,
-		    again));
+		IGNORE_RESULT(vsnprintf(buf->data + buf->len, (size_t)len + 1, fmt, again));
 	}
 	buf->len += (size_t)len;
 	va_end(again);

@@ -104,8 +104,7 @@ void buf_add_c(struct buf *buf, const char *s);
 void buf_printf(struct buf *buf, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 /* Appends formatted text from a va_list. */
-void buf_vprintf(struct buf *buf, const char *fmt, va_list ap)
-    PRINTF_LIKE(2, 0);
+void buf_vprintf(struct buf *buf, const char *fmt, va_list ap) PRINTF_LIKE(2, 0);
 /* Returns the contents as a C string, valid until the buffer changes. */
 const char *buf_cstr(struct buf *buf);
 /* Returns the NUL-terminated contents and empties the buffer. The caller frees

@@ -32,8 +32,7 @@ static const struct {
 	const char *labels;
 	const char *help;
 } metric_table[METRIC__COUNT] = {
-#define X(id, name, type, labels, help) \
-	[METRIC_##id] = { name, METRIC_TYPE_##type, labels, help },
+#define X(id, name, type, labels, help) [METRIC_##id] = { name, METRIC_TYPE_##type, labels, help },
 #include "base/telemetry.def"
 #undef X
 };
@@ -48,8 +47,8 @@ static const struct {
 	[METRIC_HISTOGRAM] = { "histogram", "" },
 };
 
-const double metric_bounds[METRIC_BOUNDS] = { 0.0001, 0.00025, 0.0005, 0.001,
-	0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10 };
+const double metric_bounds[METRIC_BOUNDS] = { 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01,
+	0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10 };
 
 /* A value, followed by its key in the map: the rendered label text that /metrics prints. */
 struct series {
@@ -118,8 +117,8 @@ next_label(const char **labels)
 
 /* Renders the labels of a series into the scratch key. */
 static struct str
-series_key(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2, const char *state)
+series_key(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2,
+    const char *state)
 {
 	const char *values[METRIC_LABELS_MAX] = { label1, label2 };
 	const char *labels = metric_table[id].labels;
@@ -132,8 +131,7 @@ series_key(struct metrics *metrics, enum metric_id id, const char *label1,
 		add_label(&metrics->key, name, values[i]);
 	}
 	if (state != NULL)
-		add_label(&metrics->key, str_from_c(metric_table[id].name),
-		    state);
+		add_label(&metrics->key, str_from_c(metric_table[id].name), state);
 	return buf_str(&metrics->key);
 }
 
@@ -162,29 +160,27 @@ series_get_or_create(struct metrics *metrics, enum metric_id id, const char *lab
 }
 
 static double *
-series_value(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2, const char *state)
+series_value(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2,
+    const char *state)
 {
 	static double dropped;
-	struct series *series = series_get_or_create(metrics, id, label1,
-	    label2, state);
+	struct series *series = series_get_or_create(metrics, id, label1, label2, state);
 
 	return series == NULL ? &dropped : &series->value;
 }
 
 void
-metric_add(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2, double delta)
+metric_add(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2,
+    double delta)
 {
 	*series_value(metrics, id, label1, label2, NULL) += delta;
 }
 
 void
-metric_time(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2, int64_t ns)
+metric_time(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2,
+    int64_t ns)
 {
-	struct series *series = series_get_or_create(metrics, id, label1,
-	    label2, NULL);
+	struct series *series = series_get_or_create(metrics, id, label1, label2, NULL);
 	double seconds = (double)ns / NS_PER_S;
 	size_t i = 0;
 
@@ -198,8 +194,8 @@ metric_time(struct metrics *metrics, enum metric_id id, const char *label1,
 }
 
 void
-metric_set(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2, double value)
+metric_set(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2,
+    double value)
 {
 	*series_value(metrics, id, label1, label2, NULL) = value;
 }
@@ -216,11 +212,9 @@ series_remove(struct metrics *metrics, enum metric_id id, struct str key)
 }
 
 void
-metric_remove(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2)
+metric_remove(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2)
 {
-	series_remove(metrics, id,
-	    series_key(metrics, id, label1, label2, NULL));
+	series_remove(metrics, id, series_key(metrics, id, label1, label2, NULL));
 }
 
 void
@@ -249,16 +243,13 @@ metric_state(struct metrics *metrics, enum metric_id id, const char *label,
 {
 	assert(metric_table[id].type == METRIC_STATESET);
 	for (; current == NULL && *states != NULL; states++)
-		series_remove(metrics, id,
-		    series_key(metrics, id, label, NULL, *states));
+		series_remove(metrics, id, series_key(metrics, id, label, NULL, *states));
 	for (; *states != NULL; states++)
-		*series_value(metrics, id, label, NULL,
-		    *states) = strcmp(*states, current) == 0;
+		*series_value(metrics, id, label, NULL, *states) = strcmp(*states, current) == 0;
 }
 
 void
-metric_remove_by_label(struct metrics *metrics, enum metric_id id,
-    const char *label1)
+metric_remove_by_label(struct metrics *metrics, enum metric_id id, const char *label1)
 {
 	const char *labels = metric_table[id].labels;
 	struct map_entry *e;
@@ -271,25 +262,22 @@ metric_remove_by_label(struct metrics *metrics, enum metric_id id,
 }
 
 double
-metric_value(const struct metrics *metrics, enum metric_id id,
-    const char *label1, const char *label2)
+metric_value(const struct metrics *metrics, enum metric_id id, const char *label1,
+    const char *label2)
 {
 	struct metrics scratch = { 0 };
 	struct series *series;
 
-	series = map_get(&metrics->series[id],
-	    series_key(&scratch, id, label1, label2, NULL));
+	series = map_get(&metrics->series[id], series_key(&scratch, id, label1, label2, NULL));
 	buf_fini(&scratch.key);
 	return series == NULL ? 0 : series->value;
 }
 
 bool
-metric_next(const struct metrics *metrics, struct metric_iter *at,
-    struct metric_series *ret)
+metric_next(const struct metrics *metrics, struct metric_iter *at, struct metric_series *ret)
 {
 	for (; at->id < METRIC__COUNT; at->id++, at->i = 0) {
-		const struct map_entry *e = map_next(&metrics->series[at->id],
-		    &at->i);
+		const struct map_entry *e = map_next(&metrics->series[at->id], &at->i);
 		enum metric_type type = metric_table[at->id].type;
 		const struct series *series;
 
@@ -304,8 +292,7 @@ metric_next(const struct metrics *metrics, struct metric_iter *at,
 			.labels = e->key,
 			.since_ns = series->since_ns,
 			.value = series->value,
-			.counts = type == METRIC_HISTOGRAM ? series->counts :
-							     NULL,
+			.counts = type == METRIC_HISTOGRAM ? series->counts : NULL,
 		};
 		return true;
 	}
@@ -335,8 +322,8 @@ render_value(double value, struct buf *out)
 }
 
 static void
-render_sample(const char *name, const char *suffix, struct str labels,
-    double value, struct buf *out)
+render_sample(const char *name, const char *suffix, struct str labels, double value,
+    struct buf *out)
 {
 	buf_add_c(out, name);
 	buf_add_c(out, suffix);
@@ -352,8 +339,7 @@ render_sample(const char *name, const char *suffix, struct str labels,
 
 /* Renders a histogram with cumulative bucket counts. */
 static void
-render_histogram(const char *name, struct str labels, const struct series *series,
-    struct buf *out)
+render_histogram(const char *name, struct str labels, const struct series *series, struct buf *out)
 {
 	struct buf all = { 0 };
 	uint64_t n = 0;
@@ -365,8 +351,7 @@ render_histogram(const char *name, struct str labels, const struct series *serie
 		buf_add_c(&all, labels.len == 0 ? "le=\"" : ",le=\"");
 		if (i < METRIC_BOUNDS)
 			buf_printf(&all, "%g%s\"", metric_bounds[i],
-			    metric_bounds[i] == floor(metric_bounds[i]) ? ".0" :
-									  "");
+			    metric_bounds[i] == floor(metric_bounds[i]) ? ".0" : "");
 		else
 			buf_add_c(&all, "+Inf\"");
 		render_sample(name, "_bucket", buf_str(&all), (double)n, out);
@@ -384,8 +369,7 @@ metrics_render(const struct metrics *metrics, struct buf *out)
 
 void
 metrics_render_filtered(const struct metrics *metrics,
-    bool (*keep)(const void *ctx, struct str labels), const void *ctx,
-    struct buf *out)
+    bool (*keep)(const void *ctx, struct str labels), const void *ctx, struct buf *out)
 {
 	struct map_entry *e;
 	size_t id, i;
@@ -396,8 +380,8 @@ metrics_render_filtered(const struct metrics *metrics,
 
 		if (metrics->series[id].n == 0)
 			continue;
-		buf_printf(out, "# TYPE %s %s\n# HELP %s %s\n", name,
-		    metric_types[type].name, name, metric_table[id].help);
+		buf_printf(out, "# TYPE %s %s\n# HELP %s %s\n", name, metric_types[type].name, name,
+		    metric_table[id].help);
 		for (i = 0; (e = map_next(&metrics->series[id], &i)) != NULL;) {
 			const struct series *series = e->data;
 
@@ -406,8 +390,8 @@ metrics_render_filtered(const struct metrics *metrics,
 			if (type == METRIC_HISTOGRAM)
 				render_histogram(name, e->key, series, out);
 			else
-				render_sample(name, metric_types[type].suffix,
-				    e->key, series->value, out);
+				render_sample(name, metric_types[type].suffix, e->key,
+				    series->value, out);
 		}
 	}
 	buf_add_c(out, "# EOF\n");

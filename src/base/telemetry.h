@@ -33,26 +33,25 @@ void metrics_free(struct metrics *metrics); /* Accepts NULL. */
 
 /* Adds `delta` to a series, creating it if needed. Label values are given in
  * table order and are copied; pass NULL for unused labels. */
-void metric_add(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2, double delta);
+void metric_add(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2,
+    double delta);
 /* Records a duration in a histogram. */
-void metric_time(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2, int64_t ns);
+void metric_time(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2,
+    int64_t ns);
 
 /* Sets the value of a series, creating it if needed. */
-void metric_set(struct metrics *metrics, enum metric_id id, const char *label1,
-    const char *label2, double value);
+void metric_set(struct metrics *metrics, enum metric_id id, const char *label1, const char *label2,
+    double value);
 /* Sets a state set: the series for `current` becomes 1 and the other `states`
  * (a NULL-terminated list) become 0. A NULL `current` removes them all. */
 void metric_state(struct metrics *metrics, enum metric_id id, const char *label,
     const char *const *states, const char *current);
 /* Removes all series whose first label is `label1`, for example when an object
  * is deleted. */
-void metric_remove_by_label(struct metrics *metrics, enum metric_id id,
-    const char *label1);
+void metric_remove_by_label(struct metrics *metrics, enum metric_id id, const char *label1);
 /* Removes one series. */
-void metric_remove(struct metrics *metrics, enum metric_id id,
-    const char *label1, const char *label2);
+void metric_remove(struct metrics *metrics, enum metric_id id, const char *label1,
+    const char *label2);
 
 /* Removes all series of a metric. */
 void metric_clear(struct metrics *metrics, enum metric_id id);
@@ -60,12 +59,14 @@ void metric_clear(struct metrics *metrics, enum metric_id id);
 const char *metric_name(enum metric_id id);
 /* Returns the value of a series (the sum, for a histogram), or 0 if it does not
  * exist. */
-double metric_value(const struct metrics *metrics, enum metric_id id,
-    const char *label1, const char *label2);
+double metric_value(const struct metrics *metrics, enum metric_id id, const char *label1,
+    const char *label2);
 
 /* Iterator over all series, in table order and then creation order. Modifying
  * the registry between calls can skip or repeat a series. */
-struct metric_iter { size_t id, i; }; /* Start with { 0 }. */
+struct metric_iter {
+	size_t id, i;
+}; /* Start with { 0 }. */
 struct metric_series {
 	const char *name, *suffix, *help; /* borrowed from the table */
 	bool is_counter; /* true for a counter */
@@ -76,8 +77,7 @@ struct metric_series {
 };
 
 /* Stores the next series in `ret`, or returns false at the end. */
-bool metric_next(const struct metrics *metrics, struct metric_iter *at,
-    struct metric_series *ret);
+bool metric_next(const struct metrics *metrics, struct metric_iter *at, struct metric_series *ret);
 
 /* Appends all series in the OpenMetrics text format, including "# EOF". */
 void metrics_render(const struct metrics *metrics, struct buf *out);
@@ -85,7 +85,5 @@ void metrics_render(const struct metrics *metrics, struct buf *out);
 /* Renders like metrics_render(), but only the series that `keep` accepts. It gets
  * the rendered labels, such as a="1",b="2", and may be NULL. */
 void metrics_render_filtered(const struct metrics *metrics,
-    bool (*keep)(const void *ctx, struct str labels), const void *ctx,
-    struct buf *out);
-#define METRICS_CONTENT_TYPE \
-	"application/openmetrics-text; version=1.0.0; charset=utf-8"
+    bool (*keep)(const void *ctx, struct str labels), const void *ctx, struct buf *out);
+#define METRICS_CONTENT_TYPE "application/openmetrics-text; version=1.0.0; charset=utf-8"

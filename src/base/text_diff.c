@@ -48,8 +48,7 @@ part(struct runes text, size_t from, size_t to)
 static bool
 runes_equal(struct runes a, struct runes b)
 {
-	return a.n == b.n &&
-	    (a.n == 0 || memcmp(a.p, b.p, a.n * sizeof(*a.p)) == 0);
+	return a.n == b.n && (a.n == 0 || memcmp(a.p, b.p, a.n * sizeof(*a.p)) == 0);
 }
 
 static size_t
@@ -85,8 +84,7 @@ find(struct differ *d, struct runes text, struct runes needle, size_t from)
 }
 
 static void
-push(struct differ *d, struct edits *edits, enum edit_kind kind,
-    struct runes text)
+push(struct differ *d, struct edits *edits, enum edit_kind kind, struct runes text)
 {
 	avec_push(d->arena, edits, ((struct edit){ kind, text }));
 }
@@ -104,15 +102,14 @@ static void
 remove_at(struct edits *edits, size_t i)
 {
 	edits->n--;
-	memmove(edits->items + i, edits->items + i + 1,
-	    (edits->n - i) * sizeof(*edits->items));
+	memmove(edits->items + i, edits->items + i + 1, (edits->n - i) * sizeof(*edits->items));
 }
 
 /* Appends one deletion and one insertion, moving their common prefix and suffix
  * into the neighboring equalities. */
 static void
-join_run(struct differ *d, struct edits *out, struct edit *deleted,
-    struct edit *inserted, struct edit *next)
+join_run(struct differ *d, struct edits *out, struct edit *deleted, struct edit *inserted,
+    struct edit *next)
 {
 	size_t n;
 
@@ -179,8 +176,7 @@ join(struct differ *d, const struct edits *edits)
 static bool
 ends_with(struct runes text, struct runes end)
 {
-	return text.n >= end.n &&
-	    runes_equal(part(text, text.n - end.n, text.n), end);
+	return text.n >= end.n && runes_equal(part(text, text.n - end.n, text.n), end);
 }
 
 static bool
@@ -263,8 +259,7 @@ middle_at(struct differ *d, struct runes l, struct runes s, size_t at)
 
 		d->steps += ahead + back;
 		if (ahead + back > best.n)
-			best = (struct middle){ at - back, j - back,
-				ahead + back };
+			best = (struct middle){ at - back, j - back, ahead + back };
 	}
 	if (best.n * 2 < l.n)
 		best.n = 0;
@@ -286,12 +281,10 @@ half_match(struct differ *d, struct runes l, struct runes s)
 /* Diffs the parts before and after a common substring of `n` runes at offsets
  * `n_a` and `n_b`. */
 static struct edits
-split_compare(struct differ *d, struct runes a, size_t n_a, struct runes b,
-    size_t n_b, size_t n)
+split_compare(struct differ *d, struct runes a, size_t n_a, struct runes b, size_t n_b, size_t n)
 {
 	struct edits edits = compare(d, part(a, 0, n_a), part(b, 0, n_b));
-	struct edits rest = compare(d, part(a, n_a + n, a.n),
-	    part(b, n_b + n, b.n));
+	struct edits rest = compare(d, part(a, n_a + n, a.n), part(b, n_b + n, b.n));
 
 	if (n > 0)
 		push(d, &edits, EDIT_EQUAL, part(a, n_a, n_a + n));
@@ -322,17 +315,14 @@ rune_at(struct runes text, ptrdiff_t i, bool reverse)
 
 /* Returns the furthest x on diagonal `k` with `d` edits. */
 static ptrdiff_t
-advance(const struct search *s, const struct front *front, ptrdiff_t d,
-    ptrdiff_t k)
+advance(const struct search *s, const struct front *front, ptrdiff_t d, ptrdiff_t k)
 {
 	const ptrdiff_t *at = front->v + s->offset + k;
-	ptrdiff_t x = k == -d || (k != d && at[-1] < at[1]) ? at[1] :
-							     at[-1] + 1;
+	ptrdiff_t x = k == -d || (k != d && at[-1] < at[1]) ? at[1] : at[-1] + 1;
 	ptrdiff_t y = x - k;
 
 	while (x < s->n_a && y < s->n_b &&
-	    rune_at(s->a, x, front->reverse) ==
-	    rune_at(s->b, y, front->reverse))
+	    rune_at(s->a, x, front->reverse) == rune_at(s->b, y, front->reverse))
 		x++, y++;
 	return x;
 }
@@ -344,8 +334,7 @@ meets(struct search *s, const struct front *front, ptrdiff_t k, ptrdiff_t x)
 	const struct front *other = &s->fronts[front->reverse ? 0 : 1];
 	ptrdiff_t at = s->offset + s->delta - k;
 
-	if (at < 0 || at >= s->length || other->v[at] == -1 ||
-	    x + other->v[at] < s->n_a)
+	if (at < 0 || at >= s->length || other->v[at] == -1 || x + other->v[at] < s->n_a)
 		return false;
 	s->x = front->reverse ? other->v[at] : x;
 	s->y = front->reverse ? s->offset + s->x - at : x - k;
@@ -380,16 +369,19 @@ static struct edits
 bisect(struct differ *differ, struct runes a, struct runes b)
 {
 	ptrdiff_t max = (ptrdiff_t)(a.n + b.n + 1) / 2;
-	struct search s = { .a = a, .b = b, .n_a = (ptrdiff_t)a.n,
-		.n_b = (ptrdiff_t)b.n, .offset = max, .length = 2 * max };
+	struct search s = { .a = a,
+		.b = b,
+		.n_a = (ptrdiff_t)a.n,
+		.n_b = (ptrdiff_t)b.n,
+		.offset = max,
+		.length = 2 * max };
 
 	s.delta = s.n_a - s.n_b;
 	for (size_t i = 0; i < 2; i++) {
 		struct front *front = &s.fronts[i];
 
 		front->reverse = i == 1;
-		front->v = arena_array(differ->arena, (size_t)s.length + 2,
-		    sizeof(*front->v));
+		front->v = arena_array(differ->arena, (size_t)s.length + 2, sizeof(*front->v));
 		for (ptrdiff_t k = 0; k < s.length + 2; k++)
 			front->v[k] = -1;
 		front->v[s.offset + 1] = 0;
@@ -397,10 +389,8 @@ bisect(struct differ *differ, struct runes a, struct runes b)
 	for (ptrdiff_t d = 0; d < max; d++) {
 		if (differ->steps > DIFF_STEPS_MAX)
 			break;
-		if (step(differ, &s, &s.fronts[0], d) ||
-		    step(differ, &s, &s.fronts[1], d))
-			return split_compare(differ, a, (size_t)s.x, b, (size_t)s.y,
-			    0);
+		if (step(differ, &s, &s.fronts[0], d) || step(differ, &s, &s.fronts[1], d))
+			return split_compare(differ, a, (size_t)s.x, b, (size_t)s.y, 0);
 	}
 	return replaced(differ, a, b);
 }
@@ -432,9 +422,8 @@ compare_middle(struct differ *d, struct runes a, struct runes b)
 	middle = half_match(d, l, s);
 	if (middle.n == 0)
 		return bisect(d, a, b);
-	return shrinks ?
-	    split_compare(d, a, middle.in_long, b, middle.in_short, middle.n) :
-	    split_compare(d, a, middle.in_short, b, middle.in_long, middle.n);
+	return shrinks ? split_compare(d, a, middle.in_long, b, middle.in_short, middle.n) :
+			 split_compare(d, a, middle.in_short, b, middle.in_long, middle.n);
 }
 
 static struct edits
@@ -452,10 +441,8 @@ compare(struct differ *d, struct runes a, struct runes b)
 	suffix = common_suffix(part(a, before, a.n), part(b, before, b.n));
 	d->depth++;
 	inner = d->depth > DIFF_DEPTH_MAX || d->steps > DIFF_STEPS_MAX ?
-	    replaced(d, part(a, before, a.n - suffix),
-		part(b, before, b.n - suffix)) :
-	    compare_middle(d, part(a, before, a.n - suffix),
-		part(b, before, b.n - suffix));
+	    replaced(d, part(a, before, a.n - suffix), part(b, before, b.n - suffix)) :
+	    compare_middle(d, part(a, before, a.n - suffix), part(b, before, b.n - suffix));
 	d->depth--;
 	append(d, &edits, &inner);
 	if (suffix > 0)
@@ -539,8 +526,7 @@ intern_lines(struct lines *lines, struct str text)
 		if (index == 0) {
 			avec_push(lines->arena, &lines->all, line);
 			index = lines->all.n;
-			IGNORE_RESULT(map_put(&lines->indexes, line,
-				    (void *)(uintptr_t)index));
+			IGNORE_RESULT(map_put(&lines->indexes, line, (void *)(uintptr_t)index));
 		}
 		avec_push(lines->arena, &runes, (uint32_t)index - 1);
 		text = str_from(text.p + len, text.len - len);
@@ -557,8 +543,7 @@ add_lines(struct lines *lines, const struct edit *edit)
 
 	for (size_t i = 0; i < edit->text.n; i++)
 		avec_push(lines->arena, &lines->output,
-		    ((struct output_line){ signs[edit->kind],
-			edit->kind != EDIT_EQUAL,
+		    ((struct output_line){ signs[edit->kind], edit->kind != EDIT_EQUAL,
 			lines->all.items[edit->text.p[i]] }));
 }
 
@@ -571,16 +556,14 @@ mark_context(struct lines *lines)
 	for (size_t i = 0; i < n; i++) {
 		if (lines->output.items[i].sign == ' ')
 			continue;
-		for (size_t k = i - MIN(i, (size_t)CONTEXT);
-		     k < MIN(i + CONTEXT + 1, n); k++)
+		for (size_t k = i - MIN(i, (size_t)CONTEXT); k < MIN(i + CONTEXT + 1, n); k++)
 			lines->output.items[k].shown = true;
 	}
 }
 
 /* Appends the hunk that starts at line `i` and returns its end. */
 static size_t
-add_hunk(const struct lines *lines, size_t i, size_t before, size_t after,
-    struct buf *out)
+add_hunk(const struct lines *lines, size_t i, size_t before, size_t after, struct buf *out)
 {
 	const struct output_line *output = lines->output.items;
 	size_t n_before = 0, n_after = 0, end = i;
@@ -589,8 +572,8 @@ add_hunk(const struct lines *lines, size_t i, size_t before, size_t after,
 		n_before += output[end].sign != '+';
 		n_after += output[end].sign != '-';
 	}
-	buf_printf(out, "@@ -%zu,%zu +%zu,%zu @@\n", before + (n_before != 0),
-	    n_before, after + (n_after != 0), n_after);
+	buf_printf(out, "@@ -%zu,%zu +%zu,%zu @@\n", before + (n_before != 0), n_before,
+	    after + (n_after != 0), n_after);
 	for (; i < end; i++) {
 		struct str text = output[i].text;
 
@@ -617,9 +600,7 @@ diff_lines(struct str before, struct str after, struct buf *out)
 	mark_context(&lines);
 	while (i < lines.output.n) {
 		const struct output_line *output = lines.output.items;
-		size_t end = output[i].shown ?
-		    add_hunk(&lines, i, n_before, n_after, out) :
-		    i + 1;
+		size_t end = output[i].shown ? add_hunk(&lines, i, n_before, n_after, out) : i + 1;
 
 		for (; i < end; i++) {
 			n_before += output[i].sign != '+';

@@ -58,8 +58,8 @@ days_from_date(int64_t year, unsigned month, int64_t day)
 	era = (y >= 0 ? y : y - 399) / 400;
 	year_of_era = y - era * 400;
 	day_of_year = (153 * ((int64_t)month + (month > 2 ? -3 : 9)) + 2) / 5;
-	return era * 146097 + year_of_era * 365 + year_of_era / 4 -
-	    year_of_era / 100 + day_of_year + day - 1 - 719468;
+	return era * 146097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 +
+	    day_of_year + day - 1 - 719468;
 }
 
 struct tz_date
@@ -119,8 +119,7 @@ scan_name(struct scan *s, char out[TZ_ABBREV_MAX])
 	while (s->p < s->end && n < TZ_ABBREV_MAX - 1) {
 		char c = *s->p;
 
-		if (quoted ? c == '>' : !((c >= 'A' && c <= 'Z') ||
-		    (c >= 'a' && c <= 'z')))
+		if (quoted ? c == '>' : !((c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z')))
 			break;
 		out[n++] = c;
 		s->p++;
@@ -159,9 +158,8 @@ scan_change(struct scan *s, struct tz_change *ret)
 		return false;
 	if (scan_char(s, 'M')) {
 		c.kind = CHANGE_MONTH;
-		if (!scan_int(s, 12, &c.month) || !scan_char(s, '.') ||
-		    !scan_int(s, 5, &c.week) || !scan_char(s, '.') ||
-		    !scan_int(s, 6, &c.day) || c.month == 0 || c.week == 0)
+		if (!scan_int(s, 12, &c.month) || !scan_char(s, '.') || !scan_int(s, 5, &c.week) ||
+		    !scan_char(s, '.') || !scan_int(s, 6, &c.day) || c.month == 0 || c.week == 0)
 			return false;
 	} else {
 		c.kind = scan_char(s, 'J') ? CHANGE_JULIAN : CHANGE_DAY;
@@ -194,8 +192,7 @@ parse_rule(struct tz *tz, struct str text)
 			return false;
 		tz->dst.seconds = -tz->dst.seconds;
 	}
-	return scan_change(&s, &tz->dst_start) &&
-	    scan_change(&s, &tz->dst_end) && s.p == s.end;
+	return scan_change(&s, &tz->dst_start) && scan_change(&s, &tz->dst_end) && s.p == s.end;
 }
 
 /* Returns the day of the transition in `year`, as days since 1970. */
@@ -216,7 +213,7 @@ change_day(const struct tz_change *c, int64_t year)
 	}
 	first = days_from_date(year, (unsigned)c->month, 1);
 	next = c->month == 12 ? days_from_date(year + 1, 1, 1) :
-	    days_from_date(year, (unsigned)c->month + 1, 1);
+				days_from_date(year, (unsigned)c->month + 1, 1);
 	weekday = (int)(((first + 4) % 7 + 7) % 7); /* Day 0 was a Thursday. */
 	day = first + (c->day - weekday + 7) % 7 + 7 * (c->week - 1);
 	return day < next ? day : day - 7;
@@ -232,10 +229,9 @@ rule_at(const struct tz *tz, int64_t t)
 		return &tz->std;
 	days = local / DAY_S - (local % DAY_S < 0);
 	date = date_from_days(days);
-	start = change_day(&tz->dst_start, date.year) * DAY_S +
-	    tz->dst_start.time_s - tz->std.seconds;
-	end = change_day(&tz->dst_end, date.year) * DAY_S + tz->dst_end.time_s -
-	    tz->dst.seconds;
+	start = change_day(&tz->dst_start, date.year) * DAY_S + tz->dst_start.time_s -
+	    tz->std.seconds;
+	end = change_day(&tz->dst_end, date.year) * DAY_S + tz->dst_end.time_s - tz->dst.seconds;
 	if (start < end)
 		return t >= start && t < end ? &tz->dst : &tz->std;
 	return t >= end && t < start ? &tz->std : &tz->dst;
@@ -294,9 +290,8 @@ read_header(struct bytes *b, struct header *ret)
 	ret->time = (uint32_t)big_endian(p + 32, 4);
 	ret->type = (uint32_t)big_endian(p + 36, 4);
 	ret->chars = (uint32_t)big_endian(p + 40, 4);
-	return ret->type > 0 && ret->type <= TYPES_MAX &&
-	    ret->time <= TZ_FILE_MAX && ret->leap <= TZ_FILE_MAX &&
-	    ret->chars <= TZ_FILE_MAX && ret->isut <= TZ_FILE_MAX &&
+	return ret->type > 0 && ret->type <= TYPES_MAX && ret->time <= TZ_FILE_MAX &&
+	    ret->leap <= TZ_FILE_MAX && ret->chars <= TZ_FILE_MAX && ret->isut <= TZ_FILE_MAX &&
 	    ret->isstd <= TZ_FILE_MAX;
 }
 
@@ -304,13 +299,12 @@ read_header(struct bytes *b, struct header *ret)
 static size_t
 block_size(const struct header *h, size_t width)
 {
-	return h->time * (width + 1) + h->type * 6 + h->chars +
-	    h->leap * (width + 4) + h->isstd + h->isut;
+	return h->time * (width + 1) + h->type * 6 + h->chars + h->leap * (width + 4) + h->isstd +
+	    h->isut;
 }
 
 static bool
-read_types(struct tz *tz, const unsigned char *p, const char *chars,
-    size_t n_chars)
+read_types(struct tz *tz, const unsigned char *p, const char *chars, size_t n_chars)
 {
 	size_t i, at, len;
 
@@ -318,8 +312,7 @@ read_types(struct tz *tz, const unsigned char *p, const char *chars,
 		tz->types[i].seconds = (int32_t)big_endian(p, 4);
 		tz->types[i].dst = p[4] != 0;
 		at = p[5];
-		if (at >= n_chars || tz->types[i].seconds < -DAY_S ||
-		    tz->types[i].seconds > DAY_S)
+		if (at >= n_chars || tz->types[i].seconds < -DAY_S || tz->types[i].seconds > DAY_S)
 			return false;
 		len = strnlen(chars + at, n_chars - at);
 		len = MIN(len, TZ_ABBREV_MAX - 1);
@@ -349,8 +342,7 @@ read_block(struct tz *tz, struct bytes *b, const struct header *h, size_t width)
 	for (i = 0; i < h->time; i++) {
 		tz->at[i] = big_endian(times + i * width, width);
 		tz->type[i] = indexes[i];
-		if (indexes[i] >= h->type ||
-		    (i > 0 && tz->at[i] <= tz->at[i - 1]))
+		if (indexes[i] >= h->type || (i > 0 && tz->at[i] <= tz->at[i - 1]))
 			return false;
 	}
 	return read_types(tz, types, (const char *)chars, h->chars);
@@ -394,8 +386,7 @@ tz_parse(struct str bytes, struct tz **ret, struct diag *diag)
 
 	if (!read_file(tz, &b)) {
 		tz_free(tz);
-		return err_set(diag, ERR_CORRUPT,
-		    "malformed time zone information");
+		return err_set(diag, ERR_CORRUPT, "malformed time zone information");
 	}
 	*ret = tz;
 	return OK;
@@ -428,8 +419,7 @@ name_is_safe(struct str name)
 {
 	size_t i;
 
-	if (name.len > TZ_NAME_MAX || name.p[0] == '/' ||
-	    str_find(name, STR(".."), 0) >= 0)
+	if (name.len > TZ_NAME_MAX || name.p[0] == '/' || str_find(name, STR(".."), 0) >= 0)
 		return false;
 	for (i = 0; i < name.len; i++)
 		if (name.p[i] == '\0' || name.p[i] == '\\')
@@ -457,7 +447,8 @@ tz_version(char out[TZ_VERSION_MAX])
 	if (file_read(buf_cstr(&path), TZ_DATABASE_MAX, &bytes, NULL) == OK &&
 	    str_starts_with(buf_str(&bytes), begin))
 		for (; n + 1 < TZ_VERSION_MAX && begin.len + n < bytes.len &&
-		    bytes.data[begin.len + n] > ' '; n++)
+		     bytes.data[begin.len + n] > ' ';
+		     n++)
 			out[n] = (char)bytes.data[begin.len + n];
 	out[n] = '\0';
 	buf_fini(&path);
@@ -479,8 +470,7 @@ tz_load(struct str name, struct tz **ret, struct diag *diag)
 	buf_printf(&path, "%s/" STR_FMT, tz_database_dir(), STR_ARG(name));
 	e = file_read(buf_cstr(&path), TZ_FILE_MAX, &bytes, NULL);
 	if (e != OK)
-		e = err_set(diag, ERR_NOTFOUND, "unknown time zone " STR_FMT,
-		    STR_ARG(name));
+		e = err_set(diag, ERR_NOTFOUND, "unknown time zone " STR_FMT, STR_ARG(name));
 	else
 		e = tz_parse(buf_str(&bytes), ret, diag);
 	buf_fini(&path);
@@ -549,8 +539,7 @@ tz_get_cached(struct str name)
 	for (const struct cached_zone *k = first; k != NULL; k = k->next)
 		if (str_eq(k->name, name))
 			return k->tz;
-	if ((first != NULL && first->n >= TZ_CACHE_MAX) ||
-	    tz_load(name, &tz, NULL) != OK)
+	if ((first != NULL && first->n >= TZ_CACHE_MAX) || tz_load(name, &tz, NULL) != OK)
 		return NULL;
 	zone = mem_zalloc(sizeof(*zone));
 	zone->name = str_from(mem_memdup0(name.p, name.len), name.len);

@@ -55,7 +55,9 @@ name_match(struct str word, struct str known, const char *description)
 		return MATCH_PART;
 	/* "for" is a likely flag, and occurs in many descriptions. */
 	return description != NULL && !str_eq_c(word, "for") &&
-	    starts_word(word, str_from_c(description)) ? MATCH_DESCRIPTION : MATCH_NONE;
+		starts_word(word, str_from_c(description)) ?
+	    MATCH_DESCRIPTION :
+	    MATCH_NONE;
 }
 
 void
@@ -78,7 +80,6 @@ nearest_fail(const struct nearest *nearest, const char *kind, struct diag *diag)
 	struct str shown = nearest->name;
 
 	shown.len = MIN(shown.len, (size_t)SHOWN_MAX);
-	return err_set(diag, ERR_INVAL,
-	    "unknown %s \"" STR_FMT "\"; did you mean \"" STR_FMT "\"?",
+	return err_set(diag, ERR_INVAL, "unknown %s \"" STR_FMT "\"; did you mean \"" STR_FMT "\"?",
 	    kind, STR_ARG(shown), STR_ARG(nearest->best));
 }

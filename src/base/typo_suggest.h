@@ -17,8 +17,7 @@ void nearest_init(struct nearest *nearest, struct str name);
 void nearest_try(struct nearest *nearest, struct str known);
 /* Returns ERR_INVAL with a message that suggests the closest candidate. `kind`
  * describes the name, for example "setting". */
-enum err nearest_fail(const struct nearest *nearest, const char *kind,
-    struct diag *diag);
+enum err nearest_fail(const struct nearest *nearest, const char *kind, struct diag *diag);
 
 /* How a word relates to a known name, from the weakest to the strongest. */
 enum name_match {

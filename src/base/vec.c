@@ -29,8 +29,7 @@ avec_grow(struct arena *arena, void *items, size_t *cap, size_t item_size)
 	void *grown;
 
 	*cap = vec_next_cap(old, item_size);
-	if (old != 0 &&
-	    arena_extend(arena, items, old * item_size, *cap * item_size))
+	if (old != 0 && arena_extend(arena, items, old * item_size, *cap * item_size))
 		return items;
 	grown = arena_alloc(arena, *cap * item_size);
 	if (old != 0)

@@ -29,12 +29,10 @@ add_value_words(const struct command *command, struct buf *out)
 	for (; option != NULL && option->name != NULL; option++) {
 		if (!option_is_shown(option) || option->choices == NULL)
 			continue;
-		buf_printf(out, "\t\"%s \"*\"--%s \"", command->name,
-		    option->name);
+		buf_printf(out, "\t\"%s \"*\"--%s \"", command->name, option->name);
 		if (option->letter != 0)
-			buf_printf(out, "|\"%s \"*\" -%c \"|\"%s -%c \"",
-			    command->name, option->letter, command->name,
-			    option->letter);
+			buf_printf(out, "|\"%s \"*\" -%c \"|\"%s -%c \"", command->name,
+			    option->letter, command->name, option->letter);
 		buf_add_c(out, ") values='");
 		help_add_choices(option, " ", out);
 		buf_add_c(out, "' ;;\n");
@@ -62,7 +60,8 @@ add_cases(struct buf *out)
 static void
 complete_bash(struct buf *out)
 {
-	buf_add_c(out, "_regent()\n{\n"
+	buf_add_c(out,
+	    "_regent()\n{\n"
 	    "\tlocal word=${COMP_WORDS[COMP_CWORD]}\n"
 	    "\tlocal line=\"${COMP_WORDS[*]:1:COMP_CWORD-1} \"\n"
 	    "\tlocal options= values=\n"
@@ -84,7 +83,8 @@ complete_bash(struct buf *out)
 	    "\t\tdone <<'EOF'\n");
 	for (size_t i = 0; commands[i] != NULL; i++)
 		buf_printf(out, "%s\n", commands[i]->name);
-	buf_add_c(out, "EOF\n\telse\n"
+	buf_add_c(out,
+	    "EOF\n\telse\n"
 	    "\t\tCOMPREPLY=($(compgen -f -- \"$word\"))\n"
 	    "\tfi\n}\n"
 	    "complete -o filenames -F _regent regent\n");
@@ -94,7 +94,8 @@ complete_bash(struct buf *out)
 static void
 complete_zsh(struct buf *out)
 {
-	buf_add_c(out, "#compdef regent\n"
+	buf_add_c(out,
+	    "#compdef regent\n"
 	    "local word=$words[CURRENT] options= values= name=\n"
 	    "local line=\"${(j: :)words[2,CURRENT-1]} \"\n"
 	    "line=${line# }\n"
@@ -103,7 +104,8 @@ complete_zsh(struct buf *out)
 	    "\tcompset -P '*='\n"
 	    "fi\n");
 	add_cases(out);
-	buf_add_c(out, "if [[ -n $values ]]; then\n"
+	buf_add_c(out,
+	    "if [[ -n $values ]]; then\n"
 	    "\tcompadd -- ${=values}\n"
 	    "elif [[ $word == -* && $word != *=* ]]; then\n"
 	    "\tcompadd -- ${=options}\n"
@@ -113,7 +115,8 @@ complete_zsh(struct buf *out)
 	    "\tfor name in");
 	for (size_t i = 0; commands[i] != NULL; i++)
 		buf_printf(out, " '%s'", commands[i]->name);
-	buf_add_c(out, "; do\n"
+	buf_add_c(out,
+	    "; do\n"
 	    "\t\t[[ \"$name \" == \"$line\"* ]] || continue\n"
 	    "\t\tname=${name#\"$line\"}\n"
 	    "\t\tcompadd -- \"${name%% *}\"\n"
@@ -135,13 +138,12 @@ add_fish_string(const char *text, struct buf *out)
 }
 
 static void
-complete_fish_option(const struct command *command, const struct option *option,
-    struct buf *out)
+complete_fish_option(const struct command *command, const struct option *option, struct buf *out)
 {
 	if (!option_is_shown(option))
 		return;
-	buf_printf(out, "complete -c regent -n '__regent_is %s' -l %s",
-	    command->name, option->name);
+	buf_printf(out, "complete -c regent -n '__regent_is %s' -l %s", command->name,
+	    option->name);
 	if (option->letter != 0)
 		buf_printf(out, " -s %c", option->letter);
 	if (option->kind != OPTION_FLAG)
@@ -161,7 +163,8 @@ complete_fish(struct buf *out)
 {
 	struct first_word word;
 
-	buf_add_c(out, "function __regent_at\n"
+	buf_add_c(out,
+	    "function __regent_at\n"
 	    "\tset -l words (commandline -opc)[2..-1]\n"
 	    "\ttest \"$words\" = \"$argv\"\nend\n"
 	    "function __regent_is\n"
@@ -169,12 +172,12 @@ complete_fish(struct buf *out)
 	    "\tcontains -- \"$words[1]\"");
 	for (size_t i = 0; i < ARRAY_LEN(opa_words); i++)
 		buf_printf(out, " %s", opa_words[i]);
-	buf_add_c(out, "; and set words policy $words\n"
+	buf_add_c(out,
+	    "; and set words policy $words\n"
 	    "\tset -l n (count $argv)\n"
-	    "\ttest (count $words) -ge $n; "
-	    "and test \"$words[1..$n]\" = \"$argv\"\nend\n"
-	    "complete -c regent -n __fish_use_subcommand -f "
-	    "-a 'help version completion dial-stdio'\n");
+	    "\ttest (count $words) -ge $n; and test \"$words[1..$n]\" = \"$argv\"\nend\n"
+	    "complete -c regent -n __fish_use_subcommand -f -a 'help version completion "
+	    "dial-stdio'\n");
 	for (size_t i = 0; help_first_word(i, &word); i++) {
 		buf_printf(out, "complete -c regent -n __fish_use_subcommand -f -a %s -d ",
 		    word.word);
@@ -186,12 +189,10 @@ complete_fish(struct buf *out)
 		const struct option *option = command->options;
 		size_t first = strcspn(command->name, " ");
 
-		for (size_t end = first, len; command->name[end] != '\0';
-		     end += len + 1) {
+		for (size_t end = first, len; command->name[end] != '\0'; end += len + 1) {
 			len = strcspn(command->name + end + 1, " ");
-			buf_printf(out, "complete -c regent -n "
-			    "'__regent_at %.*s' -f -a %.*s\n", (int)end,
-			    command->name, (int)len, command->name + end + 1);
+			buf_printf(out, "complete -c regent -n '__regent_at %.*s' -f -a %.*s\n",
+			    (int)end, command->name, (int)len, command->name + end + 1);
 		}
 		for (; option != NULL && option->name != NULL; option++)
 			complete_fish_option(command, option, out);
@@ -216,8 +217,7 @@ help_completion(const char *shell, struct buf *out, struct diag *diag)
 			return OK;
 		}
 	}
-	return err_set(diag, ERR_NOTFOUND,
-	    "unsupported shell %s: use bash, zsh or fish", shell);
+	return err_set(diag, ERR_NOTFOUND, "unsupported shell %s: use bash, zsh or fish", shell);
 }
 
 static enum exit_code
@@ -239,7 +239,7 @@ const struct command command_completion = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Print a shell completion script",
-	.about = "SHELL is bash, zsh or fish. To enable completion in bash, run: "
-	    "source <(regent completion bash).",
+	.about = "SHELL is bash, zsh or fish. To enable completion in bash, run: source <(regent "
+		 "completion bash).",
 	.run = completion_run,
 };

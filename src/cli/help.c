@@ -11,12 +11,10 @@
 enum { HELP_COLUMN = 34 /* column at which option descriptions start */ };
 
 void
-help_add_choices(const struct option *option, const char *separator,
-    struct buf *out)
+help_add_choices(const struct option *option, const char *separator, struct buf *out)
 {
 	for (size_t i = 0; option->choices[i] != NULL; i++)
-		buf_printf(out, "%s%s", i > 0 ? separator : "",
-		    option->choices[i]);
+		buf_printf(out, "%s%s", i > 0 ? separator : "", option->choices[i]);
 }
 
 static void
@@ -32,8 +30,7 @@ add_option(const struct option *option, struct buf *out)
 		buf_printf(out, "      --%s", option->name);
 	if (option->value != NULL)
 		buf_printf(out, " %s", option->value);
-	buf_printf(out, "%*s %s",
-	    (int)(HELP_COLUMN - MIN(out->len - from, HELP_COLUMN)), "",
+	buf_printf(out, "%*s %s", (int)(HELP_COLUMN - MIN(out->len - from, HELP_COLUMN)), "",
 	    option->help);
 	if (option->choices != NULL) {
 		buf_add_c(out, ": ");
@@ -104,9 +101,8 @@ help_command(const struct command *command, struct buf *out)
 		add_overview(out);
 		return;
 	}
-	buf_printf(out, "regent %s: %s\n\nUsage: regent %s%s%s%s\n",
-	    command->name, command->summary, command->name,
-	    command->options != NULL ? " [OPTION...]" : "",
+	buf_printf(out, "regent %s: %s\n\nUsage: regent %s%s%s%s\n", command->name,
+	    command->summary, command->name, command->options != NULL ? " [OPTION...]" : "",
 	    command->arguments[0] != '\0' ? " " : "", command->arguments);
 	if (command->about != NULL) {
 		buf_add_byte(out, '\n');
@@ -118,8 +114,7 @@ help_command(const struct command *command, struct buf *out)
 	option = command->options;
 	for (; option != NULL && option->name != NULL; option++)
 		add_option(option, out);
-	buf_printf(out, "  -h, --help%*s Show this help\n", HELP_COLUMN - 12,
-	    "");
+	buf_printf(out, "  -h, --help%*s Show this help\n", HELP_COLUMN - 12, "");
 }
 
 /* -- Groups --------------------------------------------------------------- */
@@ -245,7 +240,8 @@ add_roff_command(const struct command *command, struct buf *out)
 static void
 help_manual(struct buf *out)
 {
-	buf_add_c(out, ".TH REGENT 1\n.SH NAME\n"
+	buf_add_c(out,
+	    ".TH REGENT 1\n.SH NAME\n"
 	    "regent \\- autoscaling and circuit breaking as policy\n"
 	    ".SH SYNOPSIS\n.B regent\n.I COMMAND\n"
 	    "[\\fIOPTION\\fR...] [\\fIARGUMENT\\fR...]\n"
@@ -259,7 +255,8 @@ help_manual(struct buf *out)
 	buf_add_byte(out, '\n');
 #include "cli/core/exit.def"
 #undef X
-	buf_add_c(out, ".SH SEE ALSO\n.BR regent\\-tutorial (7),\n"
+	buf_add_c(out,
+	    ".SH SEE ALSO\n.BR regent\\-tutorial (7),\n"
 	    ".BR regent\\-concepts (7),\n.BR regentd (8),\n.BR regent\\-agent (8)\n");
 }
 
@@ -284,7 +281,7 @@ print_schema(const struct call *call)
 {
 	struct str kind = str_from_c(call->n_args == 0 ? "" : call->args[0]);
 	struct value schema = str_eq_c(kind, "settings") ? bundle_settings_schema(call->arena) :
-	    spec_schema(call->arena, kind, true);
+							   spec_schema(call->arena, kind, true);
 	struct buf out = { 0 };
 
 	if (!value_defined(schema))
@@ -305,8 +302,7 @@ load_manual(struct arena *arena)
 	const struct manual *manual;
 
 	for (size_t i = 0; commands[i] != NULL; i++) {
-		buf_printf(&markdown, "### regent %s\n\n```text\n",
-		    commands[i]->name);
+		buf_printf(&markdown, "### regent %s\n\n```text\n", commands[i]->name);
 		help_command(commands[i], &markdown);
 		buf_add_c(&markdown, "```\n\n");
 	}
@@ -335,8 +331,7 @@ static bool
 add_named(const struct call *call, const struct manual *manual, struct buf *out)
 {
 	size_t used = 0;
-	const struct command *command = command_find(call->args, call->n_args,
-	    &used);
+	const struct command *command = command_find(call->args, call->n_args, &used);
 	const struct topic *topic = manual_find(manual, join_arguments(call));
 
 	if (command != NULL && used == call->n_args) {
@@ -345,8 +340,7 @@ add_named(const struct call *call, const struct manual *manual, struct buf *out)
 			buf_add_byte(out, '\n');
 			manual_add_text(manual, topic, out);
 		} else if (topic != NULL) {
-			buf_printf(out, "\nSee also: regent help %s\n",
-			    topic->name);
+			buf_printf(out, "\nSee also: regent help %s\n", topic->name);
 		}
 		return true;
 	}
@@ -427,10 +421,11 @@ const struct command command_help = {
 	.arguments = "[COMMAND|TOPIC|WORD...]",
 	.args_max = MANUAL_QUERY_WORDS_MAX,
 	.summary = "Show help for a command, or read or search the manual",
-	.about = "regent help topics lists the pages of the manual, regent help commands "
-	    "describes every command, and regent help errors explains the exit statuses. Words "
-	    "that name no command or topic are search terms: the best matching sections of "
-	    "the manual are shown.",
+	.about =
+	    "regent help topics lists the pages of the manual, regent help commands describes "
+	    "every command, and regent help errors explains the exit statuses. Words that name no "
+	    "command or topic are search terms: the best matching sections of the manual are "
+	    "shown.",
 	.options = help_table,
 	.options_size = sizeof(struct help_options),
 	.run = help_run,

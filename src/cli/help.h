@@ -30,5 +30,4 @@ void help_add_list(const struct command *const *list, size_t n, size_t skip, str
 bool help_suggest(const char *const *words, size_t n, size_t n_known, struct buf *out);
 
 /* Appends the allowed values of an option that has choices, joined by `separator`. */
-void help_add_choices(const struct option *option, const char *separator,
-    struct buf *out);
+void help_add_choices(const struct option *option, const char *separator, struct buf *out);

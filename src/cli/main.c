@@ -32,8 +32,7 @@ match_name(const char *name, const char *const *words, size_t n)
 	while (used < n) {
 		size_t len = strcspn(name, " ");
 
-		if (strlen(words[used]) != len ||
-		    strncmp(words[used], name, len) != 0)
+		if (strlen(words[used]) != len || strncmp(words[used], name, len) != 0)
 			return 0;
 		used++;
 		if (name[len] == '\0')
@@ -76,8 +75,7 @@ print_help(const struct command *command)
 }
 
 static enum exit_code
-run_command(struct arena *arena, const struct command *command,
-    const char *const *words, size_t n)
+run_command(struct arena *arena, const struct command *command, const char *const *words, size_t n)
 {
 	void *values = arena_zalloc(arena, command->options_size);
 	struct parsed_args line;
@@ -86,14 +84,12 @@ run_command(struct arena *arena, const struct command *command,
 
 	if (command->defaults != NULL)
 		memcpy(values, command->defaults, command->options_size);
-	if (options_parse(arena, command->options, words, n, values, &line,
-	    &diag) != OK)
+	if (options_parse(arena, command->options, words, n, values, &line, &diag) != OK)
 		return command_usage(command, "%s", diag.text);
 	if (line.help)
 		return print_help(command);
 	if (line.n_args < command->args_min)
-		return command_usage(command, "missing arguments: expected %s",
-		    command->arguments);
+		return command_usage(command, "missing arguments: expected %s", command->arguments);
 	if (line.n_args > command->args_max)
 		return command_usage(command, "too many arguments: %s",
 		    line.args[command->args_max]);
@@ -111,13 +107,13 @@ move_command_first(struct arena *arena, const char *const *words, size_t n)
 	size_t leading = options_leading(global_options, words, n), used = 0, i;
 	const char **sorted;
 
-	if (leading == 0 ||
-	    command_find(words + leading, n - leading, &used) == NULL)
+	if (leading == 0 || command_find(words + leading, n - leading, &used) == NULL)
 		return words;
 	sorted = arena_array(arena, n, sizeof(*sorted));
 	for (i = 0; i < n; i++)
-		sorted[i] = i < used ? words[leading + i] :
-		    i < used + leading ? words[i - used] : words[i];
+		sorted[i] = i < used   ? words[leading + i] :
+		    i < used + leading ? words[i - used] :
+					 words[i];
 	return sorted;
 }
 

@@ -110,10 +110,8 @@ remove_temporary(const struct controller_config *config)
 {
 	struct diag diag = { 0 };
 
-	if (config->temporary &&
-	    file_remove_tree(config->data_dir, &diag) != OK)
-		log_warn("cannot remove the temporary data directory: error=%s",
-		    diag.text);
+	if (config->temporary && file_remove_tree(config->data_dir, &diag) != OK)
+		log_warn("cannot remove the temporary data directory: error=%s", diag.text);
 }
 
 static enum err
@@ -126,9 +124,8 @@ init_directory(const struct controller_config *config, struct diag *diag)
 	if (e == OK)
 		e = file_make_dirs(config->data_dir, diag);
 	if (e == OK)
-		e = cluster_init(config->data_dir, config->id,
-		    config->cluster_name, config->members, config->n_members,
-		    diag);
+		e = cluster_init(config->data_dir, config->id, config->cluster_name,
+		    config->members, config->n_members, diag);
 	return e;
 }
 
@@ -140,8 +137,8 @@ run_init(const struct controller_config *config, struct diag *diag)
 	enum err e = init_directory(config, diag);
 
 	if (e == OK)
-		printf("Initialized member %llu in %s.\n",
-		    (unsigned long long)config->id, config->data_dir);
+		printf("Initialized member %llu in %s.\n", (unsigned long long)config->id,
+		    config->data_dir);
 	return e;
 }
 
@@ -156,11 +153,10 @@ run_join(const struct controller_config *config, struct diag *diag)
 		e = replica_join(config, diag);
 	for (size_t i = 0; e == OK && i < config->n_members; i++)
 		if (config->members[i].id == config->id)
-			printf("Initialized member %llu in %s. Start it, then "
-			    "add it with `regent cluster member add %llu %s`.\n",
+			printf("Initialized member %llu in %s. Start it, then add it with `regent "
+			       "cluster member add %llu %s`.\n",
 			    (unsigned long long)config->id, config->data_dir,
-			    (unsigned long long)config->id,
-			    config->members[i].address);
+			    (unsigned long long)config->id, config->members[i].address);
 	return e;
 }
 
@@ -171,8 +167,9 @@ run_rejoin(const struct controller_config *config, struct diag *diag)
 
 	if (e != OK)
 		return e;
-	printf("Member %llu will resynchronize from the leader at its next start, and vote once "
-	    "it has caught up. ", (unsigned long long)config->id);
+	printf("Member %llu will resynchronize from the leader at its next start, and vote once it "
+	       "has caught up. ",
+	    (unsigned long long)config->id);
 	if (cluster_has_previous_data(config->data_dir))
 		printf("Its old data is in %s/before.\n", config->data_dir);
 	else
@@ -186,18 +183,18 @@ run_recover(const struct controller_config *config, struct diag *diag)
 	enum err e = cluster_force_recovery(config->data_dir, diag);
 
 	if (e == OK)
-		printf("The state of member %llu is now authoritative. Start "
-		    "it, and it leads alone. Other members resynchronize "
-		    "from it after `regentd rejoin`, also "
-		    "on a new disk. Remove those that will not return with "
-		    "`regent cluster member remove`.\n", (unsigned long long)config->id);
+		printf(
+		    "The state of member %llu is now authoritative. Start it, and it leads alone. "
+		    "Other members resynchronize from it after `regentd rejoin`, also on a new "
+		    "disk. Remove those that will not return with `regent cluster member "
+		    "remove`.\n",
+		    (unsigned long long)config->id);
 	return e;
 }
 
 static const struct {
 	const char *name;
-	enum err (*run)(const struct controller_config *config,
-	    struct diag *diag);
+	enum err (*run)(const struct controller_config *config, struct diag *diag);
 } subcommands[] = {
 	{ "init", run_init },
 	{ "join", run_join },
@@ -214,8 +211,9 @@ become_owner(const char *dir, struct diag *diag)
 
 	if (geteuid() != 0 || stat(dir, &st) != 0 || st.st_uid == 0)
 		return OK;
-	return setgroups(0, NULL) == 0 && setgid(st.st_gid) == 0 &&
-	    setuid(st.st_uid) == 0 ? OK : err_errno(diag, dir);
+	return setgroups(0, NULL) == 0 && setgid(st.st_gid) == 0 && setuid(st.st_uid) == 0 ?
+	    OK :
+	    err_errno(diag, dir);
 }
 
 static int
@@ -227,7 +225,8 @@ run_subcommand(const char *subcommand, const struct controller_config *config)
 		return print_error(&diag, STATUS_FAILED);
 	for (size_t i = 0; i < ARRAY_LEN(subcommands); i++)
 		if (strcmp(subcommands[i].name, subcommand) == 0)
-			return subcommands[i].run(config, &diag) == OK ? STATUS_OK :
+			return subcommands[i].run(config, &diag) == OK ?
+			    STATUS_OK :
 			    print_error(&diag, STATUS_FAILED);
 	return STATUS_USAGE;
 }
@@ -290,8 +289,7 @@ stop(void *data)
 
 	daemon_set_shutdown_step("transfer leadership");
 	config_reloader_stop(c->reloader);
-	cluster_hand_over(replica_cluster(c->replica),
-	    on_leadership_transferred, c);
+	cluster_hand_over(replica_cluster(c->replica), on_leadership_transferred, c);
 }
 
 /* Startup */
@@ -302,8 +300,7 @@ log_startup(const struct controller *c)
 	log_info("regentd started: version=" REGENT_VERSION " member=%llu path=%s",
 	    (unsigned long long)c->rt.config->id, c->rt.config->data_dir);
 	log_info("listening: admin_socket=%s agent_address=%s http_address=%s",
-	    c->rt.config->admin_socket, c->rt.config->agent_address,
-	    c->rt.config->http_address);
+	    c->rt.config->admin_socket, c->rt.config->agent_address, c->rt.config->http_address);
 	if (confinement_find_missing() != NULL)
 		log_warn("the bundle sandbox is incomplete on this kernel: missing=%s",
 		    confinement_find_missing());
@@ -322,8 +319,7 @@ open_otlp_exporter(struct controller *c, const struct otlp_exporter_config *conf
 	buf_printf(&instance, "%s/%llu", c->rt.config->cluster_name,
 	    (unsigned long long)c->rt.config->id);
 	e = otlp_exporter_new(&c->loop, config,
-	    &(struct otlp_resource){ .service = "regentd",
-	    .instance = buf_cstr(&instance) },
+	    &(struct otlp_resource){ .service = "regentd", .instance = buf_cstr(&instance) },
 	    c->rt.metrics, ret, diag);
 	buf_fini(&instance);
 	return e;
@@ -347,14 +343,13 @@ start_agent_services(struct controller *c, struct diag *diag)
 	const struct runtime *rt = &c->rt;
 
 	c->windows = windows_new(rt, c->replica);
-	rpc_register_peer_message(c->rpc, WIRE_GET_BLOCKS, windows_serve_backfill,
-	    c->windows);
+	rpc_register_peer_message(c->rpc, WIRE_GET_BLOCKS, windows_serve_backfill, c->windows);
 	c->registry = agent_registry_new(rt);
 	c->leases = lease_service_start(rt, c->replica, c->rpc, c->registry);
 	c->enrollment = enrollment_new(rt, c->rpc);
 	agent_gc_start(rt, c->replica, c->registry);
-	return agent_server_open(rt, c->replica, c->rpc, c->windows,
-	    c->registry, c->leases, &c->agents, diag);
+	return agent_server_open(rt, c->replica, c->rpc, c->windows, c->registry, c->leases,
+	    &c->agents, diag);
 }
 
 /* Starts the components that admit and evaluate policies. */
@@ -364,8 +359,7 @@ start_policy_services(struct controller *c, struct diag *diag)
 	const struct runtime *rt = &c->rt;
 	struct decision_log_config log = decision_log_daemon_config(&rt->config->log,
 	    rt->config->data_dir, rt->metrics);
-	struct tick_logger logger = { .get_pool = opa_api_log_pool,
-		.write = opa_api_log_decision };
+	struct tick_logger logger = { .get_pool = opa_api_log_pool, .write = opa_api_log_decision };
 	enum err e;
 
 	e = decision_log_new(rt->loop, &log, &c->decision_logger, diag);
@@ -376,12 +370,10 @@ start_policy_services(struct controller *c, struct diag *diag)
 	logger.data = c->opa_api;
 
 	c->prometheus = prometheus_new(rt, c->replica);
-	c->bundles = bundle_service_new(rt, c->replica, c->rpc, c->windows,
-	    c->prometheus);
+	c->bundles = bundle_service_new(rt, c->replica, c->rpc, c->windows, c->prometheus);
 	c->poller = source_poller_start(c->bundles);
 	c->backtester = backtester_start(rt, c->replica, c->windows);
-	c->evaluator = evaluator_start(rt, c->replica, c->windows,
-	    c->prometheus, &logger);
+	c->evaluator = evaluator_start(rt, c->replica, c->windows, c->prometheus, &logger);
 	return OK;
 }
 
@@ -394,19 +386,21 @@ start_operator_services(struct controller *c, struct diag *diag)
 	enum err e;
 
 	c->rt.oidc = oidc_start(rt);
-	c->health = health_start(&(struct health_sources){ .rt = rt, .replica = c->replica,
-	    .reclaimer = c->reclaimer,
-	    .prometheus = c->prometheus, .registry = c->registry, .leases = c->leases,
-	    .status_cache = evaluator_status_cache(c->evaluator) }, c->rpc);
+	c->health = health_start(&(struct health_sources){ .rt = rt,
+				     .replica = c->replica,
+				     .reclaimer = c->reclaimer,
+				     .prometheus = c->prometheus,
+				     .registry = c->registry,
+				     .leases = c->leases,
+				     .status_cache = evaluator_status_cache(c->evaluator) },
+	    c->rpc);
 	c->notifier = notifier_start(rt, c->replica, c->rpc, c->health);
-	c->handlers = handlers_new(rt, c->replica, c->rpc, c->windows,
-	    c->prometheus, c->registry, c->leases, c->enrollment, c->bundles,
-	    evaluator_status_cache(c->evaluator));
-	c->dashboard = dashboard_new(rt, c->replica, c->rpc,
-	    evaluator_status_cache(c->evaluator), c->registry, c->health,
-	    windows_blocks(c->windows));
-	e = api_server_open(rt, c->replica, c->rpc, c->dashboard, c->enrollment,
-	    c->opa_api, c->health, &c->api, diag);
+	c->handlers = handlers_new(rt, c->replica, c->rpc, c->windows, c->prometheus, c->registry,
+	    c->leases, c->enrollment, c->bundles, evaluator_status_cache(c->evaluator));
+	c->dashboard = dashboard_new(rt, c->replica, c->rpc, evaluator_status_cache(c->evaluator),
+	    c->registry, c->health, windows_blocks(c->windows));
+	e = api_server_open(rt, c->replica, c->rpc, c->dashboard, c->enrollment, c->opa_api,
+	    c->health, &c->api, diag);
 	if (e != OK)
 		return e;
 	c->rt.url = api_server_url(c->api);
@@ -526,14 +520,14 @@ apply_reload(void *data, const void *config, struct diag *diag)
 static void
 plan_descriptors(const struct controller_config *config)
 {
-	fd_budget_init(OPEN_FILES, (const unsigned[FD_CONSUMER__COUNT]){
-	    [FD_AGENT_PORT] = 1,
-	    [FD_AGENT_PORT_CLOSING] = 1,
-	    [FD_HTTP_SERVER] = config->http_address[0] != '\0',
-	    [FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
-	    [FD_ADMIN_LISTENER] = config->admin_address[0] != '\0' ? 2 : 1,
-	    [FD_PEER_LISTENER] = 1,
-	    [FD_HTTP_CLIENT] = 2 }); /* The runtime's and the notifier's. */
+	fd_budget_init(OPEN_FILES,
+	    (const unsigned[FD_CONSUMER__COUNT]){ [FD_AGENT_PORT] = 1,
+		[FD_AGENT_PORT_CLOSING] = 1,
+		[FD_HTTP_SERVER] = config->http_address[0] != '\0',
+		[FD_GRPC_SERVER] = config->grpc_address[0] != '\0',
+		[FD_ADMIN_LISTENER] = config->admin_address[0] != '\0' ? 2 : 1,
+		[FD_PEER_LISTENER] = 1,
+		[FD_HTTP_CLIENT] = 2 }); /* The runtime's and the notifier's. */
 }
 
 static int
@@ -565,8 +559,7 @@ run(struct controller_config *config, struct config_reloader *reloader)
 }
 
 static enum err
-prepare(struct arena *arena, struct controller_config *config,
-    struct diag *diag)
+prepare(struct arena *arena, struct controller_config *config, struct diag *diag)
 {
 	enum err e = OK;
 
@@ -596,8 +589,7 @@ controller_main(int argc, char **argv)
 	config_reload_catch_signal();
 	file_open_standard();
 	argv = redact_arguments(arena, argc, argv);
-	switch (config_load(&controller_program, argc, argv, arena, &config,
-	    &subcommand, &diag)) {
+	switch (config_load(&controller_program, argc, argv, arena, &config, &subcommand, &diag)) {
 	case CONFIG_SHOWN:
 		goto out;
 	case CONFIG_INVALID:
@@ -615,9 +607,8 @@ controller_main(int argc, char **argv)
 		status = print_error(&diag, STATUS_USAGE);
 	} else {
 		config.argv = argv;
-		status = subcommand == NULL ?
-		    run(&config, reloader) :
-		    run_subcommand(subcommand, &config);
+		status = subcommand == NULL ? run(&config, reloader) :
+					      run_subcommand(subcommand, &config);
 	}
 out:
 	config_reloader_free(reloader);

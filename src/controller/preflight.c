@@ -10,12 +10,18 @@ check_listeners(const struct controller_config *config, struct pki *pki, struct 
     struct diag *diag)
 {
 	const struct cluster_options cluster = { .dir = config->dev ? NULL : config->data_dir,
-		.id = config->id, .peers = config->members, .n_peers = config->n_members,
-		.listen = config->peer_address, .pki = pki };
-	const struct sp_server_config agents = { .address = config->agent_address, .pki = pki,
-		.insecure = config->insecure };
-	const struct http_listener_config http = { .address = config->http_address, .pki = pki,
-		.insecure = config->insecure, .tokens = config->http_tokens };
+		.id = config->id,
+		.peers = config->members,
+		.n_peers = config->n_members,
+		.listen = config->peer_address,
+		.pki = pki };
+	const struct sp_server_config agents = {
+		.address = config->agent_address, .pki = pki, .insecure = config->insecure
+	};
+	const struct http_listener_config http = { .address = config->http_address,
+		.pki = pki,
+		.insecure = config->insecure,
+		.tokens = config->http_tokens };
 	struct net_address peer;
 	const struct preflight_listener all[] = { { "agent-address", config->agent_address },
 		{ "http-address", config->http_address }, { "peer-address", peer.text },
@@ -53,13 +59,15 @@ check_client_credentials(const struct controller_config *config, struct diag *di
 	enum err e = OK;
 
 	if (config->front_proxy[0] != '\0')
-		e = preflight_for_key("front-proxy-ca-file", pki_proxy_open(config->front_proxy,
-		    config->front_proxy_name, &proxy, diag), diag);
+		e = preflight_for_key("front-proxy-ca-file",
+		    pki_proxy_open(config->front_proxy, config->front_proxy_name, &proxy, diag),
+		    diag);
 	pki_proxy_free(proxy);
 	/* controller_config_check() has verified that each entry ends with an absolute path. */
 	for (size_t i = 0; e == OK && i < config->pull_tokens.n; i++) {
-		e = preflight_for_key("pull-tokens", http_bearer(
-		    strstr(config->pull_tokens.items[i], " /") + 1, &token, diag), diag);
+		e = preflight_for_key("pull-tokens",
+		    http_bearer(strstr(config->pull_tokens.items[i], " /") + 1, &token, diag),
+		    diag);
 		buf_fini(&token);
 	}
 	return e;
@@ -72,8 +80,9 @@ describe_disk(const struct controller_config *config, struct buf *summary)
 	uint64_t mib = config->db_max_mib + config->metrics_retention_mib +
 	    config->history_retention_mib * 3 / 2;
 
-	buf_printf(summary, " Reserves %llu MiB of disk, and uses up to %.1f GiB plus the "
-	    "Raft log and snapshots.", (unsigned long long)config->db_max_mib, (double)mib / 1024);
+	buf_printf(summary,
+	    " Reserves %llu MiB of disk, and uses up to %.1f GiB plus the Raft log and snapshots.",
+	    (unsigned long long)config->db_max_mib, (double)mib / 1024);
 }
 
 enum err
@@ -85,8 +94,7 @@ controller_check_libraries(struct diag *diag)
 }
 
 enum err
-controller_preflight(const struct controller_config *config, struct buf *summary,
-    struct diag *diag)
+controller_preflight(const struct controller_config *config, struct buf *summary, struct diag *diag)
 {
 	struct pki *pki = NULL;
 	enum err e = controller_check_libraries(diag);
@@ -106,8 +114,10 @@ controller_preflight(const struct controller_config *config, struct buf *summary
 	if (e == OK)
 		e = preflight_expiry(pki, summary, diag);
 	if (summary != NULL && !config->dev && !cluster_is_initialized(config->data_dir))
-		buf_printf(summary, "\nRun `regentd init` or `regentd join` before the first "
-		    "start, to initialize %s.", config->data_dir);
+		buf_printf(summary,
+		    "\nRun `regentd init` or `regentd join` before the first "
+		    "start, to initialize %s.",
+		    config->data_dir);
 	pki_close(pki);
 	return e;
 }

@@ -36,8 +36,9 @@ void
 cert_files_add(struct cert_files *files, const char *key, const char *path,
     enum cert_file_kind kind)
 {
-	struct cert_file file = { .key = key, .path = arena_strdup(files->arena, path),
-		.kind = kind };
+	struct cert_file file = {
+		.key = key, .path = arena_strdup(files->arena, path), .kind = kind
+	};
 
 	if (path[0] != '\0')
 		avec_push(files->arena, &files->list, file);

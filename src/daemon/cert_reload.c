@@ -33,11 +33,13 @@ warn_if_expiring(struct daemon_credentials *credentials)
 	pki_identity_write(pki_self(pki), uri);
 	clock_format_rfc3339(pki_until_ns(pki), until);
 	if (now < pki_until_ns(pki))
-		log_warn("certificate expires soon; issue a new one into --pki-dir: "
-		    "identity=%s expires=%s", uri, until);
+		log_warn("certificate expires soon; issue a new one into --pki-dir: identity=%s "
+			 "expires=%s",
+		    uri, until);
 	else
-		log_warn("certificate has expired; issue a new one into --pki-dir: "
-		    "identity=%s expires=%s", uri, until);
+		log_warn("certificate has expired; issue a new one into --pki-dir: identity=%s "
+			 "expires=%s",
+		    uri, until);
 }
 
 static void
@@ -58,8 +60,8 @@ on_pki_dir_read(void *data)
 		char text[DIAG_FILE_MAX + DIAG_TEXT_MAX];
 
 		diag_format(&credentials->diag, text, sizeof(text));
-		log_error("cannot reload the certificate; keeping the previous "
-		    "one: error=%s", text);
+		log_error("cannot reload the certificate; keeping the previous one: error=%s",
+		    text);
 	} else if (pki_commit_reload(credentials->pki)) {
 		char until[RFC3339_MAX];
 
@@ -83,8 +85,7 @@ struct daemon_credentials *
 daemon_credentials_new(uv_loop_t *loop, struct pki *pki,
     void (*on_change)(const struct pki *pki, void *data), void *data)
 {
-	struct daemon_credentials *credentials =
-	    mem_zalloc(sizeof(*credentials));
+	struct daemon_credentials *credentials = mem_zalloc(sizeof(*credentials));
 
 	credentials->pki = pki;
 	credentials->on_reload = on_change;
@@ -122,7 +123,5 @@ daemon_log_token_reload(const struct diag *diag)
 	if (diag->code == OK)
 		log_info("reloaded http-tokens");
 	else
-		log_error("cannot reload http-tokens; keeping the previous "
-		    "tokens: error=%s",
-		    text);
+		log_error("cannot reload http-tokens; keeping the previous tokens: error=%s", text);
 }

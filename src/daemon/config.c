@@ -29,8 +29,8 @@ struct loader {
 };
 
 static enum err
-unknown_key(const struct config_program *program, struct str name,
-    const char *file, struct diag *diag)
+unknown_key(const struct config_program *program, struct str name, const char *file,
+    struct diag *diag)
 {
 	static const char *const flags[] = { "check", "config", "example", "help", "version" };
 	struct nearest nearest;
@@ -40,8 +40,9 @@ unknown_key(const struct config_program *program, struct str name,
 		nearest_try_described(&nearest, str_from_c(key->name), key->help);
 	for (size_t i = 0; file == NULL && i < ARRAY_LEN(flags); i++)
 		nearest_try_described(&nearest, str_from_c(flags[i]), NULL);
-	return err_at(diag, ERR_INVAL, file, 0, 0, "unknown key " STR_FMT
-	    ": did you mean " STR_FMT "?", STR_ARG(name), STR_ARG(nearest.best));
+	return err_at(diag, ERR_INVAL, file, 0, 0,
+	    "unknown key " STR_FMT ": did you mean " STR_FMT "?", STR_ARG(name),
+	    STR_ARG(nearest.best));
 }
 
 static enum err
@@ -69,42 +70,37 @@ list_append(struct arena *arena, struct config_list *texts, const char *text,
     const struct config_key *key, struct diag *diag)
 {
 	if (texts->n == CONFIG_TEXTS_MAX)
-		return err_set(diag, ERR_LIMIT, "%s: the list has more than %d "
-		    "items",
-		    key->name, CONFIG_TEXTS_MAX);
+		return err_set(diag, ERR_LIMIT, "%s: the list has more than %d items", key->name,
+		    CONFIG_TEXTS_MAX);
 	if (texts->items == NULL)
-		texts->items = arena_zalloc(arena,
-		    (CONFIG_TEXTS_MAX + 1) * sizeof(*texts->items));
+		texts->items = arena_zalloc(arena, (CONFIG_TEXTS_MAX + 1) * sizeof(*texts->items));
 	texts->items[texts->n++] = text;
 	return OK;
 }
 
 static enum err
-set_number(uint64_t *field, const struct config_key *key, const char *text,
-    struct diag *diag)
+set_number(uint64_t *field, const struct config_key *key, const char *text, struct diag *diag)
 {
 	char *end;
 	unsigned long long n = strtoull(text, &end, 10);
 
-	if (*text < '0' || *text > '9' || *end != '\0' || n < key->min ||
-	    n > key->max)
-		return err_set(diag, ERR_INVAL, "%s: %s is not a number from "
-		    "%llu to %llu", key->name, text,
-		    (unsigned long long)key->min,
-		    (unsigned long long)key->max);
+	if (*text < '0' || *text > '9' || *end != '\0' || n < key->min || n > key->max)
+		return err_set(diag, ERR_INVAL, "%s: %s is not a number from %llu to %llu",
+		    key->name, text, (unsigned long long)key->min, (unsigned long long)key->max);
 	*field = n;
 	return OK;
 }
 
 static enum err
-set_duration(uint64_t *field, const struct config_key *key, const char *text,
-    struct diag *diag)
+set_duration(uint64_t *field, const struct config_key *key, const char *text, struct diag *diag)
 {
 	int64_t unit_ns = strcmp(key->unit, "us") == 0 ? NS_PER_US :
-	    strcmp(key->unit, "ms") == 0 ? NS_PER_MS : NS_PER_S;
+	    strcmp(key->unit, "ms") == 0	       ? NS_PER_MS :
+							 NS_PER_S;
 	uint64_t bare; /* Passed as a number, it gets an error that shows the missing unit. */
 	struct value v = str_to_u64(str_from_c(text), &bare) && bare <= INT64_MAX ?
-	    value_int((int64_t)bare) : value_string_c(text);
+	    value_int((int64_t)bare) :
+	    value_string_c(text);
 	int64_t n;
 	enum err e = duration_read(v, key->name, unit_ns, (int64_t)key->min, (int64_t)key->max, &n,
 	    diag);
@@ -135,20 +131,19 @@ set_size(uint64_t *field, const struct config_key *key, const char *text, struct
 }
 
 static enum err
-set_bool(bool *field, const struct config_key *key, const char *text,
-    struct diag *diag)
+set_bool(bool *field, const struct config_key *key, const char *text, struct diag *diag)
 {
 	if (strcmp(text, "true") != 0 && strcmp(text, "false") != 0)
-		return err_set(diag, ERR_INVAL,
-		    "%s: %s is neither true nor false", key->name, text);
+		return err_set(diag, ERR_INVAL, "%s: %s is neither true nor false", key->name,
+		    text);
 	*field = text[0] == 't';
 	return OK;
 }
 
 /* Sets a scalar key, or appends to a list key. */
 static enum err
-set_text(struct arena *arena, void *config, const struct config_key *key,
-    const char *text, struct diag *diag)
+set_text(struct arena *arena, void *config, const struct config_key *key, const char *text,
+    struct diag *diag)
 {
 	void *field = get_field(config, key);
 
@@ -169,8 +164,7 @@ set_text(struct arena *arena, void *config, const struct config_key *key,
 	case CONFIG_SIZE:
 		return set_size(field, key, text, diag);
 	case CONFIG_TREE:
-		return yaml_to_value(arena, str_from_c(text), key->name, field,
-		    diag);
+		return yaml_to_value(arena, str_from_c(text), key->name, field, diag);
 	}
 	return ERR_INVAL;
 }
@@ -179,8 +173,7 @@ static void
 list_clear(void *config, const struct config_key *key)
 {
 	if (key->type == CONFIG_TEXTS || key->type == CONFIG_WORDS)
-		*(struct config_list *)get_field(config,
-		    key) = (struct config_list){ 0 };
+		*(struct config_list *)get_field(config, key) = (struct config_list){ 0 };
 }
 
 /* Configuration file */
@@ -204,8 +197,8 @@ scalar_text(struct arena *arena, struct value v)
 }
 
 static enum err
-set_from_file(struct arena *arena, void *config, const struct config_key *key,
-    struct value v, const char *file, struct diag *diag)
+set_from_file(struct arena *arena, void *config, const struct config_key *key, struct value v,
+    const char *file, struct diag *diag)
 {
 	bool list = key->type == CONFIG_TEXTS || key->type == CONFIG_WORDS;
 	const char *text;
@@ -229,8 +222,8 @@ set_from_file(struct arena *arena, void *config, const struct config_key *key,
 		return e;
 	text = v.tag == VALUE_ARRAY ? NULL : scalar_text(arena, v);
 	if (text == NULL)
-		return err_at(diag, ERR_INVAL, file, 0, 0, "%s: expected %s",
-		    key->name, list ? "a list of strings" : "a single value");
+		return err_at(diag, ERR_INVAL, file, 0, 0, "%s: expected %s", key->name,
+		    list ? "a list of strings" : "a single value");
 	return set_text(arena, config, key, text, diag);
 }
 
@@ -288,8 +281,7 @@ resolve_fields(struct arena *arena, const char *dir, struct value v, const char 
 }
 
 static void
-resolve_options(struct arena *arena, const char *dir, struct config_list *list,
-    const char *name)
+resolve_options(struct arena *arena, const char *dir, struct config_list *list, const char *name)
 {
 	const char *option = arena_printf(arena, " %s=", name);
 
@@ -318,22 +310,22 @@ resolve_paths(struct arena *arena, const char *dir, const struct config_key *key
 	}
 	for (const char *const *name = key->paths; name != NULL && *name != NULL; name++)
 		if (key->type == CONFIG_TREE)
-			*(struct value *)field =
-			    resolve_fields(arena, dir, *(struct value *)field, *name, 1);
+			*(struct value *)field = resolve_fields(arena, dir, *(struct value *)field,
+			    *name, 1);
 		else
 			resolve_options(arena, dir, field, *name);
 }
 
 static enum err
-load_file(struct loader *loader, const char *file,
-    struct arena *arena, void *config, struct diag *diag)
+load_file(struct loader *loader, const char *file, struct arena *arena, void *config,
+    struct diag *diag)
 {
 	struct buf text = { 0 };
 	struct value root;
 	uint32_t i;
 	const char *dir = file_directory(arena, file);
 	enum err e = loader->again ? file_read_regular(file, CONFIG_FILE_MAX, &text, diag) :
-	    file_read(file, CONFIG_FILE_MAX, &text, diag);
+				     file_read(file, CONFIG_FILE_MAX, &text, diag);
 
 	if (e == OK)
 		e = yaml_to_value(arena, buf_str(&text), file, &root, diag);
@@ -351,8 +343,7 @@ load_file(struct loader *loader, const char *file,
 
 		if (key == NULL)
 			return unknown_key(loader->program, name, file, diag);
-		e = set_from_file(arena, config, key, root.pairs[i].val, file,
-		    diag);
+		e = set_from_file(arena, config, key, root.pairs[i].val, file, diag);
 		resolve_paths(arena, dir, key, get_field(config, key));
 	}
 	return e;
@@ -374,8 +365,8 @@ is_flag(const char *arg)
 
 /* Returns the value of the flag just read: the text after '=', or the next argument. */
 static enum err
-flag_value(struct flags *flags, const struct config_key *key,
-    const char *inline_value, const char **ret, struct diag *diag)
+flag_value(struct flags *flags, const struct config_key *key, const char *inline_value,
+    const char **ret, struct diag *diag)
 {
 	if (inline_value != NULL)
 		*ret = inline_value;
@@ -384,28 +375,24 @@ flag_value(struct flags *flags, const struct config_key *key,
 	else if (flags->next < flags->argc)
 		*ret = flags->argv[flags->next++];
 	else
-		return err_set(diag, ERR_INVAL, "--%s needs a value",
-		    key->name);
+		return err_set(diag, ERR_INVAL, "--%s needs a value", key->name);
 	return OK;
 }
 
 static enum err
-set_command(struct flags *flags, struct arena *arena, void *config,
-    const struct config_key *key, struct diag *diag)
+set_command(struct flags *flags, struct arena *arena, void *config, const struct config_key *key,
+    struct diag *diag)
 {
 	enum err e = OK;
 
-	while (e == OK && flags->next < flags->argc &&
-	    !is_flag(flags->argv[flags->next]))
-		e = set_text(arena, config, key, flags->argv[flags->next++],
-		    diag);
+	while (e == OK && flags->next < flags->argc && !is_flag(flags->argv[flags->next]))
+		e = set_text(arena, config, key, flags->argv[flags->next++], diag);
 	return e;
 }
 
 static enum err
-set_flag(struct loader *loader, struct flags *flags,
-    struct arena *arena, void *config, const char *arg, bool seen[],
-    struct diag *diag)
+set_flag(struct loader *loader, struct flags *flags, struct arena *arena, void *config,
+    const char *arg, bool seen[], struct diag *diag)
 {
 	const struct config_program *program = loader->program;
 	const char *equals = strchr(arg, '=');
@@ -423,8 +410,7 @@ set_flag(struct loader *loader, struct flags *flags,
 	seen[key - program->keys] = true;
 	if (key->type == CONFIG_WORDS && equals == NULL)
 		return set_command(flags, arena, config, key, diag);
-	e = flag_value(flags, key, equals == NULL ? NULL : equals + 1, &value,
-	    diag);
+	e = flag_value(flags, key, equals == NULL ? NULL : equals + 1, &value, diag);
 	if (e != OK)
 		return e;
 	return set_text(arena, config, key, value, diag);
@@ -432,8 +418,8 @@ set_flag(struct loader *loader, struct flags *flags,
 
 /* Applies every flag except --config, which load_file() has handled. */
 static enum err
-load_flags(struct loader *loader, int argc, char **argv, struct arena *arena,
-    void *config, const char **ret_subcommand, struct diag *diag)
+load_flags(struct loader *loader, int argc, char **argv, struct arena *arena, void *config,
+    const char **ret_subcommand, struct diag *diag)
 {
 	struct flags flags = { argc, argv, 1 };
 	bool seen[CONFIG_KEYS_MAX] = { false };
@@ -451,14 +437,11 @@ load_flags(struct loader *loader, int argc, char **argv, struct arena *arena,
 		} else if (strcmp(arg, "--check") == 0) {
 			loader->check = true;
 		} else if (is_flag(arg)) {
-			e = set_flag(loader, &flags, arena, config, arg, seen,
-			    diag);
+			e = set_flag(loader, &flags, arena, config, arg, seen, diag);
 		} else {
-			while (words != NULL && *words != NULL &&
-			    strcmp(*words, arg) != 0)
+			while (words != NULL && *words != NULL && strcmp(*words, arg) != 0)
 				words++;
-			if (words == NULL || *words == NULL ||
-			    *ret_subcommand != NULL)
+			if (words == NULL || *words == NULL || *ret_subcommand != NULL)
 				return unexpected_argument(loader->program, arg, diag);
 			*ret_subcommand = *words;
 		}
@@ -467,8 +450,8 @@ load_flags(struct loader *loader, int argc, char **argv, struct arena *arena,
 }
 
 static enum err
-load_defaults(const struct config_program *program, struct arena *arena,
-    void *config, struct diag *diag)
+load_defaults(const struct config_program *program, struct arena *arena, void *config,
+    struct diag *diag)
 {
 	const struct config_key *key;
 	enum err e = OK;
@@ -492,8 +475,7 @@ find_file(int argc, char **argv, const char **ret_file, struct diag *diag)
 		if (strcmp(argv[i], "--config") != 0)
 			continue;
 		if (i + 1 == argc)
-			return err_set(diag, ERR_INVAL,
-			    "--config needs a file");
+			return err_set(diag, ERR_INVAL, "--config needs a file");
 		*ret_file = argv[++i];
 	}
 	return OK;
@@ -506,8 +488,7 @@ init_logger(const struct config_program *program, void *config)
 	const struct config_key *key = key_find(program->keys, STR("log-format"));
 	enum log_format format;
 
-	if (key != NULL &&
-	    log_format_parse(*(const char **)get_field(config, key), &format))
+	if (key != NULL && log_format_parse(*(const char **)get_field(config, key), &format))
 		log_init(program->name, format, LOG_INFO);
 }
 
@@ -526,9 +507,8 @@ load_all(struct loader *loader, int argc, char **argv, struct arena *arena, void
 }
 
 enum config_result
-config_load(const struct config_program *program, int argc, char **argv,
-    struct arena *arena, void *config, const char **ret_subcommand,
-    struct diag *diag)
+config_load(const struct config_program *program, int argc, char **argv, struct arena *arena,
+    void *config, const char **ret_subcommand, struct diag *diag)
 {
 	struct loader loader = { .program = program };
 
@@ -541,8 +521,8 @@ config_load(const struct config_program *program, int argc, char **argv,
 }
 
 enum err
-config_load_again(const struct config_program *program, int argc, char **argv,
-    struct arena *arena, void *config, struct diag *diag)
+config_load_again(const struct config_program *program, int argc, char **argv, struct arena *arena,
+    void *config, struct diag *diag)
 {
 	struct loader loader = { .program = program, .again = true };
 	const char *subcommand;

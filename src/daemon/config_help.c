@@ -43,7 +43,8 @@ add_help(const struct config_program *program, struct buf *out)
 		buf_printf(out, "%s%s", name == program->subcommands ? " [" : "|", *name);
 	buf_printf(out, "%s [--config FILE] [--KEY VALUE]...\n\n",
 	    program->subcommands == NULL ? "" : "]");
-	buf_add_c(out, "  --check                    Validate the configuration and exit.\n"
+	buf_add_c(out,
+	    "  --check                    Validate the configuration and exit.\n"
 	    "  --config FILE              Read the keys from a YAML file.\n"
 	    "  --example                  Print a commented configuration file.\n"
 	    "  --version                  Print the version.\n\nKeys:\n");
@@ -54,7 +55,8 @@ static void
 add_example_key(const struct config_key *key, struct buf *out)
 {
 	const char *value = key->default_value != NULL ? key->default_value :
-	    key->example != NULL ? key->example : "";
+	    key->example != NULL		       ? key->example :
+							 "";
 
 	buf_printf(out, "\n# %s%s\n#%s:", key->help, reload_label(key), key->name);
 	if (key->type == CONFIG_TREE)
@@ -68,8 +70,9 @@ add_example_key(const struct config_key *key, struct buf *out)
 void
 config_example(const struct config_program *program, struct buf *out)
 {
-	buf_printf(out, "# Configuration of %s. Every key is also a flag "
-	    "(--KEY VALUE), which\n# overrides this file. Commented-out "
+	buf_printf(out,
+	    "# Configuration of %s. Every key is also a flag (--KEY VALUE), which\n# overrides "
+	    "this file. Commented-out "
 	    "values are the defaults, or examples for\n# keys that have no "
 	    "default. Durations and sizes take a unit, such as 30s or 4GiB.\n"
 	    "# Relative paths start at this file's directory. SIGHUP applies reloadable keys.\n",
@@ -103,11 +106,11 @@ add_limits(struct buf *out)
 #undef LIMIT
 	};
 
-	buf_add_c(out, ".SH LIMITS\nThese limits bound the resources that "
+	buf_add_c(out,
+	    ".SH LIMITS\nThese limits bound the resources that "
 	    "agents, applications and unauthenticated clients can consume.\n");
 	for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
-		buf_printf(out, ".TP\n.B %lld %s\n", limits[i].value,
-		    limits[i].unit);
+		buf_printf(out, ".TP\n.B %lld %s\n", limits[i].value, limits[i].unit);
 		add_roff(out, limits[i].description);
 		buf_add_c(out, ". ");
 		add_roff(out, limits[i].rationale);
@@ -149,27 +152,27 @@ add_roff_key(const struct config_key *key, struct buf *out)
 void
 config_manual(const struct config_program *program, struct buf *out)
 {
-	buf_printf(out, ".TH %s 8 \"\" \"Regent %s\"\n.SH NAME\n%s \\- ",
-	    program->name, REGENT_VERSION, program->name);
+	buf_printf(out, ".TH %s 8 \"\" \"Regent %s\"\n.SH NAME\n%s \\- ", program->name,
+	    REGENT_VERSION, program->name);
 	add_roff(out, program->summary);
 	buf_printf(out, "\n.SH SYNOPSIS\n.B %s\n", program->name);
 	for (const char *const *name = program->subcommands; name != NULL && *name != NULL; name++)
 		buf_printf(out, "%s\\fB%s\\fR%s", name == program->subcommands ? "[" : "|", *name,
 		    name[1] == NULL ? "]\n" : "");
-	buf_add_c(out, "[\\fB\\-\\-config\\fR \\fIFILE\\fR] "
-	    "[\\fB\\-\\-\\fIKEY\\fR \\fIVALUE\\fR]...\n");
+	buf_add_c(out,
+	    "[\\fB\\-\\-config\\fR \\fIFILE\\fR] [\\fB\\-\\-\\fIKEY\\fR \\fIVALUE\\fR]...\n");
 	if (program->about != NULL) {
 		buf_add_c(out, ".SH DESCRIPTION\n");
 		add_roff(out, program->about);
 		buf_add_byte(out, '\n');
 	}
-	buf_add_c(out, ".SH CONFIGURATION\nSet each key in the YAML file given "
-	    "by \\fB\\-\\-config\\fR, or as a flag, which overrides the "
-	    "file. Durations and sizes take a unit, such as 30s or 4GiB. "
-	    "\\fB\\-\\-example\\fR prints a commented file, and "
-	    "\\fB\\-\\-check\\fR validates the configuration without starting. "
-	    "Relative paths in the file start at its directory. SIGHUP applies the "
-	    "reloadable keys, and logs the changed keys that need a restart.\n");
+	buf_add_c(out,
+	    ".SH CONFIGURATION\nSet each key in the YAML file given "
+	    "by \\fB\\-\\-config\\fR, or as a flag, which overrides the file. Durations and sizes "
+	    "take a unit, such as 30s or 4GiB. \\fB\\-\\-example\\fR prints a commented file, and "
+	    "\\fB\\-\\-check\\fR validates the configuration without starting. Relative paths in "
+	    "the file start at its directory. SIGHUP applies the reloadable keys, and logs the "
+	    "changed keys that need a restart.\n");
 	add_keys(program, ".SS Advanced keys\n", add_roff_key, out);
 	add_sections(program->sections, out);
 	if (program->limits)

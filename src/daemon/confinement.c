@@ -18,6 +18,7 @@
 
 #include "base/base.h"
 
+/* clang-format off */
 static const char *const allowed_syscalls[] = {
 	/* Memory */
 	"brk", "madvise", "mmap", "mmap2", "mprotect", "mremap", "munmap",
@@ -32,12 +33,14 @@ static const char *const allowed_syscalls[] = {
 	"rt_sigprocmask", "rt_sigreturn", "sched_getaffinity", "sched_yield",
 	"sigaltstack", "sysinfo",
 };
+/* clang-format on */
 
 static void
 restrict_reads(const char *dir)
 {
-	const struct landlock_ruleset_attr ruleset = { .handled_access_fs =
-	    LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_READ_DIR };
+	const struct landlock_ruleset_attr ruleset = {
+		.handled_access_fs = LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_READ_DIR
+	};
 	struct landlock_path_beneath_attr rule = { ruleset.handled_access_fs };
 	int fd = (int)syscall(SYS_landlock_create_ruleset, &ruleset, sizeof(ruleset), 0);
 
@@ -45,8 +48,7 @@ restrict_reads(const char *dir)
 		return;
 	rule.parent_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (rule.parent_fd >= 0) {
-		MUST(syscall(SYS_landlock_add_rule, fd, LANDLOCK_RULE_PATH_BENEATH,
-		    &rule, 0) == 0);
+		MUST(syscall(SYS_landlock_add_rule, fd, LANDLOCK_RULE_PATH_BENEATH, &rule, 0) == 0);
 		close(rule.parent_fd);
 	}
 	MUST(syscall(SYS_landlock_restrict_self, fd, 0) == 0);
@@ -60,8 +62,8 @@ restrict_syscalls(void)
 		int number;
 		struct scmp_arg_cmp condition;
 	} conditional[] = {
-		{ SCMP_SYS(openat), { 2, SCMP_CMP_MASKED_EQ,
-		    O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY } },
+		{ SCMP_SYS(openat),
+		    { 2, SCMP_CMP_MASKED_EQ, O_ACCMODE | O_CREAT | O_TRUNC, O_RDONLY } },
 		/* These may act only on this process, which ID 0 also names. */
 		{ SCMP_SYS(prlimit64), { 0, SCMP_CMP_EQ, 0 } },
 		{ SCMP_SYS(tgkill), { 0, SCMP_CMP_EQ, (scmp_datum_t)getpid() } },
@@ -75,8 +77,8 @@ restrict_syscalls(void)
 		IGNORE_RESULT(seccomp_rule_add(filter, SCMP_ACT_ALLOW,
 		    seccomp_syscall_resolve_name(allowed_syscalls[i]), 0));
 	for (size_t i = 0; i < ARRAY_LEN(conditional); i++)
-		MUST(seccomp_rule_add_array(filter, SCMP_ACT_ALLOW,
-		    conditional[i].number, 1, &conditional[i].condition) == 0);
+		MUST(seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, conditional[i].number, 1,
+			 &conditional[i].condition) == 0);
 	MUST(seccomp_load(filter) == 0 || prctl(PR_GET_SECCOMP) < 0);
 	seccomp_release(filter);
 }
@@ -118,6 +120,7 @@ confinement_find_missing(void)
 {
 	if (prctl(PR_GET_SECCOMP) < 0)
 		return "seccomp";
-	return syscall(SYS_landlock_create_ruleset, NULL, 0,
-	    LANDLOCK_CREATE_RULESET_VERSION) < 0 ? "Landlock" : NULL;
+	return syscall(SYS_landlock_create_ruleset, NULL, 0, LANDLOCK_CREATE_RULESET_VERSION) < 0 ?
+	    "Landlock" :
+	    NULL;
 }

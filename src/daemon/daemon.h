@@ -95,13 +95,12 @@ struct config_program {
  * or NULL, in `*ret_subcommand`. Strings are allocated in `arena` or borrowed from
  * `argv`. Returns CONFIG_SHOWN after printing --help, --version, --example or
  * --man. */
-enum config_result config_load(const struct config_program *program, int argc,
-    char **argv, struct arena *arena, void *config, const char **ret_subcommand,
-    struct diag *diag);
+enum config_result config_load(const struct config_program *program, int argc, char **argv,
+    struct arena *arena, void *config, const char **ret_subcommand, struct diag *diag);
 /* Works like config_load() in a running daemon. It prints nothing, and rejects a file
  * that cannot be read twice, such as a pipe. */
-MUST_CHECK enum err config_load_again(const struct config_program *program, int argc,
-    char **argv, struct arena *arena, void *config, struct diag *diag);
+MUST_CHECK enum err config_load_again(const struct config_program *program, int argc, char **argv,
+    struct arena *arena, void *config, struct diag *diag);
 /* Appends a commented example configuration file. */
 void config_example(const struct config_program *program, struct buf *out);
 
@@ -129,9 +128,8 @@ struct daemon_credentials;
 /* Starts polling the directory of `pki`, which is borrowed, for a rotated
  * certificate, and logs a warning when expiry is near. Calls `on_change`
  * immediately and after each reload. */
-struct daemon_credentials *daemon_credentials_new(uv_loop_t *loop,
-    struct pki *pki, void (*on_change)(const struct pki *pki, void *data),
-    void *data);
+struct daemon_credentials *daemon_credentials_new(uv_loop_t *loop, struct pki *pki,
+    void (*on_change)(const struct pki *pki, void *data), void *data);
 
 /* Stops polling. Accepts NULL. */
 void daemon_credentials_free(struct daemon_credentials *credentials);

@@ -97,8 +97,7 @@ put_labels(struct buf *out, unsigned field, struct str labels)
 			bool is_escaped = labels.p[i] == '\\';
 
 			i += is_escaped;
-			buf_add_byte(&text, is_escaped && labels.p[i] == 'n' ?
-			    '\n' : labels.p[i]);
+			buf_add_byte(&text, is_escaped && labels.p[i] == 'n' ? '\n' : labels.p[i]);
 		}
 		put_attribute(out, field, name, buf_str(&text));
 		i += 2; /* Skip the quote and the comma. */
@@ -120,8 +119,7 @@ put_point(struct buf *out, const struct metric_series *series, int64_t now_ns)
 }
 
 static void
-put_histogram(struct buf *out, const struct metric_series *series,
-    int64_t now_ns)
+put_histogram(struct buf *out, const struct metric_series *series, int64_t now_ns)
 {
 	size_t point = proto_begin(out, 1), list;
 	uint64_t all = 0, bits;
@@ -150,8 +148,7 @@ put_histogram(struct buf *out, const struct metric_series *series,
 /* Writes a metric's name and type. The caller adds the points and closes both
  * messages in `ret_open`. */
 static void
-begin_metric(struct buf *out, const struct metric_series *series,
-    size_t ret_open[2])
+begin_metric(struct buf *out, const struct metric_series *series, size_t ret_open[2])
 {
 	unsigned data = series->is_counter ? 7 : series->counts != NULL ? 9 : 5;
 	size_t name;
@@ -170,15 +167,13 @@ begin_metric(struct buf *out, const struct metric_series *series,
 }
 
 static size_t
-put_metrics(const struct metrics *metrics, int64_t now_ns,
-    struct metric_iter *at, struct buf *out)
+put_metrics(const struct metrics *metrics, int64_t now_ns, struct metric_iter *at, struct buf *out)
 {
 	const char *name = NULL;
 	struct metric_series series;
 	size_t open[2], n;
 
-	for (n = 0; n < OTLP_EXPORT_POINTS_MAX && metric_next(metrics, at, &series);
-	    n++) {
+	for (n = 0; n < OTLP_EXPORT_POINTS_MAX && metric_next(metrics, at, &series); n++) {
 		if (name != series.name) {
 			if (name != NULL) {
 				proto_end(out, open[1]);
@@ -200,15 +195,13 @@ put_metrics(const struct metrics *metrics, int64_t now_ns,
 }
 
 size_t
-otlp_encode_metrics(const struct metrics *metrics,
-    const struct otlp_resource *resource, int64_t now_ns,
-    struct metric_iter *at, struct buf *out)
+otlp_encode_metrics(const struct metrics *metrics, const struct otlp_resource *resource,
+    int64_t now_ns, struct metric_iter *at, struct buf *out)
 {
 	size_t all = proto_begin(out, 1), part = proto_begin(out, 1), scope, n;
 
 	put_attribute(out, 1, STR("service.name"), str_from_c(resource->service));
-	put_attribute(out, 1, STR("service.instance.id"),
-	    str_from_c(resource->instance));
+	put_attribute(out, 1, STR("service.instance.id"), str_from_c(resource->instance));
 	put_attribute(out, 1, STR("service.version"), STR(REGENT_VERSION));
 	proto_end(out, part);
 	part = proto_begin(out, 2);
@@ -243,8 +236,8 @@ static void
 fail(struct otlp_exporter *export, const char *error)
 {
 	if (export->failures++ == 0)
-		log_warn("cannot export metrics; will retry: url=%s error=%s",
-		    export->config.url, error);
+		log_warn("cannot export metrics; will retry: url=%s error=%s", export->config.url,
+		    error);
 	schedule_export(export);
 }
 
@@ -254,16 +247,14 @@ on_response(void *data, const struct http_reply *reply)
 	struct otlp_exporter *export = data;
 	char status[32];
 
-	IGNORE_RESULT(snprintf(status, sizeof(status), "HTTP status %u",
-	    reply->status));
+	IGNORE_RESULT(snprintf(status, sizeof(status), "HTTP status %u", reply->status));
 	if (reply->e != OK) {
 		fail(export, reply->text);
 	} else if (reply->status / 100 != 2) {
 		fail(export, status);
 	} else {
 		if (export->failures != 0)
-			log_info("metrics export recovered: url=%s",
-			    export->config.url);
+			log_info("metrics export recovered: url=%s", export->config.url);
 		export->failures = 0;
 		send_batch(export);
 	}
@@ -281,8 +272,8 @@ send_batch(struct otlp_exporter *export)
 	struct buf body = { 0 };
 	struct diag diag = { 0 };
 
-	if (otlp_encode_metrics(export->metrics, &resource, export->now_ns,
-		&export->at, &body) == 0) {
+	if (otlp_encode_metrics(export->metrics, &resource, export->now_ns, &export->at, &body) ==
+	    0) {
 		schedule_export(export);
 	} else {
 		gzip_compress(&body);
@@ -342,10 +333,9 @@ otlp_exporter_check(const struct otlp_exporter_config *config, struct diag *diag
 
 	if (url.len == 0)
 		return OK;
-	if (!str_starts_with(url, STR("http://")) &&
-	    !str_starts_with(url, STR("https://")))
-		return err_set(diag, ERR_INVAL, "otlp-url: %.200s begins with "
-		    "neither http:// nor https://", config->url);
+	if (!str_starts_with(url, STR("http://")) && !str_starts_with(url, STR("https://")))
+		return err_set(diag, ERR_INVAL,
+		    "otlp-url: %.200s begins with neither http:// nor https://", config->url);
 	e = http_header_file_read(config->headers, &text, headers, diag);
 	buf_fini(&text);
 	return e;
@@ -353,8 +343,8 @@ otlp_exporter_check(const struct otlp_exporter_config *config, struct diag *diag
 
 enum err
 otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
-    const struct otlp_resource *resource, const struct metrics *metrics,
-    struct otlp_exporter **ret, struct diag *diag)
+    const struct otlp_resource *resource, const struct metrics *metrics, struct otlp_exporter **ret,
+    struct diag *diag)
 {
 	struct otlp_exporter *export;
 	enum err e = otlp_exporter_check(config, diag);

@@ -37,18 +37,17 @@ MUST_CHECK enum err otlp_exporter_check(const struct otlp_exporter_config *confi
 /* Starts the exporter, or stores NULL in `*ret` if no URL is configured.
  * Borrows `metrics`. Returns ERR_INVAL for an invalid URL or header file, and
  * ERR_IO or ERR_NOTFOUND if the file cannot be read. */
-MUST_CHECK enum err otlp_exporter_new(uv_loop_t *loop,
-    const struct otlp_exporter_config *config, const struct otlp_resource *resource,
-    const struct metrics *metrics, struct otlp_exporter **ret, struct diag *diag);
+MUST_CHECK enum err otlp_exporter_new(uv_loop_t *loop, const struct otlp_exporter_config *config,
+    const struct otlp_resource *resource, const struct metrics *metrics, struct otlp_exporter **ret,
+    struct diag *diag);
 
 /* Stops and frees the exporter. Accepts NULL. */
 void otlp_exporter_free(struct otlp_exporter *export);
 
 /* Appends an ExportMetricsServiceRequest with the series from `*at` on, and
  * advances `*at`. Returns the number of points, at most OTLP_EXPORT_POINTS_MAX. */
-size_t otlp_encode_metrics(const struct metrics *metrics,
-    const struct otlp_resource *resource, int64_t now_ns, struct metric_iter *at,
-    struct buf *out);
+size_t otlp_encode_metrics(const struct metrics *metrics, const struct otlp_resource *resource,
+    int64_t now_ns, struct metric_iter *at, struct buf *out);
 
 /* Man page text for both daemons. */
 #define OTLP_EXPORT_MANUAL \
@@ -62,5 +61,4 @@ size_t otlp_encode_metrics(const struct metrics *metrics,
 	"https collector is verified against the system's CAs, or against " \
 	"ca.pem in the otlp-pki directory. These files are read for every " \
 	"request."
-#define OTLP_EXPORT_EXAMPLE \
-	"otlp-url: http://127.0.0.1:4318/v1/metrics\notlp-interval: 15s\n"
+#define OTLP_EXPORT_EXAMPLE "otlp-url: http://127.0.0.1:4318/v1/metrics\notlp-interval: 15s\n"

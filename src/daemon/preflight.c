@@ -72,8 +72,9 @@ preflight_ports(const struct preflight_listener listeners[], size_t n, struct bu
 		for (size_t k = 0; port != 0 && k < i; k++)
 			if (split_address(listeners[k].address, other) == port &&
 			    (host_covers(host, other) || host_covers(other, host)))
-				return err_set(diag, ERR_INVAL, "%s and %s both use port %d: "
-				    "change one of them", listeners[k].key, listeners[i].key, port);
+				return err_set(diag, ERR_INVAL,
+				    "%s and %s both use port %d: change one of them",
+				    listeners[k].key, listeners[i].key, port);
 		if (port != 0 && summary != NULL)
 			buf_printf(summary, "%s %d", n_listed++ == 0 ? " Ports:" : ",", port);
 	}
@@ -93,11 +94,14 @@ preflight_expiry(const struct pki *pki, struct buf *summary, struct diag *diag)
 	clock_format_rfc3339(pki_from_ns(pki), from);
 	clock_format_rfc3339(pki_until_ns(pki), until);
 	if (now_ns >= pki_until_ns(pki))
-		return err_set(diag, ERR_INVAL, "pki-dir: the certificate expired at %s: "
-		    "replace it with `regent auth cert issue`", until);
+		return err_set(diag, ERR_INVAL,
+		    "pki-dir: the certificate expired at %s: replace it with `regent auth cert "
+		    "issue`",
+		    until);
 	if (now_ns < pki_from_ns(pki))
-		return err_set(diag, ERR_INVAL, "pki-dir: the certificate is not valid before "
-		    "%s: check this host's clock", from);
+		return err_set(diag, ERR_INVAL,
+		    "pki-dir: the certificate is not valid before %s: check this host's clock",
+		    from);
 	buf_printf(summary, " The certificate expires on %.10s.", until);
 	return OK;
 }

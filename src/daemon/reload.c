@@ -56,11 +56,15 @@ static size_t
 field_size(const struct config_key *key)
 {
 	static const size_t sizes[] = {
-		[CONFIG_TEXT] = sizeof(char *), [CONFIG_PATH] = sizeof(char *),
+		[CONFIG_TEXT] = sizeof(char *),
+		[CONFIG_PATH] = sizeof(char *),
 		[CONFIG_TEXTS] = sizeof(struct config_list),
-		[CONFIG_WORDS] = sizeof(struct config_list), [CONFIG_BOOL] = sizeof(bool),
-		[CONFIG_NUMBER] = sizeof(uint64_t), [CONFIG_DURATION] = sizeof(uint64_t),
-		[CONFIG_SIZE] = sizeof(uint64_t), [CONFIG_TREE] = sizeof(struct value),
+		[CONFIG_WORDS] = sizeof(struct config_list),
+		[CONFIG_BOOL] = sizeof(bool),
+		[CONFIG_NUMBER] = sizeof(uint64_t),
+		[CONFIG_DURATION] = sizeof(uint64_t),
+		[CONFIG_SIZE] = sizeof(uint64_t),
+		[CONFIG_TREE] = sizeof(struct value),
 	};
 
 	return sizes[key->type];
@@ -134,8 +138,7 @@ merge(const struct config_reloader *reloader, const char *file, char *next, stru
 
 /* Only the names of the keys are logged, because values may be secret. */
 static void
-commit(struct config_reloader *reloader, struct arena *arena, const char *file,
-    const char *next)
+commit(struct config_reloader *reloader, struct arena *arena, const char *file, const char *next)
 {
 	const struct config_key *keys = reloader->program->keys;
 	struct buf changed = { 0 }, pending = { 0 };
@@ -166,8 +169,8 @@ reload(struct config_reloader *reloader)
 	char *file = mem_zalloc(reloader->size), *next = mem_alloc(reloader->size);
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
-	enum err e = config_load_again(reloader->program, reloader->argc, reloader->argv,
-	    arena, file, &diag);
+	enum err e = config_load_again(reloader->program, reloader->argc, reloader->argv, arena,
+	    file, &diag);
 
 	if (e == OK)
 		e = merge(reloader, file, next, &diag);
@@ -195,8 +198,7 @@ on_poll(void *data)
 
 	if (atomic_exchange(&requested, false))
 		reload(reloader);
-	metric_set(reloader->metrics, METRIC_LOG_DROPPED, NULL, NULL,
-	    (double)log_output_dropped());
+	metric_set(reloader->metrics, METRIC_LOG_DROPPED, NULL, NULL, (double)log_output_dropped());
 }
 
 struct config_reloader *
@@ -205,14 +207,18 @@ config_reloader_new(const struct config_program *program, int argc, char **argv,
 {
 	struct config_reloader *reloader = mem_alloc(sizeof(*reloader));
 
-	*reloader = (struct config_reloader){ .program = program, .argc = argc, .argv = argv,
-		.size = size, .running = config, .loaded = memcpy(mem_alloc(size), config, size) };
+	*reloader = (struct config_reloader){ .program = program,
+		.argc = argc,
+		.argv = argv,
+		.size = size,
+		.running = config,
+		.loaded = memcpy(mem_alloc(size), config, size) };
 	return reloader;
 }
 
 void
-config_reloader_start(struct config_reloader *reloader, uv_loop_t *loop,
-    struct metrics *metrics, const struct config_reload_ops *ops, void *data)
+config_reloader_start(struct config_reloader *reloader, uv_loop_t *loop, struct metrics *metrics,
+    const struct config_reload_ops *ops, void *data)
 {
 	reloader->ops = ops;
 	reloader->data = data;

@@ -37,8 +37,7 @@ void
 sandbox_limit_cpu(unsigned seconds)
 {
 	const struct rlimit limit = {
-		.rlim_cur = (rlim_t)(clock_process_ns() / NS_PER_S) + seconds +
-		    1,
+		.rlim_cur = (rlim_t)(clock_process_ns() / NS_PER_S) + seconds + 1,
 		.rlim_max = RLIM_INFINITY,
 	};
 
@@ -49,8 +48,8 @@ sandbox_limit_cpu(unsigned seconds)
 static void
 limit_wall_time(unsigned ms)
 {
-	const struct itimerval timer = { .it_value = { ms / 1000,
-	    (suseconds_t)(ms % 1000) * 1000 } };
+	const struct itimerval timer = { .it_value = {
+					     ms / 1000, (suseconds_t)(ms % 1000) * 1000 } };
 
 	signal(SIGALRM, SIG_DFL);
 	MUST(setitimer(ITIMER_REAL, &timer, NULL) == 0);
@@ -105,8 +104,9 @@ run_confined(sandbox_fn *fn, void *data, const char *readable_dir)
 static _Noreturn void
 exec_self(const char *name)
 {
-	static const char *const kept[] = { "LD_LIBRARY_PATH=", "TZDIR=",
-		"ASAN_OPTIONS=", "TSAN_OPTIONS=", "UBSAN_OPTIONS=" };
+	static const char *const kept[] = {
+		"LD_LIBRARY_PATH=", "TZDIR=", "ASAN_OPTIONS=", "TSAN_OPTIONS=", "UBSAN_OPTIONS="
+	};
 	char *env[ARRAY_LEN(kept) + 1] = { NULL };
 	size_t n = 0;
 
@@ -139,15 +139,15 @@ sandbox_serve(const char *name, sandbox_fn *fn)
 /* Forks a child with `input_fd` as its standard input and a pipe to the parent
  * as its standard output. Like fork(), it returns in both processes. */
 static enum err
-fork_child(struct sandbox *sandbox, const struct sandbox_limits *limits,
-    int input_fd, struct diag *diag)
+fork_child(struct sandbox *sandbox, const struct sandbox_limits *limits, int input_fd,
+    struct diag *diag)
 {
 	int fds[2];
 
 	if (pipe2(fds, O_CLOEXEC) != 0)
-		return err_set(diag, ERR_IO,
-		    "cannot create the sandbox pipe: %s", strerror(errno));
-	*sandbox = (struct sandbox){ .fd = fds[0], .pid = fork(),
+		return err_set(diag, ERR_IO, "cannot create the sandbox pipe: %s", strerror(errno));
+	*sandbox = (struct sandbox){ .fd = fds[0],
+		.pid = fork(),
 		.deadline_ns = clock_mono_ns() + (int64_t)limits->wall_ms * NS_PER_MS };
 	if (sandbox->pid == 0) {
 		IGNORE_RESULT(dup2(input_fd, STDIN_FILENO));
@@ -162,8 +162,7 @@ fork_child(struct sandbox *sandbox, const struct sandbox_limits *limits,
 	if (sandbox->pid > 0)
 		return OK;
 	close(fds[0]);
-	return err_set(diag, ERR_IO, "cannot fork the sandbox: %s",
-	    strerror(errno));
+	return err_set(diag, ERR_IO, "cannot fork the sandbox: %s", strerror(errno));
 }
 
 enum err

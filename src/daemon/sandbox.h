@@ -46,16 +46,16 @@ enum sandbox_result {
  * descriptors with the caller, and can read no files but time zones. It passes
  * the non-empty `input` to the function that sandbox_serve() has for `name`.
  * Returns ERR_IO on failure. After success, call sandbox_wait(). */
-MUST_CHECK enum err sandbox_exec(struct sandbox *sandbox, const char *name,
-    struct str input, const struct sandbox_limits *limits, struct diag *diag);
+MUST_CHECK enum err sandbox_exec(struct sandbox *sandbox, const char *name, struct str input,
+    const struct sandbox_limits *limits, struct diag *diag);
 /* If sandbox_exec() started this process as `name`, calls `fn` with a pointer to
  * the input's `struct str`, and exits. Call it before anything else runs. */
 void sandbox_serve(const char *name, sandbox_fn *fn);
 /* Works like sandbox_exec(), but calls `fn` on a copy-on-write snapshot of the
  * caller's memory, keys included, and lets it read files. Use it only for
  * policies that have passed validation. */
-MUST_CHECK enum err sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn,
-    void *data, const struct sandbox_limits *limits, struct diag *diag);
+MUST_CHECK enum err sandbox_fork(struct sandbox *sandbox, sandbox_fn *fn, void *data,
+    const struct sandbox_limits *limits, struct diag *diag);
 /* Returns false if the child has output, has exited or is overdue. Does not block. */
 bool sandbox_is_running(const struct sandbox *sandbox);
 /* Waits for the child to exit, appends its output, and releases the sandbox. */

@@ -68,8 +68,7 @@ daemon_notify(const char *text)
 	fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;
-	IGNORE_RESULT(sendto(fd, text, strlen(text), MSG_NOSIGNAL,
-	    (struct sockaddr *)&address,
+	IGNORE_RESULT(sendto(fd, text, strlen(text), MSG_NOSIGNAL, (struct sockaddr *)&address,
 	    (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len)));
 	close(fd);
 }

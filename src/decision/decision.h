@@ -154,12 +154,10 @@ MUST_CHECK enum err setting_layer_new(enum row_object kind, struct value map,
 void setting_layer_free(struct setting_layer *layer);
 /* Overwrites the settings that `layer` contains; `layer` may be NULL. A group is merged
  * field by field. A list is replaced as a whole and borrowed from the layer. */
-void scale_settings_apply(struct scale_settings *settings,
-    const struct setting_layer *layer);
+void scale_settings_apply(struct scale_settings *settings, const struct setting_layer *layer);
 
 /* Overwrites the circuit settings that `layer` contains; `layer` may be NULL. */
-void breaker_settings_apply(struct breaker_settings *settings,
-    const struct setting_layer *layer);
+void breaker_settings_apply(struct breaker_settings *settings, const struct setting_layer *layer);
 
 enum { SETTING_LAYERS = 3 };
 /* Returns the keys under which a bundle may configure the object REGION/REST,
@@ -285,8 +283,7 @@ struct scale_input {
 	const char *freeze_in;
 	const char *freeze_out; /* Describes a dependency's open circuit, or is NULL. */
 	/* Evaluates the policy again. If it is NULL, no guard corrects the proposal. */
-	struct scale_proposal (*propose)(void *ctx,
-	    const struct scale_variant *variant);
+	struct scale_proposal (*propose)(void *ctx, const struct scale_variant *variant);
 	/* Reads a metric of the policy's input. Returns false if it is absent. */
 	bool (*metric)(void *ctx, struct str name, double *ret);
 	/* Names the i-th signal: a metric other than CPU and the request rate.
@@ -383,18 +380,16 @@ struct scale_memory {
 };
 /* Encodes `memory` as a value in `arena`. The encoding is canonical: equal
  * states give equal values. */
-struct value scale_memory_value(struct arena *arena,
-    const struct scale_memory *memory);
+struct value scale_memory_value(struct arena *arena, const struct scale_memory *memory);
 /* Decodes guard state. Undefined or damaged fields read as zero. Returns
  * ERR_VERSION for an unknown format. */
-MUST_CHECK enum err scale_memory_read(struct value value,
-    struct scale_memory *ret, struct diag *diag);
+MUST_CHECK enum err scale_memory_read(struct value value, struct scale_memory *ret,
+    struct diag *diag);
 
 /* Replaces the recommendations in `memory` with those of `source`, the state of
  * another policy for the same target. The record of past scaling actions is
  * kept. */
-void scale_memory_adopt(struct scale_memory *memory,
-    const struct scale_memory *source);
+void scale_memory_adopt(struct scale_memory *memory, const struct scale_memory *source);
 
 struct scale_decision {
 	uint32_t desired;
@@ -414,8 +409,8 @@ struct scale_decision {
 };
 /* Runs the proposal through all guards and updates `memory`. The texts in `ret`
  * are allocated in `arena`. */
-void scale_decide(struct arena *arena, const struct scale_input *input,
-    struct scale_memory *memory, struct scale_decision *ret);
+void scale_decide(struct arena *arena, const struct scale_input *input, struct scale_memory *memory,
+    struct scale_decision *ret);
 /* Returns the count after the permanent guards, ignoring delays and rate limits. */
 uint32_t scale_settle(struct arena *arena, const struct scale_input *in,
     const struct scale_memory *memory);
@@ -434,8 +429,7 @@ enum {
 
 /* Records the target's size for `hour`, which may count from any epoch. Returns
  * `baseline` itself if nothing changes, and otherwise a new string in `arena`. */
-struct str baseline_add(struct arena *arena, struct str baseline, int64_t hour,
-    uint32_t replicas);
+struct str baseline_add(struct arena *arena, struct str baseline, int64_t hour, uint32_t replicas);
 
 struct baseline_band {
 	unsigned days; /* Days with data; with 0 the other fields are invalid. */
@@ -446,8 +440,8 @@ struct baseline_band baseline_at(struct str baseline, int64_t hour);
 /* Returns true if `replicas` is more than `percent` above or below the band.
  * `was_anomalous` is the previous tick's result, for hysteresis. A `percent` of
  * 0 disables detection. */
-bool baseline_is_anomalous(const struct baseline_band *band, uint32_t replicas,
-    int64_t percent, bool was_anomalous);
+bool baseline_is_anomalous(const struct baseline_band *band, uint32_t replicas, int64_t percent,
+    bool was_anomalous);
 
 /* Circuit breaking
  *
@@ -534,13 +528,12 @@ struct breaker {
 };
 
 /* Encodes the breaker's internal state as a value in `arena`. */
-struct value breaker_memory_value(struct arena *arena,
-    const struct breaker *breaker);
+struct value breaker_memory_value(struct arena *arena, const struct breaker *breaker);
 /* Decodes the internal state into `breaker`, keeping its public fields.
  * Undefined or damaged fields read as zero. Returns ERR_VERSION for an unknown
  * format. */
-MUST_CHECK enum err breaker_memory_read(struct value value,
-    struct breaker *breaker, struct diag *diag);
+MUST_CHECK enum err breaker_memory_read(struct value value, struct breaker *breaker,
+    struct diag *diag);
 
 struct breaker_permit { /* The probes that one agent may admit. */
 	struct str agent;
@@ -588,8 +581,7 @@ struct breaker_input {
 	/* Evaluates the policy over the window or, with `sudden`, over the last
 	 * BREAKER_SUDDEN_S. Returns POLICY_DEFINED if there is a verdict.
 	 * Called while the circuit is closed or the policy sets the share. */
-	enum policy_outcome (*evaluate)(void *ctx, bool sudden,
-	    struct breaker_verdict *ret);
+	enum policy_outcome (*evaluate)(void *ctx, bool sudden, struct breaker_verdict *ret);
 	/* `voters` returns the agents that made calls. `agrees` evaluates the
 	 * policy over one agent's calls, or over a custom sum (agent ""). Both
 	 * are called only after an "open" verdict, and use the same window. */
@@ -608,12 +600,10 @@ struct breaker_input {
 	uint64_t rate; /* Calls per 1,000 s in the window. */
 	/* Returns each agent's recent admitted and rejected calls, sorted by
 	 * name, and the seconds that they cover. Called for the ramp and for trips. */
-	size_t (*demands)(void *ctx, const struct window_share **ret_shares,
-	    unsigned *ret_seconds);
+	size_t (*demands)(void *ctx, const struct window_share **ret_shares, unsigned *ret_seconds);
 	/* Returns the agents that can receive permits, those with demand first.
 	 * Called only when permits are assigned. */
-	size_t (*agents)(void *ctx, const struct str **ret_agents,
-	    size_t *ret_n_first);
+	size_t (*agents)(void *ctx, const struct str **ret_agents, size_t *ret_n_first);
 };
 
 struct breaker_decision {
@@ -637,26 +627,24 @@ struct breaker_decision {
 };
 /* Advances the state machine by one tick and updates `breaker`. The contents of
  * `ret` are allocated in `arena`. */
-void breaker_decide(struct arena *arena, const struct breaker_input *input,
-    struct breaker *breaker, struct breaker_decision *ret);
+void breaker_decide(struct arena *arena, const struct breaker_input *input, struct breaker *breaker,
+    struct breaker_decision *ret);
 
 /* Distributes `n` permits evenly over the first `n_first` agents, which have
  * demand, or over all agents if none has. Rendezvous hashing of key, generation
  * and agent assigns the remainder. Returns the number of entries in *ret, which
  * is sorted by agent and allocated in `arena`. The permits sum to at most `n`. */
-size_t breaker_assign_permits(struct arena *arena, struct str key,
-    uint64_t generation, uint32_t n, const struct str *agents, size_t n_agents,
-    size_t n_first, const struct breaker_permit **ret);
+size_t breaker_assign_permits(struct arena *arena, struct str key, uint64_t generation, uint32_t n,
+    const struct str *agents, size_t n_agents, size_t n_first, const struct breaker_permit **ret);
 /* Distributes `n` permits in proportion to each agent's demand, by the largest
  * remainder method. Returns the number of entries in *ret, which keeps the
  * order of `shares` and is allocated in `arena`. The permits sum to `n`, or to
  * 0 without demand. */
-size_t breaker_apportion(struct arena *arena, uint64_t n,
-    const struct window_share *shares, size_t n_shares,
-    const struct breaker_permit **ret);
+size_t breaker_apportion(struct arena *arena, uint64_t n, const struct window_share *shares,
+    size_t n_shares, const struct breaker_permit **ret);
 /* Returns the maximum open duration: the setting, or its default. */
 int64_t breaker_max_open_ms(const struct breaker_settings *settings);
 /* Returns the open duration for the given opening, with exponential backoff by
  * `level` and deterministic jitter. */
-int64_t breaker_open_ns(const struct breaker_settings *settings, struct str key,
-    uint64_t opens, unsigned level);
+int64_t breaker_open_ns(const struct breaker_settings *settings, struct str key, uint64_t opens,
+    unsigned level);

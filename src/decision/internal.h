@@ -29,19 +29,18 @@ uint32_t serving_replicas(const struct scale_input *in);
 /* Returns true if the policy's result `proposed` for the given window depends
  * on `current_replicas`. Such a step compounds if it is repeated before the
  * previous one has had its effect; an absolute proposal does not. */
-bool is_relative_step(const struct scale_input *in, bool short_window,
-    uint32_t proposed);
+bool is_relative_step(const struct scale_input *in, bool short_window, uint32_t proposed);
 
 #define GUARD(name, description) guard_function guard_##name;
 #include "decision/scaling/guard.def"
 
 /* Records a scaling event of `n` replicas at `now_ns`, in slots that divide
  * `period_ns`. Drops events older than the period. */
-void events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
-    int64_t now_ns, int64_t period_ns);
+void events_add(struct scale_event *events, unsigned *n_events, uint32_t n, int64_t now_ns,
+    int64_t period_ns);
 /* Returns the replicas of all events in (now - period, now]. */
-uint64_t events_sum(const struct scale_event *events, unsigned n_events,
-    int64_t now_ns, int64_t period_ns);
+uint64_t events_sum(const struct scale_event *events, unsigned n_events, int64_t now_ns,
+    int64_t period_ns);
 
 /* Settings */
 
@@ -94,8 +93,7 @@ struct breaker_ctx {
 	double failure_ratio; /* The failure ratio that triggered the transition. */
 };
 #define TRACE(m, ...) \
-	avec_push((m)->arena, &(m)->trace, \
-	    (const char *)arena_printf((m)->arena, __VA_ARGS__))
+	avec_push((m)->arena, &(m)->trace, (const char *)arena_printf((m)->arena, __VA_ARGS__))
 
 /* Closes the circuit. `reason` is shown to users and must outlive the arena's use. */
 void breaker_close(struct breaker_ctx *m, const char *reason);
@@ -145,8 +143,7 @@ void throttle_start_trial(struct breaker_ctx *m, const char *reason);
 bool throttle_on_probe_failure(struct breaker_ctx *m, uint64_t ok, uint64_t failed);
 
 /* Admits the share of calls (0 to 1) that the policy returned. */
-void throttle_apply_policy_share(struct breaker_ctx *m, double share,
-    const char *reason);
+void throttle_apply_policy_share(struct breaker_ctx *m, double share, const char *reason);
 
 /* Advances a half-open circuit that is shedding load. */
 void throttle_tick(struct breaker_ctx *m);

@@ -71,8 +71,7 @@ errors_export(const struct rego_errors *from, struct regent_errors **ret)
 		const struct rego_error *e = &from->list.items[i];
 
 		errors->items[i] = (struct regent_error){
-			.code = e->code == REGO_OK ? "" :
-						     rego_code_text(e->code),
+			.code = e->code == REGO_OK ? "" : rego_code_text(e->code),
 			.text = e->details == NULL ?
 			    copy(arena, e->text) :
 			    arena_printf(arena, "%s\n%s", e->text, e->details),
@@ -88,19 +87,18 @@ errors_export(const struct rego_errors *from, struct regent_errors **ret)
 }
 
 void
-errors_export_diag(const struct diag *diag, const char *file,
-    struct regent_errors **ret)
+errors_export_diag(const struct diag *diag, const char *file, struct regent_errors **ret)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
-	struct ast_loc loc = { .row = diag->row, .col = diag->col,
+	struct ast_loc loc = { .row = diag->row,
+		.col = diag->col,
 		.file = diag->file[0] != '\0' ? diag->file : file };
 
 	rego_error_add(&errors, REGO_OK, &loc, "%s", diag->text);
 	errors_export(&errors, ret);
 	if (ret != NULL && loc.row == 0 && loc.file != NULL)
-		(*ret)->text = arena_printf((*ret)->arena, "%s: %s", loc.file,
-		    diag->text);
+		(*ret)->text = arena_printf((*ret)->arena, "%s: %s", loc.file, diag->text);
 	arena_free(arena);
 }
 

@@ -78,8 +78,7 @@ regent_eval_reset(struct regent_eval *eval)
 	end_batch(eval);
 	input_begin(&eval->input);
 	eval->host = (struct rego_host){ 0 };
-	eval->params = (struct rego_eval){ .cancel = &eval->cancel,
-		.host = &eval->host };
+	eval->params = (struct rego_eval){ .cancel = &eval->cancel, .host = &eval->host };
 	eval->has_time = eval->has_seed = eval->in_batch = false;
 	atomic_store(&eval->cancel, false);
 }
@@ -87,30 +86,27 @@ regent_eval_reset(struct regent_eval *eval)
 /* -- Settings -- */
 
 static enum regent_status
-read_input(struct regent_eval *eval, enum input_format format,
-    const void *bytes, size_t len)
+read_input(struct regent_eval *eval, enum input_format format, const void *bytes, size_t len)
 {
 	struct diag diag;
 
 	clear_errors(eval);
 	eval->params.input = VALUE_UNDEF;
-	if (input_read(&eval->input, format, str_from(bytes, len),
-		&eval->params.input, &diag) == OK)
+	if (input_read(&eval->input, format, str_from(bytes, len), &eval->params.input, &diag) ==
+	    OK)
 		return REGENT_OK;
 	errors_export_diag(&diag, NULL, &eval->errors);
 	return REGENT_SYNTAX;
 }
 
 enum regent_status
-regent_eval_set_input_json(struct regent_eval *eval, const char *text,
-    size_t len)
+regent_eval_set_input_json(struct regent_eval *eval, const char *text, size_t len)
 {
 	return read_input(eval, INPUT_JSON, text, len);
 }
 
 enum regent_status
-regent_eval_set_input_msgpack(struct regent_eval *eval, const void *bytes,
-    size_t len)
+regent_eval_set_input_msgpack(struct regent_eval *eval, const void *bytes, size_t len)
 {
 	return read_input(eval, INPUT_MSGPACK, bytes, len);
 }
@@ -123,9 +119,8 @@ regent_eval_set_input(struct regent_eval *eval, struct regent_value input)
 }
 
 enum regent_status
-regent_eval_set_input_slots(struct regent_eval *eval,
-    const struct regent_slots *slots, const struct regent_value *values,
-    size_t n)
+regent_eval_set_input_slots(struct regent_eval *eval, const struct regent_slots *slots,
+    const struct regent_value *values, size_t n)
 {
 	if (!slots_fit(slots, values, n))
 		return REGENT_INVALID;
@@ -147,13 +142,13 @@ regent_eval_set_data(struct regent_eval *eval, struct regent_value data)
 }
 
 enum regent_status
-regent_eval_set_limits(struct regent_eval *eval,
-    const struct regent_limits *limits)
+regent_eval_set_limits(struct regent_eval *eval, const struct regent_limits *limits)
 {
 	if (limits->size != sizeof(*limits))
 		return REGENT_INVALID;
-	eval->params.limits = (struct rego_limits){ .fuel = limits->fuel,
-		.memory = limits->memory, .depth = limits->depth };
+	eval->params.limits = (struct rego_limits){
+		.fuel = limits->fuel, .memory = limits->memory, .depth = limits->depth
+	};
 	return REGENT_OK;
 }
 
@@ -202,8 +197,7 @@ regent_net_new(const char *const *hosts, size_t n)
 	for (size_t i = 0; i < n; i++)
 		list[i] = value_string_c(arena_strdup(arena, hosts[i]));
 	net->arena = arena;
-	net->fetch = fetch_new(hosts == NULL ? VALUE_UNDEF :
-					       value_array(list, n));
+	net->fetch = fetch_new(hosts == NULL ? VALUE_UNDEF : value_array(list, n));
 	return net;
 }
 
@@ -259,8 +253,7 @@ regent_eval_run(struct regent_eval *eval, const struct regent_query *query)
 	params.print = query->policy->print ? &eval->printed : NULL;
 	params.fuel_used = &eval->fuel;
 	params.batch = batch_for(eval, query->policy);
-	e = rego_eval(query->prepared, &params, eval->arena, &eval->results,
-	    &errors);
+	e = rego_eval(query->prepared, &params, eval->arena, &eval->results, &errors);
 	if (e != OK)
 		errors_export(&errors, &eval->errors);
 	return status_from_err(e);
@@ -311,8 +304,7 @@ regent_eval_errors(const struct regent_eval *eval)
 const char *
 regent_eval_printed(const struct regent_eval *eval)
 {
-	return eval->printed.len == 0 ? "" :
-	    buf_cstr((struct buf *)&eval->printed);
+	return eval->printed.len == 0 ? "" : buf_cstr((struct buf *)&eval->printed);
 }
 
 uint64_t

@@ -28,9 +28,7 @@ input_reads_new(const struct rego_query *query)
 void
 input_reads_unref(struct input_reads *reads)
 {
-	if (reads != NULL &&
-	    atomic_fetch_sub_explicit(&reads->refs, 1, memory_order_acq_rel) ==
-		1)
+	if (reads != NULL && atomic_fetch_sub_explicit(&reads->refs, 1, memory_order_acq_rel) == 1)
 		arena_free(reads->arena);
 }
 
@@ -63,8 +61,8 @@ input_begin(struct input *input)
 }
 
 enum err
-input_read(struct input *input, enum input_format format, struct str bytes,
-    struct value *ret, struct diag *diag)
+input_read(struct input *input, enum input_format format, struct str bytes, struct value *ret,
+    struct diag *diag)
 {
 	bool project = input->reads != NULL && input->full_decodes_left == 0;
 	enum err e;
@@ -73,12 +71,10 @@ input_read(struct input *input, enum input_format format, struct str bytes,
 	if (format == INPUT_MSGPACK)
 		return value_from_msgpack(input->arena, bytes, NULL, ret, diag);
 	input->full_decodes_left -= input->full_decodes_left > 0;
-	e = projection_from_json(input->arena, bytes, NULL,
-	    project ? input->reads->parts : NULL, ret, input->slots, diag);
+	e = projection_from_json(input->arena, bytes, NULL, project ? input->reads->parts : NULL,
+	    ret, input->slots, diag);
 	if (e == OK && project)
-		input->bytes = str_from(arena_memdup(input->arena, bytes.p,
-					    bytes.len),
-		    bytes.len);
+		input->bytes = str_from(arena_memdup(input->arena, bytes.p, bytes.len), bytes.len);
 	return e;
 }
 
@@ -93,8 +89,7 @@ change_query(struct input *input, struct input_reads *reads, struct value *v)
 {
 	/* This cannot fail: the bytes were validated, and the arena has no limit. */
 	if (input->bytes.p != NULL)
-		MUST(value_from_json(input->arena, input->bytes, NULL, v,
-		    NULL) == OK);
+		MUST(value_from_json(input->arena, input->bytes, NULL, v, NULL) == OK);
 	input_discard_bytes(input);
 	if (input->reads != NULL)
 		input->full_decodes_left = FULL_DECODE_INPUTS;
@@ -107,8 +102,7 @@ change_query(struct input *input, struct input_reads *reads, struct value *v)
 }
 
 void
-input_prepare(struct input *input, struct input_reads *reads,
-    struct rego_eval *eval)
+input_prepare(struct input *input, struct input_reads *reads, struct rego_eval *eval)
 {
 	if (reads != input->reads)
 		change_query(input, reads, &eval->input);

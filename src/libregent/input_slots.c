@@ -40,17 +40,14 @@ read_path(struct arena *arena, const char *text, struct path *ret)
 {
 	struct str left = str_from_c(text);
 
-	if (left.len > SLOT_PATH_MAX || !utf8_valid(left) ||
-	    !str_starts_with(left, STR("input.")))
+	if (left.len > SLOT_PATH_MAX || !utf8_valid(left) || !str_starts_with(left, STR("input.")))
 		return false;
 	left = str_from(arena_strndup(arena, left.p, left.len), left.len);
 	for (size_t at = sizeof("input"); at <= left.len;) {
-		struct str name = str_from(left.p + at,
-		    strcspn(left.p + at, "."));
+		struct str name = str_from(left.p + at, strcspn(left.p + at, "."));
 
 		if (name.len == 0 || ret->n == SLOT_DEPTH_MAX ||
-		    strpbrk(arena_strndup(arena, name.p, name.len), "[]\"") !=
-			NULL)
+		    strpbrk(arena_strndup(arena, name.p, name.len), "[]\"") != NULL)
 			return false;
 		ret->names[ret->n++] = name;
 		at += name.len + 1;
@@ -91,36 +88,34 @@ has_overlap(const struct path *paths, size_t n)
 
 /* Adds the children of `node` from paths that share their first `depth` components. */
 static void
-add_nodes(struct regent_slots *slots, size_t node, const struct path *paths,
-    size_t n, size_t depth)
+add_nodes(struct regent_slots *slots, size_t node, const struct path *paths, size_t n, size_t depth)
 {
 	size_t first = slots->n_nodes, begin[2] = { 0, 0 }, count = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (i == 0 ||
-		    !str_eq(paths[i - 1].names[depth], paths[i].names[depth]))
+		if (i == 0 || !str_eq(paths[i - 1].names[depth], paths[i].names[depth]))
 			slots->nodes[first + count++] = (struct node){
-				.name = paths[i].names[depth] };
+				.name = paths[i].names[depth]
+			};
 	slots->nodes[node].first = first;
 	slots->nodes[node].n = count;
 	slots->n_nodes += count;
 	for (size_t k = 0; k < count; k++, begin[0] = begin[1]) {
-		while (begin[1] < n && str_eq(paths[begin[1]].names[depth],
-		    slots->nodes[first + k].name))
+		while (begin[1] < n &&
+		    str_eq(paths[begin[1]].names[depth], slots->nodes[first + k].name))
 			begin[1]++;
 		if (paths[begin[0]].n == depth + 1)
 			slots->nodes[first + k].slot = paths[begin[0]].slot;
 		else
-			add_nodes(slots, first + k, paths + begin[0],
-			    begin[1] - begin[0], depth + 1);
+			add_nodes(slots, first + k, paths + begin[0], begin[1] - begin[0],
+			    depth + 1);
 	}
 }
 
 static bool
 fill_slots(struct regent_slots *result, const struct regent_slot *slots, size_t n)
 {
-	struct path *paths = arena_zalloc(result->arena,
-	    (n + 1) * sizeof(*paths));
+	struct path *paths = arena_zalloc(result->arena, (n + 1) * sizeof(*paths));
 	size_t n_names = 1;
 
 	result->n = n;
@@ -143,8 +138,7 @@ fill_slots(struct regent_slots *result, const struct regent_slot *slots, size_t 
 }
 
 enum regent_status
-regent_slots_new(const struct regent_slot *slots, size_t n,
-    struct regent_slots **ret)
+regent_slots_new(const struct regent_slot *slots, size_t n, struct regent_slots **ret)
 {
 	struct regent_slots *result;
 
@@ -170,16 +164,15 @@ regent_slots_free(struct regent_slots *slots)
 }
 
 bool
-slots_fit(const struct regent_slots *slots, const struct regent_value *values,
-    size_t n)
+slots_fit(const struct regent_slots *slots, const struct regent_value *values, size_t n)
 {
 	if (n != slots->n)
 		return false;
 	for (size_t i = 0; i < n; i++) {
 		enum regent_type type = regent_value_type(values[i]);
 
-		if (type != REGENT_UNDEFINED && slots->types[i] !=
-		    REGENT_UNDEFINED && type != slots->types[i])
+		if (type != REGENT_UNDEFINED && slots->types[i] != REGENT_UNDEFINED &&
+		    type != slots->types[i])
 			return false;
 	}
 	return true;
@@ -187,8 +180,8 @@ slots_fit(const struct regent_slots *slots, const struct regent_value *values,
 
 /* Returns undefined if no slot below the node has a value. */
 static struct value
-build_node(struct arena *arena, const struct regent_slots *slots,
-    const struct node *node, const struct regent_value *values)
+build_node(struct arena *arena, const struct regent_slots *slots, const struct node *node,
+    const struct regent_value *values)
 {
 	struct value_pair *pairs;
 	size_t n = 0;
@@ -201,8 +194,7 @@ build_node(struct arena *arena, const struct regent_slots *slots,
 		struct value v = build_node(arena, slots, child, values);
 
 		if (value_defined(v))
-			pairs[n++] = (struct value_pair){
-				value_string(child->name), v };
+			pairs[n++] = (struct value_pair){ value_string(child->name), v };
 	}
 	return n == 0 ? VALUE_UNDEF : value_object_from(pairs, n);
 }

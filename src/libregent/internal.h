@@ -73,8 +73,7 @@ struct regent_query {
 void errors_export(const struct rego_errors *from, struct regent_errors **ret);
 
 /* Like errors_export(), for one diagnostic about the text named `file`. */
-void errors_export_diag(const struct diag *diag, const char *file,
-    struct regent_errors **ret);
+void errors_export_diag(const struct diag *diag, const char *file, struct regent_errors **ret);
 
 /* Maps an internal error code to a public status. */
 enum regent_status status_from_err(enum err e);
@@ -109,20 +108,18 @@ void input_fini(struct input *input);
 /* Resets `arena` for a new input, preserving memory that results may borrow. */
 void input_begin(struct input *input);
 /* Decodes a new input. JSON is projected for the last query if possible. */
-MUST_CHECK enum err input_read(struct input *input, enum input_format format,
-    struct str bytes, struct value *ret, struct diag *diag);
+MUST_CHECK enum err input_read(struct input *input, enum input_format format, struct str bytes,
+    struct value *ret, struct diag *diag);
 /* Discards the encoded input, because the application supplies a value instead. */
 void input_discard_bytes(struct input *input);
 /* Prepares `eval` for a query, decoding the input in full if it was projected
  * for another one. */
-void input_prepare(struct input *input, struct input_reads *reads,
-    struct rego_eval *eval);
+void input_prepare(struct input *input, struct input_reads *reads, struct rego_eval *eval);
 
 /* -- Input slots (input_slots.c) -- */
 
 /* Returns true if there is one value per slot, each undefined or of the slot's type. */
-bool slots_fit(const struct regent_slots *slots,
-    const struct regent_value *values, size_t n);
+bool slots_fit(const struct regent_slots *slots, const struct regent_value *values, size_t n);
 /* Builds the input document. It borrows the values and the slots' names. */
 struct value slots_value(struct arena *arena, const struct regent_slots *slots,
     const struct regent_value *values);

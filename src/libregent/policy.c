@@ -30,8 +30,7 @@ regent_builtin_spend(struct regent_builtin_call *call, uint64_t n)
 }
 
 static enum err
-call_builtin(void *ctx, const struct rego_host_call *host, struct value *ret,
-    struct diag *diag)
+call_builtin(void *ctx, const struct rego_host_call *host, struct value *ret, struct diag *diag)
 {
 	const struct regent_builtin *builtin = ctx;
 	struct regent_builtin_call call = { host, diag };
@@ -44,8 +43,7 @@ call_builtin(void *ctx, const struct rego_host_call *host, struct value *ret,
 		return OK;
 	}
 	if (diag->text[0] == '\0')
-		IGNORE_RESULT(err_set(diag, ERR_EVAL, "%s",
-		    regent_status_text(status)));
+		IGNORE_RESULT(err_set(diag, ERR_EVAL, "%s", regent_status_text(status)));
 	if (status == REGENT_FAILED)
 		return ERR_EVAL;
 	diag->code = status == REGENT_LIMIT ? ERR_LIMIT : ERR_INVAL;
@@ -62,12 +60,10 @@ static MUST_CHECK enum err
 invalid_builtin(const struct regent_builtin *builtin, struct diag *diag)
 {
 	return err_set(diag, ERR_INVAL,
-	    "cannot register builtin %s: it needs "
-	    "a unique name such as acme.lookup, a function, at most %d "
-	    "operands, and a type that is NULL or a signature such as "
-	    "\"(string) number\"",
-	    builtin->name != NULL ? builtin->name : "without a name",
-	    REGENT_BUILTIN_ARGS_MAX);
+	    "cannot register builtin %s: it needs a unique name such as acme.lookup, a function, "
+	    "at most %d operands, and a type that is NULL or a signature such as \"(string) "
+	    "number\"",
+	    builtin->name != NULL ? builtin->name : "without a name", REGENT_BUILTIN_ARGS_MAX);
 }
 
 /* Validates the application's builtins and copies them into the policy's arena. */
@@ -80,22 +76,19 @@ copy_builtins(struct arena *arena, const struct regent_policy_options *from,
 	struct rego_builtin *own;
 
 	if (n > REGO_BUILTINS_MAX)
-		return err_set(diag, ERR_INVAL, "more than %d builtins",
-		    REGO_BUILTINS_MAX);
+		return err_set(diag, ERR_INVAL, "more than %d builtins", REGO_BUILTINS_MAX);
 	copies = arena_array(arena, n, sizeof(*copies));
 	own = arena_array(arena, n, sizeof(*own));
 	for (size_t i = 0; i < n; i++) {
 		copies[i] = from->builtins[i];
-		own[i] = (struct rego_builtin){
-			copy_text(arena, copies[i].name), copies[i].arity,
-			copy_text(arena, copies[i].type), call_builtin,
-			&copies[i] };
+		own[i] = (struct rego_builtin){ copy_text(arena, copies[i].name), copies[i].arity,
+			copy_text(arena, copies[i].type), call_builtin, &copies[i] };
 		if (copies[i].call == NULL || !rego_builtin_is_valid(&own[i]))
 			return invalid_builtin(&copies[i], diag);
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(own[k].name, own[i].name) == 0)
-				return err_set(diag, ERR_INVAL, "duplicate "
-				    "builtin %s", own[i].name);
+				return err_set(diag, ERR_INVAL, "duplicate builtin %s",
+				    own[i].name);
 	}
 	to->builtins = own;
 	to->n_builtins = n;
@@ -117,28 +110,26 @@ struct policy_builder {
 };
 
 static MUST_CHECK enum err
-apply_options(struct policy_builder *builder,
-    const struct regent_policy_options *options, struct diag *diag)
+apply_options(struct policy_builder *builder, const struct regent_policy_options *options,
+    struct diag *diag)
 {
 	struct value data;
 	enum err e;
 
 	if (options != NULL) {
 		if (options->size != sizeof(*options))
-			return err_set(diag, ERR_INVAL, "the options' size must "
-			    "be sizeof(struct regent_policy_options)");
+			return err_set(diag, ERR_INVAL,
+			    "the options' size must be sizeof(struct regent_policy_options)");
 		builder->options = *options;
 	}
 	data = value_in(builder->options.data);
 	if (value_defined(data) && data.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL,
-		    "the options' data must be an object");
-	e = copy_builtins(builder->arena, &builder->options,
-	    &builder->compile_options, diag);
+		return err_set(diag, ERR_INVAL, "the options' data must be an object");
+	e = copy_builtins(builder->arena, &builder->options, &builder->compile_options, diag);
 	if (e != OK)
 		return e;
-	builder->data = value_defined(data) ?
-	    value_copy(builder->arena, data) : value_object_from(NULL, 0);
+	builder->data = value_defined(data) ? value_copy(builder->arena, data) :
+					      value_object_from(NULL, 0);
 	builder->compile_options.strict = builder->options.strict;
 	builder->compile_options.print = builder->options.print;
 	builder->compile_options.errors_max = builder->options.errors_max;
@@ -147,13 +138,12 @@ apply_options(struct policy_builder *builder,
 
 /* Returns REGENT_INVALID for invalid options, leaving nothing to free. */
 static enum regent_status
-builder_init(struct policy_builder *builder,
-    const struct regent_policy_options *options, struct regent_errors **errors)
+builder_init(struct policy_builder *builder, const struct regent_policy_options *options,
+    struct regent_errors **errors)
 {
 	struct diag diag = { 0 };
 
-	*builder = (struct policy_builder){ .arena = arena_new(),
-		.errors = errors };
+	*builder = (struct policy_builder){ .arena = arena_new(), .errors = errors };
 	if (apply_options(builder, options, &diag) == OK)
 		return REGENT_OK;
 	errors_export_diag(&diag, NULL, errors);
@@ -176,8 +166,7 @@ check_roots(const struct bundle *bundle, const struct rego_policy *policy,
 }
 
 static enum regent_status
-builder_fail(struct policy_builder *builder, enum err e, const struct diag *diag,
-    const char *file)
+builder_fail(struct policy_builder *builder, enum err e, const struct diag *diag, const char *file)
 {
 	errors_export_diag(diag, file, builder->errors);
 	arena_free(builder->arena);
@@ -191,14 +180,14 @@ builder_finish(struct policy_builder *builder, struct regent_policy **ret)
 	struct arena *arena = builder->arena;
 	struct rego_errors errors = { .arena = arena,
 		.limit = builder->options.errors_max,
-		.parse_limit = builder->options.errors_max != 0 ?
-		    builder->options.errors_max : REGO_ERRORS_MAX };
+		.parse_limit = builder->options.errors_max != 0 ? builder->options.errors_max :
+								  REGO_ERRORS_MAX };
 	struct regent_policy *policy = arena_zalloc(arena, sizeof(*policy));
 	enum err e;
 
 	builder->compile_options.data = builder->data;
-	e = rego_compile(builder->sources, builder->n_sources,
-	    &builder->compile_options, &policy->compiled, &errors);
+	e = rego_compile(builder->sources, builder->n_sources, &builder->compile_options,
+	    &policy->compiled, &errors);
 	if (e == OK)
 		e = check_roots(builder->bundle, policy->compiled, &errors);
 	if (e != OK) {
@@ -242,8 +231,8 @@ regent_policy_new(const struct regent_module *modules, size_t n,
 static void
 add_bundle(struct policy_builder *builder, const struct bundle *bundle)
 {
-	struct rego_source *sources = arena_memdup(builder->arena,
-	    bundle->sources, bundle->n_policies * sizeof(*sources));
+	struct rego_source *sources = arena_memdup(builder->arena, bundle->sources,
+	    bundle->n_policies * sizeof(*sources));
 
 	for (size_t i = 0; i < bundle->n_policies; i++)
 		if (builder->options.v0 && !bundle->version_stated[i])
@@ -266,8 +255,7 @@ regent_policy_from_bundle(const void *bytes, size_t len,
 
 	if (builder_init(&builder, options, errors) != REGENT_OK)
 		return REGENT_INVALID;
-	e = bundle_read_archive(builder.arena, str_from(bytes, len), &bundle,
-	    &diag);
+	e = bundle_read_archive(builder.arena, str_from(bytes, len), &bundle, &diag);
 	if (e != OK)
 		return builder_fail(&builder, e, &diag, NULL);
 	add_bundle(&builder, &bundle);
@@ -275,9 +263,8 @@ regent_policy_from_bundle(const void *bytes, size_t len,
 }
 
 enum regent_status
-regent_policy_open(const char *path,
-    const struct regent_policy_options *options, struct regent_policy **ret,
-    struct regent_errors **errors)
+regent_policy_open(const char *path, const struct regent_policy_options *options,
+    struct regent_policy **ret, struct regent_errors **errors)
 {
 	struct diag diag = { 0 };
 	struct policy_builder builder;
@@ -303,8 +290,8 @@ regent_policy_ref(struct regent_policy *policy)
 void
 regent_policy_free(struct regent_policy *policy)
 {
-	if (policy == NULL || atomic_fetch_sub_explicit(&policy->refs, 1,
-	    memory_order_acq_rel) != 1)
+	if (policy == NULL ||
+	    atomic_fetch_sub_explicit(&policy->refs, 1, memory_order_acq_rel) != 1)
 		return;
 	rego_policy_unref(policy->compiled);
 	arena_free(policy->arena);
@@ -313,8 +300,8 @@ regent_policy_free(struct regent_policy *policy)
 /* -- Queries -- */
 
 enum regent_status
-regent_query_new(struct regent_policy *policy, const char *text,
-    struct regent_query **ret, struct regent_errors **errors)
+regent_query_new(struct regent_policy *policy, const char *text, struct regent_query **ret,
+    struct regent_errors **errors)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors list = { .arena = arena };
@@ -322,8 +309,7 @@ regent_query_new(struct regent_policy *policy, const char *text,
 	struct regent_query *query;
 	enum err e;
 
-	e = rego_prepare(policy->compiled, str_from_c(text), NULL, &prepared,
-	    &list);
+	e = rego_prepare(policy->compiled, str_from_c(text), NULL, &prepared, &list);
 	if (e != OK)
 		errors_export(&list, errors);
 	arena_free(arena);

@@ -50,8 +50,7 @@ regent_value_int(int64_t i)
 }
 
 enum regent_status
-regent_value_double(struct regent_memory *memory, double d,
-    struct regent_value *ret)
+regent_value_double(struct regent_memory *memory, double d, struct regent_value *ret)
 {
 	if (!isfinite(d))
 		return REGENT_INVALID;
@@ -107,8 +106,8 @@ copy_items(struct arena *arena, const struct regent_value *items, size_t n)
 }
 
 enum regent_status
-regent_value_array(struct regent_memory *memory,
-    const struct regent_value *items, size_t n, struct regent_value *ret)
+regent_value_array(struct regent_memory *memory, const struct regent_value *items, size_t n,
+    struct regent_value *ret)
 {
 	struct value *copy = copy_items(arena_from_memory(memory), items, n);
 
@@ -119,8 +118,8 @@ regent_value_array(struct regent_memory *memory,
 }
 
 enum regent_status
-regent_value_set(struct regent_memory *memory, const struct regent_value *items,
-    size_t n, struct regent_value *ret)
+regent_value_set(struct regent_memory *memory, const struct regent_value *items, size_t n,
+    struct regent_value *ret)
 {
 	struct value *copy = copy_items(arena_from_memory(memory), items, n);
 
@@ -131,9 +130,8 @@ regent_value_set(struct regent_memory *memory, const struct regent_value *items,
 }
 
 enum regent_status
-regent_value_object(struct regent_memory *memory,
-    const struct regent_value *keys, const struct regent_value *values,
-    size_t n, struct regent_value *ret)
+regent_value_object(struct regent_memory *memory, const struct regent_value *keys,
+    const struct regent_value *values, size_t n, struct regent_value *ret)
 {
 	struct value_pair *pairs;
 
@@ -143,8 +141,7 @@ regent_value_object(struct regent_memory *memory,
 	for (size_t i = 0; i < n; i++) {
 		pairs[i].key = value_in(keys[i]);
 		pairs[i].val = value_in(values[i]);
-		if (!value_defined(pairs[i].key) ||
-		    !value_defined(pairs[i].val))
+		if (!value_defined(pairs[i].key) || !value_defined(pairs[i].val))
 			return REGENT_INVALID;
 	}
 	*ret = value_out(value_object_from(pairs, n));
@@ -160,14 +157,14 @@ regent_value_copy(struct regent_memory *memory, struct regent_value value)
 /* -- JSON and MessagePack -- */
 
 enum regent_status
-regent_value_from_json(struct regent_memory *memory, const char *text,
-    size_t len, struct regent_value *ret, struct regent_errors **errors)
+regent_value_from_json(struct regent_memory *memory, const char *text, size_t len,
+    struct regent_value *ret, struct regent_errors **errors)
 {
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (value_from_json(arena_from_memory(memory), str_from(text, len), NULL, &v,
-		&diag) != OK) {
+	if (value_from_json(arena_from_memory(memory), str_from(text, len), NULL, &v, &diag) !=
+	    OK) {
 		errors_export_diag(&diag, NULL, errors);
 		return REGENT_SYNTAX;
 	}
@@ -176,14 +173,14 @@ regent_value_from_json(struct regent_memory *memory, const char *text,
 }
 
 enum regent_status
-regent_value_from_msgpack(struct regent_memory *memory, const void *bytes,
-    size_t len, struct regent_value *ret, struct regent_errors **errors)
+regent_value_from_msgpack(struct regent_memory *memory, const void *bytes, size_t len,
+    struct regent_value *ret, struct regent_errors **errors)
 {
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (value_from_msgpack(arena_from_memory(memory), str_from(bytes, len),
-		NULL, &v, &diag) != OK) {
+	if (value_from_msgpack(arena_from_memory(memory), str_from(bytes, len), NULL, &v, &diag) !=
+	    OK) {
 		errors_export_diag(&diag, NULL, errors);
 		return REGENT_SYNTAX;
 	}
@@ -195,8 +192,7 @@ regent_value_from_msgpack(struct regent_memory *memory, const void *bytes,
 static const char *
 move_to_memory(struct regent_memory *memory, struct buf *out, size_t *ret_len)
 {
-	const char *text = arena_strndup(arena_from_memory(memory), out->data,
-	    out->len);
+	const char *text = arena_strndup(arena_from_memory(memory), out->data, out->len);
 
 	if (ret_len != NULL)
 		*ret_len = out->len;
@@ -205,8 +201,7 @@ move_to_memory(struct regent_memory *memory, struct buf *out, size_t *ret_len)
 }
 
 const char *
-regent_value_to_json(struct regent_memory *memory, struct regent_value value,
-    size_t *ret_len)
+regent_value_to_json(struct regent_memory *memory, struct regent_value value, size_t *ret_len)
 {
 	struct value v = value_in(value);
 	struct buf out = { 0 };
@@ -218,8 +213,7 @@ regent_value_to_json(struct regent_memory *memory, struct regent_value value,
 }
 
 const void *
-regent_value_to_msgpack(struct regent_memory *memory, struct regent_value value,
-    size_t *ret_len)
+regent_value_to_msgpack(struct regent_memory *memory, struct regent_value value, size_t *ret_len)
 {
 	struct value v = value_in(value);
 	struct buf out = { 0 };
@@ -326,8 +320,7 @@ struct regent_value
 regent_value_get(struct regent_value value, const char *key)
 {
 	struct value v = value_in(value);
-	const struct value *found = v.tag == VALUE_OBJECT ?
-	    value_object_get_c(v, key) : NULL;
+	const struct value *found = v.tag == VALUE_OBJECT ? value_object_get_c(v, key) : NULL;
 
 	return value_out(found != NULL ? *found : VALUE_UNDEF);
 }

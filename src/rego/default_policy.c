@@ -35,8 +35,8 @@ default_policy_is_needed(const struct rego_source *sources, size_t n)
 		for (unsigned k = 0; k < MENTIONS_MAX; k++) {
 			struct str line;
 
-			at = str_find(sources[i].text,
-			    STR(REGO_DEFAULT_POLICY_PACKAGE), (size_t)(at + 1));
+			at = str_find(sources[i].text, STR(REGO_DEFAULT_POLICY_PACKAGE),
+			    (size_t)(at + 1));
 			if (at < 0)
 				break;
 			line = line_before(sources[i].text, (size_t)at);

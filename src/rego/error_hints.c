@@ -55,26 +55,23 @@ suggest_root_document(struct str name)
 {
 	if (str_distance(name, STR("input")) <= 2 && name.len >= 3)
 		return STR("input");
-	return str_distance(name, STR("data")) <= 1 && name.len >= 3 ?
-	    STR("data") : str_from("", 0);
+	return str_distance(name, STR("data")) <= 1 && name.len >= 3 ? STR("data") :
+								       str_from("", 0);
 }
 
 /* Returns true if the table row applies to the error, and stores the value of
  * $1 in `ret`. `text` is the error message followed by its detail lines. */
 static bool
-row_matches(size_t row, const struct rego_error *error, const char *text,
-    struct str *ret)
+row_matches(size_t row, const struct rego_error *error, const char *text, struct str *ret)
 {
 	struct str ignored = str_from("", 0);
-	struct str source = error->line.p != NULL ? error->line :
-						    error->loc.text;
+	struct str source = error->line.p != NULL ? error->line : error->loc.text;
 
 	*ret = ignored;
 	if (rows[row].code != error->code ||
 	    !hint_matches(rows[row].message, str_from_c(text), ret))
 		return false;
-	if (rows[row].source != NULL &&
-	    !hint_matches(rows[row].source, source, &ignored))
+	if (rows[row].source != NULL && !hint_matches(rows[row].source, source, &ignored))
 		return false;
 	if (row == HINT_UNSAFE_INPUT)
 		*ret = suggest_root_document(*ret);
@@ -102,15 +99,13 @@ hints_add(struct rego_errors *errors, size_t from)
 {
 	for (size_t i = from; i < errors->list.n; i++) {
 		struct rego_error *error = &errors->list.items[i];
-		const char *text = error->details == NULL ? error->text :
-		    arena_printf(errors->arena, "%s\n%s", error->text,
-			error->details);
+		const char *text = error->details == NULL ?
+		    error->text :
+		    arena_printf(errors->arena, "%s\n%s", error->text, error->details);
 		struct str capture;
 
-		for (size_t row = 0; row < ARRAY_LEN(rows) &&
-		    error->hint == NULL; row++)
+		for (size_t row = 0; row < ARRAY_LEN(rows) && error->hint == NULL; row++)
 			if (row_matches(row, error, text, &capture))
-				error->hint = expand_hint(errors->arena,
-				    rows[row].hint, capture);
+				error->hint = expand_hint(errors->arena, rows[row].hint, capture);
 	}
 }

@@ -50,8 +50,7 @@ finalize_errors(struct rego_errors *errors, size_t from)
 		if (loc->file != NULL)
 			loc->file = arena_strdup(errors->arena, loc->file);
 		if (loc->text.p != NULL)
-			loc->text.p = arena_strndup(errors->arena, loc->text.p,
-			    loc->text.len);
+			loc->text.p = arena_strndup(errors->arena, loc->text.p, loc->text.len);
 	}
 	hints_add(errors, from);
 }
@@ -74,13 +73,11 @@ get_features(const struct rego_capabilities *capabilities)
 static const struct rego_source *
 copy_sources(struct arena *arena, const struct rego_source *sources, size_t n)
 {
-	struct rego_source *copies = arena_memdup(arena, sources,
-	    n * sizeof(*sources));
+	struct rego_source *copies = arena_memdup(arena, sources, n * sizeof(*sources));
 
 	for (size_t i = 0; i < n; i++) {
 		copies[i].file = arena_strdup(arena, sources[i].file);
-		copies[i].text.p = arena_strndup(arena, sources[i].text.p,
-		    sources[i].text.len);
+		copies[i].text.p = arena_strndup(arena, sources[i].text.p, sources[i].text.len);
 	}
 	return copies;
 }
@@ -94,14 +91,12 @@ parse_sources(struct arena *arena, const struct rego_source *sources, size_t n,
 	enum err result = OK;
 
 	for (size_t i = 0; i < n; i++) {
-		const struct parser_options parse_options = {
-			.version = sources[i].version,
+		const struct parser_options parse_options = { .version = sources[i].version,
 			.also_v1 = sources[i].also_v1,
 			.annotated = true,
-			.features = get_features(capabilities)
-		};
-		enum err e = parse_source(arena, sources[i].file,
-		    sources[i].text, &parse_options, &modules[i], errors);
+			.features = get_features(capabilities) };
+		enum err e = parse_source(arena, sources[i].file, sources[i].text, &parse_options,
+		    &modules[i], errors);
 
 		if (e != OK)
 			result = e;
@@ -123,11 +118,12 @@ is_keyed(const struct ast_rule *rule)
 /* Describes a rule. `path` holds the package path and is restored before
  * returning. The rule's path ends before its first variable. */
 static struct rego_rule_info
-rule_info(struct arena *arena, const struct ast_rule *rule, const char *package,
-    struct buf *path)
+rule_info(struct arena *arena, const struct ast_rule *rule, const char *package, struct buf *path)
 {
-	struct rego_rule_info info = { .package = package, .file = rule->loc.file,
-		.row = rule->loc.row, .col = rule->loc.col,
+	struct rego_rule_info info = { .package = package,
+		.file = rule->loc.file,
+		.row = rule->loc.row,
+		.col = rule->loc.col,
 		.keyed = is_keyed(rule) };
 	size_t len = path->len;
 
@@ -146,8 +142,7 @@ list_rules(struct rego_policy *policy)
 	const char *package = NULL;
 	struct buf path = { 0 };
 
-	policy->rules = arena_array(arena, compiled->n_rules,
-	    sizeof(*policy->rules));
+	policy->rules = arena_array(arena, compiled->n_rules, sizeof(*policy->rules));
 	for (size_t i = 0; i < compiled->n_rules; i++) {
 		const struct ast_rule *rule = compiled->rules[i];
 
@@ -167,8 +162,7 @@ rego_builtin_is_valid(const struct rego_builtin *builtin)
 	struct str rest;
 
 	if (builtin->name == NULL || builtin->arity > BUILTIN_ARGS_MAX ||
-	    (builtin->type != NULL &&
-		!type_decl_is_valid(builtin->type, builtin->arity)))
+	    (builtin->type != NULL && !type_decl_is_valid(builtin->type, builtin->arity)))
 		return false;
 	rest = str_from_c(builtin->name);
 	if (builtin_find(rest) != NULL || str_starts_with(rest, STR("data.")) ||
@@ -177,8 +171,7 @@ rego_builtin_is_valid(const struct rego_builtin *builtin)
 	for (;;) {
 		ptrdiff_t dot = str_find(rest, STR("."), 0);
 
-		if (!print_is_name(str_from(rest.p, dot < 0 ? rest.len :
-		    (size_t)dot)))
+		if (!print_is_name(str_from(rest.p, dot < 0 ? rest.len : (size_t)dot)))
 			return false;
 		if (dot < 0)
 			return true;
@@ -200,9 +193,8 @@ new_policy_arena(const struct rego_source *sources, size_t n)
 }
 
 enum err
-rego_compile(const struct rego_source *sources, size_t n,
-    const struct rego_options *options, struct rego_policy **ret,
-    struct rego_errors *errors)
+rego_compile(const struct rego_source *sources, size_t n, const struct rego_options *options,
+    struct rego_policy **ret, struct rego_errors *errors)
 {
 	static const struct rego_options defaults;
 	struct arena *arena = new_policy_arena(sources, n);
@@ -216,18 +208,16 @@ rego_compile(const struct rego_source *sources, size_t n,
 		options = &defaults;
 	if (!options->borrow)
 		sources = copy_sources(arena, sources, n);
-	e = parse_sources(arena, sources, n, options->capabilities, modules,
-	    errors);
+	e = parse_sources(arena, sources, n, options->capabilities, modules, errors);
 	if (e == OK && default_policy_is_needed(sources, n))
-		e = parse_sources(arena, &rego_default_policy, 1,
-		    options->capabilities, &modules[n++], errors);
+		e = parse_sources(arena, &rego_default_policy, 1, options->capabilities,
+		    &modules[n++], errors);
 	parsed = e == OK;
 	phase_done(options, REGO_MODULE_PARSE);
 	if (e == OK && options->tests)
 		test_rules_rewrite(arena, modules, n);
 	if (e == OK)
-		e = compile_modules(arena, modules, n, options,
-		    &policy->compiled, errors);
+		e = compile_modules(arena, modules, n, options, &policy->compiled, errors);
 	if (e == OK) {
 		policy->compiled->options.trace = false;
 		e = plan_init(&policy->plan, policy->compiled, errors);
@@ -254,8 +244,7 @@ rego_compile(const struct rego_source *sources, size_t n,
 }
 
 enum err
-rego_policy_trace(struct rego_policy *policy, struct rego_policy **ret,
-    struct rego_errors *errors)
+rego_policy_trace(struct rego_policy *policy, struct rego_policy **ret, struct rego_errors *errors)
 {
 	struct arena *arena = arena_new();
 	struct rego_policy *traced = arena_zalloc(arena, sizeof(*traced));
@@ -296,9 +285,8 @@ rego_check_syntax(const struct rego_source *sources, size_t n,
 }
 
 enum err
-rego_read_package(const struct rego_source *source,
-    const struct rego_capabilities *capabilities, const char **ret,
-    struct rego_errors *errors)
+rego_read_package(const struct rego_source *source, const struct rego_capabilities *capabilities,
+    const char **ret, struct rego_errors *errors)
 {
 	struct arena *arena = arena_new();
 	size_t from = errors->list.n;
@@ -306,8 +294,7 @@ rego_read_package(const struct rego_source *source,
 	struct buf text = { 0 };
 	enum err e;
 
-	e = parse_sources(arena, copy_sources(arena, source, 1), 1, capabilities,
-	    &module, errors);
+	e = parse_sources(arena, copy_sources(arena, source, 1), 1, capabilities, &module, errors);
 	if (e == OK) {
 		print_term(module->package, &text);
 		*ret = buf_move(errors->arena, &text).p;
@@ -324,8 +311,8 @@ rego_package_keys(const struct rego_source *source, struct arena *arena)
 	VEC(struct value) keys = { 0 };
 	struct ast_module *module;
 
-	if (parse_sources(errors.arena, copy_sources(errors.arena, source, 1), 1, NULL,
-	    &module, &errors) == OK)
+	if (parse_sources(errors.arena, copy_sources(errors.arena, source, 1), 1, NULL, &module,
+		&errors) == OK)
 		for (size_t i = 1; i < module->package->list.n; i++) {
 			struct value key = value_copy(arena,
 			    module->package->list.items[i]->scalar);
@@ -346,8 +333,7 @@ void
 rego_policy_unref(struct rego_policy *policy)
 {
 	if (policy == NULL ||
-	    atomic_fetch_sub_explicit(&policy->refs, 1, memory_order_acq_rel) !=
-		1)
+	    atomic_fetch_sub_explicit(&policy->refs, 1, memory_order_acq_rel) != 1)
 		return;
 	code_free(&policy->plan.program);
 	rego_policy_unref(policy->untraced);
@@ -375,22 +361,19 @@ rego_policy_rule_ast(const struct rego_policy *policy, size_t i)
 }
 
 struct value
-rego_query_labels(const struct rego_query *query, const struct ast_rule *rule,
-    struct arena *arena)
+rego_query_labels(const struct rego_query *query, const struct ast_rule *rule, struct arena *arena)
 {
 	struct annotation_chain chain = annotation_chain(arena,
 	    &query->policy->compiled->annotations, rule);
 	struct value labels = VALUE_UNDEF;
 
 	while (chain.n > 0) {
-		const struct ast_annotation *annotation =
-		    chain.items[--chain.n].annotation;
+		const struct ast_annotation *annotation = chain.items[--chain.n].annotation;
 
 		if (annotation == NULL || !value_defined(annotation->labels))
 			continue;
 		for (uint32_t i = 0; i < annotation->labels.len; i++)
-			labels = value_object_with(arena, labels,
-			    annotation->labels.pairs[i].key,
+			labels = value_object_with(arena, labels, annotation->labels.pairs[i].key,
 			    annotation->labels.pairs[i].val);
 	}
 	return labels;
@@ -446,9 +429,8 @@ parse_entrypoint(const char *path, struct arena *arena)
 }
 
 enum err
-rego_policy_optimize(const struct rego_policy *policy,
-    const struct partial_options *options, const char *const *entries,
-    size_t n_entries, struct arena *arena, struct partial_edits *ret,
+rego_policy_optimize(const struct rego_policy *policy, const struct partial_options *options,
+    const char *const *entries, size_t n_entries, struct arena *arena, struct partial_edits *ret,
     const char **ret_missing)
 {
 	size_t n;
@@ -478,8 +460,7 @@ rego_policy_optimize(const struct rego_policy *policy,
 /* Queries */
 
 static void
-generate_bytecode(const struct ir_program *program, struct rego_query *query,
-    struct arena *arena)
+generate_bytecode(const struct ir_program *program, struct rego_query *query, struct arena *arena)
 {
 	const struct ir_func *rule;
 
@@ -507,8 +488,7 @@ static bool
 imports_keywords(const struct rego_options *options)
 {
 	for (size_t i = 0; i < options->n_imports; i++)
-		if (str_starts_with(str_from_c(options->imports[i]),
-			STR("future.keywords")) ||
+		if (str_starts_with(str_from_c(options->imports[i]), STR("future.keywords")) ||
 		    strcmp(options->imports[i], "rego.v1") == 0)
 			return true;
 	return false;
@@ -517,8 +497,8 @@ imports_keywords(const struct rego_options *options)
 /* Builds the module whose package and imports the query is resolved in. Stores
  * NULL if the options give neither. */
 static enum err
-parse_context(struct arena *arena, const struct rego_options *options,
-    struct ast_module **ret, struct rego_errors *errors)
+parse_context(struct arena *arena, const struct rego_options *options, struct ast_module **ret,
+    struct rego_errors *errors)
 {
 	size_t from = errors->list.n;
 	struct buf text = { 0 };
@@ -545,11 +525,10 @@ parse_context(struct arena *arena, const struct rego_options *options,
 /* Plans a compiled query and generates its bytecode. On success the query is
  * ready for evaluation. */
 static enum err
-plan_prepared(struct rego_policy *policy, struct rego_query *query,
-    struct arena *arena, struct rego_errors *errors)
+plan_prepared(struct rego_policy *policy, struct rego_query *query, struct arena *arena,
+    struct rego_errors *errors)
 {
-	enum err e = plan_query(&policy->plan, arena, &query->compiled,
-	    &query->func, errors);
+	enum err e = plan_query(&policy->plan, arena, &query->compiled, &query->func, errors);
 
 	if (e == OK && policy->untraced != NULL) {
 		query->untraced = arena_memdup(arena, query, sizeof(*query));
@@ -566,9 +545,8 @@ plan_prepared(struct rego_policy *policy, struct rego_query *query,
 }
 
 enum err
-rego_prepare(struct rego_policy *policy, struct str query,
-    const struct rego_options *options, struct rego_query **ret,
-    struct rego_errors *errors)
+rego_prepare(struct rego_policy *policy, struct str query, const struct rego_options *options,
+    struct rego_query **ret, struct rego_errors *errors)
 {
 	struct arena *arena = arena_new();
 	struct rego_query *prepared = arena_zalloc(arena, sizeof(*prepared));
@@ -583,24 +561,21 @@ rego_prepare(struct rego_policy *policy, struct str query,
 	if (options == NULL)
 		options = &policy->compiled->options;
 	query.p = arena_strndup(arena, query.p, query.len);
-	parse_options = (struct parser_options){
-		.not_keyword = options->not_keyword,
+	parse_options = (struct parser_options){ .not_keyword = options->not_keyword,
 		.version = options->query_v0 ? REGO_V0 :
 		    options->query_v2	     ? REGO_V2 :
 					       query_version(policy),
-		.features = get_features(policy->compiled->options.capabilities)
-	};
+		.features = get_features(policy->compiled->options.capabilities) };
 	if (parse_options.version == REGO_V0 && imports_keywords(options))
 		parse_options.version = REGO_V1;
-	e = parse_query_with_options(arena, "", query, &parse_options, &body,
-	    errors);
+	e = parse_query_with_options(arena, "", query, &parse_options, &body, errors);
 	parsed = e == OK;
 	phase_done(options, REGO_QUERY_PARSE);
 	if (e == OK)
 		e = parse_context(arena, options, &context, errors);
 	if (e == OK)
-		e = compile_query(arena, policy->compiled, context, body,
-		    options, &prepared->compiled, errors);
+		e = compile_query(arena, policy->compiled, context, body, options,
+		    &prepared->compiled, errors);
 	if (e == OK)
 		e = plan_prepared(policy, prepared, arena, errors);
 	if (parsed)
@@ -626,8 +601,8 @@ rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
 
 	/* Tracing needs locations within the query text, so it takes the
 	 * general path. */
-	if (!compiled->options.trace && compile_rule_query(arena, compiled,
-	    compiled->rules[i], path, &prepared->compiled) &&
+	if (!compiled->options.trace &&
+	    compile_rule_query(arena, compiled, compiled->rules[i], path, &prepared->compiled) &&
 	    plan_prepared(policy, prepared, arena, &ignored) == OK) {
 		*ret = prepared;
 		return OK;
@@ -659,8 +634,7 @@ rego_query_input_projection(const struct rego_query *query, struct arena *arena)
 {
 	if (query->policy->compiled->options.trace)
 		return NULL;
-	return input_projection_compute(&query->policy->plan.program,
-	    query->func, arena);
+	return input_projection_compute(&query->policy->plan.program, query->func, arena);
 }
 
 size_t
@@ -723,17 +697,15 @@ run_partial(void *ctx, bool traced, const struct rego_eval *eval, uint64_t *ret_
 }
 
 enum err
-rego_query_partial_eval(const struct rego_query *query,
-    const struct partial_options *options, struct arena *arena,
-    struct partial_result *ret, struct rego_errors *errors)
+rego_query_partial_eval(const struct rego_query *query, const struct partial_options *options,
+    struct arena *arena, struct partial_result *ret, struct rego_errors *errors)
 {
 	struct query_run run = { query, arena, ret, options };
 	uint64_t hash;
 
 	if (query->untraced == NULL && options->eval.meter == NULL)
 		return run_partial(&run, false, &options->eval, &hash, errors);
-	return traced_eval(run_partial, &run, &query->compiled.body, &options->eval,
-	    arena, errors);
+	return traced_eval(run_partial, &run, &query->compiled.body, &options->eval, arena, errors);
 }
 
 /* Evaluation */
@@ -755,8 +727,7 @@ rego_precomputed_new(const struct rego_policy *policy, struct value data)
 }
 
 static struct value
-bindings(const struct rego_query *query, const struct vm_row *row,
-    struct arena *arena)
+bindings(const struct rego_query *query, const struct vm_row *row, struct arena *arena)
 {
 	size_t n = query->compiled.n_vars;
 	struct value_pair *pairs = arena_array(arena, n, sizeof(*pairs));
@@ -770,8 +741,8 @@ bindings(const struct rego_query *query, const struct vm_row *row,
 
 /* Evaluates a query that consists of a single reference to a rule. */
 static enum err
-eval_rule(const struct rego_query *query, const struct rego_eval *eval,
-    struct arena *arena, struct rego_results *ret, struct rego_errors *errors)
+eval_rule(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
+    struct rego_results *ret, struct rego_errors *errors)
 {
 	struct {
 		struct rego_result result;
@@ -788,23 +759,21 @@ eval_rule(const struct rego_query *query, const struct rego_eval *eval,
 		return OK;
 	one = arena_alloc(arena, sizeof(*one));
 	one->v = v;
-	one->result = (struct rego_result){ &one->v, 1,
-		query->policy->plan.program.empty };
+	one->result = (struct rego_result){ &one->v, 1, query->policy->plan.program.empty };
 	*ret = (struct rego_results){ &one->result, 1 };
 	return OK;
 }
 
 static enum err
-eval_rows(const struct rego_query *query, const struct rego_eval *eval,
-    struct arena *arena, struct rego_results *ret, struct rego_errors *errors)
+eval_rows(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
+    struct rego_results *ret, struct rego_errors *errors)
 {
 	size_t from = errors->list.n;
 	struct rego_result *list;
 	struct vm_rows rows;
 	enum err e;
 
-	e = vm_run(&query->policy->plan.program, query->func, eval, arena,
-	    &rows, errors);
+	e = vm_run(&query->policy->plan.program, query->func, eval, arena, &rows, errors);
 	if (e != OK) {
 		finalize_errors(errors, from);
 		return e;
@@ -829,7 +798,8 @@ run_query(void *ctx, bool traced, const struct rego_eval *eval, uint64_t *ret_ha
 {
 	const struct query_run *run = ctx;
 	struct rego_results unused = { 0 }, *results = traced ? &unused : run->ret;
-	enum err e = traced ? eval_rows(run->query, eval, run->arena, results, errors) :
+	enum err e = traced ?
+	    eval_rows(run->query, eval, run->arena, results, errors) :
 	    rego_eval(without_trace(run->query), eval, run->arena, results, errors);
 
 	*ret_hash = e == OK ? results->n : 0;
@@ -840,11 +810,10 @@ run_query(void *ctx, bool traced, const struct rego_eval *eval, uint64_t *ret_ha
 }
 
 enum err
-rego_eval(const struct rego_query *query, const struct rego_eval *eval,
-    struct arena *arena, struct rego_results *ret, struct rego_errors *errors)
+rego_eval(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
+    struct rego_results *ret, struct rego_errors *errors)
 {
-	if (!eval->plain && query->func->code != NULL &&
-	    query->func->code->rule != NULL)
+	if (!eval->plain && query->func->code != NULL && query->func->code->rule != NULL)
 		return eval_rule(query, eval, arena, ret, errors);
 	/* Tests use `plain` to get the result of the traced form itself. */
 	if (eval->meter == NULL && (query->untraced == NULL || eval->plain))
@@ -854,22 +823,22 @@ rego_eval(const struct rego_query *query, const struct rego_eval *eval,
 }
 
 static __attribute__((noinline)) enum err
-eval_traced_value(const struct rego_query *query, const struct rego_eval *eval,
-    struct arena *arena, struct value *ret, struct rego_errors *errors)
+eval_traced_value(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
+    struct value *ret, struct rego_errors *errors)
 {
 	struct rego_results results = { 0 };
 	enum err e = rego_eval(query, eval, arena, &results, errors);
 
 	if (e == OK)
 		*ret = results.n == 0 || query->compiled.n_exprs == 0 ? VALUE_UNDEF :
-		    results.list[0].exprs[0];
+									results.list[0].exprs[0];
 	return e;
 }
 
 /* Not inlined, so that the leaf rule fast path does not pay for this stack frame. */
 static __attribute__((noinline)) enum err
-eval_value(const struct rego_query *query, const struct rego_eval *eval,
-    struct arena *arena, struct value *ret, struct rego_errors *errors)
+eval_value(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
+    struct value *ret, struct rego_errors *errors)
 {
 	size_t from = errors->list.n;
 	struct value v;
@@ -877,8 +846,7 @@ eval_value(const struct rego_query *query, const struct rego_eval *eval,
 
 	if (query->untraced != NULL)
 		return eval_traced_value(query, eval, arena, ret, errors);
-	e = vm_run_value(&query->policy->plan.program, query->func, eval, arena,
-	    &v, errors);
+	e = vm_run_value(&query->policy->plan.program, query->func, eval, arena, &v, errors);
 	if (e != OK)
 		finalize_errors(errors, from);
 	else /* Without expressions, `v` is the value of a variable. */
@@ -887,18 +855,16 @@ eval_value(const struct rego_query *query, const struct rego_eval *eval,
 }
 
 enum err
-rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
-    struct arena *arena, struct value *ret, struct rego_errors *errors)
+rego_eval_value(const struct rego_query *query, const struct rego_eval *eval, struct arena *arena,
+    struct value *ret, struct rego_errors *errors)
 {
-	if (query->leaf != NULL &&
-	    LIKELY(leaf_eval(query->leaf, eval, arena, ret)))
+	if (query->leaf != NULL && LIKELY(leaf_eval(query->leaf, eval, arena, ret)))
 		return OK;
 	return eval_value(query, eval, arena, ret, errors);
 }
 
 void
-rego_explain(const struct rego_query *query, const struct rego_eval *eval,
-    struct buf *out)
+rego_explain(const struct rego_query *query, const struct rego_eval *eval, struct buf *out)
 {
 	query = without_trace(query);
 	explain_query(&query->policy->plan, &query->compiled, eval, out);
@@ -913,8 +879,7 @@ rego_explain_comparisons(const struct rego_query *query, const struct rego_eval 
 }
 
 bool
-rego_explain_hint(const struct rego_query *query, const struct rego_eval *eval,
-    struct buf *out)
+rego_explain_hint(const struct rego_query *query, const struct rego_eval *eval, struct buf *out)
 {
 	query = without_trace(query);
 	return explain_near_miss(&query->policy->plan, &query->compiled, eval, out);
@@ -933,7 +898,6 @@ rego_parse_value(struct arena *arena, struct str text, struct value *ret,
 		return e;
 	if (term_to_value(arena, term, ret) == OK)
 		return OK;
-	rego_error_add(errors, REGO_PARSE, term->loc,
-	    "the term is not a constant");
+	rego_error_add(errors, REGO_PARSE, term->loc, "the term is not a constant");
 	return ERR_SYNTAX;
 }

@@ -54,18 +54,15 @@ struct rego_query;
  * owns one reference to the policy. On failure, returns ERR_SYNTAX and appends
  * to `errors`, whose arena the caller provides. */
 MUST_CHECK enum err rego_compile(const struct rego_source *sources, size_t n,
-    const struct rego_options *options, struct rego_policy **ret,
-    struct rego_errors *errors);
+    const struct rego_options *options, struct rego_policy **ret, struct rego_errors *errors);
 /* Parses the sources without compiling them. Returns ERR_SYNTAX and appends to
  * `errors` if any source is invalid. */
-MUST_CHECK enum err rego_check_syntax(const struct rego_source *sources,
-    size_t n, const struct rego_capabilities *capabilities,
-    struct rego_errors *errors);
+MUST_CHECK enum err rego_check_syntax(const struct rego_source *sources, size_t n,
+    const struct rego_capabilities *capabilities, struct rego_errors *errors);
 /* Parses one source and returns its package path, such as "data.a.b", in the
  * errors' arena. Returns ERR_SYNTAX if the source is invalid. */
 MUST_CHECK enum err rego_read_package(const struct rego_source *source,
-    const struct rego_capabilities *capabilities, const char **ret,
-    struct rego_errors *errors);
+    const struct rego_capabilities *capabilities, const char **ret, struct rego_errors *errors);
 
 /* Returns the package of a source as an array of strings in `arena`, such as
  * ["a", "b"]. The array is empty if the source is invalid. */
@@ -75,8 +72,8 @@ struct value rego_package_keys(const struct rego_source *source, struct arena *a
  * option `trace` does. The new policy holds a reference to `policy`, which
  * computes its results and whose precomputed rules it accepts. Returns
  * ERR_SYNTAX if a rule exceeds the IR's limits. Thread-safe. */
-MUST_CHECK enum err rego_policy_trace(struct rego_policy *policy,
-    struct rego_policy **ret, struct rego_errors *errors);
+MUST_CHECK enum err rego_policy_trace(struct rego_policy *policy, struct rego_policy **ret,
+    struct rego_errors *errors);
 /* Copies stack traces from the errors of a traced evaluation to the matching
  * entries of `errors`, which borrow them. */
 void rego_errors_copy_stacks(struct rego_errors *errors, const struct rego_errors *from);
@@ -106,8 +103,7 @@ struct rego_rule_info {
 size_t rego_policy_n_rules(const struct rego_policy *policy);
 
 /* Describes rule `i`. The strings belong to the policy. */
-struct rego_rule_info rego_policy_rule(const struct rego_policy *policy,
-    size_t i);
+struct rego_rule_info rego_policy_rule(const struct rego_policy *policy, size_t i);
 /* Returns the compiled syntax tree of rule `i`, which the policy owns. */
 const struct ast_rule *rego_policy_rule_ast(const struct rego_policy *policy, size_t i);
 
@@ -123,21 +119,19 @@ void rego_policy_print(const struct rego_policy *policy, struct buf *out);
  * ERR_NOTFOUND and stores the path in `ret_missing` if an entry does not exist,
  * or ERR_INVAL if there are no entry points. */
 MUST_CHECK enum err rego_policy_optimize(const struct rego_policy *policy,
-    const struct partial_options *options, const char *const *entries,
-    size_t n_entries, struct arena *arena, struct partial_edits *ret,
-    const char **ret_missing);
+    const struct partial_options *options, const char *const *entries, size_t n_entries,
+    struct arena *arena, struct partial_edits *ret, const char **ret_missing);
 
 /* Compiles a query such as "data.scaling" or "x = data.p; x > 1" against a
  * policy, and keeps a reference to the policy. NULL `options` selects those of
  * the policy. Returns ERR_SYNTAX and appends to `errors` on failure. Free the
  * result with rego_query_free(). */
 MUST_CHECK enum err rego_prepare(struct rego_policy *policy, struct str query,
-    const struct rego_options *options, struct rego_query **ret,
-    struct rego_errors *errors);
+    const struct rego_options *options, struct rego_query **ret, struct rego_errors *errors);
 /* Prepares a query for the path of rule `i`, in about a third of the time that
  * rego_prepare() takes. */
-MUST_CHECK enum err rego_prepare_rule(struct rego_policy *policy, size_t i,
-    struct rego_query **ret, struct rego_errors *errors);
+MUST_CHECK enum err rego_prepare_rule(struct rego_policy *policy, size_t i, struct rego_query **ret,
+    struct rego_errors *errors);
 
 /* Frees a query and releases its policy. Accepts NULL. */
 void rego_query_free(struct rego_query *query);
@@ -146,8 +140,8 @@ void rego_query_free(struct rego_query *query);
 struct ast_loc rego_query_expr(const struct rego_query *query, size_t i);
 /* Returns the annotation labels of a rule from a trace event, as an object in
  * `arena`, or VALUE_UNDEF. Annotations nearer to the rule take precedence. */
-struct value rego_query_labels(const struct rego_query *query,
-    const struct ast_rule *rule, struct arena *arena);
+struct value rego_query_labels(const struct rego_query *query, const struct ast_rule *rule,
+    struct arena *arena);
 /* Returns the input projection of the query, in `arena`: the parts of the input
  * that it can read. Evaluating with only those parts gives the same result as
  * with the whole input. NULL means the whole input, as for a traced policy. The
@@ -166,8 +160,8 @@ void rego_query_print_code(const struct rego_query *query, struct buf *out);
 /* Partially evaluates a query that was prepared with `partial_query`, and
  * returns the residual in `arena`. Fails like rego_eval(). */
 MUST_CHECK enum err rego_query_partial_eval(const struct rego_query *query,
-    const struct partial_options *options, struct arena *arena,
-    struct partial_result *ret, struct rego_errors *errors);
+    const struct partial_options *options, struct arena *arena, struct partial_result *ret,
+    struct rego_errors *errors);
 
 /* One solution of a query: its expression values and variable bindings. */
 struct rego_result {
@@ -184,30 +178,26 @@ struct rego_results {
  * the input and the data; use value_copy() for values that must outlive those.
  * Returns ERR_EVAL, ERR_LIMIT or ERR_CANCELLED and appends one error on
  * failure. The arena's budget is set from the limits during the call. */
-MUST_CHECK enum err rego_eval(const struct rego_query *query,
-    const struct rego_eval *eval, struct arena *arena, struct rego_results *ret,
-    struct rego_errors *errors);
+MUST_CHECK enum err rego_eval(const struct rego_query *query, const struct rego_eval *eval,
+    struct arena *arena, struct rego_results *ret, struct rego_errors *errors);
 
 /* Creates a cache that a batch of evaluations shares through struct rego_eval.
  * The policy must outlive it. */
 struct rego_batch *rego_batch_new(const struct rego_policy *policy);
 /* Precomputes the rules that depend only on `data`, which can take up to a
  * second. The policy and the data must outlive the result. */
-struct rego_precomputed *rego_precomputed_new(const struct rego_policy *policy,
-    struct value data);
+struct rego_precomputed *rego_precomputed_new(const struct rego_policy *policy, struct value data);
 
 /* Evaluates a query that is a single ref or term, and returns its value or
  * VALUE_UNDEF. Ownership and errors are those of rego_eval(). */
-MUST_CHECK enum err rego_eval_value(const struct rego_query *query,
-    const struct rego_eval *eval, struct arena *arena, struct value *ret,
-    struct rego_errors *errors);
+MUST_CHECK enum err rego_eval_value(const struct rego_query *query, const struct rego_eval *eval,
+    struct arena *arena, struct value *ret, struct rego_errors *errors);
 
 /* Appends an explanation of the query's result, in at most 20 lines: which
  * conditions of a rule hold or fail, and their values. It runs many
  * evaluations, which share the limits of `eval`. Errors are reported in the
  * text. */
-void rego_explain(const struct rego_query *query, const struct rego_eval *eval,
-    struct buf *out);
+void rego_explain(const struct rego_query *query, const struct rego_eval *eval, struct buf *out);
 
 /* Finds up to `max` comparisons that decide the value of the rule that the query
  * names, and returns their number. Its evaluations share the limits of `eval`. */
@@ -221,5 +211,5 @@ bool rego_explain_hint(const struct rego_query *query, const struct rego_eval *e
 
 /* Parses one ground Rego term, which may contain sets and non-string keys, into
  * `arena`. Returns ERR_SYNTAX if it is invalid or not constant. */
-MUST_CHECK enum err rego_parse_value(struct arena *arena, struct str text,
-    struct value *ret, struct rego_errors *errors);
+MUST_CHECK enum err rego_parse_value(struct arena *arena, struct str text, struct value *ret,
+    struct rego_errors *errors);

@@ -52,9 +52,12 @@ run_traced(traced_run_fn *run, void *ctx, struct rego_eval eval, struct arena *e
 static void
 add_note(const struct rego_trace *trace, const struct ast_body *query, const char *text)
 {
-	trace->event(trace->ctx, &(struct trace_event){ .op = TRACE_NOTE,
-	    .body = query, .text = STR(""), .message = text,
-	    .loc = query->n > 0 ? query->exprs[0]->loc : &ast_no_location });
+	trace->event(trace->ctx,
+	    &(struct trace_event){ .op = TRACE_NOTE,
+		.body = query,
+		.text = STR(""),
+		.message = text,
+		.loc = query->n > 0 ? query->exprs[0]->loc : &ast_no_location });
 }
 
 enum err
@@ -81,12 +84,12 @@ traced_eval(traced_run_fn *run, void *ctx, const struct ast_body *query,
 	ordinary.plain = false;
 	e = run(ctx, false, &ordinary, &hash, errors);
 	if (eval->trace != NULL && outcome.status == ERR_LIMIT && e != ERR_LIMIT) {
-		add_note(eval->trace, query, "the trace is incomplete: it exceeded "
-		    "an evaluation limit");
-	} else if (eval->trace != NULL && !eval->trace->no_index &&
-	    outcome.status == OK && (e == OK ? hash != outcome.hash : e == ERR_EVAL)) {
-		add_note(eval->trace, query, "the trace does not explain the result: "
-		    "tracing again without rule indexing");
+		add_note(eval->trace, query,
+		    "the trace is incomplete: it exceeded an evaluation limit");
+	} else if (eval->trace != NULL && !eval->trace->no_index && outcome.status == OK &&
+	    (e == OK ? hash != outcome.hash : e == ERR_EVAL)) {
+		add_note(eval->trace, query,
+		    "the trace does not explain the result: tracing again without rule indexing");
 		all = *eval->trace;
 		all.no_index = true;
 		traced.trace = &all;

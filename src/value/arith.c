@@ -11,8 +11,7 @@
 static enum err
 too_big(struct diag *diag)
 {
-	return err_set(diag, ERR_LIMIT, "number too big: more than %d digits",
-	    VALUE_DIGITS_MAX);
+	return err_set(diag, ERR_LIMIT, "number too big: more than %d digits", VALUE_DIGITS_MAX);
 }
 
 /* Computes with machine integers. Returns false on overflow or if the general
@@ -76,10 +75,9 @@ value_from_mpz(struct arena *arena, mpz_srcptr z)
 	text = arena_alloc(arena, mpz_sizeinbase(z, 10) + 2);
 	mpz_get_str(text, 10, z);
 	len = strlen(text);
-	return (struct value){ .tag = VALUE_NUM,
-		.flags = NUMBER_INTEGRAL,
-		.len = (uint32_t)len,
-		.text = text };
+	return (struct value){
+		.tag = VALUE_NUM, .flags = NUMBER_INTEGRAL, .len = (uint32_t)len, .text = text
+	};
 }
 
 static MUST_CHECK enum err
@@ -119,8 +117,7 @@ integer_arith(struct arena *arena, enum value_arith op, const struct decimal *a,
 
 /* Computes acc = acc op v, or returns ERR_LIMIT if the result would be too large. */
 static MUST_CHECK enum err
-fold_one(struct arena *arena, enum value_arith op, struct value v, mpz_t acc,
-    struct diag *diag)
+fold_one(struct arena *arena, enum value_arith op, struct value v, mpz_t acc, struct diag *diag)
 {
 	char scratch[VALUE_NUMBER_TEXT];
 	struct decimal d;
@@ -160,9 +157,9 @@ value_integer_fold(struct arena *arena, enum value_arith op, struct value first,
 	mpz_t acc;
 
 	assert(op == VALUE_ADD || op == VALUE_MUL);
-	for (; first.tag == VALUE_INT && i < n &&
-	    numbers[i].tag == VALUE_INT &&
-	    int64_arith(op, first.i, numbers[i].i, &next); i++)
+	for (; first.tag == VALUE_INT && i < n && numbers[i].tag == VALUE_INT &&
+	     int64_arith(op, first.i, numbers[i].i, &next);
+	     i++)
 		first.i = next;
 	mpz_init_set_ui(acc, op == VALUE_MUL);
 	e = fold_one(arena, op, first, acc, diag);
@@ -181,8 +178,8 @@ is_zero(struct value v)
 }
 
 static __attribute__((noinline)) enum err
-arith_slow(struct arena *arena, enum value_arith op, struct value a,
-    struct value b, struct value *ret, struct diag *diag)
+arith_slow(struct arena *arena, enum value_arith op, struct value a, struct value b,
+    struct value *ret, struct diag *diag)
 {
 	bool integral = value_is_integral(a) && value_is_integral(b);
 	char a_scratch[VALUE_NUMBER_TEXT], b_scratch[VALUE_NUMBER_TEXT];
@@ -196,8 +193,7 @@ arith_slow(struct arena *arena, enum value_arith op, struct value a,
 		return OK;
 	}
 	if (op == VALUE_REM && !integral)
-		return err_set(diag, ERR_EVAL,
-		    "modulo on floating-point number");
+		return err_set(diag, ERR_EVAL, "modulo on floating-point number");
 	if (op == VALUE_REM && is_zero(b))
 		return err_set(diag, ERR_EVAL, "modulo by zero");
 	if (op == VALUE_DIV && is_zero(b))
@@ -215,15 +211,14 @@ static inline bool
 is_fraction(struct value v)
 {
 	return v.tag == VALUE_NUM &&
-	    ((v.flags & NUMBER_REAL) != 0 ||
-		((v.flags & NUMBER_DECIMAL) != 0 && v.i % 10 != 0));
+	    ((v.flags & NUMBER_REAL) != 0 || ((v.flags & NUMBER_DECIMAL) != 0 && v.i % 10 != 0));
 }
 
 /* Two int64 operands and short fractions take fast paths; everything else goes
  * to arith_slow(). */
 enum err
-value_arith(struct arena *arena, enum value_arith op, struct value a,
-    struct value b, struct value *ret, struct diag *diag)
+value_arith(struct arena *arena, enum value_arith op, struct value a, struct value b,
+    struct value *ret, struct diag *diag)
 {
 	int64_t i;
 
@@ -240,8 +235,8 @@ value_arith(struct arena *arena, enum value_arith op, struct value a,
 }
 
 enum err
-value_round(struct arena *arena, enum value_rounding op, struct value v,
-    struct value *ret, struct diag *diag)
+value_round(struct arena *arena, enum value_rounding op, struct value v, struct value *ret,
+    struct diag *diag)
 {
 	assert(value_is_number(v));
 	if (v.tag == VALUE_INT && (op != VALUE_ABS || v.i >= 0)) {

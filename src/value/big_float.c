@@ -114,8 +114,8 @@ digits_nearest(struct digits *digits, size_t n)
  * digit where the result lies between `low` and `high`, which are the number
  * minus and plus half a ULP. The bounds are inclusive if the mantissa is even. */
 static void
-digits_shorten(struct digits *digits, const struct digits *low,
-    const struct digits *high, bool even)
+digits_shorten(struct digits *digits, const struct digits *low, const struct digits *high,
+    bool even)
 {
 	for (size_t i = 0; i < digits->n; i++) {
 		char l = digit_at(low, i), m = digits->d[i];
@@ -188,8 +188,7 @@ write_plain(const struct digits *digits, struct buf *out)
 }
 
 static enum err
-value_from_float(struct arena *arena, const mpfr_t x, struct value *ret,
-    struct diag *diag)
+value_from_float(struct arena *arena, const mpfr_t x, struct value *ret, struct diag *diag)
 {
 	bool integral = mpfr_integer_p(x) != 0;
 	struct buf text = { 0 };
@@ -208,8 +207,7 @@ value_from_float(struct arena *arena, const mpfr_t x, struct value *ret,
 		return err_set(diag, ERR_LIMIT, "number too big");
 	if (mpfr_signbit(x))
 		buf_add_byte(&text, '-');
-	if (!integral && (digits.exp - 1 < EXP_FORM_BELOW ||
-	    digits.exp - 1 >= EXP_FORM_FROM))
+	if (!integral && (digits.exp - 1 < EXP_FORM_BELOW || digits.exp - 1 >= EXP_FORM_FROM))
 		write_exp_form(&digits, &text);
 	else
 		write_plain(&digits, &text);
@@ -219,8 +217,8 @@ value_from_float(struct arena *arena, const mpfr_t x, struct value *ret,
 }
 
 enum err
-float_arith_slow(struct arena *arena, enum value_arith op, struct value a,
-    struct value b, struct value *ret, struct diag *diag)
+float_arith_slow(struct arena *arena, enum value_arith op, struct value a, struct value b,
+    struct value *ret, struct diag *diag)
 {
 	mpfr_t x, y;
 	enum err e;
@@ -253,8 +251,8 @@ float_arith_slow(struct arena *arena, enum value_arith op, struct value a,
 }
 
 enum err
-float_fold_slow(struct arena *arena, enum value_arith op,
-    const struct value *numbers, size_t n, struct value *ret, struct diag *diag)
+float_fold_slow(struct arena *arena, enum value_arith op, const struct value *numbers, size_t n,
+    struct value *ret, struct diag *diag)
 {
 	mpfr_t acc, x;
 	enum err e;
@@ -279,8 +277,7 @@ float_fold_slow(struct arena *arena, enum value_arith op,
 /* Converts a rounded value exactly, because OPA treats it as an integer and not
  * as a float. */
 static MUST_CHECK enum err
-value_from_integral_float(struct arena *arena, const mpfr_t x,
-    struct value *ret, struct diag *diag)
+value_from_integral_float(struct arena *arena, const mpfr_t x, struct value *ret, struct diag *diag)
 {
 	mpz_t z;
 
@@ -298,8 +295,8 @@ value_from_integral_float(struct arena *arena, const mpfr_t x,
 }
 
 enum err
-float_round_slow(struct arena *arena, enum value_rounding op, struct value v,
-    struct value *ret, struct diag *diag)
+float_round_slow(struct arena *arena, enum value_rounding op, struct value v, struct value *ret,
+    struct diag *diag)
 {
 	mpfr_t x;
 	enum err e;
@@ -348,8 +345,8 @@ sum_fast(const struct value *numbers, size_t n, struct value *ret)
 }
 
 enum err
-value_float_fold(struct arena *arena, enum value_arith op,
-    const struct value *numbers, size_t n, struct value *ret, struct diag *diag)
+value_float_fold(struct arena *arena, enum value_arith op, const struct value *numbers, size_t n,
+    struct value *ret, struct diag *diag)
 {
 	assert(op == VALUE_ADD || op == VALUE_MUL);
 	if (op == VALUE_ADD && sum_fast(numbers, n, ret))
@@ -358,8 +355,8 @@ value_float_fold(struct arena *arena, enum value_arith op,
 }
 
 enum err
-float_arith(struct arena *arena, enum value_arith op, struct value a,
-    struct value b, struct value *ret, struct diag *diag)
+float_arith(struct arena *arena, enum value_arith op, struct value a, struct value b,
+    struct value *ret, struct diag *diag)
 {
 	if (real_arith(op, a, b, ret))
 		return OK;
@@ -367,8 +364,8 @@ float_arith(struct arena *arena, enum value_arith op, struct value a,
 }
 
 enum err
-float_round(struct arena *arena, enum value_rounding op, struct value v,
-    struct value *ret, struct diag *diag)
+float_round(struct arena *arena, enum value_rounding op, struct value v, struct value *ret,
+    struct diag *diag)
 {
 	if (real_round(op, v, ret))
 		return OK;

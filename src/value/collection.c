@@ -23,8 +23,7 @@ enum {
 	DEPTH_STEP = 17,
 	DEPTH_LARGEST = 2047,
 };
-_Static_assert(DEPTH_EXACT + (DEPTH_LARGEST - DEPTH_EXACT) * DEPTH_STEP ==
-	VALUE_NESTED_MAX,
+_Static_assert(DEPTH_EXACT + (DEPTH_LARGEST - DEPTH_EXACT) * DEPTH_STEP == VALUE_NESTED_MAX,
     "every depth must be encodable");
 
 enum {
@@ -35,8 +34,7 @@ enum {
 _Static_assert(EXTENT_SMALL_SIZE == 2 << SIZE_MANTISSA_BITS,
     "small sizes must encode as themselves");
 
-_Static_assert(VALUE_FLAT == 1 << SIZE_BITS &&
-	VALUE_FLAT_MAX < 1 << SIZE_MANTISSA_BITS,
+_Static_assert(VALUE_FLAT == 1 << SIZE_BITS && VALUE_FLAT_MAX < 1 << SIZE_MANTISSA_BITS,
     "value_flat() must encode depth 1 and the exact size");
 
 static unsigned
@@ -62,7 +60,7 @@ size_encode(uint64_t size)
 		shift++;
 	}
 	return MIN((shift + 1) << SIZE_MANTISSA_BITS |
-	    ((unsigned)size & ((1 << SIZE_MANTISSA_BITS) - 1)),
+		((unsigned)size & ((1 << SIZE_MANTISSA_BITS) - 1)),
 	    (unsigned)SIZE_CODE_MAX);
 }
 
@@ -72,8 +70,7 @@ size_decode(unsigned bits)
 	unsigned shift = bits >> SIZE_MANTISSA_BITS;
 	uint64_t fraction = bits & ((1 << SIZE_MANTISSA_BITS) - 1);
 
-	return shift == 0 ? fraction :
-	    (fraction | 1 << SIZE_MANTISSA_BITS) << (shift - 1);
+	return shift == 0 ? fraction : (fraction | 1 << SIZE_MANTISSA_BITS) << (shift - 1);
 }
 
 uint64_t
@@ -89,8 +86,7 @@ depth_encode(unsigned depth)
 {
 	if (depth <= DEPTH_EXACT)
 		return depth;
-	return MIN(DEPTH_EXACT +
-		(depth - DEPTH_EXACT + DEPTH_STEP - 1) / DEPTH_STEP,
+	return MIN(DEPTH_EXACT + (depth - DEPTH_EXACT + DEPTH_STEP - 1) / DEPTH_STEP,
 	    (unsigned)DEPTH_LARGEST);
 }
 
@@ -99,9 +95,7 @@ value_depth(struct value v)
 {
 	unsigned bits = v.tag >= VALUE_ARRAY ? packed_extent(v) >> SIZE_BITS : 0;
 
-	return bits <= DEPTH_EXACT ?
-	    bits :
-	    DEPTH_EXACT + (bits - DEPTH_EXACT) * DEPTH_STEP;
+	return bits <= DEPTH_EXACT ? bits : DEPTH_EXACT + (bits - DEPTH_EXACT) * DEPTH_STEP;
 }
 
 static struct value
@@ -132,8 +126,7 @@ extent_add_collection(struct extent *extent, struct value v)
 struct value
 extent_close_large(struct value v, struct extent extent)
 {
-	return with_extent(v, depth_encode(extent.depth + 1),
-	    size_encode(extent.size + 1));
+	return with_extent(v, depth_encode(extent.depth + 1), size_encode(extent.size + 1));
 }
 
 /* Returns `v` with its depth and size computed from its `n` children. */
@@ -151,8 +144,8 @@ struct value
 value_array(const struct value *items, size_t n)
 {
 	assert(n <= UINT32_MAX);
-	return measure((struct value){ .tag = VALUE_ARRAY,
-	    .len = (uint32_t)n, .items = items }, items, n);
+	return measure((struct value){ .tag = VALUE_ARRAY, .len = (uint32_t)n, .items = items },
+	    items, n);
 }
 
 struct value
@@ -161,8 +154,7 @@ value_array_extend(struct value array, const struct value *items)
 	struct extent extent = { value_depth(array) - 1, extent_size(array) - 1 };
 
 	/* Large depths and sizes are rounded, so they must be recomputed. */
-	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH - 1 ||
-	    extent.size + 1 >= EXTENT_SMALL_SIZE)
+	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH - 1 || extent.size + 1 >= EXTENT_SMALL_SIZE)
 		return value_array(items, (size_t)array.len + 1);
 	extent_add(&extent, items[array.len++]);
 	array.items = items;
@@ -173,16 +165,15 @@ struct value
 value_set_sorted(const struct value *items, size_t n)
 {
 	assert(n <= UINT32_MAX);
-	return measure((struct value){ .tag = VALUE_SET,
-	    .len = (uint32_t)n, .items = items }, items, n);
+	return measure((struct value){ .tag = VALUE_SET, .len = (uint32_t)n, .items = items },
+	    items, n);
 }
 
 struct value
 value_object_sorted(const struct value_pair *pairs, size_t n)
 {
 	assert(n <= UINT32_MAX);
-	return measure((struct value){ .tag = VALUE_OBJECT,
-	    .len = (uint32_t)n, .pairs = pairs },
+	return measure((struct value){ .tag = VALUE_OBJECT, .len = (uint32_t)n, .pairs = pairs },
 	    n == 0 ? NULL : &pairs[0].key, 2 * n);
 }
 
@@ -200,8 +191,7 @@ sort_insertion(struct value *v, size_t n, size_t w)
 			at--;
 		if (at == i)
 			continue;
-		memmove(&v[(at + 1) * w], &v[at * w],
-		    (i - at) * w * sizeof(*v));
+		memmove(&v[(at + 1) * w], &v[at * w], (i - at) * w * sizeof(*v));
 		v[at * w] = key;
 		if (w == 2)
 			v[at * w + 1] = val;
@@ -280,8 +270,7 @@ rank_bytes(const struct value *key, size_t common)
 	if (key->tag == VALUE_INT)
 		return (uint64_t)key->i ^ UINT64_C(1) << 63;
 	for (size_t i = 0; i < MIN(key->len - common, sizeof(bytes)); i++)
-		bytes |= (uint64_t)(unsigned char)key->text[common + i]
-		    << (56 - 8 * i);
+		bytes |= (uint64_t)(unsigned char)key->text[common + i] << (56 - 8 * i);
 	return bytes;
 }
 
@@ -306,8 +295,7 @@ sort_ranks(struct rank *from, struct rank *to, size_t n, uint64_t differing)
 			sum += count;
 		}
 		for (size_t i = 0; i < n; i++)
-			to[offsets[(uint8_t)(from[i].bytes >> shift)]++] =
-			    from[i];
+			to[offsets[(uint8_t)(from[i].bytes >> shift)]++] = from[i];
 		from = to;
 		to = other;
 	}
@@ -317,15 +305,13 @@ sort_ranks(struct rank *from, struct rank *to, size_t n, uint64_t differing)
 /* Sorts by key prefix and compares only elements with equal prefixes, which
  * avoids mispredicted branches. `tmp` must hold all elements. */
 static void
-sort_radix(struct value *v, size_t n, size_t w, size_t common,
-    struct value *tmp)
+sort_radix(struct value *v, size_t n, size_t w, size_t common, struct value *tmp)
 {
 	struct rank *scratch = mem_alloc(2 * n * sizeof(*scratch)), *ranks;
 	uint64_t differing = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		scratch[i] = (struct rank){ rank_bytes(&v[i * w], common),
-			(uint32_t)i };
+		scratch[i] = (struct rank){ rank_bytes(&v[i * w], common), (uint32_t)i };
 		differing |= scratch[i].bytes ^ scratch[0].bytes;
 	}
 	ranks = sort_ranks(scratch, scratch + n, n, differing);
@@ -388,8 +374,7 @@ struct digest {
 static inline bool
 has_exact_digest(const struct value *v)
 {
-	return v->tag == VALUE_INT ||
-	    (v->tag == VALUE_STRING && v->len <= sizeof(struct digest));
+	return v->tag == VALUE_INT || (v->tag == VALUE_STRING && v->len <= sizeof(struct digest));
 }
 
 static ALWAYS_INLINE struct digest
@@ -411,8 +396,7 @@ compute_digest(const struct value *v)
 		memcpy(&last, p + v->len - sizeof(last), sizeof(last));
 		d.first = (uint64_t)last << 32 | first;
 	} else if (v->len > 0) {
-		d.first = (uint64_t)p[0] << 16 | p[v->len / 2] << 8 |
-		    p[v->len - 1];
+		d.first = (uint64_t)p[0] << 16 | p[v->len / 2] << 8 | p[v->len - 1];
 	}
 	return d;
 }
@@ -447,23 +431,18 @@ drop_duplicates(struct value *items, size_t n, size_t sorted)
 	slots = mem_calloc(mask + 1 + DEDUP_PROBES, sizeof(*slots));
 	for (size_t i = 0; i < n; i++) {
 		struct digest d = compute_digest(&items[i]);
-		uint32_t *slot =
-		    &slots[rng_mix(d.first + 31 * d.last + items[i].len) &
-			mask];
+		uint32_t *slot = &slots[rng_mix(d.first + 31 * d.last + items[i].len) & mask];
 		uint32_t *end = slot + DEDUP_PROBES;
 
-		while (slot < end && *slot != 0 &&
-		    !is_duplicate(&items[i], d, &items[*slot - 1]))
+		while (slot < end && *slot != 0 && !is_duplicate(&items[i], d, &items[*slot - 1]))
 			slot++;
 		if (slot < end && *slot != 0)
 			continue;
 		items[out++] = items[i];
 		if (slot < end)
 			*slot = (uint32_t)out;
-		if (i >= sorted + DEDUP_SAMPLE &&
-		    i + 1 - out < DEDUP_SAMPLE / 16) {
-			memmove(&items[out], &items[i + 1],
-			    (n - i - 1) * sizeof(*items));
+		if (i >= sorted + DEDUP_SAMPLE && i + 1 - out < DEDUP_SAMPLE / 16) {
+			memmove(&items[out], &items[i + 1], (n - i - 1) * sizeof(*items));
 			out += n - i - 1;
 			break;
 		}
@@ -610,8 +589,7 @@ value_get(struct value v, struct value key)
 		found = value_object_get(v, key);
 	else if (v.tag == VALUE_SET)
 		found = set_find(v, key);
-	else if (v.tag == VALUE_ARRAY && value_to_int64(key, &i) && i >= 0 &&
-	    i < v.len)
+	else if (v.tag == VALUE_ARRAY && value_to_int64(key, &i) && i >= 0 && i < v.len)
 		found = &v.items[i];
 	return found == NULL ? VALUE_UNDEF : *found;
 }
@@ -639,8 +617,8 @@ value_nest(struct arena *arena, struct str path, struct value v)
 
 		while (begin > 0 && path.p[begin - 1] != '/')
 			begin--;
-		v = value_object_with(arena, VALUE_UNDEF, value_string(
-		    str_from(path.p + begin, path.len - begin)), v);
+		v = value_object_with(arena, VALUE_UNDEF,
+		    value_string(str_from(path.p + begin, path.len - begin)), v);
 		path.len = begin == 0 ? 0 : begin - 1;
 	}
 	return v;
@@ -658,13 +636,13 @@ value_merge(struct arena *arena, struct value a, struct value b)
 		return b;
 	pairs = arena_array(arena, (size_t)a.len + b.len, sizeof(*pairs));
 	while (i < a.len || j < b.len) {
-		int c = i == a.len ? 1 : j == b.len ? -1 :
-		    value_cmp(a.pairs[i].key, b.pairs[j].key);
+		int c = i == a.len ? 1 :
+		    j == b.len	   ? -1 :
+				     value_cmp(a.pairs[i].key, b.pairs[j].key);
 
 		pairs[n] = c <= 0 ? a.pairs[i] : b.pairs[j];
 		if (c == 0)
-			pairs[n].val = value_merge(arena, a.pairs[i].val,
-			    b.pairs[j].val);
+			pairs[n].val = value_merge(arena, a.pairs[i].val, b.pairs[j].val);
 		i += c <= 0;
 		j += c >= 0;
 		n++;
@@ -674,8 +652,7 @@ value_merge(struct arena *arena, struct value a, struct value b)
 }
 
 struct value
-value_object_with(struct arena *arena, struct value object, struct value key,
-    struct value val)
+value_object_with(struct arena *arena, struct value object, struct value key, struct value val)
 {
 	size_t len = object.tag == VALUE_OBJECT ? object.len : 0;
 	struct value_pair *pairs = arena_array(arena, len + 1, sizeof(*pairs));
@@ -779,8 +756,7 @@ value_to_json_value(struct arena *arena, struct value v)
 		pairs = arena_array(arena, v.len, sizeof(*pairs));
 		for (uint32_t i = 0; i < v.len; i++) {
 			pairs[i].key = key_to_json(arena, v.pairs[i].key);
-			pairs[i].val = value_to_json_value(arena,
-			    v.pairs[i].val);
+			pairs[i].val = value_to_json_value(arena, v.pairs[i].val);
 		}
 		return value_object_from(pairs, v.len);
 	}

@@ -28,8 +28,7 @@ static inline void
 extent_add(struct extent *extent, struct value v)
 {
 	if (v.tag < VALUE_ARRAY)
-		extent->size += 1 +
-		    v.len / EXTENT_UNIT; /* `len` is 0 unless there is text. */
+		extent->size += 1 + v.len / EXTENT_UNIT; /* `len` is 0 unless there is text. */
 	else
 		extent_add_collection(extent, v);
 }
@@ -47,11 +46,9 @@ extent_size(struct value v)
 static inline struct value
 extent_close(struct value v, struct extent extent)
 {
-	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH ||
-	    extent.size + 1 >= EXTENT_SMALL_SIZE)
+	if (extent.depth + 1 >= EXTENT_SMALL_DEPTH || extent.size + 1 >= EXTENT_SMALL_SIZE)
 		return extent_close_large(v, extent);
 	v.flags = 0;
-	v.extent = (uint16_t)((extent.depth + 1) << EXTENT_SIZE_BITS |
-	    (extent.size + 1));
+	v.extent = (uint16_t)((extent.depth + 1) << EXTENT_SIZE_BITS | (extent.size + 1));
 	return v;
 }

@@ -40,8 +40,7 @@ load_be32(const char *text)
 {
 	const unsigned char *p = (const unsigned char *)text;
 
-	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 |
-	    (uint32_t)p[2] << 8 | p[3];
+	return (uint32_t)p[0] << 24 | (uint32_t)p[1] << 16 | (uint32_t)p[2] << 8 | p[3];
 }
 
 /* This is out of line to keep value_cmp() cheap. Strings of up to 16 bytes are

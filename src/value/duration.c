@@ -59,8 +59,9 @@ duration_read_ns(struct value v, const char *name, int64_t usual_unit_ns, int64_
 		return err_set(diag, ERR_INVAL, "%s: %.10g needs a unit, as in %.10g%s", name,
 		    value_to_double(v), value_to_double(v), units[unit_index(usual_unit_ns)].name);
 	if (!value_is_number(v) && v.tag != VALUE_STRING)
-		return err_set(diag, ERR_INVAL, "%s: expected a duration such as 500ms, 30s or 5m, "
-		    "got %s", name, value_type_name(v));
+		return err_set(diag, ERR_INVAL,
+		    "%s: expected a duration such as 500ms, 30s or 5m, got %s", name,
+		    value_type_name(v));
 	if (v.tag == VALUE_STRING && !parse_text(value_str(v), &ns))
 		return err_set(diag, ERR_INVAL, "%s: expected a duration such as 500ms, 30s or 5m",
 		    name);

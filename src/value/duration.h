@@ -18,10 +18,11 @@ MUST_CHECK enum err duration_read(struct value v, const char *name, int64_t unit
 
 /* Works like duration_read(), but keeps the default in *value if `v` is undefined or null. */
 static inline MUST_CHECK enum err
-duration_read_optional(struct value v, const char *name, int64_t unit_ns, int64_t min,
-    int64_t max, int64_t *value, struct diag *diag)
+duration_read_optional(struct value v, const char *name, int64_t unit_ns, int64_t min, int64_t max,
+    int64_t *value, struct diag *diag)
 {
-	return !value_defined(v) || v.tag == VALUE_NULL ? OK :
+	return !value_defined(v) || v.tag == VALUE_NULL ?
+	    OK :
 	    duration_read(v, name, unit_ns, min, max, value, diag);
 }
 

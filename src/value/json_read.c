@@ -105,8 +105,7 @@ fail_depth(struct reader *r, const char *p)
 {
 	char message[64];
 
-	IGNORE_RESULT(snprintf(message, sizeof(message), "nested more than %u deep",
-	    r->depth_max));
+	IGNORE_RESULT(snprintf(message, sizeof(message), "nested more than %u deep", r->depth_max));
 	return fail(r, p, ERR_LIMIT, message);
 }
 
@@ -144,12 +143,10 @@ read_unicode(struct reader *r, char *p, char **out)
 	uint32_t u, low;
 
 	if (!read_hex4(p + 1, r->end, &u))
-		return fail(r, p, ERR_SYNTAX,
-		    "\\u needs four hexadecimal digits");
+		return fail(r, p, ERR_SYNTAX, "\\u needs four hexadecimal digits");
 	p += 5;
-	if (u >= 0xd800 && u < 0xdc00 && r->end - p >= 6 && p[0] == '\\' &&
-	    p[1] == 'u' && read_hex4(p + 2, r->end, &low) && low >= 0xdc00 &&
-	    low < 0xe000) {
+	if (u >= 0xd800 && u < 0xdc00 && r->end - p >= 6 && p[0] == '\\' && p[1] == 'u' &&
+	    read_hex4(p + 2, r->end, &low) && low >= 0xdc00 && low < 0xe000) {
 		p += 6;
 		u = 0x10000 + ((u - 0xd800) << 10) + (low - 0xdc00);
 	}
@@ -194,8 +191,7 @@ unescape(struct reader *r, char *p, char **out)
 		if (p == r->end)
 			return fail(r, p, ERR_SYNTAX, "unterminated string");
 		if ((unsigned char)*p < 0x20)
-			return fail(r, p, ERR_SYNTAX,
-			    "control character in a string");
+			return fail(r, p, ERR_SYNTAX, "control character in a string");
 		p += utf8_decode(p, (size_t)(r->end - p), &rune);
 		*out += utf8_encode(rune, *out);
 	}
@@ -220,10 +216,8 @@ read_string(struct reader *r, char *begin, struct value *ret)
 	if (!utf8_valid(str_from(begin, (size_t)(p - begin)))) {
 		if ((size_t)(p - begin) > UINT32_MAX / 3 ||
 		    !arena_room(r->arena, (size_t)(p - begin) * 3))
-			return fail(r, begin, ERR_LIMIT,
-			    "a string is too long");
-		text = arena_alloc(r->arena,
-		    (size_t)(p - begin) * 3 + KEY_BYTES);
+			return fail(r, begin, ERR_LIMIT, "a string is too long");
+		text = arena_alloc(r->arena, (size_t)(p - begin) * 3 + KEY_BYTES);
 	} else if (!escapes && *p == '"') {
 		*ret = value_string(str_from(begin, (size_t)(p - begin)));
 		return p + 1;
@@ -261,8 +255,7 @@ read_decimal(char *p, struct value *ret)
 	if ((*end | 0x20) == 'e' || u > INT64_MAX || (first != p && u == 0) ||
 	    digits + places > (places == 0 ? INT64_DIGITS : DECIMAL_DIGITS_MAX))
 		return NULL;
-	*ret = number_fixed_point(first != p ? -(int64_t)u : (int64_t)u,
-	    (unsigned)places);
+	*ret = number_fixed_point(first != p ? -(int64_t)u : (int64_t)u, (unsigned)places);
 	return end;
 }
 
@@ -293,8 +286,7 @@ read_number(struct reader *r, char *p, struct value *ret)
 }
 
 static inline char *
-read_literal(struct reader *r, char *p, const char *literal, struct value v,
-    struct value *ret)
+read_literal(struct reader *r, char *p, const char *literal, struct value v, struct value *ret)
 {
 	size_t len = strlen(literal);
 
@@ -320,8 +312,7 @@ read_scalar(struct reader *r, char *p, struct value *ret)
 		if (*p == '-' || ascii_is_digit(*p))
 			return read_number(r, p, ret);
 		return fail(r, p, ERR_SYNTAX,
-		    p == r->end ? "unexpected end of JSON text" :
-				  "expected a JSON value");
+		    p == r->end ? "unexpected end of JSON text" : "expected a JSON value");
 	}
 }
 
@@ -353,8 +344,7 @@ read_plain(char *p, struct cursor *at)
 		end = json_digits_end(fraction, &u);
 		if (!LIKELY(end != fraction && end - p <= DECIMAL_DIGITS_MAX + 1))
 			return NULL;
-		*at->top = number_fixed_point((int64_t)u,
-		    (unsigned)(end - fraction));
+		*at->top = number_fixed_point((int64_t)u, (unsigned)(end - fraction));
 	} else {
 		if (!LIKELY(end - p <= INT64_DIGITS && u <= INT64_MAX))
 			return NULL;
@@ -445,8 +435,7 @@ cache_key(struct reader *r, const char *p, const char *end, size_t key_len,
 
 /* Parses a key and its colon after the prediction at `link` missed. */
 static __attribute__((noinline)) char *
-read_new_key(struct reader *r, char *p, struct shape_step **link,
-    struct value *ret)
+read_new_key(struct reader *r, char *p, struct shape_step **link, struct value *ret)
 {
 	const struct projection *parts = r->level->parts;
 	bool plain;
@@ -473,10 +462,8 @@ read_new_key(struct reader *r, char *p, struct shape_step **link,
 	r->uncached.part = 0;
 	r->uncached.unwanted = false;
 	if (parts != NULL) {
-		r->uncached.part = (uint16_t)projection_find(parts,
-		    value_str(*ret));
-		r->uncached.unwanted = r->uncached.part == parts->n &&
-		    !parts->others;
+		r->uncached.part = (uint16_t)projection_find(parts, value_str(*ret));
+		r->uncached.unwanted = r->uncached.part == parts->n && !parts->others;
 	}
 	r->step = plain ? cache_key(r, p, end, ret->len, link) : &r->uncached;
 	return end;
@@ -488,12 +475,10 @@ static ALWAYS_INLINE char *
 read_key(struct reader *r, char *p, bool first, struct cursor *at)
 {
 	uint64_t stamp = first ? projection_stamp(r->level->parts) : 0;
-	struct shape_step **link = first ? shapes_first(r->shapes, p, stamp) :
-					   &at->step->next;
+	struct shape_step **link = first ? shapes_first(r->shapes, p, stamp) : &at->step->next;
 	struct shape_step *step = *link;
 
-	if (LIKELY(step != NULL && shape_step_is_at(step, p) &&
-		(!first || step->stamp == stamp))) {
+	if (LIKELY(step != NULL && shape_step_is_at(step, p) && (!first || step->stamp == stamp))) {
 		size_t len = step->key_len;
 		char *end = p + step->len;
 
@@ -554,8 +539,7 @@ sort_keys(const struct value_pair *pairs, size_t n, uint8_t order[SHAPE_KEYS])
 }
 
 static inline void
-copy_pairs(struct value_pair *to, const struct value_pair *from, size_t n,
-    const uint8_t *order)
+copy_pairs(struct value_pair *to, const struct value_pair *from, size_t n, const uint8_t *order)
 {
 	for (size_t i = 0; i < n; i++)
 		to[i] = from[order[i]];
@@ -564,15 +548,14 @@ copy_pairs(struct value_pair *to, const struct value_pair *from, size_t n,
 /* Sorts pairs whose order is not cached, and caches it in the step of the last
  * key. Returns the number of pairs after removing duplicate keys. */
 static __attribute__((noinline)) size_t
-sort_pairs(struct reader *r, struct value_pair *to,
-    const struct value_pair *from, size_t n, struct shape_step *last)
+sort_pairs(struct reader *r, struct value_pair *to, const struct value_pair *from, size_t n,
+    struct shape_step *last)
 {
 	uint8_t order[SHAPE_KEYS] = { 0 };
 	struct shape_step *room;
 
 	if (n > SHAPE_KEYS || !sort_keys(from, n, order))
-		return value_object_from(memcpy(to, from, n * sizeof(*to)), n)
-		    .len;
+		return value_object_from(memcpy(to, from, n * sizeof(*to)), n).len;
 	if (last != &r->uncached && (room = shapes_add(r->shapes)) != NULL)
 		last->end = memcpy(room->order, order, sizeof(order));
 	copy_pairs(to, from, n, order);
@@ -589,14 +572,12 @@ parts_next(const struct reader *r, const struct cursor *at)
 
 	if (parts == NULL)
 		return NULL;
-	return parts->members[at->step != NULL ? at->step->part : parts->n]
-	    .parts;
+	return parts->members[at->step != NULL ? at->step->part : parts->n].parts;
 }
 
 /* Opens the collection whose bracket is at `p`. */
 static ALWAYS_INLINE char *
-open_level(struct reader *r, char *p, const struct projection *parts,
-    struct cursor *at)
+open_level(struct reader *r, char *p, const struct projection *parts, struct cursor *at)
 {
 	struct level *level = (struct level *)(void *)at->top;
 
@@ -609,8 +590,7 @@ open_level(struct reader *r, char *p, const struct projection *parts,
 		.parts = parts,
 		.begin = (size_t)(p - r->begin) };
 	r->level = level;
-	*at = (struct cursor){ level_items(level),
-		*p == '{' ? &r->uncached : NULL };
+	*at = (struct cursor){ level_items(level), *p == '{' ? &r->uncached : NULL };
 	make_room(r, at);
 	return json_past_space(p + 1);
 }
@@ -621,9 +601,7 @@ build_collection(struct reader *r, const struct cursor *at, void *items, size_t 
 {
 	const void *from = level_items(r->level);
 	struct extent extent = { r->level->depth, at->size + n };
-	struct value v = {
-		.tag = VALUE_OBJECT, .len = (uint32_t)(n / 2), .items = items
-	};
+	struct value v = { .tag = VALUE_OBJECT, .len = (uint32_t)(n / 2), .items = items };
 
 	if (at->step == NULL) {
 		v.tag = VALUE_ARRAY;
@@ -660,8 +638,7 @@ close_level(struct reader *r, char *p, struct cursor *at)
 	 * levels. The length of the source text bounds it. */
 	depth = level->depth + 1;
 	if (!LIKELY(depth <= DEEP))
-		v = value_bounded(v, depth,
-		    (uint64_t)(p - r->begin) - level->begin);
+		v = value_bounded(v, depth, (uint64_t)(p - r->begin) - level->begin);
 	r->level = level_parent(level);
 	r->level->depth = MAX(r->level->depth, depth);
 	r->depth--;
@@ -692,16 +669,15 @@ read_between(struct reader *r, char *p, struct cursor *at)
 /* Enters a collection. Sets `*ret_more` and returns its first value, or returns
  * its closing bracket if there is nothing to parse. */
 static ALWAYS_INLINE char *
-read_opening(struct reader *r, char *p, const struct projection *parts,
-    struct cursor *at, bool *ret_more)
+read_opening(struct reader *r, char *p, const struct projection *parts, struct cursor *at,
+    bool *ret_more)
 {
 	char *begin = p;
 
 	p = open_level(r, p, parts, at);
 	if (p == NULL)
 		return NULL;
-	if (parts != NULL && !parts->others &&
-	    (at->step == NULL || parts->n == 0)) {
+	if (parts != NULL && !parts->others && (at->step == NULL || parts->n == 0)) {
 		p = json_skip(begin, r->depth_max - r->depth + 1);
 		if (p == NULL)
 			return NULL;
@@ -734,8 +710,7 @@ read_collection(struct reader *r, char *p, bool projected)
 		} else if (LIKELY((end = read_plain(p, &at)) != NULL)) {
 			p = end;
 		} else if (*p == '{' || *p == '[') {
-			p = read_opening(r, p,
-			    projected ? parts_next(r, &at) : NULL, &at, &more);
+			p = read_opening(r, p, projected ? parts_next(r, &at) : NULL, &at, &more);
 		} else if ((end = json_past_space(p)) != p) {
 			p = end;
 			more = true;
@@ -771,10 +746,9 @@ read_text(struct reader *r, const struct json_limits *limits, bool projected)
 
 	assert(limits->bytes <= UINT32_MAX);
 	r->budget_ok = arena_room(r->arena, (text.len + JSON_PAD) * BYTE_ROOM);
-	if (text.len > limits->bytes ||
-	    (!r->budget_ok && !arena_room(r->arena, text.len + 1))) {
-		r->error = err_set(r->diag, ERR_LIMIT,
-		    "JSON text of %zu bytes is too long", text.len);
+	if (text.len > limits->bytes || (!r->budget_ok && !arena_room(r->arena, text.len + 1))) {
+		r->error = err_set(r->diag, ERR_LIMIT, "JSON text of %zu bytes is too long",
+		    text.len);
 		return NULL;
 	}
 	r->depth_max = MIN(limits->depth, (unsigned)JSON_DEPTH_MAX);
@@ -794,14 +768,12 @@ read_text(struct reader *r, const struct json_limits *limits, bool projected)
 }
 
 enum err
-projection_from_json(struct arena *arena, struct str text,
-    const struct json_limits *limits, const struct projection *parts,
-    struct value *ret, struct value *ret_slots, struct diag *diag)
+projection_from_json(struct arena *arena, struct str text, const struct json_limits *limits,
+    const struct projection *parts, struct value *ret, struct value *ret_slots, struct diag *diag)
 {
 	/* The document is the only element of an artificial outermost level. */
 	const struct projection_member document = { .parts = parts };
-	const struct projection outermost = { .members = &document,
-		.others = true };
+	const struct projection outermost = { .members = &document, .others = true };
 	struct value stack[STACK_FIRST];
 	struct reader r;
 	bool done;
@@ -823,8 +795,7 @@ projection_from_json(struct arena *arena, struct str text,
 	r.uncached.end = NULL;
 	r.error = OK;
 	r.diag = diag;
-	done = read_text(&r, limits != NULL ? limits : &json_limits_default,
-		   parts != NULL) != NULL;
+	done = read_text(&r, limits != NULL ? limits : &json_limits_default, parts != NULL) != NULL;
 	if (done)
 		*ret = *level_items(r.level);
 	if (r.heap != NULL)
@@ -837,8 +808,8 @@ projection_from_json(struct arena *arena, struct str text,
 }
 
 enum err
-value_from_json(struct arena *arena, struct str text,
-    const struct json_limits *limits, struct value *ret, struct diag *diag)
+value_from_json(struct arena *arena, struct str text, const struct json_limits *limits,
+    struct value *ret, struct diag *diag)
 {
 	return projection_from_json(arena, text, limits, NULL, ret, NULL, diag);
 }

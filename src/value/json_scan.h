@@ -54,8 +54,7 @@ json_text_end_plain(char *p)
 		if (json_specials(x) != 0)
 			break;
 	}
-	while ((unsigned char)*p >= 0x20 && (unsigned char)*p < 0x80 &&
-	    *p != '"' && *p != '\\')
+	while ((unsigned char)*p >= 0x20 && (unsigned char)*p < 0x80 && *p != '"' && *p != '\\')
 		p++;
 	return p;
 }
@@ -69,9 +68,7 @@ json_special_block_plain(const char *p)
 	for (unsigned i = 0; i < 64; i++) {
 		unsigned char c = (unsigned char)p[i];
 
-		bits |=
-		    (uint64_t)(c < 0x20 || c >= 0x80 || c == '"' || c == '\\')
-		    << i;
+		bits |= (uint64_t)(c < 0x20 || c >= 0x80 || c == '"' || c == '\\') << i;
 	}
 	return bits;
 }
@@ -103,8 +100,7 @@ static inline uint32_t
 json_same_bytes(const char *a, const char *b)
 {
 	return (uint32_t)
-	    _mm_movemask_epi8(_mm_cmpeq_epi8(_mm_loadu_si128((const __m128i
-						     *)(const void *)a),
+	    _mm_movemask_epi8(_mm_cmpeq_epi8(_mm_loadu_si128((const __m128i *)(const void *)a),
 		_mm_loadu_si128((const __m128i *)(const void *)b)));
 }
 
@@ -113,8 +109,7 @@ json_same(const char *a, const char *b, uint32_t bits)
 {
 	uint32_t other = bits & ~json_same_bytes(a, b);
 
-	return LIKELY(other == 0) ||
-	    (other & ~(json_same_bytes(a + 16, b + 16) << 16)) == 0;
+	return LIKELY(other == 0) || (other & ~(json_same_bytes(a + 16, b + 16) << 16)) == 0;
 }
 
 /* Returns a bitmask of the special bytes. Flipping bit 1 maps a quote to a
@@ -125,11 +120,9 @@ json_special_bits(__m128i x)
 {
 	__m128i flipped = _mm_xor_si128(x, _mm_set1_epi8('"' ^ ' '));
 
-	return (unsigned)
-	    _mm_movemask_epi8(_mm_or_si128(_mm_cmpgt_epi8(_mm_set1_epi8(' ' +
-							      1),
-					       flipped),
-		_mm_cmpeq_epi8(x, _mm_set1_epi8('\\'))));
+	return (unsigned)_mm_movemask_epi8(_mm_or_si128(_mm_cmpgt_epi8(_mm_set1_epi8(' ' + 1),
+							    flipped),
+	    _mm_cmpeq_epi8(x, _mm_set1_epi8('\\'))));
 }
 
 static ALWAYS_INLINE uint64_t
@@ -140,8 +133,8 @@ json_special_block(const char *p)
 #pragma GCC unroll 4
 	for (unsigned i = 0; i < 64; i += 16)
 		bits |= (uint64_t)
-			    json_special_bits(_mm_loadu_si128((const __m128i
-				    *)(const void *)(p + i)))
+			    json_special_bits(_mm_loadu_si128((const __m128i *)(const void *)(p +
+				i)))
 		    << i;
 	return bits;
 }
@@ -169,12 +162,10 @@ json_space_end(char *p)
 {
 	for (; (unsigned char)*p <= ' '; p += 16) {
 		__m128i x = _mm_loadu_si128((const __m128i *)(const void *)p);
-		__m128i space =
-		    _mm_or_si128(_mm_or_si128(_mm_cmpeq_epi8(x,
-						  _mm_set1_epi8(' ')),
-				     _mm_cmpeq_epi8(x, _mm_set1_epi8('\n'))),
-			_mm_or_si128(_mm_cmpeq_epi8(x, _mm_set1_epi8('\r')),
-			    _mm_cmpeq_epi8(x, _mm_set1_epi8('\t'))));
+		__m128i space = _mm_or_si128(_mm_or_si128(_mm_cmpeq_epi8(x, _mm_set1_epi8(' ')),
+						 _mm_cmpeq_epi8(x, _mm_set1_epi8('\n'))),
+		    _mm_or_si128(_mm_cmpeq_epi8(x, _mm_set1_epi8('\r')),
+			_mm_cmpeq_epi8(x, _mm_set1_epi8('\t'))));
 		unsigned bits = ~(unsigned)_mm_movemask_epi8(space) & 0xffff;
 
 		if (bits != 0)
@@ -266,9 +257,7 @@ json_digits(uint64_t x)
 {
 	x = x * (10 * 256 + 1) >> 8;
 	x = (x & UINT64_C(0x00ff00ff00ff00ff)) * (100 * 65536 + 1) >> 16;
-	return (x & UINT64_C(0x0000ffff0000ffff)) *
-	    (UINT64_C(10000) * 4294967296 + 1) >>
-	    32;
+	return (x & UINT64_C(0x0000ffff0000ffff)) * (UINT64_C(10000) * 4294967296 + 1) >> 32;
 }
 
 /* Works like json_digits_end_plain(). The first four digits are read one by

@@ -14,16 +14,20 @@ enum {
 	SKIP_DIGITS = 1000,
 	SKIP_EXPONENT_DIGITS = 4,
 };
-_Static_assert(SKIP_DIGITS + 9999 < VALUE_EXP_MAX,
-    "a skipped number must be within the limits");
+_Static_assert(SKIP_DIGITS + 9999 < VALUE_EXP_MAX, "a skipped number must be within the limits");
 
 /* Skips the escape that starts with the backslash at `p`. */
 static inline char *
 skip_escape(char *p)
 {
-	static const bool letters[UINT8_MAX + 1] = { ['"'] = true, ['\\'] = true,
-		['/'] = true, ['b'] = true, ['f'] = true, ['n'] = true,
-		['r'] = true, ['t'] = true };
+	static const bool letters[UINT8_MAX + 1] = { ['"'] = true,
+		['\\'] = true,
+		['/'] = true,
+		['b'] = true,
+		['f'] = true,
+		['n'] = true,
+		['r'] = true,
+		['t'] = true };
 
 	if (letters[(unsigned char)p[1]])
 		return p + 2;
@@ -88,8 +92,7 @@ skip_number(char *p)
 	if (p != NULL && *p == '.')
 		p = skip_digits(p + 1, SKIP_DIGITS);
 	if (p != NULL && (*p | 0x20) == 'e')
-		p = skip_digits(p + 1 + (p[1] == '+' || p[1] == '-'),
-		    SKIP_EXPONENT_DIGITS);
+		p = skip_digits(p + 1 + (p[1] == '+' || p[1] == '-'), SKIP_EXPONENT_DIGITS);
 	return p != NULL && ascii_is_digit(*p) ? NULL : p;
 }
 
@@ -158,8 +161,7 @@ json_skip(char *p, unsigned depth)
 		} else {
 			p = skip_scalar(p);
 		}
-		if (p == NULL || (p = skip_between(p, &levels)) == NULL ||
-		    levels == 1)
+		if (p == NULL || (p = skip_between(p, &levels)) == NULL || levels == 1)
 			return p;
 	}
 }

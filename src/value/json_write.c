@@ -35,7 +35,10 @@ static void
 write_escape(unsigned char c, struct buf *out)
 {
 	static const char letters[0x20] = {
-		['\b'] = 'b', ['\f'] = 'f', ['\n'] = 'n', ['\r'] = 'r',
+		['\b'] = 'b',
+		['\f'] = 'f',
+		['\n'] = 'n',
+		['\r'] = 'r',
 		['\t'] = 't',
 	};
 
@@ -63,15 +66,13 @@ write_rest(struct str s, size_t i, unsigned flags, struct buf *out)
 		unsigned char c = (unsigned char)s.p[i];
 		bool wide = class[c] == SEPARATOR && is_separator(s, i);
 
-		if (c >= 0x20 && !wide && class[c] != ESCAPED &&
-		    !(class[c] == HTML && html)) {
+		if (c >= 0x20 && !wide && class[c] != ESCAPED && !(class[c] == HTML && html)) {
 			i++;
 			continue;
 		}
 		buf_add(out, s.p + done, i - done);
 		if (wide)
-			buf_printf(out, "\\u202%c",
-			    '8' + ((unsigned char)s.p[i + 2] & 1));
+			buf_printf(out, "\\u202%c", '8' + ((unsigned char)s.p[i + 2] & 1));
 		else
 			write_escape(c, out);
 		i += wide ? 3 : 1;
@@ -176,8 +177,7 @@ write_string(struct writer *w, char *p, struct str s)
 {
 	p = reserve(w, p, s.len);
 	*p++ = '"';
-	if (LIKELY((w->flags & JSON_HTML_ESCAPE) == 0 &&
-		copy_plain(p, s.p, s.len)))
+	if (LIKELY((w->flags & JSON_HTML_ESCAPE) == 0 && copy_plain(p, s.p, s.len)))
 		p += s.len;
 	else
 		p = write_escaped(w, p, s);
@@ -272,8 +272,7 @@ write_object(struct writer *w, char *p, const struct value *v)
 	/* Keys are sorted by type, so checking the first and last covers all of
 	 * them. */
 	if (v->len > 0 &&
-	    (pair[0].key.tag != VALUE_STRING ||
-		pair[v->len - 1].key.tag != VALUE_STRING))
+	    (pair[0].key.tag != VALUE_STRING || pair[v->len - 1].key.tag != VALUE_STRING))
 		return write_converted(w, p, v);
 	p = reserve(w, p, 0);
 	*p++ = '{';

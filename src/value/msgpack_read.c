@@ -46,7 +46,7 @@ static inline int
 check_room(struct reader *r, size_t bytes)
 {
 	return arena_room(r->arena, bytes) ? 0 :
-	    fail(r, ERR_LIMIT, "the value needs too much memory");
+					     fail(r, ERR_LIMIT, "the value needs too much memory");
 }
 
 /* Admits a collection of `n` values. Every value takes at least one byte, so the
@@ -73,30 +73,31 @@ check_bounds(struct reader *r, uint64_t n)
 #define msgpack_unpack_user struct reader *
 
 #define INTEGERS(X) \
-	X(uint8, uint8_t) X(uint16, uint16_t) X(uint32, uint32_t) \
-	X(int8, int8_t) X(int16, int16_t) X(int32, int32_t) X(int64, int64_t)
+	X(uint8, uint8_t) \
+	X(uint16, uint16_t) X(uint32, uint32_t) X(int8, int8_t) X(int16, int16_t) \
+	    X(int32, int32_t) X(int64, int64_t)
 #define X(name, type) \
-static inline int \
-build_##name(struct reader **r, type i, struct value *ret) \
-{ \
-	UNUSED(r); \
-	*ret = value_int(i); \
-	return 0; \
-}
+	static inline int build_##name(struct reader **r, type i, struct value *ret) \
+	{ \
+		UNUSED(r); \
+		*ret = value_int(i); \
+		return 0; \
+	}
 INTEGERS(X)
 #undef X
 
+/* clang-format off */
 #define CONSTANTS(X) \
 	X(build_nil, VALUE_NIL) X(build_true, value_bool(true)) \
 	X(build_false, value_bool(false))
+/* clang-format on */
 #define X(name, constant) \
-static inline int \
-name(struct reader **r, struct value *ret) \
-{ \
-	UNUSED(r); \
-	*ret = constant; \
-	return 0; \
-}
+	static inline int name(struct reader **r, struct value *ret) \
+	{ \
+		UNUSED(r); \
+		*ret = constant; \
+		return 0; \
+	}
 CONSTANTS(X)
 #undef X
 
@@ -131,8 +132,7 @@ build_float(struct reader **r, float f, struct value *ret)
 
 /* For an empty string, `p` is invalid. */
 static inline int
-build_str(struct reader **r, const char *begin, const char *p, unsigned len,
-    struct value *ret)
+build_str(struct reader **r, const char *begin, const char *p, unsigned len, struct value *ret)
 {
 	UNUSED(begin);
 	if (len == 0) {
@@ -148,8 +148,7 @@ build_str(struct reader **r, const char *begin, const char *p, unsigned len,
 }
 
 static inline int
-build_bin(struct reader **r, const char *begin, const char *p, unsigned len,
-    struct value *ret)
+build_bin(struct reader **r, const char *begin, const char *p, unsigned len, struct value *ret)
 {
 	UNUSED(begin), UNUSED(p), UNUSED(len), UNUSED(ret);
 	return fail(*r, ERR_SYNTAX, "binary data is not supported");
@@ -159,8 +158,7 @@ static int read_set(struct reader *r, struct str payload, struct value *ret);
 
 /* `len` includes the type byte, and is 0 after a 32-bit overflow. */
 static int
-build_ext(struct reader **r, const char *begin, const char *p, unsigned len,
-    struct value *ret)
+build_ext(struct reader **r, const char *begin, const char *p, unsigned len, struct value *ret)
 {
 	struct str payload;
 
@@ -174,7 +172,8 @@ build_ext(struct reader **r, const char *begin, const char *p, unsigned len,
 		return fail(*r, ERR_SYNTAX, "unknown extension type");
 	if (check_room(*r, payload.len) < 0)
 		return -1;
-	return value_number_parse((*r)->arena, payload, ret, NULL) == OK ? 0 :
+	return value_number_parse((*r)->arena, payload, ret, NULL) == OK ?
+	    0 :
 	    fail(*r, ERR_SYNTAX, "invalid number text");
 }
 
@@ -186,7 +185,8 @@ build_items(struct reader *r, size_t n, enum value_tag tag, struct value *ret)
 
 	if (check_bounds(r, values) < 0)
 		return -1;
-	*ret = (struct value){ .tag = (uint8_t)tag, .len = (uint32_t)n,
+	*ret = (struct value){ .tag = (uint8_t)tag,
+		.len = (uint32_t)n,
 		.items = arena_array(r->arena, (size_t)values, sizeof(*ret)) };
 	r->depth += n > 0; /* An empty collection gets no item callback. */
 	return 0;
@@ -204,10 +204,8 @@ build_map(struct reader **r, size_t n, struct value *ret)
 	return build_items(*r, n, VALUE_OBJECT, ret);
 }
 
-static int build_array_item(struct reader **r, struct value *array,
-    struct value item);
-static int build_map_item(struct reader **r, struct value *map,
-    struct value key, struct value val);
+static int build_array_item(struct reader **r, struct value *array, struct value item);
+static int build_map_item(struct reader **r, struct value *map, struct value key, struct value val);
 
 #include <msgpack/unpack_template.h>
 
@@ -236,8 +234,7 @@ build_array_item(struct reader **r, struct value *array, struct value item)
 }
 
 static inline int
-build_map_item(struct reader **r, struct value *map, struct value key,
-    struct value val)
+build_map_item(struct reader **r, struct value *map, struct value key, struct value val)
 {
 	struct value_pair *pairs = (struct value_pair *)(uintptr_t)map->pairs;
 	size_t left = items_left(map), n = map->len;
@@ -277,9 +274,11 @@ unpack(struct reader *r, struct str bytes, struct value *ret)
 	}
 	if (r->error_at == NULL) /* The innermost position is the most exact. */
 		r->error_at = bytes.p + off;
-	return r->error != OK ? -1 : fail(r, ERR_SYNTAX,
-	    result > 0 ? "bytes after the value" :
-	    result == 0 ? "truncated input" : "unsupported type");
+	return r->error != OK ? -1 :
+				fail(r, ERR_SYNTAX,
+				    result > 0	    ? "bytes after the value" :
+					result == 0 ? "truncated input" :
+						      "unsupported type");
 }
 
 static bool
@@ -309,24 +308,23 @@ read_set(struct reader *r, struct str payload, struct value *ret)
 	r->unpacker = outer;
 	/* The array is new, so it can be sorted in place. */
 	*ret = value_set_from((struct value *)(uintptr_t)array.items, array.len);
-	return ret->len == array.len ? 0 :
-	    fail(r, ERR_SYNTAX, "duplicate set element");
+	return ret->len == array.len ? 0 : fail(r, ERR_SYNTAX, "duplicate set element");
 }
 
 enum err
-value_from_msgpack(struct arena *arena, struct str bytes,
-    const struct msgpack_limits *limits, struct value *ret, struct diag *diag)
+value_from_msgpack(struct arena *arena, struct str bytes, const struct msgpack_limits *limits,
+    struct value *ret, struct diag *diag)
 {
 	struct unpacker first;
-	struct reader r = { .arena = arena, .unpacker = &first,
-		.input = bytes.len == 0 ? STR("") : bytes };
+	struct reader r = {
+		.arena = arena, .unpacker = &first, .input = bytes.len == 0 ? STR("") : bytes
+	};
 
 	if (limits == NULL)
 		limits = &msgpack_limits_default;
 	assert(limits->bytes <= UINT32_MAX);
 	if (bytes.len > limits->bytes)
-		return err_set(diag, ERR_LIMIT,
-		    "MessagePack of %zu bytes is too long", bytes.len);
+		return err_set(diag, ERR_LIMIT, "MessagePack of %zu bytes is too long", bytes.len);
 	r.items_max = limits->items;
 	r.depth_max = MIN(limits->depth, (unsigned)VALUE_DEPTH_MAX);
 	first.inner = NULL;

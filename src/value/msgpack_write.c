@@ -24,8 +24,7 @@ append(struct buf *out, const void *bytes, size_t len)
  * a function pointer for every write and takes twice as long. */
 #define msgpack_pack_inline_func(name) static inline int msgpack_pack##name
 #define msgpack_pack_user struct buf *
-#define msgpack_pack_append_buffer(out, bytes, len) \
-	return append(out, bytes, len)
+#define msgpack_pack_append_buffer(out, bytes, len) return append(out, bytes, len)
 #include <msgpack/pack_template.h>
 
 static void
@@ -84,8 +83,7 @@ value_to_msgpack(struct value v, struct buf *out)
 		msgpack_pack_int64(out, v.i);
 		break;
 	case VALUE_NUM:
-		write_ext(MSGPACK_EXT_NUMBER, value_number_text(v, scratch),
-		    out);
+		write_ext(MSGPACK_EXT_NUMBER, value_number_text(v, scratch), out);
 		break;
 	case VALUE_STRING:
 		msgpack_pack_str(out, v.len);

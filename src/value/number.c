@@ -23,20 +23,17 @@ enum {
 _Static_assert((int)NUMBER_DECIMAL == VALUE_FLAG_DECIMAL,
     "the public and the private flag must be equal");
 
-const uint64_t powers_of_ten[PLACES_MAX + 1] = { UINT64_C(1), UINT64_C(10),
-	UINT64_C(100), UINT64_C(1000), UINT64_C(10000), UINT64_C(100000),
-	UINT64_C(1000000), UINT64_C(10000000), UINT64_C(100000000),
-	UINT64_C(1000000000), UINT64_C(10000000000), UINT64_C(100000000000),
-	UINT64_C(1000000000000), UINT64_C(10000000000000),
-	UINT64_C(100000000000000), UINT64_C(1000000000000000),
-	UINT64_C(10000000000000000), UINT64_C(100000000000000000),
+const uint64_t powers_of_ten[PLACES_MAX + 1] = { UINT64_C(1), UINT64_C(10), UINT64_C(100),
+	UINT64_C(1000), UINT64_C(10000), UINT64_C(100000), UINT64_C(1000000), UINT64_C(10000000),
+	UINT64_C(100000000), UINT64_C(1000000000), UINT64_C(10000000000), UINT64_C(100000000000),
+	UINT64_C(1000000000000), UINT64_C(10000000000000), UINT64_C(100000000000000),
+	UINT64_C(1000000000000000), UINT64_C(10000000000000000), UINT64_C(100000000000000000),
 	UINT64_C(1000000000000000000), UINT64_C(10000000000000000000) };
 
-static const char two_digits[] =
-    "00010203040506070809101112131415161718192021222324"
-    "25262728293031323334353637383940414243444546474849"
-    "50515253545556575859606162636465666768697071727374"
-    "75767778798081828384858687888990919293949596979899";
+static const char two_digits[] = "00010203040506070809101112131415161718192021222324"
+				 "25262728293031323334353637383940414243444546474849"
+				 "50515253545556575859606162636465666768697071727374"
+				 "75767778798081828384858687888990919293949596979899";
 
 /* Writes `u` backwards from `end`, zero-padded to `min_digits`, and returns the
  * start. */
@@ -67,8 +64,7 @@ static unsigned
 count_digits(uint64_t u)
 {
 	unsigned bits = 64 - (unsigned)__builtin_clzll(u | 1);
-	unsigned n = bits * 1233 >>
-	    12; /* 1233 / 4096 is just below log10(2). */
+	unsigned n = bits * 1233 >> 12; /* 1233 / 4096 is just below log10(2). */
 
 	return n + ((u | 1) >= powers_of_ten[n]);
 }
@@ -111,8 +107,7 @@ struct str
 value_number_text(struct value v, char scratch[VALUE_NUMBER_TEXT])
 {
 	assert(value_is_number(v));
-	return v.len != 0 ? str_from(v.text, v.len) :
-			    str_from(scratch, number_format(v, scratch));
+	return v.len != 0 ? str_from(v.text, v.len) : str_from(scratch, number_format(v, scratch));
 }
 
 /* -- Normalized decimals --------------------------------------------------- */
@@ -258,8 +253,7 @@ other_cmp(struct value a, struct value b)
 	struct real p, q;
 
 	/* Equal floats imply equal decimals; see DECIMAL_DIGITS_MAX. */
-	if (a.len == 0 && b.len == 0 && real_from_value(a, &p) &&
-	    real_from_value(b, &q))
+	if (a.len == 0 && b.len == 0 && real_from_value(a, &p) && real_from_value(b, &q))
 		return real_cmp(p, q);
 	x = decimal_from_value(a, a_scratch);
 	y = decimal_from_value(b, b_scratch);
@@ -269,8 +263,7 @@ other_cmp(struct value a, struct value b)
 int
 value_number_cmp(struct value a, struct value b)
 {
-	return is_fixed_point(a) && is_fixed_point(b) ? fixed_point_cmp(a, b) :
-						other_cmp(a, b);
+	return is_fixed_point(a) && is_fixed_point(b) ? fixed_point_cmp(a, b) : other_cmp(a, b);
 }
 
 static bool
@@ -281,8 +274,7 @@ decimal_to_int64(const struct decimal *d, int64_t *ret)
 	if (!decimal_is_integral(d) || d->point > INT64_DIGITS)
 		return false;
 	for (int64_t i = 0; i < d->point; i++)
-		u = u * 10 + (uint64_t)((size_t)i < d->n ?
-		    decimal_digit(d, (size_t)i) - '0' : 0);
+		u = u * 10 + (uint64_t)((size_t)i < d->n ? decimal_digit(d, (size_t)i) - '0' : 0);
 	if (u > (uint64_t)INT64_MAX + d->negative)
 		return false;
 	*ret = (int64_t)(d->negative ? 0 - u : u);
@@ -373,8 +365,7 @@ int64_from_text(struct str text, int64_t *ret)
 static bool
 has_exponent(struct str text)
 {
-	return memchr(text.p, 'e', text.len) != NULL ||
-	    memchr(text.p, 'E', text.len) != NULL;
+	return memchr(text.p, 'e', text.len) != NULL || memchr(text.p, 'E', text.len) != NULL;
 }
 
 enum err
@@ -383,8 +374,8 @@ number_as_text(struct str text, struct value *ret, struct diag *diag)
 	struct decimal d;
 
 	if (text.len > VALUE_DIGITS_MAX + 16)
-		return err_set(diag, ERR_LIMIT, "number too big: more than %d "
-		    "digits", VALUE_DIGITS_MAX);
+		return err_set(diag, ERR_LIMIT, "number too big: more than %d digits",
+		    VALUE_DIGITS_MAX);
 	d = decimal_normalize(text);
 	if (llabs(d.point) > VALUE_EXP_MAX && has_exponent(text))
 		return err_set(diag, ERR_LIMIT, "number too big");
@@ -398,8 +389,7 @@ number_as_text(struct str text, struct value *ret, struct diag *diag)
 struct value
 value_decimal(int64_t units, unsigned places)
 {
-	assert(places <= PLACES_MAX &&
-	    magnitude(units) < powers_of_ten[DECIMAL_DIGITS_MAX]);
+	assert(places <= PLACES_MAX && magnitude(units) < powers_of_ten[DECIMAL_DIGITS_MAX]);
 	return number_fixed_point(units, places);
 }
 
@@ -415,17 +405,14 @@ decimal_from_text(struct str text, struct value *ret)
 	for (; i < text.len; i++) {
 		if (text.p[i] == '.')
 			point = i + 1;
-		else if (ascii_is_digit(text.p[i]) &&
-		    u < powers_of_ten[DECIMAL_DIGITS_MAX - 1])
+		else if (ascii_is_digit(text.p[i]) && u < powers_of_ten[DECIMAL_DIGITS_MAX - 1])
 			u = u * 10 + (uint64_t)(text.p[i] - '0');
 		else
 			return false;
 	}
-	if (point == text.len || text.len - point > PLACES_MAX ||
-	    (negative && u == 0))
+	if (point == text.len || text.len - point > PLACES_MAX || (negative && u == 0))
 		return false;
-	*ret = value_decimal(negative ? -(int64_t)u : (int64_t)u,
-	    (unsigned)(text.len - point));
+	*ret = value_decimal(negative ? -(int64_t)u : (int64_t)u, (unsigned)(text.len - point));
 	return true;
 }
 
@@ -438,13 +425,11 @@ number_from_text(struct str text, struct value *ret, struct diag *diag)
 		*ret = value_int(i);
 		return OK;
 	}
-	return decimal_from_text(text, ret) ? OK :
-					      number_as_text(text, ret, diag);
+	return decimal_from_text(text, ret) ? OK : number_as_text(text, ret, diag);
 }
 
 enum err
-value_number_parse(struct arena *arena, struct str text, struct value *ret,
-    struct diag *diag)
+value_number_parse(struct arena *arena, struct str text, struct value *ret, struct diag *diag)
 {
 	const char *error;
 	struct value v;
@@ -507,8 +492,7 @@ value_to_u64(struct value v, uint64_t *ret)
 		*ret = (uint64_t)v.i;
 		return true;
 	}
-	return v.tag == VALUE_NUM &&
-	    str_to_u64(value_number_text(v, scratch), ret);
+	return v.tag == VALUE_NUM && str_to_u64(value_number_text(v, scratch), ret);
 }
 
 /* Converts without strtod(), or returns false. Both operands of the single
@@ -526,8 +510,7 @@ number_to_double(struct value v, double *ret)
 		return true;
 	}
 	size = (uint64_t)v.i;
-	if ((v.flags & NUMBER_REAL) == 0 ||
-	    size << DOUBLE_BITS == UINT64_C(1) << 63)
+	if ((v.flags & NUMBER_REAL) == 0 || size << DOUBLE_BITS == UINT64_C(1) << 63)
 		return false;
 	d = ldexp((double)size, -(int)v.extent);
 	*ret = (v.flags & NUMBER_NEGATIVE) != 0 ? -d : d;

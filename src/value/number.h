@@ -52,8 +52,7 @@ struct decimal decimal_from_value(struct value v, char scratch[VALUE_NUMBER_TEXT
 static inline char
 decimal_digit(const struct decimal *d, size_t i)
 {
-	return i < d->whole.len ? d->whole.p[i] :
-	    d->fraction.p[i - d->whole.len];
+	return i < d->whole.len ? d->whole.p[i] : d->fraction.p[i - d->whole.len];
 }
 /* Returns true if `d` has no fractional part. */
 bool decimal_is_integral(const struct decimal *d);
@@ -77,36 +76,32 @@ uint64_t value_number_hash(struct value v);
 const char *number_scan(struct str text, size_t *ret_len);
 /* Converts text that number_scan() accepted in full. The result may borrow
  * `text`. Returns ERR_LIMIT if the number is too large. */
-MUST_CHECK enum err number_from_text(struct str text, struct value *ret,
-    struct diag *diag);
+MUST_CHECK enum err number_from_text(struct str text, struct value *ret, struct diag *diag);
 /* Works like number_from_text() but always keeps the text form. */
-MUST_CHECK enum err number_as_text(struct str text, struct value *ret,
-    struct diag *diag);
+MUST_CHECK enum err number_as_text(struct str text, struct value *ret, struct diag *diag);
 
 /* Converts a GMP integer. The caller has checked its size. */
 struct value value_from_mpz(struct arena *arena, mpz_srcptr z);
 
 /* Computes a floating-point operation. The caller has excluded division by zero
  * and VALUE_REM. Returns ERR_LIMIT if the result is too large. */
-MUST_CHECK enum err float_arith(struct arena *arena, enum value_arith op,
-    struct value a, struct value b, struct value *ret, struct diag *diag);
+MUST_CHECK enum err float_arith(struct arena *arena, enum value_arith op, struct value a,
+    struct value b, struct value *ret, struct diag *diag);
 
 /* Rounds `v` as a float. Returns ERR_LIMIT if the result is too large. */
-MUST_CHECK enum err float_round(struct arena *arena, enum value_rounding op,
-    struct value v, struct value *ret, struct diag *diag);
+MUST_CHECK enum err float_round(struct arena *arena, enum value_rounding op, struct value v,
+    struct value *ret, struct diag *diag);
 /* Implements value_float_fold() with MPFR only. */
 MUST_CHECK enum err float_fold_slow(struct arena *arena, enum value_arith op,
-    const struct value *numbers, size_t n, struct value *ret,
-    struct diag *diag);
+    const struct value *numbers, size_t n, struct value *ret, struct diag *diag);
 
 /* Implements float_arith() with MPFR only. */
-MUST_CHECK enum err float_arith_slow(struct arena *arena, enum value_arith op,
-    struct value a, struct value b, struct value *ret, struct diag *diag);
+MUST_CHECK enum err float_arith_slow(struct arena *arena, enum value_arith op, struct value a,
+    struct value b, struct value *ret, struct diag *diag);
 
 /* Implements float_round() with MPFR only. */
-MUST_CHECK enum err float_round_slow(struct arena *arena,
-    enum value_rounding op, struct value v, struct value *ret,
-    struct diag *diag);
+MUST_CHECK enum err float_round_slow(struct arena *arena, enum value_rounding op, struct value v,
+    struct value *ret, struct diag *diag);
 
 /* A software float, mantissa * 2^exp. The mantissa is zero or has its top bit set. */
 struct real {
@@ -129,8 +124,7 @@ size_t real_format(struct value v, char out[VALUE_NUMBER_TEXT]);
 bool real_to_value(struct real x, struct value *ret);
 
 /* Computes `a op b`. Returns false if the slow path is needed. */
-bool real_arith(enum value_arith op, struct value a, struct value b,
-    struct value *ret);
+bool real_arith(enum value_arith op, struct value a, struct value b, struct value *ret);
 
 /* Rounds `v`. Returns false if the slow path is needed. */
 bool real_round(enum value_rounding op, struct value v, struct value *ret);

@@ -13,29 +13,23 @@ by_key(const void *a, const void *b)
 }
 
 const struct projection *
-projection_new(struct arena *arena, const struct projection_member *members,
-    size_t n, const struct projection_member *others)
+projection_new(struct arena *arena, const struct projection_member *members, size_t n,
+    const struct projection_member *others)
 {
 	struct projection *parts = arena_alloc(arena, sizeof(*parts));
-	struct projection_member *sorted = arena_array(arena, n + 1,
-	    sizeof(*sorted));
+	struct projection_member *sorted = arena_array(arena, n + 1, sizeof(*sorted));
 	uint64_t stamp = others != NULL;
 
 	assert(n <= PROJECTION_MEMBERS_MAX);
 	for (size_t i = 0; i < n; i++) {
 		sorted[i] = members[i];
-		sorted[i].key.p = arena_memdup(arena, sorted[i].key.p,
-		    sorted[i].key.len);
+		sorted[i].key.p = arena_memdup(arena, sorted[i].key.p, sorted[i].key.len);
 	}
 	qsort(sorted, n, sizeof(*sorted), by_key);
-	sorted[n] = (struct projection_member){
-		.parts = others != NULL ? others->parts : NULL
-	};
+	sorted[n] = (struct projection_member){ .parts = others != NULL ? others->parts : NULL };
 	for (size_t i = 0; i < n; i++)
-		stamp = rng_mix(stamp ^
-		    hash_bytes(sorted[i].key.p, sorted[i].key.len));
-	*parts = (struct projection){ sorted, (uint32_t)n, others != NULL,
-		stamp << 1 | 1 };
+		stamp = rng_mix(stamp ^ hash_bytes(sorted[i].key.p, sorted[i].key.len));
+	*parts = (struct projection){ sorted, (uint32_t)n, others != NULL, stamp << 1 | 1 };
 	return parts;
 }
 
@@ -65,14 +59,13 @@ projection_find(const struct projection *parts, struct str key)
 /* Members and pairs are both sorted, so equal counts need no key comparisons.
  * The depth of the tree bounds the recursion. */
 void
-projection_fill_slots(const struct projection *parts, const struct value *v,
-    struct value *slots)
+projection_fill_slots(const struct projection *parts, const struct value *v, struct value *slots)
 {
-	bool known = v->tag == VALUE_OBJECT ? !parts->others :
+	bool known = v->tag == VALUE_OBJECT ?
+	    !parts->others :
 	    v->tag != VALUE_SET && (value_defined(*v) || value_is_missing(*v));
 	const struct value absent = known ? VALUE_MISSING : VALUE_UNDEF;
-	const struct projection_member *member = parts->members,
-				       *end = member + parts->n;
+	const struct projection_member *member = parts->members, *end = member + parts->n;
 	const struct value_pair *pair = v->pairs;
 	uint32_t left = v->tag == VALUE_OBJECT && known ? v->len : 0;
 	bool all = left == parts->n;

@@ -48,8 +48,7 @@ struct projection {
  * distinct, and borrows their subtrees. `others` is NULL to drop unnamed
  * members. */
 const struct projection *projection_new(struct arena *arena,
-    const struct projection_member *members, size_t n,
-    const struct projection_member *others);
+    const struct projection_member *members, size_t n, const struct projection_member *others);
 /* Returns the index of the member with this key, or `n` if there is none. */
 uint32_t projection_find(const struct projection *parts, struct str key);
 
@@ -58,8 +57,8 @@ uint32_t projection_find(const struct projection *parts, struct str key);
  * does not borrow from `parts`. `ret_slots` may be NULL; only slots named in
  * the projection are written. */
 MUST_CHECK enum err projection_from_json(struct arena *arena, struct str text,
-    const struct json_limits *limits, const struct projection *parts,
-    struct value *ret, struct value *ret_slots, struct diag *diag);
+    const struct json_limits *limits, const struct projection *parts, struct value *ret,
+    struct value *ret_slots, struct diag *diag);
 
 /* Fills the slots from `v`, which must contain only projected members. For
  * VALUE_UNDEF, the slots are marked unknown. For use by decoders. */

@@ -6,6 +6,7 @@
 
 /* Inclusive ranges of non-ASCII runes that Go escapes: control, space, format
  * and private-use characters. */
+/* clang-format off */
 static const struct {
 	uint32_t first, last;
 } unprintable[] = {
@@ -16,6 +17,7 @@ static const struct {
 	{ 0xfdd0, 0xfdef }, { 0xfeff, 0xfeff }, { 0xfff0, 0xfffb },
 	{ 0xfffe, 0xffff }, { 0x323b0, 0xe00ff }, { 0xe01f0, 0x10ffff },
 };
+/* clang-format on */
 
 static bool
 is_unprintable(uint32_t rune)
@@ -57,8 +59,7 @@ write_quoted(struct str s, struct buf *out)
 		else if (rune < 0x80)
 			write_ascii((unsigned char)rune, out);
 		else if (is_unprintable(rune))
-			buf_printf(out, rune > 0xffff ? "\\U%08x" : "\\u%04x",
-			    rune);
+			buf_printf(out, rune > 0xffff ? "\\U%08x" : "\\u%04x", rune);
 		else
 			buf_add(out, s.p + i, len);
 		i += len;

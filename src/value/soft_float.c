@@ -25,8 +25,7 @@ leading_zeros(wide v)
 {
 	uint64_t high = (uint64_t)(v >> 64);
 
-	return (unsigned)(high != 0 ? __builtin_clzll(high) :
-				      64 + __builtin_clzll((uint64_t)v));
+	return (unsigned)(high != 0 ? __builtin_clzll(high) : 64 + __builtin_clzll((uint64_t)v));
 }
 
 /* Rounds v * 2^exp. `sticky` is set if nonzero bits were lost below `v`. */
@@ -44,8 +43,7 @@ rounded(wide v, int exp, bool sticky, bool negative)
 	x.mantissa = (uint64_t)(v >> 64);
 	x.exp = exp - (int)zeros + 64;
 	rest = (uint64_t)v;
-	if (rest > TOP_BIT ||
-	    (rest == TOP_BIT && (sticky || (x.mantissa & 1) != 0)))
+	if (rest > TOP_BIT || (rest == TOP_BIT && (sticky || (x.mantissa & 1) != 0)))
 		x.mantissa++;
 	if (x.mantissa == 0) { /* carry out of the mantissa */
 		x.mantissa = TOP_BIT;
@@ -87,8 +85,7 @@ rounded_product(wide v, int exp, bool negative)
 {
 	unsigned zeros = (v >> 127) == 0;
 	uint64_t rest = (uint64_t)(v << zeros);
-	struct real x = { (uint64_t)(v << zeros >> 64), exp + 64 - (int)zeros,
-		negative };
+	struct real x = { (uint64_t)(v << zeros >> 64), exp + 64 - (int)zeros, negative };
 
 	if (v == 0)
 		return (struct real){ .negative = negative };
@@ -152,15 +149,13 @@ real_divide(struct real a, struct real b)
 {
 	unsigned bits = a.mantissa < b.mantissa ? 64 : 63;
 	wide v = (wide)a.mantissa << bits;
-	struct real x = { (uint64_t)(v / b.mantissa), 0,
-		a.negative != b.negative };
+	struct real x = { (uint64_t)(v / b.mantissa), 0, a.negative != b.negative };
 	uint64_t rest = (uint64_t)v - x.mantissa * b.mantissa;
 
 	if (a.mantissa == 0)
 		return x;
 	x.exp = a.exp - b.exp - (int)bits;
-	if (rest > b.mantissa - rest ||
-	    (rest == b.mantissa - rest && (x.mantissa & 1) != 0))
+	if (rest > b.mantissa - rest || (rest == b.mantissa - rest && (x.mantissa & 1) != 0))
 		x.mantissa++;
 	if (x.mantissa == 0) { /* carry out of the mantissa */
 		x.mantissa = TOP_BIT;
@@ -196,8 +191,7 @@ real_add(struct real a, struct real b)
 static struct real
 power_of_ten(unsigned n)
 {
-	struct real x = real_from_u64(powers_of_ten[MIN(n, (unsigned)PLACES_MAX)],
-	    false);
+	struct real x = real_from_u64(powers_of_ten[MIN(n, (unsigned)PLACES_MAX)], false);
 
 	return n <= PLACES_MAX ?
 	    x :
@@ -249,15 +243,10 @@ real_cmp(struct real a, struct real b)
 	int sign = a.negative ? -1 : 1;
 
 	if (a.mantissa == 0 || b.mantissa == 0 || a.negative != b.negative)
-		return (a.mantissa == 0 ? 0 : sign) -
-		    (b.mantissa == 0   ? 0 :
-			    b.negative ? -1 :
-					 1);
+		return (a.mantissa == 0 ? 0 : sign) - (b.mantissa == 0 ? 0 : b.negative ? -1 : 1);
 	if (a.exp != b.exp)
 		return a.exp < b.exp ? -sign : sign;
-	return a.mantissa == b.mantissa ? 0 :
-	    a.mantissa < b.mantissa	? -sign :
-					  sign;
+	return a.mantissa == b.mantissa ? 0 : a.mantissa < b.mantissa ? -sign : sign;
 }
 
 /* Returns the integer part of |x|, which must be below 2^63. */
@@ -292,8 +281,7 @@ real_to_value(struct real x, struct value *ret)
 		*ret = value_int(x.negative ? -(int64_t)whole : (int64_t)whole);
 		return true;
 	}
-	if (whole >= WHOLE_MAX ||
-	    (x.exp == -SMALLEST_BITS && x.mantissa < SMALLEST))
+	if (whole >= WHOLE_MAX || (x.exp == -SMALLEST_BITS && x.mantissa < SMALLEST))
 		return false;
 	*ret = (struct value){ .tag = VALUE_NUM,
 		.extent = (uint16_t)-x.exp,
@@ -330,8 +318,7 @@ real_format(struct value v, char out[VALUE_NUMBER_TEXT])
 			break;
 		out[len++] = (char)('0' + digit);
 	}
-	if (up &&
-	    (!down || rest > one / 2 || (rest == one / 2 && (digit & 1) != 0)))
+	if (up && (!down || rest > one / 2 || (rest == one / 2 && (digit & 1) != 0)))
 		digit++;
 	assert(digit <= 9); /* A carry would have ended the loop earlier. */
 	out[len++] = (char)('0' + digit);
@@ -339,8 +326,7 @@ real_format(struct value v, char out[VALUE_NUMBER_TEXT])
 }
 
 bool
-real_arith(enum value_arith op, struct value a, struct value b,
-    struct value *ret)
+real_arith(enum value_arith op, struct value a, struct value b, struct value *ret)
 {
 	struct real x, y;
 
@@ -382,8 +368,7 @@ real_round(enum value_rounding op, struct value v, struct value *ret)
 		return false;
 	whole = x.mantissa == 0 ? 0 : whole_part(x, &fraction);
 	if (x.mantissa != 0 && fraction &&
-	    ((op == VALUE_CEIL && !negative) ||
-		(op == VALUE_FLOOR && negative)))
+	    ((op == VALUE_CEIL && !negative) || (op == VALUE_FLOOR && negative)))
 		whole++;
 	*ret = value_int(negative ? -(int64_t)whole : (int64_t)whole);
 	return true;

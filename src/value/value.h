@@ -91,8 +91,7 @@ value_int(int64_t i)
 static inline struct value
 value_string(struct str s)
 {
-	return (struct value){ .tag = VALUE_STRING, .len = (uint32_t)s.len,
-	    .text = s.p };
+	return (struct value){ .tag = VALUE_STRING, .len = (uint32_t)s.len, .text = s.p };
 }
 
 /* Creates a string that borrows a C string. */
@@ -159,8 +158,8 @@ value_eq(struct value a, struct value b)
 static inline int
 value_key_cmp(struct value a, struct value b)
 {
-	if (a.tag == VALUE_STRING && b.tag == VALUE_STRING && a.len != 0 &&
-	    b.len != 0 && a.text[0] != b.text[0])
+	if (a.tag == VALUE_STRING && b.tag == VALUE_STRING && a.len != 0 && b.len != 0 &&
+	    a.text[0] != b.text[0])
 		return (unsigned char)a.text[0] - (unsigned char)b.text[0];
 	return value_cmp(a, b);
 }
@@ -181,10 +180,11 @@ enum { VALUE_FLAT_MAX = 255, VALUE_FLAT = 1 << 13 };
  * unless it is an array. `size` is their total size and must be below
  * VALUE_FLAT_MAX. */
 static inline struct value
-value_flat(enum value_tag tag, const struct value *items, uint32_t len,
-    unsigned size)
+value_flat(enum value_tag tag, const struct value *items, uint32_t len, unsigned size)
 {
-	return (struct value){ .tag = (uint8_t)tag, .len = len, .items = items,
+	return (struct value){ .tag = (uint8_t)tag,
+		.len = len,
+		.items = items,
 		.extent = (uint16_t)(VALUE_FLAT + size + 1) };
 }
 /* Returns true for a small flat collection or a comparably small scalar. */
@@ -211,8 +211,7 @@ struct value value_object_from(struct value_pair *pairs, size_t n);
 struct value value_object_sorted(const struct value_pair *pairs, size_t n);
 /* Works like value_object_from(), but returns ERR_CONFLICT if a key has two
  * different values. */
-MUST_CHECK enum err value_object_from_strict(struct value_pair *pairs, size_t n,
-    struct value *ret);
+MUST_CHECK enum err value_object_from_strict(struct value_pair *pairs, size_t n, struct value *ret);
 
 /* Returns the value for `key`, or NULL if it is absent or `object` is not an object. */
 const struct value *value_object_get(struct value object, struct value key);
@@ -224,13 +223,11 @@ const struct value *value_object_get_c(struct value object, const char *key);
 static inline const struct value *
 value_object_find(struct value object, const char *name)
 {
-	for (uint32_t i = 0; object.tag == VALUE_OBJECT && i < object.len;
-	    i++) {
+	for (uint32_t i = 0; object.tag == VALUE_OBJECT && i < object.len; i++) {
 		struct value key = object.pairs[i].key;
 
-		if (key.tag == VALUE_STRING && key.len != 0 &&
-		    key.text[0] == name[0] && key.len == strlen(name) &&
-		    memcmp(key.text, name, key.len) == 0)
+		if (key.tag == VALUE_STRING && key.len != 0 && key.text[0] == name[0] &&
+		    key.len == strlen(name) && memcmp(key.text, name, key.len) == 0)
 			return &object.pairs[i].val;
 	}
 	return NULL;
@@ -247,8 +244,8 @@ struct value value_path_c(struct value v, const char *const *keys);
 /* Merges two objects recursively. `a` wins unless both values are objects. */
 struct value value_merge(struct arena *arena, struct value a, struct value b);
 /* Returns a shallow copy of `object` with `key` set. A non-object counts as empty. */
-struct value value_object_with(struct arena *arena, struct value object,
-    struct value key, struct value val);
+struct value value_object_with(struct arena *arena, struct value object, struct value key,
+    struct value val);
 /* Returns a shallow copy of `object` without `key`. A non-object counts as empty. */
 struct value value_object_without(struct arena *arena, struct value object, struct value key);
 /* Returns {"a": {"b": v}} for the path "a/b", or `v` for "". Keys borrow from
@@ -267,8 +264,8 @@ enum value_arith { VALUE_ADD, VALUE_SUB, VALUE_MUL, VALUE_DIV, VALUE_REM };
 /* Parses a JSON number, copying the text if needed. Returns ERR_SYNTAX for text
  * that OPA rejects, such as leading zeros, and ERR_LIMIT beyond VALUE_EXP_MAX
  * or VALUE_DIGITS_MAX. */
-MUST_CHECK enum err value_number_parse(struct arena *arena, struct str text,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err value_number_parse(struct arena *arena, struct str text, struct value *ret,
+    struct diag *diag);
 /* Returns the shortest decimal that converts back to `d`, which must be finite. */
 struct value value_number_from_double(struct arena *arena, double d);
 
@@ -283,26 +280,24 @@ bool value_to_u64(struct value v, uint64_t *ret);
 /* Computes `a op b` on two numbers as OPA does: exactly for integers, otherwise
  * with a 64-bit mantissa. Returns ERR_EVAL with OPA's message, such as "divide
  * by zero", or ERR_LIMIT beyond VALUE_DIGITS_MAX digits. */
-MUST_CHECK enum err value_arith(struct arena *arena, enum value_arith op,
-    struct value a, struct value b, struct value *ret, struct diag *diag);
+MUST_CHECK enum err value_arith(struct arena *arena, enum value_arith op, struct value a,
+    struct value b, struct value *ret, struct diag *diag);
 
 /* Computes the exact sum or product of `first` and `n` more integers. Returns
  * ERR_LIMIT beyond VALUE_DIGITS_MAX digits. */
-MUST_CHECK enum err value_integer_fold(struct arena *arena, enum value_arith op,
-    struct value first, const struct value *numbers, size_t n,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err value_integer_fold(struct arena *arena, enum value_arith op, struct value first,
+    const struct value *numbers, size_t n, struct value *ret, struct diag *diag);
 /* Computes the floating-point sum or product of `n` numbers, as OPA does if any
  * is a fraction. Products use 53 bits. Returns ERR_LIMIT on overflow. */
 MUST_CHECK enum err value_float_fold(struct arena *arena, enum value_arith op,
-    const struct value *numbers, size_t n, struct value *ret,
-    struct diag *diag);
+    const struct value *numbers, size_t n, struct value *ret, struct diag *diag);
 
 /* As in OPA, VALUE_ROUND rounds ties away from zero. */
 enum value_rounding { VALUE_ABS, VALUE_CEIL, VALUE_FLOOR, VALUE_ROUND };
 
 /* Applies `op` to the number `v`. Returns ERR_LIMIT if the result is too large. */
-MUST_CHECK enum err value_round(struct arena *arena, enum value_rounding op,
-    struct value v, struct value *ret, struct diag *diag);
+MUST_CHECK enum err value_round(struct arena *arena, enum value_rounding op, struct value v,
+    struct value *ret, struct diag *diag);
 /* Returns true for a number with an integer value, including 1.0 and 1e3. */
 bool value_is_integral(struct value v);
 /* Converts an integer value. Returns false for other values or on overflow. */
@@ -319,8 +314,7 @@ struct json_limits {
 	unsigned depth;
 	bool any_number; /* parse oversized numbers as 0 instead of failing */
 };
-extern const struct json_limits
-    json_limits_default; /* 256 MiB, JSON_DEPTH_MAX */
+extern const struct json_limits json_limits_default; /* 256 MiB, JSON_DEPTH_MAX */
 
 /* Parses strict JSON (RFC 8259) into `arena`. As in Go, the last duplicate key
  * wins, and invalid UTF-8 and lone surrogates become U+FFFD. `limits` may be

@@ -21,12 +21,11 @@ bench_conn_open(struct bench_conn *conn, const char *address, struct pki *pki)
 	*conn = (struct bench_conn){ .link = { .fd = -1 } };
 	if ((pki == NULL ? admin_conn_open_local(address, &conn->link, &diag) :
 			   admin_conn_open_remote(address, pki,
-			       clock_mono_ns() + CONNECT_S * NS_PER_S,
-			       &conn->link, &diag)) != OK)
+			       clock_mono_ns() + CONNECT_S * NS_PER_S, &conn->link, &diag)) != OK)
 		return bench_fail(address, diag.text);
-	return bench_conn_queue(conn, WIRE_HELLO, FIELDS(
-	    { "protocol", value_int(WIRE_PROTOCOL) },
-	    { "program", value_string_c("bench") }));
+	return bench_conn_queue(conn, WIRE_HELLO,
+	    FIELDS({ "protocol", value_int(WIRE_PROTOCOL) },
+		{ "program", value_string_c("bench") }));
 }
 
 void
@@ -38,8 +37,7 @@ bench_conn_fini(struct bench_conn *conn)
 }
 
 bool
-bench_conn_queue(struct bench_conn *conn, enum wire_type type,
-    const struct wire_field fields[])
+bench_conn_queue(struct bench_conn *conn, enum wire_type type, const struct wire_field fields[])
 {
 	struct buf *out = &conn->out;
 	struct diag diag = { 0 };
@@ -58,8 +56,7 @@ bool
 bench_conn_flush(struct bench_conn *conn)
 {
 	struct diag diag = { 0 };
-	enum err e = admin_conn_send(&conn->link, conn->out.data, conn->out.len,
-	    &diag);
+	enum err e = admin_conn_send(&conn->link, conn->out.data, conn->out.len, &diag);
 
 	buf_clear(&conn->out);
 	return e == OK || bench_fail("cannot send", diag.text);
@@ -82,8 +79,7 @@ bench_conn_frame(const struct bench_conn *conn, size_t at, struct str *ret)
 
 	if (available < BENCH_HEADER)
 		return false;
-	len = (size_t)p[0] << 24 | (size_t)p[1] << 16 | (size_t)p[2] << 8 |
-	    p[3];
+	len = (size_t)p[0] << 24 | (size_t)p[1] << 16 | (size_t)p[2] << 8 | p[3];
 	if (available - BENCH_HEADER < len)
 		return false;
 	*ret = str_from((const char *)p + BENCH_HEADER, len);
@@ -104,8 +100,7 @@ bench_parse_response(struct arena *arena, struct str frame, uint64_t *ret_id)
 	struct diag diag = { 0 };
 	struct str text;
 
-	if (wire_decode(arena, frame, WIRE_CHANNEL_ADMIN, &message, &diag) !=
-	    OK)
+	if (wire_decode(arena, frame, WIRE_CHANNEL_ADMIN, &message, &diag) != OK)
 		return bench_fail("bad response", diag.text);
 	*ret_id = 0;
 	if (message.type == WIRE_WELCOME)
@@ -116,8 +111,7 @@ bench_parse_response(struct arena *arena, struct str frame, uint64_t *ret_id)
 	if (str_eq_c(wire_str_or(message.fields, "code", STR("")), "OK"))
 		return true;
 	text = wire_str_or(message.fields, "text", STR("refused"));
-	return bench_fail("bad response",
-	    arena_strndup(arena, text.p, text.len));
+	return bench_fail("bad response", arena_strndup(arena, text.p, text.len));
 }
 
 static int

@@ -20,8 +20,7 @@ bool bench_fail(const char *context, const char *reason);
 
 /* Connects to the admin socket at `address`, or to HOST:PORT over mutual TLS if
  * `pki` is set, and queues the hello message. */
-MUST_CHECK bool bench_conn_open(struct bench_conn *conn, const char *address,
-    struct pki *pki);
+MUST_CHECK bool bench_conn_open(struct bench_conn *conn, const char *address, struct pki *pki);
 
 /* Closes the connection and frees its buffers. */
 void bench_conn_fini(struct bench_conn *conn);
@@ -36,15 +35,13 @@ MUST_CHECK bool bench_conn_flush(struct bench_conn *conn);
 /* Appends the available bytes to `in`, blocking until there is at least one. */
 MUST_CHECK bool bench_conn_read(struct bench_conn *conn);
 /* Returns true and the payload if a complete frame starts at offset `at` of `in`. */
-bool bench_conn_frame(const struct bench_conn *conn, size_t at,
-    struct str *ret);
+bool bench_conn_frame(const struct bench_conn *conn, size_t at, struct str *ret);
 /* Removes the first `len` bytes from `in`. */
 void bench_conn_consume(struct bench_conn *conn, size_t len);
 
 /* Decodes a response and returns true if its code is OK. *ret_id is the request
  * ID, or 0 for the welcome message. */
-MUST_CHECK bool bench_parse_response(struct arena *arena, struct str frame,
-    uint64_t *ret_id);
+MUST_CHECK bool bench_parse_response(struct arena *arena, struct str frame, uint64_t *ret_id);
 
 /* Sorts the `n` latencies and prints their p50 and p99 in milliseconds, as
  * `NAME VALUE` lines. */

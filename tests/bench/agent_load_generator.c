@@ -41,8 +41,7 @@ run(void *data)
 	struct diag diag = { 0 };
 
 	if (agent_run_embedded(&agent->config, on_progress, agent, &diag) != OK) {
-		fprintf(stderr, "agent_load_generator: %s: %s\n", agent->config.id,
-		    diag.text);
+		fprintf(stderr, "agent_load_generator: %s: %s\n", agent->config.id, diag.text);
 		_exit(1);
 	}
 	return NULL;
@@ -75,8 +74,8 @@ start(struct embedded_agent *agent, int argc, char **argv, unsigned long number)
 	for (int i = 0; i < argc; i++)
 		args[i] = substitute_index(argv[i], number);
 	args[argc] = NULL;
-	if (config_load(&agent_program, argc, args, arena, &agent->config,
-		&subcommand, &diag) != CONFIG_OK ||
+	if (config_load(&agent_program, argc, args, arena, &agent->config, &subcommand, &diag) !=
+		CONFIG_OK ||
 	    agent_config_check(&agent->config, &diag) != OK) {
 		fprintf(stderr, "agent_load_generator: %s\n", diag.text);
 		exit(2);

@@ -36,26 +36,27 @@ add_frame(struct buf *out, int type, int flags, const void *stream, struct str b
 /* Responds to one frame. *unacked counts the DATA bytes not yet covered by a
  * WINDOW_UPDATE. */
 static void
-handle_frame(const unsigned char *frame, size_t len, size_t *unacked,
-    struct buf *out)
+handle_frame(const unsigned char *frame, size_t len, size_t *unacked, struct buf *out)
 {
 	const unsigned char *stream = frame + 5;
 	bool flagged = (frame[4] & END_STREAM) != 0;
 
 	if ((frame[3] == SETTINGS || frame[3] == PING) && !flagged)
 		add_frame(out, frame[3], ACK, stream,
-		    str_from((const char *)frame + HEADER_SIZE,
-			frame[3] == PING ? len : 0));
+		    str_from((const char *)frame + HEADER_SIZE, frame[3] == PING ? len : 0));
 	if (frame[3] != DATA)
 		return;
 	for (*unacked += len; *unacked >= WINDOW; *unacked -= WINDOW)
 		add_frame(out, WINDOW_UPDATE, 0, "\0\0\0", STR("\0\0\x40\0"));
 	if (!flagged)
 		return;
-	add_frame(out, HEADERS, END_HEADERS, stream, STR("\x88\x0f\x10\x10" "application/grpc"));
+	add_frame(out, HEADERS, END_HEADERS, stream,
+	    STR("\x88\x0f\x10\x10"
+		"application/grpc"));
 	add_frame(out, DATA, 0, stream, STR("\0\0\0\0\x02\x0a\0"));
 	add_frame(out, HEADERS, END_HEADERS | END_STREAM, stream,
-	    STR("\0\x0bgrpc-status\x01" "0"));
+	    STR("\0\x0bgrpc-status\x01"
+		"0"));
 }
 
 static void
@@ -70,9 +71,7 @@ serve(int fd)
 	while ((n = read(fd, in + buffered, sizeof(in) - buffered)) > 0) {
 		buffered += (size_t)n;
 		while (at + HEADER_SIZE <= buffered &&
-		    at + HEADER_SIZE +
-			    (len = (size_t)in[at + 1] << 8 | in[at + 2]) <=
-			buffered) {
+		    at + HEADER_SIZE + (len = (size_t)in[at + 1] << 8 | in[at + 2]) <= buffered) {
 			handle_frame(in + at, len, &unacked, &out);
 			at += HEADER_SIZE + len;
 		}
@@ -98,8 +97,7 @@ main(int argc, char **argv)
 	if (address.sin_port == 0 ||
 	    bind(listener, (struct sockaddr *)&address, sizeof(address)) != 0 ||
 	    listen(listener, 1) != 0) {
-		fprintf(stderr, "usage: allow_all_authz_server PORT (an unused "
-		    "port)\n");
+		fprintf(stderr, "usage: allow_all_authz_server PORT (an unused port)\n");
 		return 2;
 	}
 	while ((fd = accept(listener, NULL, NULL)) >= 0) {

@@ -85,8 +85,7 @@ window_advance(struct window *w, int64_t at_s, int length_s)
 
 /* Adds calls to a second inside the window. */
 static void
-window_add(struct window *w, int64_t at_s, int length_s, unsigned n,
-    unsigned marked)
+window_add(struct window *w, int64_t at_s, int length_s, unsigned n, unsigned marked)
 {
 	w->n[at_s % length_s] += n;
 	w->marked[at_s % length_s] += marked;
@@ -136,8 +135,7 @@ gobreaker_admits(void *rule, struct call *call)
 
 	if (gobreaker_age(c, client) < 0)
 		client_enter(c, client, HALF_OPEN);
-	if (client->state == OPEN ||
-	    (client->state == HALF_OPEN && client->probes >= 1))
+	if (client->state == OPEN || (client->state == HALF_OPEN && client->probes >= 1))
 		return false;
 	client->probes++;
 	call->generation = client->generation;
@@ -204,14 +202,12 @@ resilience4j_ended(void *rule, const struct call *call, bool ok)
 	} else if (client->state == HALF_OPEN) {
 		client->failed += !ok;
 		if (++client->ended == PROBES)
-			client_enter(c, client,
-			    client->failed * 2 >= PROBES ? OPEN : CLOSED);
+			client_enter(c, client, client->failed * 2 >= PROBES ? OPEN : CLOSED);
 	}
 }
 
-static const struct sim_breaker rule_resilience4j = { "resilience4j", clients_begin,
-	mem_free, resilience4j_admits, NULL, resilience4j_ended, NULL,
-	clients_opened };
+static const struct sim_breaker rule_resilience4j = { "resilience4j", clients_begin, mem_free,
+	resilience4j_admits, NULL, resilience4j_ended, NULL, clients_opened };
 
 /* -- Envoy ----------------------------------------------------------------- */
 
@@ -224,8 +220,7 @@ envoy_admits(void *rule, struct call *call)
 	double share;
 
 	window_advance(w, c->loop->now_ms / 1000, ENVOY_S);
-	share = (w->total - w->marked_total / ENVOY_SUCCESS_RATE) /
-	    (w->total + 1.0);
+	share = (w->total - w->marked_total / ENVOY_SUCCESS_RATE) / (w->total + 1.0);
 	return rng_double(&c->loop->rng) >= MIN(share, ENVOY_REJECT_MAX);
 }
 
@@ -240,8 +235,8 @@ envoy_ended(void *rule, const struct call *call, bool ok)
 	window_add(w, at_s, ENVOY_S, 1, ok);
 }
 
-static const struct sim_breaker rule_envoy = { "envoy", clients_begin, mem_free,
-	envoy_admits, NULL, envoy_ended, NULL, NULL };
+static const struct sim_breaker rule_envoy = { "envoy", clients_begin, mem_free, envoy_admits, NULL,
+	envoy_ended, NULL, NULL };
 
 /* -- Google ---------------------------------------------------------------- */
 
@@ -254,8 +249,7 @@ google_admits(void *rule, struct call *call)
 	double share;
 
 	window_advance(w, at_s, GOOGLE_S);
-	share = ((double)w->total - GOOGLE_K * (double)w->marked_total) /
-	    (w->total + 1.0);
+	share = ((double)w->total - GOOGLE_K * (double)w->marked_total) / (w->total + 1.0);
 	window_add(w, at_s, GOOGLE_S, 1, 0);
 	return rng_double(&c->loop->rng) >= share;
 }
@@ -271,8 +265,8 @@ google_ended(void *rule, const struct call *call, bool ok)
 	window_add(w, at_s, GOOGLE_S, 0, ok);
 }
 
-static const struct sim_breaker rule_google = { "google", clients_begin, mem_free,
-	google_admits, NULL, google_ended, NULL, NULL };
+static const struct sim_breaker rule_google = { "google", clients_begin, mem_free, google_admits,
+	NULL, google_ended, NULL, NULL };
 
 /* -- Vegas ----------------------------------------------------------------- */
 
@@ -318,8 +312,8 @@ vegas_ended(void *rule, const struct call *call, bool ok)
 	v->limit = MIN(MAX(v->limit, 1), VEGAS_MAX);
 }
 
-static const struct sim_breaker rule_vegas = { "vegas", clients_begin, mem_free,
-	vegas_admits, NULL, vegas_ended, NULL, NULL };
+static const struct sim_breaker rule_vegas = { "vegas", clients_begin, mem_free, vegas_admits, NULL,
+	vegas_ended, NULL, NULL };
 
 const struct sim_breaker *
 sim_breaker_find(const char *name)

@@ -15,8 +15,7 @@ hpa_begin(struct sim_ctx *loop)
 	struct hpa_scaler *p = mem_zalloc(sizeof(*p));
 
 	p->scenario = loop->scenario;
-	p->hpa = sim_hpa_new((unsigned)loop->scenario->instances, SIM_REPLICAS_MAX,
-	    300);
+	p->hpa = sim_hpa_new((unsigned)loop->scenario->instances, SIM_REPLICAS_MAX, 300);
 	return p;
 }
 
@@ -40,8 +39,8 @@ hpa_ended(void *scaler, const struct call *call, bool ok)
 }
 
 static enum err
-hpa_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
-    unsigned *desired, struct diag *diag)
+hpa_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready, unsigned *desired,
+    struct diag *diag)
 {
 	struct hpa_scaler *p = scaler;
 	double rate = 0;
@@ -53,16 +52,16 @@ hpa_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 	if (at_s >= SIM_HPA_RATE_S && at_s % SIM_HPA_S == 0) {
 		for (size_t i = 0; i < SIM_HPA_RATE_S; i++)
 			rate += p->ended[i];
-		*desired = sim_hpa_decide(p->hpa, at_s, *desired,
-		    rate / SIM_HPA_RATE_S, sim_target_rate(p->scenario));
+		*desired = sim_hpa_decide(p->hpa, at_s, *desired, rate / SIM_HPA_RATE_S,
+		    sim_target_rate(p->scenario));
 	}
 	p->at_s = at_s;
 	p->ended[at_s % SIM_HPA_RATE_S] = 0;
 	return OK;
 }
 
-static const struct sim_scaler scaler_hpa = { "hpa", hpa_begin, hpa_end, NULL,
-	hpa_ended, hpa_second };
+static const struct sim_scaler scaler_hpa = { "hpa", hpa_begin, hpa_end, NULL, hpa_ended,
+	hpa_second };
 
 const struct sim_scaler *
 sim_scaler_find(const char *name)

@@ -59,8 +59,8 @@ struct outcome {
 };
 
 struct counts {
-	unsigned n, detectable, opened, early, false_opens, outlier_opens,
-	    outlier, low_volume, low_volume_unreported, low_volume_opened;
+	unsigned n, detectable, opened, early, false_opens, outlier_opens, outlier, low_volume,
+	    low_volume_unreported, low_volume_opened;
 	int64_t slowest_s;
 };
 
@@ -81,8 +81,7 @@ random_scenario(struct rng *rng, enum kind kind, unsigned i)
 		.from_s = (int64_t)random_between(rng, LEAD_MIN_S, LEAD_MAX_S) };
 	double outlier = random_between(rng, FAILURES_MIN, FAILURES_MAX);
 
-	s.to_s = s.from_s +
-	    (int64_t)random_between(rng, INCIDENT_MIN_S, INCIDENT_MAX_S);
+	s.to_s = s.from_s + (int64_t)random_between(rng, INCIDENT_MIN_S, INCIDENT_MAX_S);
 	if (kind == TIMED) {
 		s.failures = TIMED_FAILURES;
 		s.to_s = s.from_s + TIMED_S;
@@ -126,33 +125,29 @@ report_second(struct simulation *p, int64_t second)
 	for (a = 0; a < AGENTS; a++) {
 		double share = bad ? s->failures : s->background;
 		char name[16];
-		struct metric_bucket bucket = { .key = STR(KEY),
-			.start_s = BEGIN_S + second };
-		struct metric_report report = { .epoch = 1, .seq = p->seq,
-			.buckets = &bucket, .n_buckets = 1 };
+		struct metric_bucket bucket = { .key = STR(KEY), .start_s = BEGIN_S + second };
+		struct metric_report report = {
+			.epoch = 1, .seq = p->seq, .buckets = &bucket, .n_buckets = 1
+		};
 
 		if (a == 0)
 			share = MAX(share, s->outlier);
 		p->pending[a] += s->volume / AGENTS;
 		bucket.sums.requests = (uint64_t)p->pending[a];
 		p->pending[a] -= (double)bucket.sums.requests;
-		bucket.sums.errors = count_failures(&p->rng, bucket.sums.requests,
-		    share);
+		bucket.sums.errors = count_failures(&p->rng, bucket.sums.requests, share);
 		IGNORE_RESULT(snprintf(name, sizeof(name), "agent%u", a));
 		report.agent = str_from_c(name);
-		IGNORE_RESULT(window_store_add(p->fleet, &report,
-		    BEGIN_S + second + 1));
+		IGNORE_RESULT(window_store_add(p->fleet, &report, BEGIN_S + second + 1));
 	}
 }
 
 /* Runs the scenario until the breaker first rejects calls, or to its end. */
 static struct outcome
-simulate(const struct scenario *s, uint64_t seed,
-    const struct pipeline_policy *policy, struct value row)
+simulate(const struct scenario *s, uint64_t seed, const struct pipeline_policy *policy,
+    struct value row)
 {
-	struct simulation p = {
-		.s = s, .fleet = window_store_new(), .arena = arena_new()
-	};
+	struct simulation p = { .s = s, .fleet = window_store_new(), .arena = arena_new() };
 	struct pipeline_tick tick = pipeline_tick_init(p.fleet, 0, NS_PER_S,
 	    &(struct pipeline_active){ .policy = policy });
 	struct outcome outcome = { .opened_s = -1, .low_volume = true };
@@ -184,8 +179,7 @@ static void
 count(struct counts *c, const struct scenario *s, struct outcome outcome)
 {
 	bool opened = outcome.opened_s >= 0;
-	double window_calls = s->volume *
-	    (double)MIN(WINDOW_S, s->to_s - s->from_s);
+	double window_calls = s->volume * (double)MIN(WINDOW_S, s->to_s - s->from_s);
 	bool early = opened && outcome.opened_s < s->from_s;
 
 	c->n++;
@@ -211,13 +205,13 @@ count(struct counts *c, const struct scenario *s, struct outcome outcome)
 static void
 print_settings(unsigned n)
 {
-	printf("settings scenarios %u of each kind, agents %d, window %d s, "
-	    "min_volume %d, volume %g to %g/s log-uniform, background 0 to "
-	    "%g, incidents %g to %g for %d to %d s after %d to %d s, no "
-	    "incident for %d s, outlier in one of %d\n",
-	    n, AGENTS, WINDOW_S, MIN_VOLUME, VOLUME_MIN, VOLUME_MAX,
-	    BACKGROUND_MAX, FAILURES_MIN, FAILURES_MAX, INCIDENT_MIN_S,
-	    INCIDENT_MAX_S, LEAD_MIN_S, LEAD_MAX_S, QUIET_S, OUTLIER_EVERY);
+	printf(
+	    "settings scenarios %u of each kind, agents %d, window %d s, min_volume %d, volume %g "
+	    "to %g/s log-uniform, background 0 to %g, incidents %g to %g for %d to %d s after %d "
+	    "to %d s, no incident for %d s, outlier in one of %d\n",
+	    n, AGENTS, WINDOW_S, MIN_VOLUME, VOLUME_MIN, VOLUME_MAX, BACKGROUND_MAX, FAILURES_MIN,
+	    FAILURES_MAX, INCIDENT_MIN_S, INCIDENT_MAX_S, LEAD_MIN_S, LEAD_MAX_S, QUIET_S,
+	    OUTLIER_EVERY);
 }
 
 static void
@@ -231,26 +225,23 @@ run(const struct pipeline_policy *policy, struct value row, unsigned n)
 	rng_seed(&rng, 1);
 	for (i = 0; i < n; i++) {
 		for (kind = INCIDENT; kind <= TIMED; kind++) {
-			struct scenario s = random_scenario(&rng,
-			    (enum kind)kind, i);
+			struct scenario s = random_scenario(&rng, (enum kind)kind, i);
 
-			count(&counts[kind], &s,
-			    simulate(&s, rng_u64(&rng), policy, row));
+			count(&counts[kind], &s, simulate(&s, rng_u64(&rng), policy, row));
 		}
 	}
-	printf("could_open %u\nopened %u\nopened_percent %.2f\n",
-	    counts[INCIDENT].detectable, counts[INCIDENT].opened,
+	printf("could_open %u\nopened %u\nopened_percent %.2f\n", counts[INCIDENT].detectable,
+	    counts[INCIDENT].opened,
 	    100.0 * counts[INCIDENT].opened / MAX(counts[INCIDENT].detectable, 1U));
 	printf("low_volume %u\nlow_volume_opened %u\nlow_volume_unreported %u\n",
 	    counts[INCIDENT].low_volume, counts[INCIDENT].low_volume_opened,
 	    counts[INCIDENT].low_volume_unreported);
 	printf("false_opens %u\noutlier_scenarios %u\noutlier_opens %u\n",
-	    counts[INCIDENT].false_opens + counts[QUIET].false_opens +
-	    counts[TIMED].false_opens, counts[INCIDENT].outlier +
-	    counts[QUIET].outlier, counts[INCIDENT].outlier_opens +
-	    counts[QUIET].outlier_opens);
-	printf("timed_opened_percent %.2f\nslowest_s %lld\n", 100.0 *
-	    counts[TIMED].opened / MAX(counts[TIMED].detectable, 1U),
+	    counts[INCIDENT].false_opens + counts[QUIET].false_opens + counts[TIMED].false_opens,
+	    counts[INCIDENT].outlier + counts[QUIET].outlier,
+	    counts[INCIDENT].outlier_opens + counts[QUIET].outlier_opens);
+	printf("timed_opened_percent %.2f\nslowest_s %lld\n",
+	    100.0 * counts[TIMED].opened / MAX(counts[TIMED].detectable, 1U),
 	    (long long)counts[TIMED].slowest_s);
 }
 
@@ -263,19 +254,20 @@ main(int argc, char **argv)
 	struct diag diag = { 0 };
 	struct bundle bundle;
 	struct value row;
-	enum err e = argc < 2 ? err_set(&diag, ERR_INVAL, "usage: "
-	    "bench_breaker_accuracy POLICIES [SCENARIOS]") :
+	enum err e = argc < 2 ?
+	    err_set(&diag, ERR_INVAL, "usage: bench_breaker_accuracy POLICIES [SCENARIOS]") :
 	    policies_read(arena, argv[1], &bundle, &diag);
 
 	if (e == OK)
 		e = pipeline_policy_new(&bundle, &policy, &errors, &diag);
 	if (e == OK)
-		e = value_from_json(arena, STR("{\"key\": \"" KEY "\", "
-		    "\"state\": \"closed\", \"mode\": \"auto\", \"spec\": {}, "
-		    "\"version\": 0}"), &json_limits_default, &row, &diag);
+		e = value_from_json(arena,
+		    STR("{\"key\": \"" KEY
+			"\", \"state\": \"closed\", \"mode\": \"auto\", \"spec\": {}, \"version\": "
+			"0}"),
+		    &json_limits_default, &row, &diag);
 	if (e == OK)
-		run(policy, row,
-		    argc > 2 ? (unsigned)atoi(argv[2]) : SCENARIOS);
+		run(policy, row, argc > 2 ? (unsigned)atoi(argv[2]) : SCENARIOS);
 	else
 		fprintf(stderr, "bench_breaker_accuracy: %s\n", diag.text);
 	pipeline_policy_free(policy);

@@ -48,14 +48,13 @@ sequence_read(char *line, struct sequence *ret)
 	if (token == NULL || *token == '\0' || *token == '#')
 		return false;
 	IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s", token));
-	while ((token = strsep(&line, " \n")) != NULL && *token != '\0' &&
-	    ret->n < SEGMENTS_MAX) {
+	while ((token = strsep(&line, " \n")) != NULL && *token != '\0' && ret->n < SEGMENTS_MAX) {
 		struct segment *s = &ret->segments[ret->n++];
 		long long seconds = 0;
 
 		*s = (struct segment){ 0 };
-		IGNORE_RESULT(sscanf(token, "%lld:%lf:%lf:%lf:%lf", &seconds,
-		    &s->rate, &s->failing, &s->slow, &s->outlier));
+		IGNORE_RESULT(sscanf(token, "%lld:%lf:%lf:%lf:%lf", &seconds, &s->rate, &s->failing,
+		    &s->slow, &s->outlier));
 		s->seconds = seconds;
 	}
 	return ret->n > 0;
@@ -88,8 +87,7 @@ struct simulation {
 static struct value
 get(struct value v, const char *name)
 {
-	const struct value *found = v.tag == VALUE_OBJECT ?
-	    value_object_get_c(v, name) : NULL;
+	const struct value *found = v.tag == VALUE_OBJECT ? value_object_get_c(v, name) : NULL;
 
 	return found == NULL ? VALUE_UNDEF : *found;
 }
@@ -134,17 +132,17 @@ admitted(struct client *c, struct value row, enum row_state state)
 
 /* Simulates one second of a client. Returns true if any call was rejected. */
 static bool
-client_second(struct simulation *p, unsigned at, const struct segment *s,
-    int64_t second)
+client_second(struct simulation *p, unsigned at, const struct segment *s, int64_t second)
 {
 	struct client *c = &p->clients[at];
 	struct value row = p->rows[PIPELINE_LATE_S];
 	struct row_breaker_state breaker;
 	double failing = at == 0 && s->outlier > 0 ? s->outlier : s->failing;
-	struct metric_bucket bucket = { .key = STR(KEY),
-		.start_s = BEGIN_S + second };
+	struct metric_bucket bucket = { .key = STR(KEY), .start_s = BEGIN_S + second };
 	struct metric_report report = { .agent = str_from_c(c->name),
-		.epoch = 1, .seq = p->seq, .buckets = &bucket,
+		.epoch = 1,
+		.seq = p->seq,
+		.buckets = &bucket,
 		.n_buckets = 1 };
 
 	row_breaker_state_read(row, &breaker);
@@ -178,16 +176,14 @@ client_second(struct simulation *p, unsigned at, const struct segment *s,
 static struct value
 with_field(struct simulation *p, struct value row, const char *name, struct value v)
 {
-	return value_defined(v) ? value_object_with(p->arena, row,
-	    value_string_c(name), v) : row;
+	return value_defined(v) ? value_object_with(p->arena, row, value_string_c(name), v) : row;
 }
 
 static void
 tick(struct simulation *p, int64_t second)
 {
-	struct pipeline_tick tick = pipeline_tick_init(p->fleet,
-	    (BEGIN_S + second + 1) * NS_PER_S, NS_PER_S,
-	    &(struct pipeline_active){ .policy = p->policy });
+	struct pipeline_tick tick = pipeline_tick_init(p->fleet, (BEGIN_S + second + 1) * NS_PER_S,
+	    NS_PER_S, &(struct pipeline_active){ .policy = p->policy });
 	struct pipeline_result result;
 	struct value row = p->rows[0], breaker;
 	uint32_t i;
@@ -197,8 +193,7 @@ tick(struct simulation *p, int64_t second)
 	row = with_field(p, row, "memory", get(result.row, "memory"));
 	breaker = get(result.row, "circuit");
 	for (i = 0; breaker.tag == VALUE_OBJECT && i < breaker.len; i++)
-		row = value_object_with(p->arena, row, breaker.pairs[i].key,
-		    breaker.pairs[i].val);
+		row = value_object_with(p->arena, row, breaker.pairs[i].key, breaker.pairs[i].val);
 	memmove(&p->rows[1], &p->rows[0], PIPELINE_LATE_S * sizeof(p->rows[0]));
 	p->rows[0] = row;
 }
@@ -214,8 +209,8 @@ simulate(struct simulation *p, const struct sequence *sequence)
 	for (i = 0; i < sequence->n; i++) {
 		const struct segment *s = &sequence->segments[i];
 
-		if (bad_s < 0 && (s->failing > BAD_SHARE ||
-		    s->slow > BAD_SHARE || s->outlier > BAD_SHARE))
+		if (bad_s < 0 &&
+		    (s->failing > BAD_SHARE || s->slow > BAD_SHARE || s->outlier > BAD_SHARE))
 			bad_s = second;
 		for (left = s->seconds; left > 0; left--, second++) {
 			unsigned rejecting = 0;
@@ -224,39 +219,36 @@ simulate(struct simulation *p, const struct sequence *sequence)
 			for (a = 0; a < AGENTS; a++)
 				rejecting += client_second(p, a, s, second);
 			if (p->stats.opened_s < 0 && rejecting * 2 >= AGENTS)
-				p->stats.opened_s = second -
-				    MAX(bad_s, (int64_t)0);
+				p->stats.opened_s = second - MAX(bad_s, (int64_t)0);
 			tick(p, second);
 		}
 	}
 }
 
 static enum err
-run(const struct pipeline_policy *policy, const struct sequence *sequence,
-    struct diag *diag)
+run(const struct pipeline_policy *policy, const struct sequence *sequence, struct diag *diag)
 {
-	struct simulation p = { .policy = policy, .arena = arena_new(),
-		.fleet = window_store_new() };
+	struct simulation p = {
+		.policy = policy, .arena = arena_new(), .fleet = window_store_new()
+	};
 	unsigned i;
 	enum err e;
 
-	e = value_from_json(p.arena, STR("{\"key\": \"" KEY "\", \"version\":"
-	    " 0, \"state\": \"closed\", \"mode\": \"auto\", \"spec\": {}}"),
+	e = value_from_json(p.arena,
+	    STR("{\"key\": \"" KEY "\", \"version\":"
+		" 0, \"state\": \"closed\", \"mode\": \"auto\", \"spec\": {}}"),
 	    &json_limits_default, &p.rows[0], diag);
 	for (i = 1; i <= PIPELINE_LATE_S; i++)
 		p.rows[i] = p.rows[0];
 	for (i = 0; i < AGENTS; i++) {
-		IGNORE_RESULT(snprintf(p.clients[i].name, sizeof(p.clients[i].name),
-		    "a%u", i));
+		IGNORE_RESULT(snprintf(p.clients[i].name, sizeof(p.clients[i].name), "a%u", i));
 		p.clients[i].pending = (double)i / AGENTS;
 	}
 	if (e == OK)
 		simulate(&p, sequence);
-	printf("%s opened %lld probes %llu bad %llu rejected %llu\n",
-	    sequence->name, (long long)p.stats.opened_s,
-	    (unsigned long long)p.stats.probes,
-	    (unsigned long long)p.stats.bad,
-	    (unsigned long long)p.stats.rejected);
+	printf("%s opened %lld probes %llu bad %llu rejected %llu\n", sequence->name,
+	    (long long)p.stats.opened_s, (unsigned long long)p.stats.probes,
+	    (unsigned long long)p.stats.bad, (unsigned long long)p.stats.rejected);
 	window_store_free(p.fleet);
 	arena_free(p.arena);
 	return e;
@@ -274,8 +266,7 @@ main(int argc, char **argv)
 	FILE *file = argc == 3 ? fopen(argv[2], "r") : NULL;
 	char line[LINE_MAX_BYTES];
 	enum err e = file == NULL ?
-	    err_set(&diag, ERR_INVAL, "usage: bench_breaker_sequences POLICIES "
-	    "SEQUENCES") :
+	    err_set(&diag, ERR_INVAL, "usage: bench_breaker_sequences POLICIES SEQUENCES") :
 	    policies_read(arena, argv[1], &bundle, &diag);
 
 	if (e == OK)

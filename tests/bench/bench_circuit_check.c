@@ -59,9 +59,8 @@ run_worker(void *data)
 			    decision.state != REGENT_CIRCUIT_CLOSED)
 				worker->denied = true;
 			if (b->report)
-				IGNORE_RESULT(regent_circuit_report(b->circuit,
-				    &decision, i % FAIL_EVERY == 0 ?
-				    REGENT_CALL_FAILED : REGENT_CALL_OK,
+				IGNORE_RESULT(regent_circuit_report(b->circuit, &decision,
+				    i % FAIL_EVERY == 0 ? REGENT_CALL_FAILED : REGENT_CALL_OK,
 				    b->latencies[i]));
 		}
 		worker->n += BATCH;
@@ -86,8 +85,7 @@ run_slice(struct bench *b, unsigned threads, uint64_t *ret_reported)
 	b->end_ns = begin + SLICE_MS * NS_PER_MS;
 	for (i = 0; i < threads; i++) {
 		workers[i] = (struct worker){ .bench = b };
-		if (pthread_create(&workers[i].thread, NULL, run_worker,
-		    &workers[i]) != 0)
+		if (pthread_create(&workers[i].thread, NULL, run_worker, &workers[i]) != 0)
 			abort();
 	}
 	for (i = 0; i < threads; i++) {
@@ -100,8 +98,8 @@ run_slice(struct bench *b, unsigned threads, uint64_t *ret_reported)
 	*ret_reported += b->report ? n : 0;
 	if (denied)
 		return 0;
-	return (b->report ? (double)(clock_mono_ns() - begin) * threads :
-	    (double)cpu_ns) / (double)n;
+	return (b->report ? (double)(clock_mono_ns() - begin) * threads : (double)cpu_ns) /
+	    (double)n;
 }
 
 static int
@@ -113,8 +111,7 @@ compare(const void *a, const void *b)
 }
 
 static bool
-measure(struct bench *b, const char *name, unsigned slices,
-    uint64_t *ret_reported)
+measure(struct bench *b, const char *name, unsigned slices, uint64_t *ret_reported)
 {
 	static double ns[THREADS_MAX][SLICES_MAX], loop_ns[SLICES_MAX];
 	unsigned i, k;
@@ -129,11 +126,9 @@ measure(struct bench *b, const char *name, unsigned slices,
 		qsort(ns[k], slices, sizeof(ns[k][0]), compare);
 		if (ns[k][0] == 0)
 			return false;
-		printf("%s.%u %.2f\n", name, k + 1,
-		    ns[k][b->report ? slices / 2 : 0]);
+		printf("%s.%u %.2f\n", name, k + 1, ns[k][b->report ? slices / 2 : 0]);
 		if (!b->report) /* Divides the two minimums. */
-			printf("%s.%u.loops %.3f\n", name, k + 1,
-			    1000 * ns[k][0] / loop_ns[0]);
+			printf("%s.%u.loops %.3f\n", name, k + 1, 1000 * ns[k][0] / loop_ns[0]);
 	}
 	return true;
 }
@@ -159,8 +154,7 @@ main(int argc, char **argv)
 	slices = (unsigned)MAX(seconds * 1000 / SLICE_MS, 1.0);
 	b.report = false;
 	if (!measure(&b, "check", slices, &reported)) {
-		fprintf(stderr, "bench_circuit_check: circuit %s is not closed\n",
-		    argv[2]);
+		fprintf(stderr, "bench_circuit_check: circuit %s is not closed\n", argv[2]);
 		return 1;
 	}
 	b.report = true;

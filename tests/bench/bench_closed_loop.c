@@ -51,12 +51,9 @@ static const struct statistic {
 	{ "good", offsetof(struct sim_run_result, good), false, true },
 	{ "sent", offsetof(struct sim_run_result, sent), false, false },
 	{ "settled", offsetof(struct sim_run_result, settled), false, false },
-	{ "recovery_s", offsetof(struct sim_run_result, recovery_s), false,
-	    false },
-	{ "overloaded_s", offsetof(struct sim_run_result, overloaded_s), false,
-	    false },
-	{ "replica_hours", offsetof(struct sim_run_result, replica_hours),
-	    false, false },
+	{ "recovery_s", offsetof(struct sim_run_result, recovery_s), false, false },
+	{ "overloaded_s", offsetof(struct sim_run_result, overloaded_s), false, false },
+	{ "replica_hours", offsetof(struct sim_run_result, replica_hours), false, false },
 	{ "changes", offsetof(struct sim_run_result, changes), true, false },
 	{ "opened", offsetof(struct sim_run_result, opened), true, false },
 };
@@ -82,25 +79,24 @@ struct work_queue {
 /* Tracing one run */
 
 static void
-print_second(void *ctx, int64_t at_s, const struct sim_second *s,
-    const char *note)
+print_second(void *ctx, int64_t at_s, const struct sim_second *s, const char *note)
 {
 	UNUSED(ctx);
-	printf("%5lld calls %5u retries %5u rejected %5u sent %5u good %5u "
-	       "failed %5u | %3u/%u of %u | %s\n",
-	    (long long)at_s, s->calls, s->retries, s->denied, s->sent, s->good,
-	    s->failed, s->ready, s->replicas, s->desired, note);
+	printf(
+	    "%5lld calls %5u retries %5u rejected %5u sent %5u good %5u failed %5u | %3u/%u of %u "
+	    "| %s\n",
+	    (long long)at_s, s->calls, s->retries, s->denied, s->sent, s->good, s->failed, s->ready,
+	    s->replicas, s->desired, note);
 }
 
 static void
 print_step(void *ctx, const struct sim_step *step)
 {
-	static const char *const kinds[] = { "admitted", "rejected",
-		"succeeded", "failed" };
+	static const char *const kinds[] = { "admitted", "rejected", "succeeded", "failed" };
 
 	UNUSED(ctx);
-	printf("%lld %u %u %s %lld\n", (long long)step->at_ms, step->agent,
-	    step->id, kinds[step->kind], (long long)step->duration_ms);
+	printf("%lld %u %u %s %lld\n", (long long)step->at_ms, step->agent, step->id,
+	    kinds[step->kind], (long long)step->duration_ms);
 }
 
 /* Running */
@@ -134,8 +130,7 @@ worker(void *arg)
 	struct work_queue *w = arg;
 	size_t i;
 
-	while ((i = atomic_fetch_add(&w->next, 1)) <
-	    w->n_jobs * w->options->seeds)
+	while ((i = atomic_fetch_add(&w->next, 1)) < w->n_jobs * w->options->seeds)
 		run_one(w, i);
 	return NULL;
 }
@@ -153,16 +148,13 @@ print_job(const struct job *job, size_t n)
 {
 	double values[SEEDS_MAX];
 
-	printf(STR_FMT " %s %s", STR_ARG(job->scenario->name), job->rule,
-	    job->scaler);
+	printf(STR_FMT " %s %s", STR_ARG(job->scenario->name), job->rule, job->scaler);
 	for (size_t f = 0; f < ARRAY_LEN(statistics); f++) {
 		for (size_t i = 0; i < n; i++) {
-			const char *at = (const char *)&job->results[i] +
-			    statistics[f].offset;
+			const char *at = (const char *)&job->results[i] + statistics[f].offset;
 
-			values[i] = statistics[f].integer ?
-			    *(const unsigned *)(const void *)at :
-			    *(const double *)(const void *)at;
+			values[i] = statistics[f].integer ? *(const unsigned *)(const void *)at :
+							    *(const double *)(const void *)at;
 		}
 		qsort(values, n, sizeof(*values), compare_doubles);
 		printf(" %s %.4g %s.worst %.4g", statistics[f].name,
@@ -177,11 +169,12 @@ run(struct work_queue *w, struct diag *diag)
 {
 	pthread_t threads[THREADS_MAX];
 	long cores = sysconf(_SC_NPROCESSORS_ONLN);
-	size_t n = w->options->seconds || w->options->steps ? 1 :
-	    (size_t)MIN(MAX(cores, 1), THREADS_MAX), started = 0;
+	size_t n = w->options->seconds || w->options->steps ?
+	    1 :
+	    (size_t)MIN(MAX(cores, 1), THREADS_MAX),
+	       started = 0;
 
-	while (started < n &&
-	    pthread_create(&threads[started], NULL, worker, w) == 0)
+	while (started < n && pthread_create(&threads[started], NULL, worker, w) == 0)
 		started++;
 	if (started == 0)
 		return err_set(diag, ERR_IO, "cannot start a thread");
@@ -199,8 +192,7 @@ run(struct work_queue *w, struct diag *diag)
 /* Job setup */
 
 static enum err
-job_init(const struct options *o, struct job *job, struct arena *arena,
-    struct diag *diag)
+job_init(const struct options *o, struct job *job, struct arena *arena, struct diag *diag)
 {
 	job->results = arena_array(arena, o->seeds, sizeof(*job->results));
 	job->options.breaker = sim_breaker_find(job->rule);
@@ -208,8 +200,7 @@ job_init(const struct options *o, struct job *job, struct arena *arena,
 	if (job->options.breaker == NULL && strcmp(job->rule, "none") != 0)
 		return err_set(diag, ERR_INVAL, "unknown breaker %s", job->rule);
 	if (job->options.scaler == NULL && strcmp(job->scaler, "none") != 0)
-		return err_set(diag, ERR_INVAL, "unknown autoscaler %s",
-		    job->scaler);
+		return err_set(diag, ERR_INVAL, "unknown autoscaler %s", job->scaler);
 	return OK;
 }
 
@@ -224,24 +215,20 @@ is_selected(const struct options *o, struct str name)
 
 static enum err
 create_jobs(const struct options *o, const struct sim_scenarios *scenarios,
-    const struct sim_run_options *options, struct arena *arena,
-    struct work_queue *w, struct diag *diag)
+    const struct sim_run_options *options, struct arena *arena, struct work_queue *w,
+    struct diag *diag)
 {
 	enum err e = OK;
 
-	w->jobs = arena_array(arena, scenarios->n * NAMES_MAX * NAMES_MAX,
-	    sizeof(*w->jobs));
+	w->jobs = arena_array(arena, scenarios->n * NAMES_MAX * NAMES_MAX, sizeof(*w->jobs));
 	for (size_t i = 0; i < scenarios->n; i++) {
 		if (!is_selected(o, scenarios->items[i].name))
 			continue;
-		for (size_t k = 0; e == OK && k < o->rules.n *
-		    o->scalers.n; k++) {
+		for (size_t k = 0; e == OK && k < o->rules.n * o->scalers.n; k++) {
 			struct job *job = &w->jobs[w->n_jobs++];
 
-			*job = (struct job){ &scenarios->items[i],
-				o->rules.items[k % o->rules.n],
-				o->scalers.items[k / o->rules.n], *options,
-				NULL };
+			*job = (struct job){ &scenarios->items[i], o->rules.items[k % o->rules.n],
+				o->scalers.items[k / o->rules.n], *options, NULL };
 			e = job_init(o, job, arena, diag);
 		}
 	}
@@ -251,13 +238,13 @@ create_jobs(const struct options *o, const struct sim_scenarios *scenarios,
 }
 
 static enum err
-json_read(struct arena *arena, const char *source, const char *text,
-    struct value *ret, struct diag *diag)
+json_read(struct arena *arena, const char *source, const char *text, struct value *ret,
+    struct diag *diag)
 {
 	if (text == NULL)
 		return OK;
-	if (value_from_json(arena, str_from_c(text), &json_limits_default, ret,
-	    diag) == OK && ret->tag == VALUE_OBJECT)
+	if (value_from_json(arena, str_from_c(text), &json_limits_default, ret, diag) == OK &&
+	    ret->tag == VALUE_OBJECT)
 		return OK;
 	return err_set(diag, ERR_INVAL, "%s is not a JSON object", source);
 }
@@ -275,8 +262,7 @@ policy_read(const struct options *o, const char *path, struct arena *arena,
 	if (e == OK && o->data != NULL)
 		e = file_read(o->data, 1 << 20, &text, diag);
 	if (e == OK && o->data != NULL)
-		e = json_read(arena, o->data,
-		    arena_strdup(arena, buf_cstr(&text)), &data, diag);
+		e = json_read(arena, o->data, arena_strdup(arena, buf_cstr(&text)), &data, diag);
 	if (e == OK && data.tag == VALUE_OBJECT)
 		bundle.data = value_merge(arena, data, bundle.data);
 	if (e == OK && o->scaling != NULL)
@@ -293,12 +279,10 @@ policy_read(const struct options *o, const char *path, struct arena *arena,
 }
 
 static enum err
-load_and_run(const struct options *o, char **args, struct arena *arena,
-    struct diag *diag)
+load_and_run(const struct options *o, char **args, struct arena *arena, struct diag *diag)
 {
 	struct work_queue w = { .options = o, .lock = PTHREAD_MUTEX_INITIALIZER };
-	struct sim_run_options options = { .circuit = VALUE_UNDEF,
-		.target = VALUE_UNDEF };
+	struct sim_run_options options = { .circuit = VALUE_UNDEF, .target = VALUE_UNDEF };
 	struct pipeline_policy *policy = NULL;
 	struct sim_scenarios scenarios;
 	struct buf text = { 0 };
@@ -306,16 +290,13 @@ load_and_run(const struct options *o, char **args, struct arena *arena,
 
 	options.policy = policy;
 	if (e == OK)
-		e = json_read(arena, "--circuit", o->circuit, &options.circuit,
-		    diag);
+		e = json_read(arena, "--circuit", o->circuit, &options.circuit, diag);
 	if (e == OK)
-		e = json_read(arena, "--target", o->target, &options.target,
-		    diag);
+		e = json_read(arena, "--target", o->target, &options.target, diag);
 	if (e == OK)
 		e = file_read(args[1], SIM_FILE_MAX, &text, diag);
 	if (e == OK)
-		e = sim_scenarios_read(arena, buf_str(&text), args[1],
-		    &scenarios, diag);
+		e = sim_scenarios_read(arena, buf_str(&text), args[1], &scenarios, diag);
 	if (e == OK)
 		e = create_jobs(o, &scenarios, &options, arena, &w, diag);
 	if (e == OK)
@@ -339,36 +320,53 @@ name_add(struct names *names, const char *name)
 static bool
 options_read(int argc, char **argv, struct options *o)
 {
-	const struct option table[] = { { "rule", 1, NULL, 'r' },
-		{ "scaler", 1, NULL, 's' }, { "only", 1, NULL, 'o' },
-		{ "seeds", 1, NULL, 'n' }, { "first", 1, NULL, 'f' },
-		{ "data", 1, NULL, 'd' }, { "scaling", 1, NULL, 'p' },
-		{ "circuit", 1, NULL, 'c' }, { "target", 1, NULL, 't' },
-		{ "seconds", 0, &o->seconds, 1 }, { "steps", 0, &o->steps, 1 },
-		{ 0 } };
+	const struct option table[] = { { "rule", 1, NULL, 'r' }, { "scaler", 1, NULL, 's' },
+		{ "only", 1, NULL, 'o' }, { "seeds", 1, NULL, 'n' }, { "first", 1, NULL, 'f' },
+		{ "data", 1, NULL, 'd' }, { "scaling", 1, NULL, 'p' }, { "circuit", 1, NULL, 'c' },
+		{ "target", 1, NULL, 't' }, { "seconds", 0, &o->seconds, 1 },
+		{ "steps", 0, &o->steps, 1 }, { 0 } };
 	bool ok = true;
 	int c;
 
 	while (ok && (c = getopt_long(argc, argv, "", table, NULL)) != -1)
 		switch (c) {
-		case 0: break;
-		case 'r': ok = name_add(&o->rules, optarg); break;
-		case 's': ok = name_add(&o->scalers, optarg); break;
-		case 'o': ok = name_add(&o->only, optarg); break;
-		case 'n': o->seeds = strtoul(optarg, NULL, 10); break;
-		case 'f': o->first = strtoul(optarg, NULL, 10); break;
-		case 'd': o->data = optarg; break;
-		case 'p': o->scaling = optarg; break;
-		case 'c': o->circuit = optarg; break;
-		case 't': o->target = optarg; break;
-		default: ok = false;
+		case 0:
+			break;
+		case 'r':
+			ok = name_add(&o->rules, optarg);
+			break;
+		case 's':
+			ok = name_add(&o->scalers, optarg);
+			break;
+		case 'o':
+			ok = name_add(&o->only, optarg);
+			break;
+		case 'n':
+			o->seeds = strtoul(optarg, NULL, 10);
+			break;
+		case 'f':
+			o->first = strtoul(optarg, NULL, 10);
+			break;
+		case 'd':
+			o->data = optarg;
+			break;
+		case 'p':
+			o->scaling = optarg;
+			break;
+		case 'c':
+			o->circuit = optarg;
+			break;
+		case 't':
+			o->target = optarg;
+			break;
+		default:
+			ok = false;
 		}
 	if (o->rules.n == 0)
 		ok &= name_add(&o->rules, "none");
 	if (o->scalers.n == 0)
 		ok &= name_add(&o->scalers, "none");
-	return ok && argc - optind == 2 && o->seeds >= 1 &&
-	    o->seeds <= SEEDS_MAX;
+	return ok && argc - optind == 2 && o->seeds >= 1 && o->seeds <= SEEDS_MAX;
 }
 
 int
@@ -381,8 +379,8 @@ main(int argc, char **argv)
 	enum err e;
 
 	if (!options_read(argc, argv, &o))
-		e = err_set(&diag, ERR_INVAL, "usage: bench_closed_loop "
-		    "[OPTION...] POLICIES SCENARIOS.yaml");
+		e = err_set(&diag, ERR_INVAL,
+		    "usage: bench_closed_loop [OPTION...] POLICIES SCENARIOS.yaml");
 	else
 		e = load_and_run(&o, argv + optind, arena, &diag);
 	if (e != OK) {

@@ -62,18 +62,14 @@ put(struct bench *b, struct conn *conn, struct client *client)
 	hex_encode(random, sizeof(random), text);
 	snprintf(key, sizeof(key), "bench/load/pool/client-%zu", i);
 	arena_reset(b->arena);
-	labels = OBJECT(b->arena,
-	    { "value", value_string_c(text) });
-	spec = OBJECT(b->arena,
-	    { "min", value_int(1) }, { "max", value_int(10) },
+	labels = OBJECT(b->arena, { "value", value_string_c(text) });
+	spec = OBJECT(b->arena, { "min", value_int(1) }, { "max", value_int(10) },
 	    { "labels", labels });
-	args = OBJECT(b->arena,
-	    { "key", value_string_c(key) }, { "spec", spec });
+	args = OBJECT(b->arena, { "key", value_string_c(key) }, { "spec", spec });
 	client->sent_ns = clock_mono_ns();
-	return bench_conn_queue(&conn->admin, WIRE_REQUEST, FIELDS(
-	    { "id", value_int((int64_t)i + 1) },
-	    { "cmd", value_string_c("target put") },
-	    { "args", args }));
+	return bench_conn_queue(&conn->admin, WIRE_REQUEST,
+	    FIELDS({ "id", value_int((int64_t)i + 1) }, { "cmd", value_string_c("target put") },
+		{ "args", args }));
 }
 
 /* Records the latency of a response and queues that client's next put. */
@@ -150,11 +146,9 @@ run_loop(struct bench *b)
 		int ready = poll(fds, b->n_conns, RESPONSE_TIMEOUT_MS);
 
 		if (ready == 0)
-			return bench_fail("controller", "response "
-			    "timed out");
+			return bench_fail("controller", "response timed out");
 		for (size_t i = 0; ready > 0 && i < b->n_conns; i++)
-			if (fds[i].revents != 0 &&
-			    !read_responses(b, &b->conns[i]))
+			if (fds[i].revents != 0 && !read_responses(b, &b->conns[i]))
 				return false;
 	}
 	return true;
@@ -182,10 +176,8 @@ main(int argc, char **argv)
 	struct pki *pki = NULL;
 	struct diag diag = { 0 };
 
-	if (clients < 1 || clients > CLIENTS_MAX || seconds < 1 ||
-	    seconds > SECONDS_MAX) {
-		fprintf(stderr, "usage: bench_commits SOCKET|HOST:PORT "
-		    "CLIENTS SECONDS [PKI]\n");
+	if (clients < 1 || clients > CLIENTS_MAX || seconds < 1 || seconds > SECONDS_MAX) {
+		fprintf(stderr, "usage: bench_commits SOCKET|HOST:PORT CLIENTS SECONDS [PKI]\n");
 		return 2;
 	}
 	if (argc == 5 && pki_open(argv[4], &pki, &diag) != OK) {
@@ -197,8 +189,7 @@ main(int argc, char **argv)
 	rng_seed(&b.rng, rng_os_u64());
 	b.begin_ns = clock_mono_ns() + WARM_UP_MS * NS_PER_MS;
 	b.end_ns = b.begin_ns + seconds * NS_PER_S;
-	ok = start_clients(&b, argv[1], pki) && run_loop(&b) &&
-	    print_results(&b, seconds);
+	ok = start_clients(&b, argv[1], pki) && run_loop(&b) && print_results(&b, seconds);
 	for (size_t i = 0; i < b.n_conns; i++)
 		bench_conn_fini(&b.conns[i].admin);
 	pki_close(pki);

@@ -32,22 +32,26 @@ static void
 report_second(struct bench *b, int64_t second)
 {
 	static const struct hist_pair latency[] = { { 500, 5 }, { 520, 5 } };
-	const struct metric_sums sums = { .requests = 10, .cpu_sum = 0.5,
-		.cpu_n = 1 };
+	const struct metric_sums sums = { .requests = 10, .cpu_sum = 0.5, .cpu_n = 1 };
 	unsigned a;
 
 	for (a = 0; a < AGENTS; a++) {
 		struct metric_bucket buckets[] = {
-			{ .key = STR(TARGET), .start_s = second, .sums = sums,
-			    .latency = latency, .n_latency = 2 },
-			{ .key = STR(CIRCUIT), .start_s = second,
-			    .sums = sums, .latency = latency,
+			{ .key = STR(TARGET),
+			    .start_s = second,
+			    .sums = sums,
+			    .latency = latency,
+			    .n_latency = 2 },
+			{ .key = STR(CIRCUIT),
+			    .start_s = second,
+			    .sums = sums,
+			    .latency = latency,
 			    .n_latency = 2 },
 		};
 		char name[16];
-		struct metric_report report = { .epoch = 1,
-			.seq = (uint64_t)second, .buckets = buckets,
-			.n_buckets = 2 };
+		struct metric_report report = {
+			.epoch = 1, .seq = (uint64_t)second, .buckets = buckets, .n_buckets = 2
+		};
 
 		IGNORE_RESULT(snprintf(name, sizeof(name), "agent%u", a));
 		report.agent = str_from_c(name);
@@ -61,9 +65,12 @@ constant_policy(struct bench *b, struct rego_errors *errors, struct diag *diag)
 	struct rego_source source = { .file = "constant.rego",
 		.text = STR("package scaling\ndesired_replicas := 4"),
 		.version = REGO_V1 };
-	struct bundle bundle = { .sources = &source, .n_sources = 1,
-		.n_policies = 1, .data = value_object_from(NULL, 0),
-		.scaling = "data.scaling", .circuit = "data.none" };
+	struct bundle bundle = { .sources = &source,
+		.n_sources = 1,
+		.n_policies = 1,
+		.data = value_object_from(NULL, 0),
+		.scaling = "data.scaling",
+		.circuit = "data.none" };
 
 	return pipeline_policy_new(&bundle, &b->constant, errors, diag);
 }
@@ -97,22 +104,21 @@ cpu_ns(clock_t begin)
 
 /* Prints a result in units of `unit_ns` nanoseconds. */
 static void
-print_result(const char *name, struct calibrated_samples *samples, double unit_ns,
-    const char *unit, bool rows)
+print_result(const char *name, struct calibrated_samples *samples, double unit_ns, const char *unit,
+    bool rows)
 {
 	if (!rows)
-		printf("%-16s %6.2f %s\n", name, calibrated_ns(samples) / unit_ns,
-		    unit);
+		printf("%-16s %6.2f %s\n", name, calibrated_ns(samples) / unit_ns, unit);
 	else
-		printf("%s %.2f\n%s.loops %.3f\n", name, calibrated_ns(samples) /
-		    unit_ns, name, calibrated_loops(samples));
+		printf("%s %.2f\n%s.loops %.3f\n", name, calibrated_ns(samples) / unit_ns, name,
+		    calibrated_loops(samples));
 }
 
 static struct pipeline_tick
 create_tick(const struct bench *b, const struct pipeline_policy *policy)
 {
-	struct pipeline_tick tick = pipeline_tick_init(b->fleet, NOW * NS_PER_S,
-	    10 * NS_PER_S, &(struct pipeline_active){ .policy = policy });
+	struct pipeline_tick tick = pipeline_tick_init(b->fleet, NOW * NS_PER_S, 10 * NS_PER_S,
+	    &(struct pipeline_active){ .policy = policy });
 
 	tick.scratch = b->scratch;
 	tick.shadow = b->shadow;
@@ -132,8 +138,7 @@ measure(struct bench *b, const char *name, const char *json, bool circuit,
 	clock_t begin = 0;
 	enum err e;
 
-	e = value_from_json(b->setup_arena, str_from_c(json), &json_limits_default,
-	    &row, &diag);
+	e = value_from_json(b->setup_arena, str_from_c(json), &json_limits_default, &row, &diag);
 	if (e != OK)
 		return e;
 	for (int i = 0; i < ROUNDS * SLICES; i++) {
@@ -145,8 +150,7 @@ measure(struct bench *b, const char *name, const char *json, bool circuit,
 		if (circuit)
 			pipeline_circuit(&tick, row, b->arena, &result);
 		else
-			pipeline_target(&tick, row, &observed, b->arena,
-			    &result);
+			pipeline_target(&tick, row, &observed, b->arena, &result);
 		if (result.failure != PIPELINE_OK)
 			return ERR_EVAL;
 		if (i % ROUNDS == ROUNDS - 1)
@@ -159,11 +163,11 @@ measure(struct bench *b, const char *name, const char *json, bool circuit,
 /* Builds the row that a tick leaves for an idle target with a week of hourly
  * baseline. */
 static enum err
-build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str week,
-    int i, struct value *ret)
+build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str week, int i,
+    struct value *ret)
 {
-	static const char memory[] = "{\"format\": 2, \"last\": 4, \"no_evidence\": "
-				     "1699999000000000000}";
+	static const char memory[] =
+	    "{\"format\": 2, \"last\": 4, \"no_evidence\": 1699999000000000000}";
 	struct pipeline_observed none = { .known = false };
 	struct pipeline_result result;
 	struct diag diag = { 0 };
@@ -175,8 +179,7 @@ build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str wee
 		str_from_c(arena_printf(b->arena,
 		    "{\"key\": \"eu/shop/deployment/t%d\", \"version\": 0,"
 		    " \"desired\": 4, \"spec\": {\"min\": 1, \"max\": 20},"
-		    " \"status\": {}, \"memory\": %s, \"baseline\": \"" STR_FMT
-		    "\"}",
+		    " \"status\": {}, \"memory\": %s, \"baseline\": \"" STR_FMT "\"}",
 		    i, memory, STR_ARG(week))),
 		&json_limits_default, &row, &diag) != OK)
 		return ERR_INVAL;
@@ -213,8 +216,7 @@ measure_idle(struct bench *b, bool rows)
 			struct pipeline_result result;
 
 			arena_reset(b->arena);
-			pipeline_target(&tick, targets[i], &none, b->arena,
-			    &result);
+			pipeline_target(&tick, targets[i], &none, b->arena, &result);
 			if (value_defined(result.row))
 				e = ERR_EVAL; /* An idle target must not write its row. */
 		}
@@ -229,26 +231,26 @@ int
 main(int argc, char **argv)
 {
 	static const char target[] = "{\"key\": \"" TARGET "\", \"version\":"
-	    " 0, \"desired\": 4, \"spec\": {\"min\": 1, \"max\": 20}}";
+				     " 0, \"desired\": 4, \"spec\": {\"min\": 1, \"max\": 20}}";
 	static const char circuit[] = "{\"key\": \"" CIRCUIT "\", \"version\":"
-	    " 0, \"state\": \"closed\", \"spec\": {}}";
-	struct bench b = { .setup_arena = arena_new(), .arena = arena_new(),
-		.scratch = arena_new(), .fleet = window_store_new() };
+				      " 0, \"state\": \"closed\", \"spec\": {}}";
+	struct bench b = { .setup_arena = arena_new(),
+		.arena = arena_new(),
+		.scratch = arena_new(),
+		.fleet = window_store_new() };
 	bool rows = argc == 3 && strcmp(argv[2], "--rows") == 0;
 	enum err e = argc < 2 ? ERR_INVAL : prepare(&b, argv[1]);
 
 	if (e == OK)
 		e = measure(&b, "target_tick", target, false, b.policy, rows);
-	b.shadow = &(struct pipeline_shadow){ .active = {
-						  .policy = b.policy } };
+	b.shadow = &(struct pipeline_shadow){ .active = { .policy = b.policy } };
 	if (e == OK)
 		e = measure(&b, "target_shadow", target, false, b.policy, rows);
 	b.shadow = NULL;
 	if (e == OK)
 		e = measure(&b, "circuit_tick", circuit, true, b.policy, rows);
 	if (e == OK)
-		e = measure(&b, "target_guards", target, false, b.constant,
-		    rows);
+		e = measure(&b, "target_guards", target, false, b.constant, rows);
 	if (e == OK)
 		e = measure_idle(&b, rows);
 	pipeline_policy_free(b.policy);

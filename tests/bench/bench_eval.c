@@ -59,11 +59,9 @@ write_inputs(void)
 		       "\"labels\":{\"team\":\"pay\",\"zone\":\"b\"}}\n",
 		    rng_below(&rng, 4) > 0 ? "prod" : "dev",
 		    tiers[rng_below(&rng, ARRAY_LEN(tiers))], rng_double(&rng),
-		    0.4 + rng_double(&rng) / 2, rng_double(&rng),
-		    (int)rng_below(&rng, 200),
-		    rng_double(&rng) / (rng_below(&rng, 2) > 0 ? 1 : 20),
-		    (int)rng_below(&rng, 100), 1000 * rng_double(&rng),
-		    rng_below(&rng, 2) > 0 ? "open" : "closed",
+		    0.4 + rng_double(&rng) / 2, rng_double(&rng), (int)rng_below(&rng, 200),
+		    rng_double(&rng) / (rng_below(&rng, 2) > 0 ? 1 : 20), (int)rng_below(&rng, 100),
+		    1000 * rng_double(&rng), rng_below(&rng, 2) > 0 ? "open" : "closed",
 		    now - (long long)rng_below(&rng, 60000000000), now,
 		    1 + (int)rng_below(&rng, 50), 1 + (int)rng_below(&rng, 4),
 		    40 + (int)rng_below(&rng, 40));
@@ -100,12 +98,10 @@ eval_once(struct bench *b, size_t i, enum input_form form)
 
 	arena_reset(b->arena);
 	b->eval.input = form == TREE ? b->inputs[i] : b->decoded[i].input;
-	b->eval.slots = form == TREE ? NULL :
-	    form == JSON		    ? b->slots :
-				      b->decoded[i].slots;
+	b->eval.slots = form == TREE ? NULL : form == JSON ? b->slots : b->decoded[i].slots;
 	if (form == JSON &&
-	    projection_from_json(b->arena, b->lines[i], &json_limits_default,
-		b->reads, &b->eval.input, b->slots, NULL) != OK)
+	    projection_from_json(b->arena, b->lines[i], &json_limits_default, b->reads,
+		&b->eval.input, b->slots, NULL) != OK)
 		return false;
 	if (rego_eval_value(b->query, &b->eval, b->arena, &v, &errors) != OK)
 		return false;
@@ -278,13 +274,10 @@ hand_decide(const struct hand_input *in, struct hand_output *ret)
 	double target = ceil((double)in->cur * in->cpu / in->cpu_target);
 
 	ret->allow = str_starts_with(in->cluster, STR("prod")) &&
-	    (str_eq(in->tier, STR("gold")) ||
-		str_eq(in->tier, STR("silver"))) &&
-	    !over;
+	    (str_eq(in->tier, STR("gold")) || str_eq(in->tier, STR("silver"))) && !over;
 	if (in->err_rate >= 0.5 && in->requests >= 20)
 		ret->breaker = "open";
-	else if (str_eq(in->state, STR("open")) &&
-	    in->now - in->opened_at > 30000000000)
+	else if (str_eq(in->state, STR("open")) && in->now - in->opened_at > 30000000000)
 		ret->breaker = "half_open";
 	else
 		ret->breaker = "closed";
@@ -299,12 +292,11 @@ hand_read(struct value v)
 		const char *key;
 		int64_t *to;
 	} numbers[] = { { "queue", &in.queue }, { "requests", &in.requests },
-		{ "opened_at", &in.opened_at }, { "now", &in.now },
-		{ "cur", &in.cur }, { "min", &in.min }, { "max", &in.max } };
+		{ "opened_at", &in.opened_at }, { "now", &in.now }, { "cur", &in.cur },
+		{ "min", &in.min }, { "max", &in.max } };
 
 	for (size_t i = 0; i < ARRAY_LEN(numbers); i++)
-		MUST(value_to_int64(*value_object_get_c(v, numbers[i].key),
-		    numbers[i].to));
+		MUST(value_to_int64(*value_object_get_c(v, numbers[i].key), numbers[i].to));
 	in.cluster = value_str(*value_object_get_c(v, "cluster"));
 	in.tier = value_str(*value_object_get_c(v, "tier"));
 	in.state = value_str(*value_object_get_c(v, "state"));
@@ -317,8 +309,7 @@ hand_read(struct value v)
 static void
 measure_hand(struct bench *b)
 {
-	struct hand_input *inputs = arena_array(b->setup_arena, b->n,
-	    sizeof(*inputs));
+	struct hand_input *inputs = arena_array(b->setup_arena, b->n, sizeof(*inputs));
 	volatile int64_t sum = 0;
 	double best = 0, first;
 
@@ -355,9 +346,8 @@ read_inputs(struct bench *b, struct str text)
 
 		b->lines[b->n] = str_from(text.p + at, len);
 		if (len > 0) {
-			if (value_from_json(b->setup_arena, b->lines[b->n],
-				&json_limits_default, &b->inputs[b->n],
-				NULL) != OK)
+			if (value_from_json(b->setup_arena, b->lines[b->n], &json_limits_default,
+				&b->inputs[b->n], NULL) != OK)
 				return false;
 			b->n++;
 		}
@@ -371,24 +361,21 @@ static bool
 decode_inputs(struct bench *b)
 {
 	size_t n = rego_query_n_slots(b->query);
-	struct value *slots = arena_zalloc(b->setup_arena,
-	    (b->n + 1) * n * sizeof(*slots));
+	struct value *slots = arena_zalloc(b->setup_arena, (b->n + 1) * n * sizeof(*slots));
 
 	b->slots = slots + b->n * n;
 	b->decoded = arena_array(b->setup_arena, b->n, sizeof(*b->decoded));
 	for (size_t i = 0; i < b->n; i++) {
 		b->decoded[i].slots = slots + i * n;
-		if (projection_from_json(b->setup_arena, b->lines[i],
-			&json_limits_default, b->reads, &b->decoded[i].input,
-			b->decoded[i].slots, NULL) != OK)
+		if (projection_from_json(b->setup_arena, b->lines[i], &json_limits_default,
+			b->reads, &b->decoded[i].input, b->decoded[i].slots, NULL) != OK)
 			return false;
 	}
 	return true;
 }
 
 static bool
-prepare(struct bench *b, const char *file, struct str module, const char *query,
-    bool batch)
+prepare(struct bench *b, const char *file, struct str module, const char *query, bool batch)
 {
 	struct rego_source source = { file, module, REGO_V1 };
 	struct rego_errors errors = { .arena = b->setup_arena };
@@ -398,8 +385,7 @@ prepare(struct bench *b, const char *file, struct str module, const char *query,
 
 	e = rego_compile(&source, 1, NULL, &policy, &errors);
 	if (e == OK)
-		e = rego_prepare(policy, str_from_c(query), NULL, &b->query,
-		    &errors);
+		e = rego_prepare(policy, str_from_c(query), NULL, &b->query, &errors);
 	if (e == OK)
 		b->reads = rego_query_input_projection(b->query, b->setup_arena);
 	if (e == OK && batch)
@@ -423,8 +409,7 @@ read_data(struct bench *b, const char *file)
 		return true;
 	ok = file_read(file, FILE_MAX, &text, NULL) == OK &&
 	    value_from_json(b->setup_arena,
-		str_from(arena_strndup(b->setup_arena, text.data, text.len),
-		    text.len),
+		str_from(arena_strndup(b->setup_arena, text.data, text.len), text.len),
 		&json_limits_default, &b->eval.data, NULL) == OK;
 	buf_fini(&text);
 	return ok;
@@ -439,9 +424,8 @@ run(struct bench *b, char **args, const char *mode)
 	bool ok;
 
 	ok = file_read(args[0], FILE_MAX, &module, NULL) == OK &&
-	    file_read(args[2], FILE_MAX, &inputs, NULL) == OK &&
-	    read_inputs(b, buf_str(&inputs)) && read_data(b, args[3]) &&
-	    prepare(b, args[0], buf_str(&module), args[1], batch) &&
+	    file_read(args[2], FILE_MAX, &inputs, NULL) == OK && read_inputs(b, buf_str(&inputs)) &&
+	    read_data(b, args[3]) && prepare(b, args[0], buf_str(&module), args[1], batch) &&
 	    decode_inputs(b);
 	if (ok && (mode == NULL || batch))
 		ok = measure(b, "decoded", DECODED) && measure(b, "tree", TREE) &&
@@ -483,8 +467,7 @@ main(int argc, char **argv)
 	} else {
 		fprintf(stderr,
 		    "usage: bench_eval --inputs | --hand INPUTS | [--batch | --results | "
-		    "--threads] POLICY.rego QUERY INPUTS "
-		    "[DATA]\n");
+		    "--threads] POLICY.rego QUERY INPUTS [DATA]\n");
 	}
 	buf_fini(&inputs);
 	arena_free(b.setup_arena);

@@ -15,16 +15,20 @@ enum { TARGETS = 10000, WARM_TICKS = 200, TICKS = 30, BEGIN_S = 1700000400 };
 static void
 report(struct window_store *windows, int64_t from_s, int64_t to_s, struct rng *rng)
 {
-	static const struct hist_pair latency[] = { { 420, 40 }, { 460, 40 },
-		{ 500, 15 }, { 540, 5 } };
+	static const struct hist_pair latency[] = { { 420, 40 }, { 460, 40 }, { 500, 15 },
+		{ 540, 5 } };
 
 	for (int64_t s = from_s; s < to_s; s++) {
-		struct metric_bucket bucket = { .key = STR(KEY), .start_s = s,
-			.sums = { .requests = 90 + rng_below(rng, 20), .cpu_sum = 0.7,
-			    .cpu_n = 1 },
-			.latency = latency, .n_latency = ARRAY_LEN(latency) };
-		struct metric_report report = { .agent = STR("agent"), .epoch = 1,
-			.seq = (uint64_t)s, .buckets = &bucket, .n_buckets = 1 };
+		struct metric_bucket bucket = { .key = STR(KEY),
+			.start_s = s,
+			.sums = { .requests = 90 + rng_below(rng, 20), .cpu_sum = 0.7, .cpu_n = 1 },
+			.latency = latency,
+			.n_latency = ARRAY_LEN(latency) };
+		struct metric_report report = { .agent = STR("agent"),
+			.epoch = 1,
+			.seq = (uint64_t)s,
+			.buckets = &bucket,
+			.n_buckets = 1 };
 
 		IGNORE_RESULT(window_store_add(windows, &report, s + 1));
 	}
@@ -32,11 +36,12 @@ report(struct window_store *windows, int64_t from_s, int64_t to_s, struct rng *r
 
 /* Evaluates the first `n` targets. Returns the CPU time in ms, or -1 on failure. */
 static double
-run_tick(const struct pipeline_tick *tick, struct value row,
-    struct forecaster **forecasters, int n, struct arena *arena)
+run_tick(const struct pipeline_tick *tick, struct value row, struct forecaster **forecasters, int n,
+    struct arena *arena)
 {
-	struct pipeline_observed observed = { .known = true, .replicas = 4,
-		.at_ns = tick->tick_ns };
+	struct pipeline_observed observed = {
+		.known = true, .replicas = 4, .at_ns = tick->tick_ns
+	};
 	clock_t begin = clock();
 
 	for (int i = 0; i < n; i++) {
@@ -45,8 +50,9 @@ run_tick(const struct pipeline_tick *tick, struct value row,
 		arena_reset(arena);
 		observed.forecaster = forecasters == NULL ? NULL : forecasters[i];
 		pipeline_target(tick, row, &observed, arena, &result);
-		if (result.failure != PIPELINE_OK || (forecasters != NULL) !=
-		    value_defined(value_get(result.input, value_string_c("forecast"))))
+		if (result.failure != PIPELINE_OK ||
+		    (forecasters != NULL) !=
+			value_defined(value_get(result.input, value_string_c("forecast"))))
 			return -1;
 	}
 	return (double)(clock() - begin) * 1e3 / CLOCKS_PER_SEC;
@@ -63,10 +69,11 @@ main(void)
 	struct buf checkpoint = { 0 };
 	struct value row;
 	struct rng rng;
-	bool ok = value_from_json(setup, STR("{\"key\": \"" KEY "\", \"version\": 0,"
-	    " \"desired\": 4, \"spec\": {\"min\": 1, \"max\": 20, \"metrics\":"
-	    " [{\"resource\": \"cpu\", \"utilization\": 70}]}}"),
-	    &json_limits_default, &row, NULL) == OK;
+	bool ok = value_from_json(setup,
+		      STR("{\"key\": \"" KEY "\", \"version\": 0,"
+			  " \"desired\": 4, \"spec\": {\"min\": 1, \"max\": 20, \"metrics\":"
+			  " [{\"resource\": \"cpu\", \"utilization\": 70}]}}"),
+		      &json_limits_default, &row, NULL) == OK;
 
 	rng_seed(&rng, 1);
 	tick.scratch = arena_new();
@@ -91,8 +98,8 @@ main(void)
 		without_ms += t < WARM_TICKS ? 0 : without / TICKS;
 	}
 	if (ok)
-		printf("without %.1f\nwith %.1f\nratio %.3f\ncheckpoint %zu\n", without_ms,
-		    with_ms, with_ms / without_ms, checkpoint.len);
+		printf("without %.1f\nwith %.1f\nratio %.3f\ncheckpoint %zu\n", without_ms, with_ms,
+		    with_ms / without_ms, checkpoint.len);
 	for (int i = 0; i < TARGETS; i++)
 		mem_free(forecasters[i]);
 	buf_fini(&checkpoint);

@@ -26,14 +26,13 @@ enum {
 };
 #define NOW_MS INT64_C(1700000000000)
 
-static const char yaml[] =
-    "rules:\n"
-    "- {match: http_requests_total, target: '${job}', signal: requests}\n"
-    "- {match: http_requests_total, tags: {code: '5*'}, target: '${job}',"
-    "   signal: errors}\n"
-    "- {match: took_seconds, target: '${job}', signal: latency}\n"
-    "- {match: process_cpu_seconds_total, target: '${job}', signal: cpu}\n"
-    "- {match: queue_depth, target: '${job}', signal: gauge, name: depth}\n";
+static const char yaml[] = "rules:\n"
+			   "- {match: http_requests_total, target: '${job}', signal: requests}\n"
+			   "- {match: http_requests_total, tags: {code: '5*'}, target: '${job}',"
+			   "   signal: errors}\n"
+			   "- {match: took_seconds, target: '${job}', signal: latency}\n"
+			   "- {match: process_cpu_seconds_total, target: '${job}', signal: cpu}\n"
+			   "- {match: queue_depth, target: '${job}', signal: gauge, name: depth}\n";
 
 static bool
 on_sample(void *arg, const struct metric_update *t)
@@ -65,8 +64,7 @@ put_label(struct buf *series, bool is_otlp, const char *name, const char *value)
 	struct buf label = { 0 }, any = { 0 };
 
 	proto_add_bytes(&label, 1, str_from_c(name));
-	proto_add_bytes(is_otlp ? &any : &label, is_otlp ? 1 : 2,
-	    str_from_c(value));
+	proto_add_bytes(is_otlp ? &any : &label, is_otlp ? 1 : 2, str_from_c(value));
 	if (is_otlp)
 		put_message(&label, 2, &any);
 	put_message(series, is_otlp ? 7 : 1, &label);
@@ -80,22 +78,20 @@ put_labels(struct buf *series, bool is_otlp, unsigned i)
 	put_label(series, is_otlp, "code", i % 3 == 0 ? "500" : "200");
 	put_label(series, is_otlp, "container", "application");
 	put_label(series, is_otlp, "endpoint", "metrics");
-	IGNORE_RESULT(snprintf(text, sizeof(text), "10.1.%u.%u:8080", i / 250 % 250,
-	    i % 250));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "10.1.%u.%u:8080", i / 250 % 250, i % 250));
 	put_label(series, is_otlp, "instance", text);
 	IGNORE_RESULT(snprintf(text, sizeof(text), "service-%u", i % 50));
 	put_label(series, is_otlp, "job", text);
 	put_label(series, is_otlp, "namespace", "production");
-	IGNORE_RESULT(snprintf(text, sizeof(text), "service-%u-5d8f9c7b6-%05u",
-	    i % 50, i));
+	IGNORE_RESULT(snprintf(text, sizeof(text), "service-%u-5d8f9c7b6-%05u", i % 50, i));
 	put_label(series, is_otlp, "pod", text);
 }
 
 static const char *
 metric_name(unsigned i, char text[64])
 {
-	IGNORE_RESULT(snprintf(text, 64, i % 10 == 0 ? "http_requests_total" :
-	    "some_other_metric_%u_total", i % 100));
+	IGNORE_RESULT(snprintf(text, 64,
+	    i % 10 == 0 ? "http_requests_total" : "some_other_metric_%u_total", i % 100));
 	return text;
 }
 
@@ -137,8 +133,9 @@ ingest_body(const struct receiver *to, struct buf *request, int64_t now_ms)
 	const struct push_body body = { buf_str(request), "", false };
 	struct diag diag = { 0 };
 
-	MUST((to->otlp != NULL ? otlp_ingest(to->otlp, &body, now_ms, &diag) :
-	    remote_write_ingest(to->remote, body.bytes, STR(""), now_ms, &diag)) == OK);
+	MUST((to->otlp != NULL ?
+		     otlp_ingest(to->otlp, &body, now_ms, &diag) :
+		     remote_write_ingest(to->remote, body.bytes, STR(""), now_ms, &diag)) == OK);
 }
 
 static void
@@ -147,8 +144,7 @@ compress_request(struct buf *request)
 	size_t len = snappy_max_compressed_length(request->len);
 	char *packed = mem_alloc(len);
 
-	MUST(snappy_compress(request->data, request->len, packed, &len) ==
-	    SNAPPY_OK);
+	MUST(snappy_compress(request->data, request->len, packed, &len) == SNAPPY_OK);
 	buf_clear(request);
 	buf_add(request, packed, len);
 	mem_free(packed);
@@ -195,8 +191,7 @@ measure(const struct receiver *to, const uint64_t *counted)
 			s += post(to, i, round);
 		begin = clock();
 		for (i = 1; i <= ROUND_MS / 1000; i++) {
-			int64_t now_ms = NOW_MS + (int64_t)round * ROUND_MS +
-			    i * 1000;
+			int64_t now_ms = NOW_MS + (int64_t)round * ROUND_MS + i * 1000;
 
 			if (to->otlp != NULL)
 				otlp_poll(to->otlp, now_ms);
@@ -206,8 +201,7 @@ measure(const struct receiver *to, const uint64_t *counted)
 		s += (double)(clock() - begin) / CLOCKS_PER_SEC;
 	}
 	MUST(*counted > before);
-	printf("%s %.1f\n", to->name, s * 100 * 100000 /
-	    ((double)ROUNDS * REQUESTS * PER_REQUEST));
+	printf("%s %.1f\n", to->name, s * 100 * 100000 / ((double)ROUNDS * REQUESTS * PER_REQUEST));
 }
 
 /* Encodes an exponential histogram point whose buckets are all nonzero. */
@@ -249,8 +243,7 @@ measure_histograms(struct otlp *otlp)
 		clock_t begin;
 
 		for (unsigned i = 0; i < PUSH_SAMPLES_MAX; i++)
-			put_histogram(&scope, i, 20 * round + i / HISTOGRAMS,
-			    now_ms + i);
+			put_histogram(&scope, i, 20 * round + i / HISTOGRAMS, now_ms + i);
 		put_message(&resource, 2, &scope);
 		put_message(&request, 1, &resource);
 		body.bytes = buf_str(&request);

@@ -55,13 +55,11 @@ random_shapes(size_t latencies)
 
 		memset(&hist, 0, sizeof(hist));
 		for (k = 0; k < latencies; k++)
-			hist_add(&hist, hist_index(1000 *
-			    pow(10, 4 * rng_double(&rng))), 1);
+			hist_add(&hist, hist_index(1000 * pow(10, 4 * rng_double(&rng))), 1);
 		for (k = 0; k < HIST_BUCKETS; k++)
 			if (hist.counts[k] != 0)
-				shapes[i].pairs[shapes[i].n++] =
-				    (struct hist_pair){ (uint16_t)k,
-				    (uint32_t)hist.counts[k] };
+				shapes[i].pairs[shapes[i].n++] = (struct hist_pair){ (uint16_t)k,
+					(uint32_t)hist.counts[k] };
 		shapes[i].total = hist.total;
 	}
 	return shapes;
@@ -70,8 +68,8 @@ random_shapes(size_t latencies)
 static struct str
 format_key(char text[48], bool circuit, size_t i)
 {
-	int n = snprintf(text, 48, circuit ? "eu/shop/circuit/c%zu" :
-	    "eu/shop/deployment/service-%zu", i);
+	int n = snprintf(text, 48,
+	    circuit ? "eu/shop/circuit/c%zu" : "eu/shop/deployment/service-%zu", i);
 
 	return str_from(text, (size_t)n);
 }
@@ -85,19 +83,22 @@ format_agent(char text[16], size_t i)
 static struct metric_bucket
 build_bucket(struct str key, int64_t at_s, const struct shape *shape)
 {
-	return (struct metric_bucket){ .key = key, .start_s = at_s,
-		.latency = shape->pairs, .n_latency = shape->n,
+	return (struct metric_bucket){ .key = key,
+		.start_s = at_s,
+		.latency = shape->pairs,
+		.n_latency = shape->n,
 		.sums = { .requests = shape->total,
-		.errors = shape->total / 50, .cpu_sum = 0.5, .cpu_n = 1,
-		.memory_sum = 0.25, .memory_n = 1 } };
+		    .errors = shape->total / 50,
+		    .cpu_sum = 0.5,
+		    .cpu_n = 1,
+		    .memory_sum = 0.25,
+		    .memory_n = 1 } };
 }
 
 static void
-watch_all(struct window_store *fleet, const unsigned windows_s[2], size_t targets,
-    size_t circuits)
+watch_all(struct window_store *fleet, const unsigned windows_s[2], size_t targets, size_t circuits)
 {
-	struct window_watch watch = { .n_windows = 2,
-		.windows_s = { windows_s[0], windows_s[1] } };
+	struct window_watch watch = { .n_windows = 2, .windows_s = { windows_s[0], windows_s[1] } };
 	char key[48];
 	size_t i;
 
@@ -162,20 +163,19 @@ read_windows(const char *name, uint32_t inflation)
 	size_t a, i;
 
 	for (i = 0; i < SHAPES * HIST_BUCKETS; i++)
-		inflated[i / HIST_BUCKETS].pairs[i % HIST_BUCKETS].count *=
-		    inflation;
+		inflated[i / HIST_BUCKETS].pairs[i % HIST_BUCKETS].count *= inflation;
 	watch.key = format_key(key, false, 0);
 	window_store_watch_begin(fleet);
 	window_store_watch(fleet, &watch);
 	window_store_watch_end(fleet);
 	for (s = NOW - 3700; s < NOW + 2; s++)
 		for (a = 0; a < PER_TARGET; a++) {
-			struct metric_bucket bucket = build_bucket(format_key(key,
-			    false, 0), s, &(a == 0 ? inflated : shapes)[(s * 5 +
-			    (int64_t)a) % SHAPES]);
+			struct metric_bucket bucket = build_bucket(format_key(key, false, 0), s,
+			    &(a == 0 ? inflated : shapes)[(s * 5 + (int64_t)a) % SHAPES]);
 			struct metric_report report = { .epoch = 1,
 				.agent = format_agent(agent, a),
-				.seq = (uint64_t)s, .buckets = &bucket,
+				.seq = (uint64_t)s,
+				.buckets = &bucket,
 				.n_buckets = 1 };
 
 			IGNORE_RESULT(window_store_add(fleet, &report, s + 1));
@@ -192,8 +192,7 @@ read_windows(const char *name, uint32_t inflation)
 
 /* Encodes one agent's report for one second. */
 static void
-encode_report(size_t a, int64_t at_s, const struct shape *shapes,
-    struct buf *buf)
+encode_report(size_t a, int64_t at_s, const struct shape *shapes, struct buf *buf)
 {
 	struct arena *arena = arena_new();
 	struct value *list = arena_array(arena, PER_AGENT, sizeof(*list));
@@ -204,18 +203,17 @@ encode_report(size_t a, int64_t at_s, const struct shape *shapes,
 	for (i = 0; i < PER_AGENT; i++) {
 		char *key = arena_alloc(arena, 48);
 		struct metric_bucket bucket = build_bucket(format_key(key, false,
-		    (a / PER_TARGET) * PER_AGENT + i), at_s,
-		    &shapes[(a * 7 + i + (size_t)at_s) % SHAPES]);
+							       (a / PER_TARGET) * PER_AGENT + i),
+		    at_s, &shapes[(a * 7 + i + (size_t)at_s) % SHAPES]);
 
 		list[i] = metric_bucket_to_value(arena, &bucket);
 	}
-	if (wire_encode_fields(WIRE_REPORT, FIELDS(
-	    { "agent", value_string(format_agent(agent, a)) },
-	    { "region", value_string_c("eu") },
-	    { "epoch", value_int(1) },
-	    { "seq", value_int(at_s) },
-	    { "time", value_int((at_s + 1) * NS_PER_S) },
-	    { "buckets", value_array(list, PER_AGENT) }), str_from("", 0), buf, &diag) != OK)
+	if (wire_encode_fields(WIRE_REPORT,
+		FIELDS({ "agent", value_string(format_agent(agent, a)) },
+		    { "region", value_string_c("eu") }, { "epoch", value_int(1) },
+		    { "seq", value_int(at_s) }, { "time", value_int((at_s + 1) * NS_PER_S) },
+		    { "buckets", value_array(list, PER_AGENT) }),
+		str_from("", 0), buf, &diag) != OK)
 		fprintf(stderr, "bench_metric_windows: %s\n", diag.text);
 	arena_free(arena);
 }
@@ -269,11 +267,9 @@ run_ingest(void)
 			calibrated_add(&busy, (cpu_s() - begin) * 1e9);
 	}
 	if (accepted != AGENTS * INGEST_S)
-		fprintf(stderr, "bench_metric_windows: some reports were "
-		    "rejected\n");
+		fprintf(stderr, "bench_metric_windows: some reports were rejected\n");
 	printf("ingest %.1f\n", 100 * calibrated_ns(&busy) / 1e9);
-	printf("ingest.loops %.3f\n",
-	    calibrated_loops(&busy) / (AGENTS * PER_AGENT));
+	printf("ingest.loops %.3f\n", calibrated_loops(&busy) / (AGENTS * PER_AGENT));
 	printf("ingest_bytes %.1f\n", (double)length / INGEST_S / 1e6);
 	for (a = 0; a < AGENTS; a++)
 		buf_fini(&bytes[a]);
@@ -290,8 +286,7 @@ resident_mib(void)
 	unsigned long pages = 0;
 
 	if (file == NULL || fscanf(file, "%*u %lu", &pages) != 1)
-		fprintf(stderr, "bench_metric_windows: cannot read "
-		    "/proc/self/statm\n");
+		fprintf(stderr, "bench_metric_windows: cannot read /proc/self/statm\n");
 	if (file != NULL)
 		fclose(file);
 	return (double)pages * (double)sysconf(_SC_PAGESIZE) / (1 << 20);
@@ -300,27 +295,27 @@ resident_mib(void)
 /* Reports ten seconds of latencies in one bucket. The windows end up with the
  * same content in a tenth of the time. */
 static void
-report_ten_seconds(struct window_store *fleet, size_t a, int64_t at_s,
-    const struct shape *shapes)
+report_ten_seconds(struct window_store *fleet, size_t a, int64_t at_s, const struct shape *shapes)
 {
 	enum { CIRCUITS_PER_AGENT = CIRCUITS * PER_CIRCUIT / AGENTS };
 	static struct metric_bucket buckets[PER_AGENT + CIRCUITS_PER_AGENT];
 	static char keys[PER_AGENT + CIRCUITS_PER_AGENT][48];
 	char agent[16];
 	struct metric_report report = { .agent = format_agent(agent, a),
-		.epoch = 1, .seq = (uint64_t)at_s, .buckets = buckets,
+		.epoch = 1,
+		.seq = (uint64_t)at_s,
+		.buckets = buckets,
 		.n_buckets = ARRAY_LEN(buckets) };
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(buckets); i++) {
 		bool circuit = i >= PER_AGENT;
 		size_t group = circuit ? PER_CIRCUIT : PER_TARGET;
-		size_t first = a / group *
-		    (circuit ? CIRCUITS_PER_AGENT : PER_AGENT);
+		size_t first = a / group * (circuit ? CIRCUITS_PER_AGENT : PER_AGENT);
 
-		buckets[i] = build_bucket(format_key(keys[i], circuit, first +
-		    (circuit ? i - PER_AGENT : i)), at_s,
-		    &shapes[(a * 7 + i + (size_t)at_s / 10) % SHAPES]);
+		buckets[i] = build_bucket(format_key(keys[i], circuit,
+					      first + (circuit ? i - PER_AGENT : i)),
+		    at_s, &shapes[(a * 7 + i + (size_t)at_s / 10) % SHAPES]);
 	}
 	IGNORE_RESULT(window_store_add(fleet, &report, at_s + 1));
 }
@@ -333,9 +328,7 @@ measure_block(struct window_store *fleet)
 	double begin = cpu_s();
 
 	IGNORE_RESULT(window_store_write_block(fleet,
-	    &(struct block_span){
-		NOW - 10, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
-	    true, &buf));
+	    &(struct block_span){ NOW - 10, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S }, true, &buf));
 	printf("block_write %.1f\n", (cpu_s() - begin) * 1000);
 	printf("block_bytes %.2f\n", (double)buf.len / (1 << 20));
 	buf_fini(&buf);
@@ -359,12 +352,11 @@ run_memory(void)
 			report_ten_seconds(fleet, a, s, shapes);
 	printf("memory %.0f\n", resident_mib() - before);
 	measure_block(fleet);
-	window_store_read(fleet, format_key(key, false, TARGETS - 1), 600, NOW,
-	    &stats);
-	if (stats.latency.total != 600 * LATENCIES ||
-	    stats.agents_active != PER_TARGET) {
-		fprintf(stderr, "bench_metric_windows: unexpected window "
-		    "content: %llu latencies from %u agents\n",
+	window_store_read(fleet, format_key(key, false, TARGETS - 1), 600, NOW, &stats);
+	if (stats.latency.total != 600 * LATENCIES || stats.agents_active != PER_TARGET) {
+		fprintf(stderr,
+		    "bench_metric_windows: unexpected window content: %llu latencies from %u "
+		    "agents\n",
 		    (unsigned long long)stats.latency.total, stats.agents_active);
 		return 1;
 	}
@@ -383,7 +375,6 @@ main(int argc, char **argv)
 	else if (argc == 2 && strcmp(argv[1], "memory") == 0)
 		return run_memory();
 	else
-		return fprintf(stderr, "usage: bench_metric_windows "
-		    "read|ingest|memory\n"), 2;
+		return fprintf(stderr, "usage: bench_metric_windows read|ingest|memory\n"), 2;
 	return 0;
 }

@@ -50,10 +50,8 @@ connect_agent(struct bench *b, const char *port)
 	int on = 1;
 
 	b->agent = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (b->agent < 0 || connect(b->agent, (struct sockaddr *)&address,
-		sizeof(address)) != 0)
-		return bench_fail("cannot connect to the agent",
-		    strerror(errno));
+	if (b->agent < 0 || connect(b->agent, (struct sockaddr *)&address, sizeof(address)) != 0)
+		return bench_fail("cannot connect to the agent", strerror(errno));
 	setsockopt(b->agent, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	return true;
 }
@@ -64,16 +62,17 @@ static bool
 query_agent(struct bench *b, const char *state, bool *ret)
 {
 	char text[RESPONSE_MAX], expected[64];
-	int len = snprintf(text, sizeof(text), "GET /v1/circuits/%s HTTP/1.1"
-	    "\r\nHost: localhost\r\n\r\n", b->key);
+	int len = snprintf(text, sizeof(text),
+	    "GET /v1/circuits/%s HTTP/1.1"
+	    "\r\nHost: localhost\r\n\r\n",
+	    b->key);
 	size_t received = 0;
 	const char *body;
 
 	if (file_write_all(b->agent, text, (size_t)len, NULL) != OK)
 		return bench_fail("agent", "connection closed");
 	for (;;) {
-		ssize_t n = read(b->agent, text + received,
-		    sizeof(text) - 1 - received);
+		ssize_t n = read(b->agent, text + received, sizeof(text) - 1 - received);
 
 		if (n <= 0)
 			return bench_fail("agent", "connection closed");
@@ -117,13 +116,11 @@ force(struct bench *b, const char *state)
 	struct value args;
 
 	arena_reset(b->arena);
-	args = OBJECT(b->arena,
-	    { "key", value_string_c(b->key) },
+	args = OBJECT(b->arena, { "key", value_string_c(b->key) },
 	    { "state", value_string_c(state) });
-	return bench_conn_queue(&b->conn, WIRE_REQUEST, FIELDS(
-	    { "id", value_int((int64_t)++b->id) },
-	    { "cmd", value_string_c("circuit override") },
-	    { "args", args })) &&
+	return bench_conn_queue(&b->conn, WIRE_REQUEST,
+		   FIELDS({ "id", value_int((int64_t)++b->id) },
+		       { "cmd", value_string_c("circuit override") }, { "args", args })) &&
 	    bench_conn_flush(&b->conn);
 }
 
@@ -136,14 +133,12 @@ run_round(struct bench *b, const char *state)
 	if (!force(b, state))
 		return false;
 	while (enforced_at == 0) {
-		if (!poll_response(b, 0, &responded) ||
-		    !query_agent(b, state, &is_enforced))
+		if (!poll_response(b, 0, &responded) || !query_agent(b, state, &is_enforced))
 			return false;
 		if (is_enforced)
 			enforced_at = clock_mono_ns();
 		else if (clock_mono_ns() > sent + TIMEOUT_S * NS_PER_S)
-			return bench_fail("agent", "the command was "
-			    "not enforced in time");
+			return bench_fail("agent", "the command was not enforced in time");
 	}
 	if (!poll_response(b, TIMEOUT_S * 1000, &responded))
 		return false;

@@ -19,7 +19,8 @@ write_rules(struct buf *out, unsigned n)
 {
 	buf_add_c(out, "package big\n\n");
 	for (unsigned i = 0; i < n; i++)
-		buf_printf(out, "p%u contains x if {\n"
+		buf_printf(out,
+		    "p%u contains x if {\n"
 		    "\tinput.kind == \"k%u\"\n"
 		    "\tsome x in input.list\n"
 		    "\tx > %u\n"
@@ -42,8 +43,7 @@ compile_rules(unsigned n)
 	source.text = buf_str(&text);
 	start = clock_mono_ns();
 	if (rego_compile(&source, 1, NULL, &policy, &errors) != OK) {
-		fprintf(stderr, "bench_rego_compile: cannot compile the "
-		    "generated policy\n");
+		fprintf(stderr, "bench_rego_compile: cannot compile the generated policy\n");
 		return 1;
 	}
 	elapsed = clock_mono_ns() - start;

@@ -78,8 +78,8 @@ fail_until_open(struct regent_circuit *circuit)
 		sleep_until(at);
 		if (!regent_circuit_check(circuit, &decision))
 			return true;
-		IGNORE_RESULT(regent_circuit_report(circuit, &decision,
-		    REGENT_CALL_FAILED, NS_PER_MS));
+		IGNORE_RESULT(regent_circuit_report(circuit, &decision, REGENT_CALL_FAILED,
+		    NS_PER_MS));
 	}
 	return false;
 }
@@ -93,8 +93,7 @@ compare(const void *a, const void *b)
 }
 
 static void
-measure(struct regent_circuit *circuit, const char *request, unsigned rate,
-    unsigned seconds)
+measure(struct regent_circuit *circuit, const char *request, unsigned rate, unsigned seconds)
 {
 	size_t max = (size_t)rate * seconds / THREADS + 1, n = 0, allowed = 0;
 	int64_t *latencies = mem_calloc(THREADS * max, sizeof(*latencies));
@@ -106,33 +105,30 @@ measure(struct regent_circuit *circuit, const char *request, unsigned rate,
 
 	for (i = 0; i < THREADS; i++) {
 		workers[i] = (struct worker){ .circuit = circuit,
-			.request = request, .max = max, .step_ns = step,
+			.request = request,
+			.max = max,
+			.step_ns = step,
 			.begin_ns = begin + i * step / THREADS,
 			.end_ns = begin + seconds * NS_PER_S,
 			.latency_ns = latencies + i * max,
 			.baseline_ns = baseline + i * max };
-		if (pthread_create(&workers[i].thread, NULL, run_worker,
-		    &workers[i]) != 0)
+		if (pthread_create(&workers[i].thread, NULL, run_worker, &workers[i]) != 0)
 			abort();
 	}
 	for (i = 0; i < THREADS; i++) {
 		if (pthread_join(workers[i].thread, NULL) != 0)
 			abort();
-		memmove(latencies + n, workers[i].latency_ns,
-		    workers[i].n * sizeof(*latencies));
-		memmove(baseline + n, workers[i].baseline_ns,
-		    workers[i].n * sizeof(*baseline));
+		memmove(latencies + n, workers[i].latency_ns, workers[i].n * sizeof(*latencies));
+		memmove(baseline + n, workers[i].baseline_ns, workers[i].n * sizeof(*baseline));
 		n += workers[i].n;
 		allowed += workers[i].allowed;
 	}
 	qsort(latencies, n, sizeof(*latencies), compare);
 	printf("rate %.0f\np50 %.3f\np99 %.3f\nallowed %.1f\n",
-	    (double)n * 1e9 / (double)(clock_mono_ns() - begin),
-	    (double)latencies[n / 2] / 1e6, (double)latencies[n * 99 / 100] / 1e6,
-	    (double)allowed * 100 / (double)n);
+	    (double)n * 1e9 / (double)(clock_mono_ns() - begin), (double)latencies[n / 2] / 1e6,
+	    (double)latencies[n * 99 / 100] / 1e6, (double)allowed * 100 / (double)n);
 	qsort(baseline, n, sizeof(*baseline), compare);
-	printf("baseline.p50 %.3f\nbaseline.p99 %.3f\n",
-	    (double)baseline[n / 2] / 1e6,
+	printf("baseline.p50 %.3f\nbaseline.p99 %.3f\n", (double)baseline[n / 2] / 1e6,
 	    (double)baseline[n * 99 / 100] / 1e6);
 	mem_free(latencies);
 	mem_free(baseline);
@@ -145,16 +141,13 @@ main(int argc, char **argv)
 	unsigned long rate = argc == 6 ? strtoul(argv[4], NULL, 10) : 0;
 	unsigned long seconds = argc == 6 ? strtoul(argv[5], NULL, 10) : 0;
 
-	if (rate < THREADS || rate > RATE_MAX || seconds < 1 ||
-	    seconds > SECONDS_MAX ||
+	if (rate < THREADS || rate > RATE_MAX || seconds < 1 || seconds > SECONDS_MAX ||
 	    regent_circuit_open(argv[1], argv[2], &circuit) != 0) {
-		fputs("usage: bench_request_policy DIR CIRCUIT REQUEST RATE SECONDS\n",
-		    stderr);
+		fputs("usage: bench_request_policy DIR CIRCUIT REQUEST RATE SECONDS\n", stderr);
 		return 2;
 	}
 	if (!fail_until_open(circuit)) {
-		fprintf(stderr,
-		    "bench_request_policy: circuit %s did not open\n", argv[2]);
+		fprintf(stderr, "bench_request_policy: circuit %s did not open\n", argv[2]);
 		return 1;
 	}
 	measure(circuit, argv[3], (unsigned)rate, (unsigned)seconds);

@@ -86,8 +86,7 @@ trace_row_read(struct trace *t, char *line, struct diag *diag)
 	struct tm tm = { 0 };
 
 	if (time == NULL || strptime(time, "%Y-%m-%dT%H:%M:%SZ", &tm) == NULL)
-		return err_set(diag, ERR_SYNTAX, "row %zu has no valid timestamp",
-		    t->n_rows + 1);
+		return err_set(diag, ERR_SYNTAX, "row %zu has no valid timestamp", t->n_rows + 1);
 	row->at_s = timegm(&tm);
 	row->rate = parse_field(&line);
 	row->errors = parse_field(&line);
@@ -129,8 +128,7 @@ trace_measure(struct trace *t, struct arena *arena)
 }
 
 static enum err
-trace_read(struct arena *arena, const char *path, struct trace *ret,
-    struct diag *diag)
+trace_read(struct arena *arena, const char *path, struct trace *ret, struct diag *diag)
 {
 	struct trace t = { .name = str_from_c(path) };
 	struct buf text = { 0 };
@@ -146,8 +144,8 @@ trace_read(struct arena *arena, const char *path, struct trace *ret,
 	t.rows = arena_array(arena, ROWS_MAX, sizeof(*t.rows));
 	rest = e == OK ? arena_strdup(arena, buf_cstr(&text)) : NULL;
 	IGNORE_RESULT(strsep(&rest, "\n")); /* Skips the header line. */
-	while (e == OK && (line = strsep(&rest, "\n")) != NULL &&
-	    *line != '\0' && t.n_rows < ROWS_MAX)
+	while (e == OK && (line = strsep(&rest, "\n")) != NULL && *line != '\0' &&
+	    t.n_rows < ROWS_MAX)
 		e = trace_row_read(&t, line, diag);
 	buf_fini(&text);
 	if (e == OK && t.n_rows < 2)
@@ -179,8 +177,7 @@ workload_tick(struct workload *p, int64_t now)
 	while (p->n_starting > 0 && p->starting[0].ready_s <= now) {
 		p->ready += p->starting[0].n;
 		p->n_starting--;
-		memmove(p->starting, p->starting + 1,
-		    p->n_starting * sizeof(*p->starting));
+		memmove(p->starting, p->starting + 1, p->n_starting * sizeof(*p->starting));
 	}
 }
 
@@ -200,8 +197,7 @@ workload_shrink(struct workload *p, unsigned n)
 }
 
 static void
-workload_scale(struct workload *p, int64_t now, unsigned replicas,
-    const struct trace_row *row)
+workload_scale(struct workload *p, int64_t now, unsigned replicas, const struct trace_row *row)
 {
 	int direction = replicas > p->replicas ? 1 : -1;
 
@@ -222,8 +218,7 @@ workload_scale(struct workload *p, int64_t now, unsigned replicas,
 }
 
 static void
-workload_serve(struct workload *p, const struct trace *t,
-    const struct trace_row *row)
+workload_serve(struct workload *p, const struct trace *t, const struct trace_row *row)
 {
 	if (row == NULL)
 		return;
@@ -244,10 +239,10 @@ workload_from_trace(const struct trace *t)
 static void
 workload_print(const struct workload *p, const struct trace *t, const char *scaler)
 {
-	printf(STR_FMT " %s events %llu reversals %llu short_min %.2f "
-	    "replica_hours %.2f outage_ins %llu\n", STR_ARG(t->name), scaler,
-	    (unsigned long long)p->events, (unsigned long long)p->reversals,
-	    (double)p->short_s / 60, (double)p->replica_s / 3600,
+	printf(STR_FMT
+	    " %s events %llu reversals %llu short_min %.2f replica_hours %.2f outage_ins %llu\n",
+	    STR_ARG(t->name), scaler, (unsigned long long)p->events,
+	    (unsigned long long)p->reversals, (double)p->short_s / 60, (double)p->replica_s / 3600,
 	    (unsigned long long)p->outage_ins);
 }
 
@@ -284,8 +279,9 @@ hpa_run(const struct trace *t, int64_t scale_down_stabilization_s, const char *n
 	for (now = 0; now < (int64_t)t->n_seconds; now++) {
 		workload_tick(&workload, now);
 		if (now > 0 && now % SIM_HPA_S == 0 && mean_rate(t, now, &rate))
-			workload_scale(&workload, now, sim_hpa_decide(hpa, now,
-			    workload.replicas, rate, t->capacity * UTILIZATION),
+			workload_scale(&workload, now,
+			    sim_hpa_decide(hpa, now, workload.replicas, rate,
+				t->capacity * UTILIZATION),
 			    t->seconds[now]);
 		workload_serve(&workload, t, t->seconds[now]);
 	}
@@ -309,10 +305,12 @@ struct replay {
 static void
 report_second(struct replay *r, int64_t second, const struct trace_row *row)
 {
-	struct metric_bucket bucket = { .key = str_from_c(r->key),
-		.start_s = BEGIN_S + second };
-	struct metric_report report = { .agent = STR("agent"), .epoch = 1,
-		.seq = ++r->seq, .buckets = &bucket, .n_buckets = 1 };
+	struct metric_bucket bucket = { .key = str_from_c(r->key), .start_s = BEGIN_S + second };
+	struct metric_report report = { .agent = STR("agent"),
+		.epoch = 1,
+		.seq = ++r->seq,
+		.buckets = &bucket,
+		.n_buckets = 1 };
 	struct hist_pair latency;
 
 	if (row == NULL || row->rate < 0)
@@ -321,11 +319,9 @@ report_second(struct replay *r, int64_t second, const struct trace_row *row)
 	bucket.sums.requests = (uint64_t)r->pending;
 	r->pending -= (double)bucket.sums.requests;
 	if (row->errors > 0)
-		bucket.sums.errors = (uint64_t)((double)bucket.sums.requests *
-		    row->errors);
+		bucket.sums.errors = (uint64_t)((double)bucket.sums.requests * row->errors);
 	if (row->p99_ms > 0 && bucket.sums.requests > 0) {
-		latency = (struct hist_pair){
-			(uint16_t)hist_index(row->p99_ms * 1000),
+		latency = (struct hist_pair){ (uint16_t)hist_index(row->p99_ms * 1000),
 			(uint32_t)bucket.sums.requests };
 		bucket.latency = &latency;
 		bucket.n_latency = 1;
@@ -348,19 +344,16 @@ static void
 record_decision(struct replay *r, struct value before, const struct pipeline_observed *observed,
     const struct pipeline_result *result)
 {
-	struct history_record record = {
-		.number = history_stats.chapter.records + 1,
+	struct history_record record = { .number = history_stats.chapter.records + 1,
 		.time_ns = r->tick.tick_ns,
 		.key = str_from_c(r->key),
-		.blobs = { STR(""), STR("") }
-	};
+		.blobs = { STR(""), STR("") } };
 	struct buf body = { 0 };
 	struct value tape;
 
 	if (!history_stats.on || !value_defined(result->row) || result->memory_only)
 		return;
-	tape = pipeline_record(&r->tick, r->fleet, ROW_TARGET, before, observed,
-	    r->arena);
+	tape = pipeline_record(&r->tick, r->fleet, ROW_TARGET, before, observed, r->arena);
 	value_to_msgpack(tape, &body);
 	history_stats.tapes += body.len;
 	buf_clear(&body);
@@ -387,11 +380,11 @@ history_stats_print(void)
 	segment_compress(&history_stats.chapter, &loaded, &packed);
 	bytes = (double)packed.len / n;
 	per_day = n / (double)history_stats.seconds * 86400;
-	printf("history size decisions %.0f per_target_day %.0f bytes %.0f "
-	       "uncompressed %.0f inputs %.0f days_in_1_gib %.1f\n",
+	printf(
+	    "history size decisions %.0f per_target_day %.0f bytes %.0f uncompressed %.0f inputs "
+	    "%.0f days_in_1_gib %.1f\n",
 	    n, per_day, bytes, (double)history_stats.records.len / n,
-	    (double)history_stats.tapes / n,
-	    (double)(1 << 30) / (1000 * per_day * bytes));
+	    (double)history_stats.tapes / n, (double)(1 << 30) / (1000 * per_day * bytes));
 	loaded_fini(&loaded);
 	buf_fini(&file);
 	buf_fini(&packed);
@@ -410,8 +403,7 @@ decide(struct replay *r, struct workload *workload, int64_t now, struct diag *di
 	arena_reset(r->arena);
 	r->tick.tick_ns = (BEGIN_S + now) * NS_PER_S;
 	driver_tick(&r->driver, &r->tick, &observed, r->arena, &result);
-	if (result.failure == PIPELINE_ERROR ||
-	    result.failure == PIPELINE_UNUSABLE ||
+	if (result.failure == PIPELINE_ERROR || result.failure == PIPELINE_UNUSABLE ||
 	    result.failure == PIPELINE_BAD_SPEC)
 		return err_set(diag, ERR_EVAL, "%s", result.text);
 	record_decision(r, before, &observed, &result);
@@ -420,25 +412,26 @@ decide(struct replay *r, struct workload *workload, int64_t now, struct diag *di
 }
 
 static enum err
-regent_run(const struct trace *t, const struct pipeline_policy *policy,
-    const char *name, const char *spec, struct diag *diag)
+regent_run(const struct trace *t, const struct pipeline_policy *policy, const char *name,
+    const char *spec, struct diag *diag)
 {
 	struct workload workload = workload_from_trace(t);
-	struct replay r = { .trace = t, .fleet = window_store_new(),
-		.spec_arena = arena_new(), .arena = arena_new() };
+	struct replay r = { .trace = t,
+		.fleet = window_store_new(),
+		.spec_arena = arena_new(),
+		.arena = arena_new() };
 	struct value parsed = VALUE_UNDEF;
 	int64_t now;
 	enum err e;
 
-	r.key = arena_printf(r.arena, "eu/traces/deployment/" STR_FMT,
-	    STR_ARG(t->name));
+	r.key = arena_printf(r.arena, "eu/traces/deployment/" STR_FMT, STR_ARG(t->name));
 	r.key = mem_memdup0(r.key, strlen(r.key));
 	r.tick = pipeline_tick_init(r.fleet, 0, TICK_S * NS_PER_S,
-	    &(struct pipeline_active){ .policy = policy, .version = 1,
-	    .activation = 1 });
-	e = value_from_json(r.spec_arena, str_from_c(arena_printf(r.spec_arena,
-	    "{\"min\": 1, \"max\": %d%s}", MAX_REPLICAS, spec)), &json_limits_default, &parsed,
-	    diag);
+	    &(struct pipeline_active){ .policy = policy, .version = 1, .activation = 1 });
+	e = value_from_json(r.spec_arena,
+	    str_from_c(arena_printf(r.spec_arena, "{\"min\": 1, \"max\": %d%s}", MAX_REPLICAS,
+		spec)),
+	    &json_limits_default, &parsed, diag);
 	driver_init(&r.driver, ROW_TARGET, str_from_c(r.key), parsed, workload.replicas);
 	for (now = 0; e == OK && now < (int64_t)t->n_seconds; now++) {
 		workload_tick(&workload, now);
@@ -459,8 +452,8 @@ regent_run(const struct trace *t, const struct pipeline_policy *policy,
 
 /* Reads the bundle's data and adds each trace's target rate per replica. */
 static enum err
-data_read(struct arena *arena, const char *path, const struct trace *traces,
-    size_t n, struct value *ret, struct diag *diag)
+data_read(struct arena *arena, const char *path, const struct trace *traces, size_t n,
+    struct value *ret, struct diag *diag)
 {
 	struct value tracked, data;
 	struct buf text = { 0 };
@@ -468,32 +461,27 @@ data_read(struct arena *arena, const char *path, const struct trace *traces,
 	enum err e = file_read(path, 1 << 20, &text, diag);
 
 	if (e == OK)
-		e = value_from_json(arena, str_from_c(arena_strdup(arena,
-		    buf_cstr(&text))), &json_limits_default, &data, diag);
+		e = value_from_json(arena, str_from_c(arena_strdup(arena, buf_cstr(&text))),
+		    &json_limits_default, &data, diag);
 	buf_fini(&text);
-	if (e != OK || data.tag != VALUE_OBJECT ||
-	    value_object_get_c(data, "tracked") == NULL)
-		return e != OK ? e : err_set(diag, ERR_INVAL,
-		    "%s: missing key \"tracked\"", path);
+	if (e != OK || data.tag != VALUE_OBJECT || value_object_get_c(data, "tracked") == NULL)
+		return e != OK ? e : err_set(diag, ERR_INVAL, "%s: missing key \"tracked\"", path);
 	tracked = *value_object_get_c(data, "tracked");
 	for (i = 0; i < n; i++) {
 		struct value_pair pair = { value_string_c("request_rate"),
-			metric_round(arena,
-			    traces[i].capacity * UTILIZATION) };
+			metric_round(arena, traces[i].capacity * UTILIZATION) };
 		struct value_pair *stored = arena_array(arena, 1, sizeof(pair));
 
 		*stored = pair;
-		tracked = value_object_with(arena, tracked,
-		    value_string(traces[i].name), value_object_from(stored, 1));
+		tracked = value_object_with(arena, tracked, value_string(traces[i].name),
+		    value_object_from(stored, 1));
 	}
-	*ret = value_object_with(arena, data, value_string_c("tracked"),
-	    tracked);
+	*ret = value_object_with(arena, data, value_string_c("tracked"), tracked);
 	return OK;
 }
 
 static enum err
-run(struct arena *arena, char **argv, const struct trace *traces, size_t n,
-    struct diag *diag)
+run(struct arena *arena, char **argv, const struct trace *traces, size_t n, struct diag *diag)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_policy *policy = NULL;
@@ -535,8 +523,9 @@ main(int argc, char **argv)
 	size_t n = argc > 3 ? (size_t)argc - 3 : 0, i;
 	struct trace *traces = arena_array(arena, n + 1, sizeof(*traces));
 	struct diag diag = { 0 };
-	enum err e = n > 0 ? OK : err_set(&diag, ERR_INVAL, "usage: "
-	    "bench_trace_replay POLICIES DATA.json TRACE.csv...");
+	enum err e = n > 0 ?
+	    OK :
+	    err_set(&diag, ERR_INVAL, "usage: bench_trace_replay POLICIES DATA.json TRACE.csv...");
 
 	for (i = 0; e == OK && i < n; i++)
 		e = trace_read(arena, argv[3 + i], &traces[i], &diag);

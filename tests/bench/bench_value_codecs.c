@@ -14,13 +14,12 @@
 
 enum { ROUNDS = 100000, TEXT_ROUNDS = 20, FILE_MAX = 64 << 20 };
 
-static const char document[] =
-    "{\"target\":{\"region\":\"eu-west\",\"namespace\":\"shop\","
-    "\"kind\":\"deployment\",\"name\":\"checkout\"},\"metrics\":{"
-    "\"rps\":1234.5,\"p99_ms\":231,\"errors\":0.013,\"cpu\":0.71,"
-    "\"history\":[1,2,3,4,5,6,7,8,9,10]},\"replicas\":{\"current\":7,"
-    "\"min\":2,\"max\":40},\"labels\":{\"team\":\"payments\","
-    "\"tier\":\"frontend\"},\"paused\":false}";
+static const char document[] = "{\"target\":{\"region\":\"eu-west\",\"namespace\":\"shop\","
+			       "\"kind\":\"deployment\",\"name\":\"checkout\"},\"metrics\":{"
+			       "\"rps\":1234.5,\"p99_ms\":231,\"errors\":0.013,\"cpu\":0.71,"
+			       "\"history\":[1,2,3,4,5,6,7,8,9,10]},\"replicas\":{\"current\":7,"
+			       "\"min\":2,\"max\":40},\"labels\":{\"team\":\"payments\","
+			       "\"tier\":\"frontend\"},\"paused\":false}";
 
 enum operation { READ_JSON, WRITE_JSON, READ_MSGPACK, WRITE_MSGPACK, ADD, DIVIDE };
 static const struct {
@@ -49,11 +48,9 @@ run_once(struct bench *b, enum operation op)
 	buf_clear(&b->out);
 	switch (op) {
 	case READ_JSON:
-		return value_from_json(b->arena, str_from_c(document), NULL, &v,
-		    NULL);
+		return value_from_json(b->arena, str_from_c(document), NULL, &v, NULL);
 	case READ_MSGPACK:
-		return value_from_msgpack(b->arena, buf_str(&b->packed), NULL,
-		    &v, NULL);
+		return value_from_msgpack(b->arena, buf_str(&b->packed), NULL, &v, NULL);
 	case WRITE_JSON:
 		value_to_json(b->document, JSON_COMPACT, &b->out);
 		return OK;
@@ -83,8 +80,7 @@ print_result(const struct bench *b, enum operation op, double ns, bool rows)
 static bool
 prepare(struct bench *b, struct arena *setup_arena)
 {
-	if (value_from_json(setup_arena, str_from_c(document), NULL, &b->document,
-		NULL) != OK ||
+	if (value_from_json(setup_arena, str_from_c(document), NULL, &b->document, NULL) != OK ||
 	    value_number_parse(setup_arena, STR("1.1"), &b->x, NULL) != OK ||
 	    value_number_parse(setup_arena, STR("3.7"), &b->y, NULL) != OK)
 		return false;
@@ -122,8 +118,8 @@ run_pass(struct texts *t, int kind)
 		arena_reset(t->arena);
 		buf_clear(&t->out);
 		if (kind == TEXTS_IN)
-			MUST(value_from_json(t->arena, t->list.items[i], NULL,
-				 &t->values[i], NULL) == OK);
+			MUST(value_from_json(t->arena, t->list.items[i], NULL, &t->values[i],
+				 NULL) == OK);
 		else if (kind == TEXTS_OUT)
 			value_to_json(t->values[i], JSON_COMPACT, &t->out);
 		else
@@ -153,11 +149,10 @@ measure_texts(const char *file)
 
 		for (int i = 0; i < TEXT_ROUNDS; i++)
 			best = MIN(best, run_pass(&t, kind));
-		printf("%s %.0f MB/s\n", kinds[kind],
-		    (double)text.len * 1000 / (double)best);
+		printf("%s %.0f MB/s\n", kinds[kind], (double)text.len * 1000 / (double)best);
 		for (size_t i = 0; kind == TEXTS_IN && i < t.list.n; i++)
-			MUST(value_from_json(t.setup_arena, t.list.items[i], NULL,
-				 &t.values[i], NULL) == OK);
+			MUST(value_from_json(t.setup_arena, t.list.items[i], NULL, &t.values[i],
+				 NULL) == OK);
 	}
 	vec_fini(&t.list);
 	buf_fini(&t.out);
@@ -185,8 +180,8 @@ main(int argc, char **argv)
 
 		for (int i = 0; i < ROUNDS && ok; i++)
 			ok = run_once(&b, (enum operation)op) == OK;
-		print_result(&b, (enum operation)op,
-		    (double)(clock_mono_ns() - begin) / ROUNDS, rows);
+		print_result(&b, (enum operation)op, (double)(clock_mono_ns() - begin) / ROUNDS,
+		    rows);
 	}
 	buf_fini(&b.packed);
 	buf_fini(&b.out);

@@ -146,7 +146,6 @@ calibrate_round_trip(struct calibrate_echo *echo)
 {
 	char byte = 1;
 
-	if (write(echo->fds[0], &byte, 1) != 1 ||
-	    read(echo->fds[0], &byte, 1) != 1)
+	if (write(echo->fds[0], &byte, 1) != 1 || read(echo->fds[0], &byte, 1) != 1)
 		abort();
 }

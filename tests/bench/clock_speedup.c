@@ -54,8 +54,7 @@ speedup_init(void)
 		close(fd);
 	}
 	if (setting == NULL ||
-	    sscanf(setting, "%" SCNd64 "%" SCNd64 "%" SCNd64, &speed, &since_ns,
-		&wall_ns) != 3 ||
+	    sscanf(setting, "%" SCNd64 "%" SCNd64 "%" SCNd64, &speed, &since_ns, &wall_ns) != 3 ||
 	    speed < 1) {
 		fputs("CLOCK_SPEEDUP must be set to SPEED SINCE WALL\n", stderr);
 		abort();
@@ -83,8 +82,7 @@ is_wall(clockid_t id)
 static bool
 is_monotonic(clockid_t id)
 {
-	return id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE ||
-	    id == CLOCK_BOOTTIME;
+	return id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE || id == CLOCK_BOOTTIME;
 }
 
 /* Clocks */
@@ -157,8 +155,8 @@ epoll_wait(int fd, struct epoll_event *events, int n, int ms)
 }
 
 int
-pthread_cond_timedwait(pthread_cond_t *restrict cond,
-    pthread_mutex_t *restrict mutex, const struct timespec *restrict when)
+pthread_cond_timedwait(pthread_cond_t *restrict cond, pthread_mutex_t *restrict mutex,
+    const struct timespec *restrict when)
 {
 	struct timespec until = real_deadline(when);
 
@@ -176,8 +174,7 @@ pthread_timedjoin_np(pthread_t thread, void **ret, const struct timespec *when)
 /* Supports only one-shot timers with an absolute monotonic time, which is all
  * that Regent uses. */
 int
-timerfd_settime(int fd, int flags, const struct itimerspec *when,
-    struct itimerspec *ret_old)
+timerfd_settime(int fd, int flags, const struct itimerspec *when, struct itimerspec *ret_old)
 {
 	struct itimerspec scaled = *when;
 	REAL(timerfd_settime);

@@ -20,8 +20,7 @@ enum {
 	AGENTS = 10,
 	REPORTERS = 2, /* agents that report each target */
 	DAY_MINUTES = 24 * 60,
-	FILE_S = 6 *
-	    3600, /* span of one block file */
+	FILE_S = 6 * 3600, /* span of one block file */
 	CHANGE_MINUTES = 10,
 	COMPRESS_MINUTES = 30, /* interval of history compression */
 	INPUT_BYTES = 800, /* size of a decision's recorded inputs */
@@ -41,8 +40,7 @@ struct generator {
 static unsigned
 rate_at(size_t target, int64_t minute)
 {
-	unsigned of_day = (unsigned)((minute + (int64_t)target * 7) %
-	    DAY_MINUTES);
+	unsigned of_day = (unsigned)((minute + (int64_t)target * 7) % DAY_MINUTES);
 	unsigned high = MIN(of_day, DAY_MINUTES - of_day);
 
 	return 20 + (unsigned)(target % 50) + high / 4;
@@ -61,12 +59,9 @@ static void
 report(struct generator *gen, size_t agent, int64_t minute)
 {
 	struct metric_bucket *buckets = mem_calloc(gen->n, sizeof(*buckets));
-	static const struct hist_pair latency[] = { { 300, 40 }, { 310, 15 },
-		{ 330, 5 } };
+	static const struct hist_pair latency[] = { { 300, 40 }, { 310, 15 }, { 330, 5 } };
 	char name[32];
-	struct metric_report report = {
-		.epoch = 1, .seq = ++gen->seq, .buckets = buckets
-	};
+	struct metric_report report = { .epoch = 1, .seq = ++gen->seq, .buckets = buckets };
 	int64_t start_s = minute * BLOCK_MINUTE_S + BLOCK_MINUTE_S - 5;
 
 	IGNORE_RESULT(snprintf(name, sizeof(name), "node-%zu", agent));
@@ -91,8 +86,7 @@ report(struct generator *gen, size_t agent, int64_t minute)
 static enum err
 add_block(struct generator *gen, int64_t minute, struct diag *diag)
 {
-	const struct block_span span = { minute * BLOCK_MINUTE_S, BLOCK_MINUTE_S,
-		BLOCK_MINUTE_S };
+	const struct block_span span = { minute * BLOCK_MINUTE_S, BLOCK_MINUTE_S, BLOCK_MINUTE_S };
 	struct buf records = { 0 };
 	char path[4096];
 	enum err e = OK;
@@ -101,8 +95,8 @@ add_block(struct generator *gen, int64_t minute, struct diag *diag)
 	for (size_t i = 0; i < AGENTS; i++)
 		report(gen, i, minute);
 	IGNORE_RESULT(window_store_write_block(gen->fleet, &span, false, &records));
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/slots/%d-%lld", gen->dir,
-	    BLOCK_MINUTE_S, (long long)(span.start_s - span.start_s % FILE_S)));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/slots/%d-%lld", gen->dir, BLOCK_MINUTE_S,
+	    (long long)(span.start_s - span.start_s % FILE_S)));
 	fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
 		e = err_errno(diag, path);
@@ -117,8 +111,8 @@ add_block(struct generator *gen, int64_t minute, struct diag *diag)
 /* History */
 
 static void
-add_record(struct generator *gen, enum history_kind kind, const char *key,
-    int64_t time_ns, struct value row)
+add_record(struct generator *gen, enum history_kind kind, const char *key, int64_t time_ns,
+    struct value row)
 {
 	struct buf body = { 0 };
 
@@ -146,16 +140,14 @@ random_input(struct generator *gen, struct arena *arena)
 }
 
 static void
-add_decision(struct generator *gen, struct arena *arena, size_t target,
-    int64_t minute)
+add_decision(struct generator *gen, struct arena *arena, size_t target, int64_t minute)
 {
 	int64_t tick_ns = minute * BLOCK_MINUTE_S * NS_PER_S;
 	unsigned desired = desired_at(target, minute);
 	struct value key = value_string_c(gen->keys[target]);
-	struct value decision = ROW_WRITE(arena, decision, .key = key,
-	    .tick = value_int(tick_ns), .time = value_int(tick_ns),
-	    .desired = value_int(desired), .proposed = value_int(desired),
-	    .before = value_int(desired_at(target, minute - 1)),
+	struct value decision = ROW_WRITE(arena, decision, .key = key, .tick = value_int(tick_ns),
+	    .time = value_int(tick_ns), .desired = value_int(desired),
+	    .proposed = value_int(desired), .before = value_int(desired_at(target, minute - 1)),
 	    .reason = value_string_c("request rate"));
 
 	add_record(gen, HISTORY_DECISION, gen->keys[target], tick_ns,
@@ -178,19 +170,15 @@ add_checkpoint(struct generator *gen, struct arena *arena, int64_t minute)
 		struct value both[] = { value_int(replicas), value_int(replicas) };
 
 		if (is_full || replicas != desired_at(i, minute - 2))
-			pairs[n++] = (struct value_pair){
-				value_string_c(gen->keys[i]),
-				value_array(arena_memdup(arena, both,
-						sizeof(both)),
-				    ARRAY_LEN(both))
-			};
+			pairs[n++] = (struct value_pair){ value_string_c(gen->keys[i]),
+				value_array(arena_memdup(arena, both, sizeof(both)),
+				    ARRAY_LEN(both)) };
 	}
 	if (n != 0)
 		add_record(gen, HISTORY_CHECKPOINT, "eu/*", tick_ns,
 		    ROW_WRITE(arena, checkpoint, .region = value_string_c("eu"),
 			.tick = value_int(tick_ns), .version = value_int(1),
-			.full = value_bool(is_full),
-			.observed = value_object_from(pairs, n)));
+			.full = value_bool(is_full), .observed = value_object_from(pairs, n)));
 }
 
 static enum err
@@ -206,8 +194,7 @@ add_history(struct generator *gen, int64_t minute, struct diag *diag)
 	arena_free(arena);
 	e = history_write(gen->history, diag);
 	if (e == OK && minute % COMPRESS_MINUTES == 0)
-		e = history_compact(gen->history,
-		    minute * BLOCK_MINUTE_S * NS_PER_S, diag);
+		e = history_compact(gen->history, minute * BLOCK_MINUTE_S * NS_PER_S, diag);
 	return e;
 }
 
@@ -230,8 +217,7 @@ generate(struct generator *gen, int64_t minutes, struct diag *diag)
 		e = file_remove_tree(path, diag);
 	if (e == OK)
 		e = history_open(path, &options, &gen->history, diag);
-	for (int64_t minute = end - minutes; e == OK && minute < end;
-	     minute++) {
+	for (int64_t minute = end - minutes; e == OK && minute < end; minute++) {
 		e = add_block(gen, minute, diag);
 		if (e == OK)
 			e = add_history(gen, minute, diag);
@@ -256,8 +242,8 @@ main(int argc, char **argv)
 	gen.fleet = window_store_new();
 	gen.keys = mem_calloc(gen.n, sizeof(*gen.keys));
 	for (size_t i = 0; i < gen.n; i++)
-		IGNORE_RESULT(snprintf(gen.keys[i], sizeof(gen.keys[i]),
-		    "eu/past/deployment/t-%zu", i));
+		IGNORE_RESULT(snprintf(gen.keys[i], sizeof(gen.keys[i]), "eu/past/deployment/t-%zu",
+		    i));
 	rng_seed(&gen.rng, 1);
 	e = generate(&gen, (int64_t)(days * DAY_MINUTES), &diag);
 	if (e != OK)

@@ -58,9 +58,7 @@ connect_all(struct bench *b, const char *port)
 		int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 		b->fds[i] = (struct pollfd){ .fd = fd, .events = POLLIN };
-		if (fd < 0 ||
-		    connect(fd, (struct sockaddr *)&address, sizeof(address)) !=
-			0)
+		if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0)
 			return bench_fail("cannot connect", strerror(errno));
 		setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	}
@@ -73,28 +71,25 @@ response_is_complete(const struct conn *conn)
 {
 	static const char name[] = "\r\ncontent-length:";
 	const char *body = strstr(conn->response, "\r\n\r\n");
-	const char *length = body == NULL ? NULL :
-					    strcasestr(conn->response, name);
+	const char *length = body == NULL ? NULL : strcasestr(conn->response, name);
 
 	return length != NULL && length < body &&
-	    conn->len >= (size_t)(body + 4 - conn->response) +
-		strtoul(length + strlen(name), NULL, 10);
+	    conn->len >=
+	    (size_t)(body + 4 - conn->response) + strtoul(length + strlen(name), NULL, 10);
 }
 
 static bool
 read_response(struct bench *b, size_t i)
 {
 	struct conn *conn = &b->conns[i];
-	ssize_t n = read(b->fds[i].fd, conn->response + conn->len,
-	    RESPONSE_MAX - conn->len);
+	ssize_t n = read(b->fds[i].fd, conn->response + conn->len, RESPONSE_MAX - conn->len);
 
 	if (n <= 0)
 		return bench_fail("server", "connection closed");
 	conn->len += (size_t)n;
 	conn->response[conn->len] = '\0';
 	if (!response_is_complete(conn))
-		return conn->len < RESPONSE_MAX ||
-		    bench_fail("response", "too large");
+		return conn->len < RESPONSE_MAX || bench_fail("response", "too large");
 	if (strncmp(conn->response, "HTTP/1.1 200", 12) != 0)
 		return bench_fail("unexpected response", conn->response);
 	vec_push(&b->latencies, clock_mono_ns() - conn->scheduled_ns);
@@ -118,8 +113,7 @@ send_requests(struct bench *b)
 		b->conns[i].scheduled_ns = b->interval_ns == 0 ? now : b->next_ns;
 		b->next_ns += b->interval_ns;
 		b->waiting++;
-		if (file_write_all(b->fds[i].fd, b->request.data,
-			b->request.len, NULL) != OK)
+		if (file_write_all(b->fds[i].fd, b->request.data, b->request.len, NULL) != OK)
 			return bench_fail("server", "connection closed");
 	}
 	return true;
@@ -205,8 +199,8 @@ main(int argc, char **argv)
 
 	if (conns < 1 || conns > CONNS_MAX || seconds < 1) {
 		fprintf(stderr,
-		    "usage: http_load_generator PORT[,PORT...] PATH CONNECTIONS RATE "
-		    "SECONDS [BODY]\n");
+		    "usage: http_load_generator PORT[,PORT...] PATH CONNECTIONS RATE SECONDS "
+		    "[BODY]\n");
 		return 2;
 	}
 	for (char *port = strtok(argv[1], ","); ok && port != NULL && n < PORTS_MAX;

@@ -11,13 +11,12 @@
 
 enum { ROUNDS = 100, RULES = 1000, EXPRS = 2000, FILE_MAX = 1 << 20 };
 
-static const char input[] =
-    "{\"service\":\"checkout\",\"cluster\":\"prod-eu1\",\"tier\":\"gold\","
-    "\"cpu\":0.41,\"cpu_target\":0.62,\"queue\":17,\"err_rate\":0.03,"
-    "\"requests\":41,\"state\":\"open\",\"opened_at\":1719403550000000000,"
-    "\"now\":1719403600000000000,\"cur\":12,\"min\":3,\"max\":60,"
-    "\"labels\":{\"team\":\"pay\",\"zone\":\"b\"},"
-    "\"items\":[1,2,3,4,5,6,7,8,9,10],\"key\":\"k-517\"}";
+static const char input[] = "{\"service\":\"checkout\",\"cluster\":\"prod-eu1\",\"tier\":\"gold\","
+			    "\"cpu\":0.41,\"cpu_target\":0.62,\"queue\":17,\"err_rate\":0.03,"
+			    "\"requests\":41,\"state\":\"open\",\"opened_at\":1719403550000000000,"
+			    "\"now\":1719403600000000000,\"cur\":12,\"min\":3,\"max\":60,"
+			    "\"labels\":{\"team\":\"pay\",\"zone\":\"b\"},"
+			    "\"items\":[1,2,3,4,5,6,7,8,9,10],\"key\":\"k-517\"}";
 
 struct test_case {
 	const char *name, *rules, *query;
@@ -30,8 +29,7 @@ static const struct test_case cases[] = {
 	{ "nothing", "p := 1", "data.t.p" },
 	{ "loop", "p if { some x in input.items; x > 9 }", "data.t.p" },
 	{ "every", "p if every x in input.items { x < 11 }", "data.t.p" },
-	{ "comprehension", "p := {x: y | some x, y in input.items}",
-	    "data.t.p" },
+	{ "comprehension", "p := {x: y | some x, y in input.items}", "data.t.p" },
 	{ "functions",
 	    "p := f(input.min) + f(input.max)\n"
 	    "f(x) := x * 2 if x < 10\n"
@@ -43,8 +41,7 @@ static const struct test_case cases[] = {
 	    "\tmsg := sprintf(\"%s=%s\", [k, upper(v)])\n"
 	    "}",
 	    "data.t.p" },
-	{ "data", "p if data.teams[input.labels.team].zones[_] == \"b\"",
-	    "data.t.p" },
+	{ "data", "p if data.teams[input.labels.team].zones[_] == \"b\"", "data.t.p" },
 	{ "with",
 	    "p if q with input.tier as \"silver\"\n"
 	    "q if input.tier == \"silver\"",
@@ -74,8 +71,7 @@ run_case(const struct rego_source *source, const struct rego_query *query,
 		struct value v = VALUE_UNDEF;
 
 		arena_reset(arena);
-		if (rego_eval_value(query, eval, arena, &v, &errors) != OK ||
-		    !value_defined(v))
+		if (rego_eval_value(query, eval, arena, &v, &errors) != OK || !value_defined(v))
 			abort();
 	}
 }
@@ -122,10 +118,9 @@ main(int argc, char **argv)
 	struct buf module = { 0 };
 
 	if (argc != 2 ||
-	    value_from_json(setup_arena, str_from_c(input), &json_limits_default,
-		&eval.input, NULL) != OK ||
-	    value_from_json(setup_arena,
-		STR("{\"teams\":{\"pay\":{\"zones\":[\"a\",\"b\"]}}}"),
+	    value_from_json(setup_arena, str_from_c(input), &json_limits_default, &eval.input,
+		NULL) != OK ||
+	    value_from_json(setup_arena, STR("{\"teams\":{\"pay\":{\"zones\":[\"a\",\"b\"]}}}"),
 		&json_limits_default, &eval.data, NULL) != OK)
 		return 2;
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -137,8 +132,7 @@ main(int argc, char **argv)
 		source.text = buf_str(&module);
 		source.version = REGO_V1;
 		if (rego_compile(&source, 1, NULL, &policy, &errors) != OK ||
-		    rego_prepare(policy, str_from_c(cases[i].query), NULL,
-			&query, &errors) != OK)
+		    rego_prepare(policy, str_from_c(cases[i].query), NULL, &query, &errors) != OK)
 			abort();
 		run_case(NULL, query, &eval, arena);
 		printf("%s %d\n", cases[i].name, ROUNDS);

@@ -114,14 +114,10 @@ is_in_memory(int fd)
 	}
 INTERCEPT(int, fsync, (int fd), (fd))
 INTERCEPT(int, fdatasync, (int fd), (fd))
-INTERCEPT(ssize_t, pwrite, (int fd, const void *p, size_t n, off_t at),
-    (fd, p, n, at))
-INTERCEPT(ssize_t, pwrite64, (int fd, const void *p, size_t n, off64_t at),
-    (fd, p, n, at))
-INTERCEPT(ssize_t, pwritev, (int fd, const struct iovec *v, int n, off_t at),
-    (fd, v, n, at))
-INTERCEPT(ssize_t, pwritev64, (int fd, const struct iovec *v, int n, off64_t at),
-    (fd, v, n, at))
+INTERCEPT(ssize_t, pwrite, (int fd, const void *p, size_t n, off_t at), (fd, p, n, at))
+INTERCEPT(ssize_t, pwrite64, (int fd, const void *p, size_t n, off64_t at), (fd, p, n, at))
+INTERCEPT(ssize_t, pwritev, (int fd, const struct iovec *v, int n, off_t at), (fd, v, n, at))
+INTERCEPT(ssize_t, pwritev64, (int fd, const struct iovec *v, int n, off64_t at), (fd, v, n, at))
 
 /* Linux AIO, as the Raft log uses it. */
 

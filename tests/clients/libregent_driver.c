@@ -60,7 +60,7 @@ receive(int fd, int64_t deadline_ns, struct buf *response)
 		n = read(fd, chunk, sizeof(chunk));
 		if (n <= 0)
 			return response->len > strlen("HTTP/1.1 200") ? REGENT_RESULT_OK :
-			    REGENT_RESULT_ERROR;
+									REGENT_RESULT_ERROR;
 		buf_add(response, chunk, (size_t)n);
 	}
 }
@@ -73,8 +73,8 @@ classify(struct exchange *x, const char *response, struct regent_attempt *attemp
 	const char *retry_after = strcasestr(response, "\nretry-after:");
 	int status = (int)strtol(response + strlen("HTTP/1.1 "), NULL, 10);
 
-	if (body == NULL || (length != NULL &&
-	    strlen(body + 4) < strtoul(strchr(length, ':') + 1, NULL, 10)))
+	if (body == NULL ||
+	    (length != NULL && strlen(body + 4) < strtoul(strchr(length, ':') + 1, NULL, 10)))
 		return REGENT_RESULT_ERROR;
 	if (x->batch->is_function && status >= 400)
 		return REGENT_RESULT_ERROR;
@@ -82,8 +82,8 @@ classify(struct exchange *x, const char *response, struct regent_attempt *attemp
 	if (status == x->batch->failure_status)
 		return REGENT_RESULT_ERROR;
 	if (retry_after != NULL)
-		attempt->retry_after_ms =
-		    (uint32_t)strtol(strchr(retry_after, ':') + 1, NULL, 10) * 1000;
+		attempt->retry_after_ms = (uint32_t)strtol(strchr(retry_after, ':') + 1, NULL, 10) *
+		    1000;
 	if (status == 429 || (status >= 500 && retry_after != NULL))
 		return REGENT_RESULT_OVERLOAD;
 	if (status >= 502 && status <= 504)
@@ -95,9 +95,11 @@ static enum regent_result
 send_request(void *arg, struct regent_attempt *attempt)
 {
 	struct exchange *x = arg;
-	uint16_t port = attempt->instance == NULL ? x->batch->port :
+	uint16_t port = attempt->instance == NULL ?
+	    x->batch->port :
 	    (uint16_t)strtol(strchr(attempt->instance, ':') + 1, NULL, 10);
-	const struct sockaddr_in to = { .sin_family = AF_INET, .sin_port = htons(port),
+	const struct sockaddr_in to = { .sin_family = AF_INET,
+		.sin_port = htons(port),
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
 	enum regent_result result = REGENT_RESULT_CONNECT_FAILURE;
@@ -134,8 +136,10 @@ make_calls(void *arg)
 	struct batch *batch = arg;
 
 	for (size_t i; (i = atomic_fetch_add(&batch->next, 1)) < batch->count;) {
-		struct exchange x = { .batch = batch, .cancel_ns = batch->cancel_ms == 0 ?
-		    INT64_MAX : clock_mono_ns() + batch->cancel_ms * NS_PER_MS };
+		struct exchange x = { .batch = batch,
+			.cancel_ns = batch->cancel_ms == 0 ?
+			    INT64_MAX :
+			    clock_mono_ns() + batch->cancel_ms * NS_PER_MS };
 		struct regent_call_options options = batch->options;
 		struct regent_circuit_decision decision;
 		enum regent_result result;
@@ -144,12 +148,14 @@ make_calls(void *arg)
 			options.deadline_ns = clock_mono_ns() + batch->deadline_ms * NS_PER_MS;
 		result = regent_circuit_call(batch->circuit, &options,
 		    batch->is_nested ? send_nested : send_request, &x, &decision);
-		batch->results[i] = x.status != 0 ? value_int(x.status) : value_string_c(
-		    result == REGENT_RESULT_CANCELED ? "canceled" :
-		    batch->has_fallback ? "fallback" :
-		    result == REGENT_RESULT_OPEN ? "open" :
-		    result == REGENT_RESULT_LIMIT ? "limit" :
-		    result == REGENT_RESULT_TIMEOUT ? "timeout" : "error");
+		batch->results[i] = x.status != 0 ?
+		    value_int(x.status) :
+		    value_string_c(result == REGENT_RESULT_CANCELED ? "canceled" :
+			    batch->has_fallback			    ? "fallback" :
+			    result == REGENT_RESULT_OPEN	    ? "open" :
+			    result == REGENT_RESULT_LIMIT	    ? "limit" :
+			    result == REGENT_RESULT_TIMEOUT	    ? "timeout" :
+								      "error");
 	}
 	return NULL;
 }
@@ -198,7 +204,8 @@ get_circuit(struct value command)
 		return watched;
 	watched = mem_zalloc(sizeof(*watched));
 	MUST((is_local ? regent_circuit_open_local(local_clock, NULL, &watched->circuit) :
-	    regent_circuit_open(getenv("REGENT_CIRCUIT_DIR"), name, &watched->circuit)) == 0);
+			 regent_circuit_open(getenv("REGENT_CIRCUIT_DIR"), name,
+			     &watched->circuit)) == 0);
 	regent_circuit_on_state_change(watched->circuit, on_state_change, &watched->events);
 	IGNORE_RESULT(map_put(&circuits, key, watched));
 	return watched;
@@ -212,7 +219,8 @@ read_options(struct value command)
 	struct value list = wire_get(command, "instances");
 	const char **instances = arena_array(arena, list.len, sizeof(*instances));
 	struct regent_call_options options = { .caller = get_text(command, "key", ""),
-		.instances = instances, .n_instances = list.len,
+		.instances = instances,
+		.n_instances = list.len,
 		.defaults.timeout_ms = (uint32_t)wire_u64_or(defaults, "timeout_ms", 0),
 		.defaults.max_concurrency = (uint32_t)wire_u64_or(defaults, "max_concurrency", 0),
 		.defaults.retries = (uint32_t)wire_u64_or(defaults, "retries", 0) };
@@ -226,7 +234,8 @@ read_options(struct value command)
 	else if (!value_eq(retry, value_bool(false)) &&
 	    strcmp(get_text(command, "via", ""), "http") == 0)
 		options.retry = strcmp(method, "POST") == 0 || strcmp(method, "PATCH") == 0 ?
-		    REGENT_RETRY_UNSENT : REGENT_RETRY_SAFE;
+		    REGENT_RETRY_UNSENT :
+		    REGENT_RETRY_SAFE;
 	return options;
 }
 
@@ -236,7 +245,8 @@ run_call(struct value command)
 	const char *method = get_text(command, "method", "GET");
 	struct value metadata = wire_get(command, "metadata");
 	struct batch batch = { .circuit = get_circuit(command)->circuit,
-		.count = get_count(command, "count"), .options = read_options(command),
+		.count = get_count(command, "count"),
+		.options = read_options(command),
 		.is_function = strcmp(get_text(command, "via", ""), "function") == 0,
 		.is_nested = strcmp(get_text(command, "via", ""), "nested") == 0,
 		.has_fallback = value_eq(wire_get(command, "fallback"), value_bool(true)),
@@ -250,9 +260,10 @@ run_call(struct value command)
 
 	batch.port = (uint16_t)strtol(get_text(command, "url", "") + strlen("http://127.0.0.1:"),
 	    &path, 10);
-	batch.request = arena_printf(arena, "%s %s HTTP/1.1\r\nHost: 127.0.0.1:%u\r\n"
-	    "Content-Length: 0\r\nConnection: close\r\n\r\n", method,
-	    path[0] == '\0' ? "/" : path, batch.port);
+	batch.request = arena_printf(arena,
+	    "%s %s HTTP/1.1\r\nHost: 127.0.0.1:%u\r\n"
+	    "Content-Length: 0\r\nConnection: close\r\n\r\n",
+	    method, path[0] == '\0' ? "/" : path, batch.port);
 	batch.results = arena_array(arena, batch.count, sizeof(*batch.results));
 	if (metadata.len != 0) {
 		value_to_json(value_nest(arena, STR("metadata"), metadata), JSON_COMPACT, &json);
@@ -292,8 +303,9 @@ run_state(struct value command)
 	regent_circuit_get_metrics(watched->circuit, &m);
 	regent_circuit_get_status(watched->circuit, &status);
 	printf("{\"state\": \"%s\", \"source\": \"%s\", \"settings\": %s, \"events\": [%s], "
-	    "\"metrics\": {\"in_flight\": %u, \"successes\": %" PRIu64 ", \"failures\": %" PRIu64
-	    ", \"neutral\": %" PRIu64 ", \"retries\": %" PRIu64 ", \"rejected\": %" PRIu64 "}}\n",
+	       "\"metrics\": {\"in_flight\": %u, \"successes\": %" PRIu64 ", \"failures\": %" PRIu64
+	       ", \"neutral\": %" PRIu64 ", \"retries\": %" PRIu64 ", \"rejected\": %" PRIu64
+	       "}}\n",
 	    state_names[m.state], m.from_agent ? "agent" : "local",
 	    status.settings[0] == '\0' ? "null" : status.settings, buf_cstr(&watched->events),
 	    m.in_flight, m.successes, m.failures, m.neutral, m.retries, m.rejected);
@@ -305,8 +317,9 @@ run_force(struct value command)
 	const char *state = get_text(command, "state", "");
 
 	regent_circuit_force(get_circuit(command)->circuit,
-	    strcmp(state, "open") == 0 ? REGENT_CIRCUIT_FORCED_OPEN :
-	    strcmp(state, "closed") == 0 ? REGENT_CIRCUIT_FORCED_CLOSED : REGENT_CIRCUIT_AUTO);
+	    strcmp(state, "open") == 0	     ? REGENT_CIRCUIT_FORCED_OPEN :
+		strcmp(state, "closed") == 0 ? REGENT_CIRCUIT_FORCED_CLOSED :
+					       REGENT_CIRCUIT_AUTO);
 	puts("{}");
 }
 

@@ -44,14 +44,11 @@ static void
 check_flow(const struct window_store *fleet, struct str key)
 {
 	struct metric_flow all[WINDOW_EXACT_S], one[WINDOW_EXACT_S];
-	size_t n_seconds = window_store_flow(fleet, key, 0, NOW - 50, NOW + 10,
-	    all);
+	size_t n_seconds = window_store_flow(fleet, key, 0, NOW - 50, NOW + 10, all);
 
-	must(window_store_flow(fleet, key, 3, NOW - 50, NOW + 10, one) ==
-	    n_seconds);
+	must(window_store_flow(fleet, key, 3, NOW - 50, NOW + 10, one) == n_seconds);
 	for (size_t i = 0; i < WINDOW_EXACT_S; i++)
-		must(one[i].admitted <= all[i].admitted &&
-		    one[i].ended <= all[i].ended);
+		must(one[i].admitted <= all[i].admitted && one[i].ended <= all[i].ended);
 }
 
 /* Checks that a repeated report is deduplicated, and that the windows can be
@@ -59,8 +56,7 @@ check_flow(const struct window_store *fleet, struct str key)
 static void
 check_report(const struct metric_report *report)
 {
-	struct window_store *fleet = window_store_new(),
-			    *restored = window_store_new();
+	struct window_store *fleet = window_store_new(), *restored = window_store_new();
 	struct block_span span = { NOW, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S };
 	struct metric_report other = *report;
 	struct buf disk = { 0 };
@@ -107,8 +103,9 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct value fields;
 	struct diag diag = { 0 };
 
-	if (value_from_json(arena, str_from((const char *)data, size), NULL,
-	    &fields, &diag) == OK && fields.tag == VALUE_OBJECT) {
+	if (value_from_json(arena, str_from((const char *)data, size), NULL, &fields, &diag) ==
+		OK &&
+	    fields.tag == VALUE_OBJECT) {
 		check_status(wire_get(fields, "status"), arena);
 		if (metric_report_parse(arena, fields, &report, &diag) == OK)
 			check_report(&report);

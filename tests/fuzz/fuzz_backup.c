@@ -39,13 +39,13 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	unsigned char digest[SHA256_SIZE];
-	const struct wire_backup header = { .cluster = STR("c0ffee"),
-		.program = STR("fuzz"), .timeline = 1, .revision = 1 };
+	const struct wire_backup header = {
+		.cluster = STR("c0ffee"), .program = STR("fuzz"), .timeline = 1, .revision = 1
+	};
 	struct buf file = { 0 };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(state_verify_backup(str_from((const char *)data, size),
-	    &diag));
+	IGNORE_RESULT(state_verify_backup(str_from((const char *)data, size), &diag));
 	verify_audit_record(str_from((const char *)data, size));
 	wire_backup_begin(&header, &file);
 	buf_add(&file, data, size);

@@ -34,8 +34,7 @@ with_sets(struct arena *arena, struct value v)
 		set = value_object_get_c(v, "$set");
 		if (set != NULL && set->tag == VALUE_ARRAY) {
 			v = with_sets(arena, *set);
-			items = arena_memdup(arena, v.items,
-			    v.len * sizeof(*items));
+			items = arena_memdup(arena, v.items, v.len * sizeof(*items));
 			return value_set_from(items, v.len);
 		}
 		pairs = arena_array(arena, v.len, sizeof(*pairs));
@@ -71,10 +70,8 @@ call(const struct builtin *b, struct arena *arena, struct value list)
 	if (status == BUILTIN_OK) {
 		assert(value_defined(ret));
 		copy = arena_new(); /* without a budget */
-		value_to_json(value_to_json_value(copy, ret), JSON_COMPACT,
-		    &json);
-		e = value_from_json(copy, buf_str(&json), NULL, &parsed,
-		    &ctx.diag);
+		value_to_json(value_to_json_value(copy, ret), JSON_COMPACT, &json);
+		e = value_from_json(copy, buf_str(&json), NULL, &parsed, &ctx.diag);
 		assert(e == OK);
 		arena_free(copy);
 		buf_fini(&json);
@@ -99,8 +96,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (b == NULL || b->fn == NULL)
 		return 0;
 	arena = arena_new();
-	if (value_from_json(arena, str_from(text.p + cut + 1,
-	    size - (size_t)cut - 1), NULL, &list, NULL) == OK &&
+	if (value_from_json(arena, str_from(text.p + cut + 1, size - (size_t)cut - 1), NULL, &list,
+		NULL) == OK &&
 	    list.tag == VALUE_ARRAY) {
 		list = with_sets(arena, list);
 		arena_set_budget(arena, arena_bytes(arena) + BUDGET);

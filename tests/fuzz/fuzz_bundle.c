@@ -20,8 +20,7 @@ add(struct bundle_files *files, const char *path, struct str content)
 static void
 fuzz_signature(struct arena *arena, struct str bytes)
 {
-	const struct bundle_verifier verifier = { .alg = "HS256",
-		.key = STR("secret") };
+	const struct bundle_verifier verifier = { .alg = "HS256", .key = STR("secret") };
 	struct bundle_files files = { .arena = arena, .all = true };
 	struct diag diag;
 
@@ -41,8 +40,7 @@ fuzz_patch(struct arena *arena, struct str bytes)
 	struct diag diag;
 
 	add(&files, "patch.json", bytes);
-	if (bundle_patch_read(&files, &bundle, &diag) == OK &&
-	    value_defined(bundle.patch) &&
+	if (bundle_patch_read(&files, &bundle, &diag) == OK && value_defined(bundle.patch) &&
 	    bundle_patch(arena, bundle.patch, &data, &diag) == OK)
 		assert(data.tag == VALUE_OBJECT);
 	bundle_files_fini(&files);
@@ -55,8 +53,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct bundle bundle;
 	struct diag diag;
 
-	if (bundle_read_archive(arena, str_from((const char *)data, size),
-	    &bundle, &diag) == OK) {
+	if (bundle_read_archive(arena, str_from((const char *)data, size), &bundle, &diag) == OK) {
 		assert(bundle.n_policies <= bundle.n_sources);
 		assert(bundle.n_sources <= BUNDLE_FILES_MAX);
 		assert(bundle.data.tag == VALUE_OBJECT);

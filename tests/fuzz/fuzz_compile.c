@@ -56,19 +56,16 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	unsigned mode = size == 0 ? 0 : data[0];
-	struct rego_options options = { .strict = mode & 1,
-		.print = mode & 2,
-		.not_keyword = mode & 4 };
+	struct rego_options options = {
+		.strict = mode & 1, .print = mode & 2, .not_keyword = mode & 4
+	};
 	struct ast_module *module;
 	struct compiled *compiled;
-	struct str text = size == 0 ?
-	    STR("") :
-	    str_from((const char *)data + 1, size - 1);
+	struct str text = size == 0 ? STR("") : str_from((const char *)data + 1, size - 1);
 
-	if (parse_module(arena, "fuzz.rego", text, mode & 8 ? REGO_V0 : REGO_V1,
-		&module, &errors) == OK) {
-		if (compile_modules(arena, &module, 1, &options, &compiled,
-			&errors) == OK)
+	if (parse_module(arena, "fuzz.rego", text, mode & 8 ? REGO_V0 : REGO_V1, &module,
+		&errors) == OK) {
+		if (compile_modules(arena, &module, 1, &options, &compiled, &errors) == OK)
 			check_result(compiled);
 		else
 			assert(errors.list.n > 0);

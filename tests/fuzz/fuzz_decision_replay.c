@@ -30,10 +30,14 @@ policy_new(void)
 	struct arena *arena = arena_new();
 	struct rego_source sources[] = {
 		{ .file = "s.rego", .text = STR(POLICY), .version = REGO_V1 },
-		{ .file = "c.rego", .text = STR(BREAKER), .version = REGO_V1 } };
-	struct bundle bundle = { .sources = sources, .n_sources = 2,
-		.n_policies = 2, .data = value_object_from(NULL, 0),
-		.scaling = "data.scaling", .circuit = "data.circuit_breaker" };
+		{ .file = "c.rego", .text = STR(BREAKER), .version = REGO_V1 }
+	};
+	struct bundle bundle = { .sources = sources,
+		.n_sources = 2,
+		.n_policies = 2,
+		.data = value_object_from(NULL, 0),
+		.scaling = "data.scaling",
+		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_policy *policy;
 	struct diag diag = { 0 };
@@ -54,14 +58,12 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (policy == NULL)
 		policy = policy_new();
-	if (value_from_msgpack(arena, str_from((const char *)data, size),
-	    &msgpack_limits_default, &entry, &diag) == OK) {
+	if (value_from_msgpack(arena, str_from((const char *)data, size), &msgpack_limits_default,
+		&entry, &diag) == OK) {
 		IGNORE_RESULT(pipeline_replay(NULL, entry, arena, &first, &diag));
 		if (pipeline_replay(policy, entry, arena, &first, &diag) == OK) {
-			must(pipeline_replay(policy, entry, arena, &second,
-				 &diag) == OK);
-			must((first.difference == NULL) ==
-			    (second.difference == NULL));
+			must(pipeline_replay(policy, entry, arena, &second, &diag) == OK);
+			must((first.difference == NULL) == (second.difference == NULL));
 			must(first.difference == NULL ||
 			    strcmp(first.difference, second.difference) == 0);
 		}

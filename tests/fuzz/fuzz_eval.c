@@ -11,8 +11,7 @@ static const char input[] = "{\"a\":[1,2.5,\"x\"],\"b\":{\"c\":null,\"d\":true}}
 static const char base[] = "{\"a\":{\"b\":[1]},\"z\":{\"2\":3}}";
 
 static enum err
-print_result(const struct rego_query *query, const struct rego_eval *eval,
-    struct buf *out)
+print_result(const struct rego_query *query, const struct rego_eval *eval, struct buf *out)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -47,11 +46,9 @@ evaluate(struct rego_policy *policy, const char *text, unsigned mode)
 	struct buf first = { 0 }, second = { 0 };
 	enum err e;
 
-	e = value_from_json(arena, str_from_c(input), &json_limits_default,
-	    &eval.input, NULL);
+	e = value_from_json(arena, str_from_c(input), &json_limits_default, &eval.input, NULL);
 	assert(e == OK);
-	e = value_from_json(arena, str_from_c(base), &json_limits_default,
-	    &eval.data, NULL);
+	e = value_from_json(arena, str_from_c(base), &json_limits_default, &eval.data, NULL);
 	assert(e == OK);
 	e = rego_prepare(policy, str_from_c(text), NULL, &query, &errors);
 	assert(e == OK);
@@ -73,10 +70,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct rego_errors errors = { .arena = arena_new() };
 	unsigned mode = size == 0 ? 0 : data[0];
-	struct rego_options options = { .print = mode & 2,
-		.not_keyword = mode & 4 };
-	struct rego_source source = { "fuzz.rego", STR(""),
-		mode & 8 ? REGO_V0 : REGO_V1 };
+	struct rego_options options = { .print = mode & 2, .not_keyword = mode & 4 };
+	struct rego_source source = { "fuzz.rego", STR(""), mode & 8 ? REGO_V0 : REGO_V1 };
 	struct rego_policy *policy;
 	const char *text;
 	enum err e;

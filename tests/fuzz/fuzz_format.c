@@ -31,22 +31,20 @@ print_rules(struct ast_module *module, struct buf *out)
 static bool
 keeps_tree(struct str text)
 {
-	return str_find(text, STR("$"), 0) < 0 &&
-	    str_find(text, STR(" and "), 0) < 0 &&
+	return str_find(text, STR("$"), 0) < 0 && str_find(text, STR(" and "), 0) < 0 &&
 	    str_find(text, STR(" or "), 0) < 0;
 }
 
 /* Checks that `formatted`, the output for `first`, is stable and has the same rules. */
 static void
-check_round_trip(struct arena *arena, struct ast_module *first,
-    struct str formatted, const struct format_options *options)
+check_round_trip(struct arena *arena, struct ast_module *first, struct str formatted,
+    const struct format_options *options)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct buf again = { 0 }, before = { 0 }, after = { 0 };
 	bool comments = first->n_comments > 0;
 	struct ast_module *second;
-	enum err e = parse_module(arena, "again", formatted, options->oldest,
-	    &second, &errors);
+	enum err e = parse_module(arena, "again", formatted, options->oldest, &second, &errors);
 
 	assert(e == OK || comments);
 	if (e == OK)
@@ -65,8 +63,7 @@ check_round_trip(struct arena *arena, struct ast_module *first,
 }
 
 static void
-check(struct str text, enum rego_version oldest, enum rego_version newest,
-    bool quote)
+check(struct str text, enum rego_version oldest, enum rego_version newest, bool quote)
 {
 	struct format_options options = { oldest, newest, false, quote };
 	struct arena *arena = arena_new();
@@ -74,14 +71,11 @@ check(struct str text, enum rego_version oldest, enum rego_version newest,
 	struct buf out = { 0 }, same = { 0 };
 	struct ast_module *module;
 
-	if (format_source(arena, "fuzz", text, oldest, &options, &out,
-	    &errors) != OK) {
+	if (format_source(arena, "fuzz", text, oldest, &options, &out, &errors) != OK) {
 		assert(errors.list.n > 0 && out.len == 0);
 	} else if (oldest == newest) {
-		assert(parse_module(arena, "fuzz", text, oldest, &module,
-		    &errors) == OK);
-		assert(format_module(arena, module, &options, &same,
-		    &errors) == OK);
+		assert(parse_module(arena, "fuzz", text, oldest, &module, &errors) == OK);
+		assert(format_module(arena, module, &options, &same, &errors) == OK);
 		assert(str_eq(buf_str(&same), buf_str(&out)));
 		check_round_trip(arena, module, buf_str(&out), &options);
 	}

@@ -22,8 +22,8 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 }
 
 static enum builtin_status
-match(struct builtin_ctx *ctx, struct value glob, struct value delimiters,
-    struct value text, struct value *ret)
+match(struct builtin_ctx *ctx, struct value glob, struct value delimiters, struct value text,
+    struct value *ret)
 {
 	struct value args[] = { glob, delimiters, text };
 
@@ -39,8 +39,7 @@ check(struct builtin_ctx *ctx, struct value glob, struct value text)
 	enum builtin_status status;
 	size_t i;
 
-	if (builtin_find(STR("glob.quote_meta"))->fn(ctx, &text, &quoted) !=
-	    BUILTIN_OK)
+	if (builtin_find(STR("glob.quote_meta"))->fn(ctx, &text, &quoted) != BUILTIN_OK)
 		return;
 	for (i = 0; i < ARRAY_LEN(delimiters); i++) {
 		status = match(ctx, glob, delimiters[i], text, &ret);
@@ -48,8 +47,7 @@ check(struct builtin_ctx *ctx, struct value glob, struct value text)
 		if (status == BUILTIN_ERROR)
 			assert(ctx->diag.text[0] != '\0');
 		status = match(ctx, quoted, delimiters[i], text, &ret);
-		assert(status == BUILTIN_HALT ||
-		    (status == BUILTIN_OK && ret.tag == VALUE_TRUE));
+		assert(status == BUILTIN_HALT || (status == BUILTIN_OK && ret.tag == VALUE_TRUE));
 	}
 }
 

@@ -24,8 +24,7 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 /* Calls a builtin and returns undefined on error. Sets `*halted` if a limit was
  * reached. */
 static struct value
-call(struct builtin_ctx *ctx, const char *name, const struct value *args,
-    bool *halted)
+call(struct builtin_ctx *ctx, const char *name, const struct value *args, bool *halted)
 {
 	struct value ret = VALUE_UNDEF;
 	enum builtin_status status;
@@ -58,8 +57,7 @@ check(struct builtin_ctx *ctx, struct value query, struct value schema)
 	assert(both.tag != VALUE_TRUE || value_defined(trees[0]));
 	assert(valid.tag != VALUE_TRUE || value_defined(trees[1]));
 	if (value_defined(trees[0]) && value_defined(trees[1]))
-		IGNORE_RESULT(value_defined(call(ctx, "graphql.parse", trees,
-		    &halted)));
+		IGNORE_RESULT(value_defined(call(ctx, "graphql.parse", trees, &halted)));
 }
 
 int

@@ -75,9 +75,8 @@ static void
 run_session(const uint8_t *data, size_t size, size_t chunk_size)
 {
 	static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	    "\0\0\0\4\0\0\0\0";
-	const struct grpc_config config = { .methods = methods,
-		.n_methods = ARRAY_LEN(methods) };
+				      "\0\0\0\4\0\0\0\0";
+	const struct grpc_config config = { .methods = methods, .n_methods = ARRAY_LEN(methods) };
 	const struct http_listener local_listener = { .loopback = true };
 	struct client_quota calls = { .resource = "calls", .max = 4 };
 	const struct grpc_session_owner owner = { .config = &config,

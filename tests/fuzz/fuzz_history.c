@@ -29,8 +29,7 @@ check_uncompressed(struct str bytes)
 		segment_add_record(&chapter, &loaded.records.items[i]);
 	if (chapter.records != 0) {
 		segment_compress(&chapter, &loaded, &packed);
-		must(segment_decompress(buf_str(&packed), &all, &unpacked, &diag) ==
-		    OK);
+		must(segment_decompress(buf_str(&packed), &all, &unpacked, &diag) == OK);
 		must(unpacked.records.n == loaded.records.n);
 	}
 	segment_fini(&chapter);

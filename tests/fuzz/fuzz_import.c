@@ -11,8 +11,8 @@ check_resources(const struct importer *importer)
 {
 	struct value resources;
 
-	MUST(yaml_to_documents(importer->arena, buf_str(&importer->output), &resources,
-	    NULL) == OK);
+	MUST(yaml_to_documents(importer->arena, buf_str(&importer->output), &resources, NULL) ==
+	    OK);
 	MUST(resources.len == importer->n_imported);
 	for (uint32_t i = 0; i < resources.len; i++) {
 		struct str mode = wire_str_or(wire_get(resources.items[i], "spec"), "mode",
@@ -27,8 +27,7 @@ check_targets(const struct importer *importer)
 {
 	struct value file;
 
-	MUST(yaml_to_value(importer->arena, buf_str(&importer->output), NULL, &file,
-	    NULL) == OK);
+	MUST(yaml_to_value(importer->arena, buf_str(&importer->output), NULL, &file, NULL) == OK);
 	MUST(wire_get(file, "targets").len + wire_get(file, "circuits").len ==
 	    importer->n_imported);
 }
@@ -36,8 +35,10 @@ check_targets(const struct importer *importer)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	struct importer importer = { .arena = arena_new(), .as_targets = size % 2 != 0,
-		.region = "eu", .agent = "kubernetes" };
+	struct importer importer = { .arena = arena_new(),
+		.as_targets = size % 2 != 0,
+		.region = "eu",
+		.agent = "kubernetes" };
 	struct diag diag = { 0 };
 
 	if (importer_add(&importer, str_from((const char *)data, size), &diag) == OK) {

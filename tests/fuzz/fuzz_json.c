@@ -8,8 +8,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void
-check_reparse(struct arena *arena, struct str text, struct value v,
-    const struct diag *diag)
+check_reparse(struct arena *arena, struct str text, struct value v, const struct diag *diag)
 {
 	struct value w = VALUE_UNDEF;
 	struct diag again = { 0 };
@@ -31,7 +30,7 @@ check_call_settings(struct arena *arena, struct value v)
 
 	call_settings_read(normalized, &settings);
 	MUST(call_settings_parse(call_settings_value(arena, &settings, CALL_WRITTEN), &settings,
-	    NULL) == OK);
+		 NULL) == OK);
 	assert(value_eq(normalized, call_settings_value(arena, &settings, CALL_NORMALIZED)));
 }
 

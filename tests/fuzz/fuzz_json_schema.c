@@ -27,8 +27,7 @@ check(struct builtin_ctx *ctx, struct value schema, struct value document)
 	struct value args[] = { document, schema }, verdict, ret;
 	enum builtin_status status;
 
-	status =
-	    builtin_find(STR("json.verify_schema"))->fn(ctx, &schema, &verdict);
+	status = builtin_find(STR("json.verify_schema"))->fn(ctx, &schema, &verdict);
 	if (status == BUILTIN_HALT)
 		return;
 	assert(status == BUILTIN_OK);

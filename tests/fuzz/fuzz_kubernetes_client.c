@@ -155,8 +155,9 @@ respond(uv_loop_t *loop, struct str body, size_t chunk)
 	if (!call->active)
 		return;
 	call->active = false;
-	call->options.fn(call->options.owner, &(struct http_reply){
-	    .e = status == 0 ? ERR_IO : OK, .status = status, .text = "", .body = body });
+	call->options.fn(call->options.owner,
+	    &(struct http_reply){
+		.e = status == 0 ? ERR_IO : OK, .status = status, .text = "", .body = body });
 }
 
 static void
@@ -186,16 +187,19 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	ptrdiff_t end;
 
 	n_timers = 0;
-	MUST(k8s_client_new(&loop, &(struct k8s_client_config){ .url = "https://api" },
-	    &client, NULL) == OK);
+	MUST(k8s_client_new(&loop, &(struct k8s_client_config){ .url = "https://api" }, &client,
+		 NULL) == OK);
 	if (size > 0 && data[0] == 'd')
 		discovery = k8s_discovery_new(client, NULL, NULL);
 	else
-		informer = k8s_informer_new(client, &(struct k8s_informer_config){
-		    .api_version = "v1", .resource = "pods", .upsert = on_upsert,
-		    .deleted = on_deleted, .owner = arena });
+		informer = k8s_informer_new(client,
+		    &(struct k8s_informer_config){ .api_version = "v1",
+			.resource = "pods",
+			.upsert = on_upsert,
+			.deleted = on_deleted,
+			.owner = arena });
 	for (size_t at = 1; at + 3 < size && (end = str_find(input, STR("\f"), at + 3)) >= 0;
-	    at = (size_t)end + 1) {
+	     at = (size_t)end + 1) {
 		uint64_t code = 0;
 
 		status = str_to_u64(str_from(input.p + at, 3), &code) ? (unsigned)code : 200;

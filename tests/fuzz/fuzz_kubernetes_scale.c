@@ -17,7 +17,8 @@ read_scrapes(struct str text)
 	struct update_builder builder;
 
 	for (size_t i = 0; text.len != 0 && i < 2; i++)
-		IGNORE_RESULT(series_totals_parse(str_from(text.p + i * (text.len / 2), text.len / 2),
+		IGNORE_RESULT(series_totals_parse(str_from(text.p + i * (text.len / 2),
+						      text.len / 2),
 		    "m", &(struct kube_selector){ 0 }, &totals[i], NULL));
 	series_totals_latency(&totals[0], &totals[1], &builder);
 	series_totals_fini(&totals[0]);

@@ -19,8 +19,9 @@ must(bool condition)
 static void
 simulate(struct sim_trace trace)
 {
-	const struct sim_trace_options options = { .startup_s = 30,
-		.latency_ms = 500, .budget = 0.01, .mean_replicas = 20, .seed = 1 };
+	const struct sim_trace_options options = {
+		.startup_s = 30, .latency_ms = 500, .budget = 0.01, .mean_replicas = 20, .seed = 1
+	};
 	struct sim_trace_result result;
 	struct diag diag = { 0 };
 
@@ -38,8 +39,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct sim_trace trace;
 	struct diag diag = { 0 };
 
-	if (sim_trace_read(arena, str_from((const char *)data, size), NULL, &trace,
-	    &diag) == OK)
+	if (sim_trace_read(arena, str_from((const char *)data, size), NULL, &trace, &diag) == OK)
 		simulate(trace);
 	else
 		must(diag.text[0] != '\0');

@@ -29,10 +29,9 @@ check(struct str output)
 		len = strtoul(output.p + strlen("Content-Length: "), NULL, 10);
 		end += 4;
 		must(len <= output.len - (size_t)end);
-		must(value_from_json(arena, str_from(output.p + end, len),
-			 &json_limits_default, &v, &diag) == OK);
-		output = str_from(output.p + end + len,
-		    output.len - (size_t)end - len);
+		must(value_from_json(arena, str_from(output.p + end, len), &json_limits_default, &v,
+			 &diag) == OK);
+		output = str_from(output.p + end + len, output.len - (size_t)end - len);
 	}
 	arena_free(arena);
 }
@@ -62,8 +61,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	/* Initialize without a workspace first, so that the input cannot open a
 	 * directory. */
-	must(send(lsp,
-	    STR("{\"id\":0,\"method\":\"initialize\",\"params\":{}}"), &out));
+	must(send(lsp, STR("{\"id\":0,\"method\":\"initialize\",\"params\":{}}"), &out));
 	while (more && rest.len > 0) {
 		const char *end = memchr(rest.p, '\n', rest.len);
 		size_t len = end == NULL ? rest.len : (size_t)(end - rest.p);
@@ -74,8 +72,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	lsp_check(lsp, &out);
 	if (more)
-		IGNORE_RESULT(lsp_handle_input(lsp,
-		    str_from((const char *)data, size), &out));
+		IGNORE_RESULT(lsp_handle_input(lsp, str_from((const char *)data, size), &out));
 	check(buf_str(&out));
 	buf_fini(&out);
 	lsp_free(lsp);

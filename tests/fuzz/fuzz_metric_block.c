@@ -39,8 +39,8 @@ check(struct window_store *fleet, const struct block_span *span)
 	size_t size;
 
 	window_store_restore_end(fleet);
-	window_store_read(fleet, STR("eu/a/circuit/c"), 60,
-	    span->start_s + WINDOW_INTERVAL_S, &stats);
+	window_store_read(fleet, STR("eu/a/circuit/c"), 60, span->start_s + WINDOW_INTERVAL_S,
+	    &stats);
 	window_store_tick(fleet, span->start_s + WINDOW_INTERVAL_S);
 	IGNORE_RESULT(window_store_write_block(fleet, span, false, &encoded));
 	must(metric_block_peek(buf_str(&encoded), &size, &same, &diag) == OK);
@@ -71,8 +71,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct diag diag = { 0 };
 	size_t length;
 
-	IGNORE_RESULT(window_store_restore_block(fleet,
-	    str_from((const char *)data, size), &diag));
+	IGNORE_RESULT(window_store_restore_block(fleet, str_from((const char *)data, size), &diag));
 	with_header(data, size, &buf);
 	if (window_store_restore_block(fleet, buf_str(&buf), &diag) == OK) {
 		must(metric_block_peek(buf_str(&buf), &length, &span, &diag) == OK);

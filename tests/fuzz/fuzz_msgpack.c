@@ -38,8 +38,7 @@ check_with_library(struct str canonical)
 	size_t off = 0;
 
 	msgpack_unpacked_init(&unpacked);
-	found = msgpack_unpack_next(&unpacked, canonical.p, canonical.len,
-	    &off);
+	found = msgpack_unpack_next(&unpacked, canonical.p, canonical.len, &off);
 	assert(found == MSGPACK_UNPACK_SUCCESS && off == canonical.len);
 	msgpack_packer_init(&packer, &packed, append);
 	msgpack_pack_object(&packer, unpacked.data);

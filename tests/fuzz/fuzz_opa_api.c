@@ -41,8 +41,8 @@ send_request(struct opa *opa, const struct opa_request *request)
 	must((response.content_type == NULL) == (response.body.len == 0));
 	if (response.content_type != NULL && !response.gzipped &&
 	    strcmp(response.content_type, "application/json") == 0)
-		must(value_from_json(arena, buf_str(&response.body),
-		    &json_limits_default, &v, &diag) != ERR_SYNTAX);
+		must(value_from_json(arena, buf_str(&response.body), &json_limits_default, &v,
+			 &diag) != ERR_SYNTAX);
 	buf_fini(&response.body);
 	buf_fini(&response.printed);
 	arena_free(arena);
@@ -52,10 +52,12 @@ int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static const struct opa_request policy = { .method = STR("PUT"),
-		.target = STR("/v1/policies/p"), .body = STR("package p\n\n"
-		    "x := input.a\n\ny[k] := v if some k, v in data.d\n") };
-	static const struct opa_request document = { .method = STR("PUT"),
-		.target = STR("/v1/data/d"), .body = STR("{\"a\":[1,{}]}") };
+		.target = STR("/v1/policies/p"),
+		.body = STR("package p\n\n"
+			    "x := input.a\n\ny[k] := v if some k, v in data.d\n") };
+	static const struct opa_request document = {
+		.method = STR("PUT"), .target = STR("/v1/data/d"), .body = STR("{\"a\":[1,{}]}")
+	};
 	const struct opa_config config = { .version = REGO_V1,
 		.limits = { .fuel = 100000, .memory = 16 << 20 },
 		.body_max = 1 << 20 };
@@ -67,8 +69,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	request.method = cut(&line, " ");
 	request.target = line;
-	while (request.n_headers < HEADERS_MAX &&
-	    (line = cut(&rest, "\n")).len > 0) {
+	while (request.n_headers < HEADERS_MAX && (line = cut(&rest, "\n")).len > 0) {
 		headers[request.n_headers].name = cut(&line, ": ");
 		headers[request.n_headers++].value = line;
 	}

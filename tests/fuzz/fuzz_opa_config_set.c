@@ -14,8 +14,7 @@ check_json(struct arena *arena, struct value config)
 	struct value read;
 
 	value_to_json(config, JSON_COMPACT, &json);
-	MUST(value_from_json(arena, buf_str(&json), &json_limits_default, &read,
-	    NULL) == OK);
+	MUST(value_from_json(arena, buf_str(&json), &json_limits_default, &read, NULL) == OK);
 	MUST(value_eq(read, config));
 	buf_fini(&json);
 }
@@ -32,8 +31,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct diag diag = { 0 };
 	size_t n = 0;
 
-	for (char *line = strtok_r(text, "\n", &rest);
-	    line != NULL && n < LINES_MAX; line = strtok_r(NULL, "\n", &rest))
+	for (char *line = strtok_r(text, "\n", &rest); line != NULL && n < LINES_MAX;
+	     line = strtok_r(NULL, "\n", &rest))
 		lines[n++] = line;
 	options.set.n = n;
 	if (opa_config_read(arena, &options, &config, &diag) == OK) {

@@ -6,23 +6,20 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const char yaml[] =
-    "rules:\n"
-    "- {match: '*_total', target: '${job}', signal: requests}\n"
-    "- {match: '*', tags: {code: '5*'}, target: t, signal: errors}\n"
-    "- {match: '*', target: t, signal: calls, slow_call_duration: 10ms}\n"
-    "- {match: '*', circuit: '$1${job}', signal: latency, unit: us}\n"
-    "- {match: '*', target: t, signal: cpu}\n"
-    "- {match: '*', target: t, signal: gauge, name: g}\n";
+static const char yaml[] = "rules:\n"
+			   "- {match: '*_total', target: '${job}', signal: requests}\n"
+			   "- {match: '*', tags: {code: '5*'}, target: t, signal: errors}\n"
+			   "- {match: '*', target: t, signal: calls, slow_call_duration: 10ms}\n"
+			   "- {match: '*', circuit: '$1${job}', signal: latency, unit: us}\n"
+			   "- {match: '*', target: t, signal: cpu}\n"
+			   "- {match: '*', target: t, signal: gauge, name: g}\n";
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const struct push_body kinds[] = { { .encoding = "" },
-		{ .encoding = "" }, { .encoding = "", .is_json = true },
-		{ .encoding = "gzip" } };
-	const struct collector_sink owner = { check_sample, check_count, NULL,
-		NULL };
+	static const struct push_body kinds[] = { { .encoding = "" }, { .encoding = "" },
+		{ .encoding = "", .is_json = true }, { .encoding = "gzip" } };
+	const struct collector_sink owner = { check_sample, check_count, NULL, NULL };
 	struct arena *arena = arena_new();
 	struct otlp *otlp;
 	struct value v;

@@ -21,10 +21,8 @@ member(void)
 	MUST(mkdtemp(dir) != NULL);
 	snprintf(authority, sizeof(authority), "%s/authority", dir);
 	snprintf(folder, sizeof(folder), "%s/member", dir);
-	MUST(pki_authority_new(authority, "fuzz", 86400 * NS_PER_S, &diag) ==
-	    OK);
-	MUST(pki_issue(authority, "member/1", NULL, 0, 3600 * NS_PER_S, folder,
-		 &diag) == OK);
+	MUST(pki_authority_new(authority, "fuzz", 86400 * NS_PER_S, &diag) == OK);
+	MUST(pki_issue(authority, "member/1", NULL, 0, 3600 * NS_PER_S, folder, &diag) == OK);
 	MUST(pki_open(folder, &pki, &diag) == OK);
 	MUST(file_remove_tree(dir, &diag) == OK);
 	return pki;

@@ -41,7 +41,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	uint64_t id;
 
 	if (plugin_parse_response(arena, str_from((const char *)data, size), &id, &response,
-	    &diag) != OK) {
+		&diag) != OK) {
 		check_text(diag.text, false);
 	} else {
 		if (response.e == OK && plugin_parse_hello(response.body, &hello, NULL) == OK &&

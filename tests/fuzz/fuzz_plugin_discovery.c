@@ -19,7 +19,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		MUST(strchr(found.items[i].summary, '\n') == NULL);
 		/* YAML excludes a few characters and numbers of JSON, which apply reports. */
 		if (yaml_to_value(found.arena, str_from_c(found.items[i].spec), NULL, &spec,
-		    NULL) != OK)
+			NULL) != OK)
 			continue;
 		MUST(spec.len == 4u + found.items[i].has_metrics);
 		MUST(str_eq_c(wire_str_or(spec, "mode", STR("")), "observe"));

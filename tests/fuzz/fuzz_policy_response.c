@@ -13,8 +13,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	if (check_response_parse(str_from((const char *)data, size), &response) &&
 	    (memchr(response.reason, '\0', sizeof(response.reason)) == NULL ||
-	    !utf8_valid(str_from_c(response.reason)) ||
-	    response.retry_after_ms < 0))
+		!utf8_valid(str_from_c(response.reason)) || response.retry_after_ms < 0))
 		abort();
 	return 0;
 }

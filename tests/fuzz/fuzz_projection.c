@@ -29,8 +29,7 @@ build_projections(struct arena *arena, const struct projection *ret[TREES])
 }
 
 static struct value
-read_parts(struct arena *arena, struct str bytes,
-    const struct projection *parts, struct diag *diag)
+read_parts(struct arena *arena, struct str bytes, const struct projection *parts, struct diag *diag)
 {
 	/* Apply tight limits to some of the inputs. */
 	const struct json_limits shallow = { 1 << 20, 3 };
@@ -38,8 +37,8 @@ read_parts(struct arena *arena, struct str bytes,
 	struct value v = VALUE_UNDEF, slots[SLOTS] = { 0 };
 
 	*diag = (struct diag){ 0 };
-	IGNORE_RESULT(projection_from_json(arena, bytes,
-	    limited ? &shallow : NULL, parts, &v, slots, diag));
+	IGNORE_RESULT(projection_from_json(arena, bytes, limited ? &shallow : NULL, parts, &v,
+	    slots, diag));
 	assert(diag->code != OK || slots_match(slots, v, parts, false));
 	return v;
 }

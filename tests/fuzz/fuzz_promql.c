@@ -30,15 +30,15 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	enum promql_result result = promql_read(200, body, &number, error);
 
 	must((result == PROMQL_NUMBER) == (isfinite(number) != 0));
-	must((error[0] == '\0') ==
-	    (result == PROMQL_NUMBER || result == PROMQL_NOTHING));
+	must((error[0] == '\0') == (result == PROMQL_NUMBER || result == PROMQL_NOTHING));
 	must(utf8_valid(str_from_c(error)));
 	/* Used as a query, any input must encode to a URL of printable ASCII. */
 	promql_url("http://h", body, 1, &url);
 	for (size_t i = 0; i < url.len; i++)
 		must(url.data[i] > ' ' && url.data[i] < 0x7f);
 	if (request_histogram_parse(body, &histogram, NULL) == OK)
-		must(histogram.name.len != 0 && histogram.name.len + histogram.matchers.len <= size);
+		must(histogram.name.len != 0 &&
+		    histogram.name.len + histogram.matchers.len <= size);
 	while (promql_diagnosis_query(diagnosis) != NULL)
 		promql_diagnosis_read(diagnosis, body);
 	arena_free(arena);

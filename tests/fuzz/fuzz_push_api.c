@@ -9,11 +9,11 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const char rows[] = "["
-    "{\"kind\":\"circuit\",\"key\":\"eu/shop/circuit/payments\",\"value\":"
-    "{\"state\":\"half_open\",\"mode\":\"auto\",\"generation\":3,"
-    "\"permits\":{\"agents\":{\"a1\":5}}}},"
-    "{\"kind\":\"target\",\"key\":\"eu/shop/deployment/web\",\"value\":"
-    "{\"desired\":3,\"revision\":2,\"spec\":{\"service\":\"shop\"}}}]";
+			   "{\"kind\":\"circuit\",\"key\":\"eu/shop/circuit/payments\",\"value\":"
+			   "{\"state\":\"half_open\",\"mode\":\"auto\",\"generation\":3,"
+			   "\"permits\":{\"agents\":{\"a1\":5}}}},"
+			   "{\"kind\":\"target\",\"key\":\"eu/shop/deployment/web\",\"value\":"
+			   "{\"desired\":3,\"revision\":2,\"spec\":{\"service\":\"shop\"}}}]";
 
 static void
 must(bool condition)
@@ -28,17 +28,15 @@ check_buckets(struct buckets *buckets, struct arena *arena)
 {
 	struct metric_report report;
 	struct diag diag = { 0 };
-	struct value fields = OBJECT(arena,
-	    { "agent", value_string_c("a1") }, { "epoch", value_int(1) },
-	    { "seq", value_int(1) },
+	struct value fields = OBJECT(arena, { "agent", value_string_c("a1") },
+	    { "epoch", value_int(1) }, { "seq", value_int(1) },
 	    { "buckets", buckets_flush(buckets, arena, 11) });
 
 	must(metric_report_parse(arena, fields, &report, &diag) == OK);
 }
 
 static void
-post_body(struct agent_ingest *ingest, const struct agent_state *state,
-    struct str body)
+post_body(struct agent_ingest *ingest, const struct agent_state *state, struct str body)
 {
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
@@ -49,13 +47,11 @@ post_body(struct agent_ingest *ingest, const struct agent_state *state,
 	if (circuit_watch_parse(body, names, &n, NULL) == OK)
 		must(n >= 1 && n <= WATCH_NAMES_MAX);
 	must(value_from_json(arena, str_from_c(rows), NULL, &v, &diag) == OK);
-	must(state_cache_apply_catch_up(agent_state_cache(state), STR("c0ffee"),
-		 1, 2, true, v, &diag) == STATE_CACHE_APPLIED);
-	if (push_api_handle_outcomes(ingest, arena, STR(""), body, 10 * NS_PER_S, &v,
-		&diag) == OK)
+	must(state_cache_apply_catch_up(agent_state_cache(state), STR("c0ffee"), 1, 2, true, v,
+		 &diag) == STATE_CACHE_APPLIED);
+	if (push_api_handle_outcomes(ingest, arena, STR(""), body, 10 * NS_PER_S, &v, &diag) == OK)
 		check_buckets(agent_state_buckets(state), arena);
-	if (push_api_handle_signals(ingest, arena, STR(""), body, 10 * NS_PER_S, &v,
-		&diag) == OK)
+	if (push_api_handle_signals(ingest, arena, STR(""), body, 10 * NS_PER_S, &v, &diag) == OK)
 		check_buckets(agent_state_buckets(state), arena);
 	arena_free(arena);
 }
@@ -109,8 +105,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	must(agent_state_open(&runtime, &state, &diag) == OK);
 	must(breakers_open(&runtime, state, &breakers, &diag) == OK);
 	actuator = actuator_open(&runtime, state, NULL, NULL);
-	must(agent_ingest_open(&runtime, state, breakers, actuator, &ingest,
-	    &diag) == OK);
+	must(agent_ingest_open(&runtime, state, breakers, actuator, &ingest, &diag) == OK);
 	agent_state_mark_synced(state);
 	post_body(ingest, state, str_from((const char *)data, size));
 

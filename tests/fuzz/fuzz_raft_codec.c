@@ -27,8 +27,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		codec_write(&message, SIZE_MAX, &encoded);
 		assert(encoded.len == size);
 		/* Vote messages have flags that are normalized to 0 or 1. */
-		if (message.type != RAFT_REQUEST_VOTE &&
-		    message.type != RAFT_REQUEST_VOTE_RESULT)
+		if (message.type != RAFT_REQUEST_VOTE && message.type != RAFT_REQUEST_VOTE_RESULT)
 			assert(memcmp(encoded.data, data + 1, size) == 0);
 		codec_free(&message);
 	}

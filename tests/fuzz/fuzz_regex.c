@@ -40,16 +40,14 @@ check_captures(struct str text, const uint32_t *captures, size_t n)
 			continue;
 		assert(captures[i] <= captures[i + 1]);
 		assert(captures[i + 1] <= text.len);
-		assert(captures[i] >= captures[0] &&
-		    captures[i + 1] <= captures[1]);
+		assert(captures[i] >= captures[0] && captures[i + 1] <= captures[1]);
 	}
 }
 
 static void
 search(struct regex *regex, struct str text)
 {
-	struct regex_iterator walk = { .regex = regex, .text = text,
-		.budget = &budget };
+	struct regex_iterator walk = { .regex = regex, .text = text, .budget = &budget };
 	size_t n = 2 * regex_n_groups(regex), after = 0;
 	uint32_t *captures = mem_calloc(n, sizeof(*captures));
 	bool found, first = true, any;
@@ -79,8 +77,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (cut < 0 || !utf8_valid(input))
 		return 0;
 	fuel = FUEL;
-	e = regex_compile(str_from(input.p, (size_t)cut), &budget, &regex,
-	    &diag);
+	e = regex_compile(str_from(input.p, (size_t)cut), &budget, &regex, &diag);
 	if (e != OK) {
 		assert(diag.text[0] != '\0');
 		return 0;

@@ -14,11 +14,9 @@ check_errors(const struct rego_errors *errors, enum err e)
 {
 	assert((errors->list.n == 0) == (e == OK));
 	for (size_t i = 0; i < errors->list.n; i++) {
-		assert(errors->list.items[i].code == REGO_PARSE ||
-		    errors->limit_reached);
+		assert(errors->list.items[i].code == REGO_PARSE || errors->limit_reached);
 		assert(errors->list.items[i].text[0] != '\0');
-		assert(errors->list.items[i].line_offset <=
-		    errors->list.items[i].line.len);
+		assert(errors->list.items[i].line_offset <= errors->list.items[i].line.len);
 	}
 }
 
@@ -34,8 +32,7 @@ check_round_trip(struct arena *arena, const struct ast_module *module)
 
 	print_module(module, &first);
 	if (module->n_imports == 0 && module->version == REGO_V1 &&
-	    parse_module(arena, "again", buf_str(&first), REGO_V1, &again,
-	    &errors) == OK) {
+	    parse_module(arena, "again", buf_str(&first), REGO_V1, &again, &errors) == OK) {
 		print_module(again, &second);
 		assert(str_eq(buf_str(&first), buf_str(&second)));
 	}
@@ -49,8 +46,7 @@ check_module(struct arena *arena, struct str text, enum rego_version version)
 	struct rego_errors errors = { .arena = arena };
 	struct ast_module *module;
 	struct buf out = { 0 };
-	enum err e = parse_module(arena, "fuzz", text, version, &module,
-	    &errors);
+	enum err e = parse_module(arena, "fuzz", text, version, &module, &errors);
 
 	check_errors(&errors, e);
 	if (e == OK)

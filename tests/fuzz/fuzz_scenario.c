@@ -18,11 +18,9 @@ must(bool condition)
 static void
 simulate(struct sim_scenario scenario)
 {
-	struct sim_run_options options = {
-		.breaker = sim_breaker_find("resilience4j"),
+	struct sim_run_options options = { .breaker = sim_breaker_find("resilience4j"),
 		.scaler = sim_scaler_find("hpa"),
-		.seed = 1
-	};
+		.seed = 1 };
 	struct sim_run_result result;
 	struct diag diag = { 0 };
 
@@ -41,8 +39,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	struct sim_scenarios all;
 	struct diag diag = { 0 };
 
-	if (sim_scenarios_read(arena, str_from((const char *)data, size),
-	    NULL, &all, &diag) == OK)
+	if (sim_scenarios_read(arena, str_from((const char *)data, size), NULL, &all, &diag) == OK)
 		simulate(all.items[all.n - 1]);
 	else
 		must(diag.text[0] != '\0');

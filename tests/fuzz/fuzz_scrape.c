@@ -6,22 +6,20 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const char yaml[] =
-    "- url: http://127.0.0.1:9/\n"
-    "  rules:\n"
-    "  - {match: '*_total', target: '${job}', signal: requests}\n"
-    "  - {match: '*', tags: {code: '5*'}, target: t, signal: errors}\n"
-    "  - {match: d, target: t, signal: calls, slow_call_duration: 10ms}\n"
-    "  - {match: d, circuit: '$1${job}', signal: latency, unit: us}\n"
-    "  - {match: '*', target: t, signal: cpu}\n"
-    "  - {match: g, target: t, signal: memory, counter: true}\n"
-    "  - {match: '*', target: t, signal: replicas}\n";
+static const char yaml[] = "- url: http://127.0.0.1:9/\n"
+			   "  rules:\n"
+			   "  - {match: '*_total', target: '${job}', signal: requests}\n"
+			   "  - {match: '*', tags: {code: '5*'}, target: t, signal: errors}\n"
+			   "  - {match: d, target: t, signal: calls, slow_call_duration: 10ms}\n"
+			   "  - {match: d, circuit: '$1${job}', signal: latency, unit: us}\n"
+			   "  - {match: '*', target: t, signal: cpu}\n"
+			   "  - {match: g, target: t, signal: memory, counter: true}\n"
+			   "  - {match: '*', target: t, signal: replicas}\n";
 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct collector_sink owner = { check_sample, check_count, NULL,
-		NULL };
+	const struct collector_sink owner = { check_sample, check_count, NULL, NULL };
 	struct str text = str_from((const char *)data, size);
 	ptrdiff_t second = str_find(text, STR("\x1f"), 0);
 	struct arena *arena = arena_new();
@@ -32,12 +30,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
 	must(uv_loop_init(&loop) == 0);
 	must(yaml_to_value(arena, str_from_c(yaml), NULL, &v, &diag) == OK);
-	must(scrapes_open(&loop, arena, v, false, &owner, &scrapes, &diag) ==
-	    OK);
+	must(scrapes_open(&loop, arena, v, false, &owner, &scrapes, &diag) == OK);
 	if (second >= 0) {
 		scrapes_feed(scrapes, str_from(text.p, (size_t)second));
-		text = str_from(text.p + second + 1,
-		    text.len - (size_t)second - 1);
+		text = str_from(text.p + second + 1, text.len - (size_t)second - 1);
 	}
 	scrapes_feed(scrapes, text);
 	scrapes_close(scrapes);

@@ -56,11 +56,9 @@ fixture_get(void)
 	if (fixture.ring != NULL)
 		return &fixture;
 	must(mkdtemp(fixture.dir) != NULL && atexit(fixture_remove) == 0);
-	must(circuit_ring_open(fixture.dir, geteuid(), 2, &fixture.ring,
-		 &diag) == OK);
+	must(circuit_ring_open(fixture.dir, geteuid(), 2, &fixture.ring, &diag) == OK);
 	must(circuit_path(path, fixture.dir, CIRCUIT_RING_FILE, geteuid()));
-	must(circuit_file_open(path, geteuid(), 0600, sizeof(*fixture.map), 0,
-	    &file, &diag) == OK);
+	must(circuit_file_open(path, geteuid(), 0600, sizeof(*fixture.map), 0, &file, &diag) == OK);
 	fixture.map = file.map;
 	return &fixture;
 }

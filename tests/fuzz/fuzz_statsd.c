@@ -6,14 +6,13 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static const char yaml[] =
-    "- {match: '*.ok', target: '$1', signal: requests}\n"
-    "- {match: '*.*.x*', target: '$1$2', signal: failures}\n"
-    "- {match: '*', tags: {a: '*b*', c: '*'}, circuit: '${c}',"
-    "   signal: errors}\n"
-    "- {match: '*', target: t, signal: calls, slow_call_duration: 10ms}\n"
-    "- {match: '*', target: t, signal: cpu}\n"
-    "- {match: 'n', target: '${c}', signal: replicas}\n";
+static const char yaml[] = "- {match: '*.ok', target: '$1', signal: requests}\n"
+			   "- {match: '*.*.x*', target: '$1$2', signal: failures}\n"
+			   "- {match: '*', tags: {a: '*b*', c: '*'}, circuit: '${c}',"
+			   "   signal: errors}\n"
+			   "- {match: '*', target: t, signal: calls, slow_call_duration: 10ms}\n"
+			   "- {match: '*', target: t, signal: cpu}\n"
+			   "- {match: 'n', target: '${c}', signal: replicas}\n";
 
 static void
 must(bool condition)
@@ -29,8 +28,7 @@ check_sample(void *arg, const struct metric_update *t)
 
 	UNUSED(arg);
 	must(t->name.len >= 1 && t->name.len <= COLLECTOR_NAME_MAX);
-	must(t->sums.requests <= METRIC_COUNT_MAX + 1 &&
-	    t->sums.slow <= t->sums.requests);
+	must(t->sums.requests <= METRIC_COUNT_MAX + 1 && t->sums.slow <= t->sums.requests);
 	must(t->sums.cpu_sum >= 0 && t->sums.cpu_sum <= METRIC_GAUGE_MAX);
 	for (i = 0; i < t->n_latency; i++) {
 		must(t->latency[i].index < HIST_BUCKETS);
@@ -51,8 +49,7 @@ check_count(void *arg, const char *source, enum sample_outcome result, uint64_t 
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	const struct collector_sink owner = { check_sample, check_count, NULL,
-		NULL };
+	const struct collector_sink owner = { check_sample, check_count, NULL, NULL };
 	struct arena *arena = arena_new();
 	struct mapping_rules rules;
 	struct statsd *statsd;

@@ -24,8 +24,8 @@ check(enum err e, const struct state_key *key, const struct diag *diag)
 	must(utf8_valid(str_from_c(diag->text)));
 	if (e == OK) {
 		must(key->name.len != 0);
-		must(strlen(desired_pattern(arena, key)) <= key->region.len +
-		    key->space.len + key->kind.len + key->name.len + 6);
+		must(strlen(desired_pattern(arena, key)) <=
+		    key->region.len + key->space.len + key->kind.len + key->name.len + 6);
 	}
 	arena_free(arena);
 }

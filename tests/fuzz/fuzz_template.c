@@ -31,8 +31,7 @@ is_readable(struct arena *arena, struct value data)
 	bool readable;
 
 	value_to_rego(data, &text);
-	readable = value_from_json(arena, buf_str(&text), NULL, &again, NULL) ==
-	    OK;
+	readable = value_from_json(arena, buf_str(&text), NULL, &again, NULL) == OK;
 	buf_fini(&text);
 	return readable;
 }
@@ -45,8 +44,7 @@ render(struct builtin_ctx *ctx, struct value template, struct value data)
 	bool plain = str_find(value_str(template), STR("{{"), 0) < 0 &&
 	    str_find(value_str(template), STR("<no value>"), 0) < 0;
 
-	status =
-	    builtin_find(STR("strings.render_template"))->fn(ctx, args, &ret);
+	status = builtin_find(STR("strings.render_template"))->fn(ctx, args, &ret);
 	assert(status != BUILTIN_TYPE_ERROR || data.tag != VALUE_OBJECT);
 	if (status == BUILTIN_ERROR)
 		assert(ctx->diag.text[0] != '\0');
@@ -67,11 +65,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		return 0;
 	fuel = FUEL;
 	ctx.arena = arena_new();
-	if (value_from_json(ctx.arena, str_from(input.p, (size_t)cut), NULL,
-	    &object, NULL) == OK) {
+	if (value_from_json(ctx.arena, str_from(input.p, (size_t)cut), NULL, &object, NULL) == OK) {
 		arena_set_budget(ctx.arena, arena_bytes(ctx.arena) + BUDGET);
-		render(&ctx, value_string(str_from(input.p + cut + 1,
-		    size - (size_t)cut - 1)), object);
+		render(&ctx, value_string(str_from(input.p + cut + 1, size - (size_t)cut - 1)),
+		    object);
 	}
 	builtin_cache_free(ctx.cache);
 	arena_free(ctx.arena);

@@ -34,8 +34,7 @@ count_messages(struct str bytes, size_t chunk)
 		bool complete;
 
 		len = MIN(MIN(chunk, bytes.len - at), ws_scanner_wanted(&scanner));
-		if (ws_scan(&scanner, str_from(bytes.p + at, len), 0, &complete,
-		    NULL) != OK)
+		if (ws_scan(&scanner, str_from(bytes.p + at, len), 0, &complete, NULL) != OK)
 			break;
 		n_messages += complete;
 	}

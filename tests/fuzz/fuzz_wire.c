@@ -18,14 +18,13 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		struct diag diag;
 		enum err e;
 
-		if (wire_decode(arena, bytes, (enum wire_channel)channel,
-		    &message, &diag) != OK)
+		if (wire_decode(arena, bytes, (enum wire_channel)channel, &message, &diag) != OK)
 			continue;
 		e = wire_encode(&message, &out, &diag);
 		assert(e == OK || e == ERR_LIMIT);
 		if (e == OK) {
-			e = wire_decode(arena, buf_str(&out),
-			    (enum wire_channel)channel, &again, &diag);
+			e = wire_decode(arena, buf_str(&out), (enum wire_channel)channel, &again,
+			    &diag);
 			assert(e == OK && again.type == message.type);
 			assert(value_eq(again.fields, message.fields));
 			assert(str_eq(again.body, message.body));

@@ -21,11 +21,11 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 }
 
 static struct value
-call(struct arena *arena, const char *name, struct value first,
-    struct value second)
+call(struct arena *arena, const char *name, struct value first, struct value second)
 {
-	struct builtin_ctx ctx = { .arena = arena, .spend = spend,
-		.now_ns = INT64_C(1700000000000000000) };
+	struct builtin_ctx ctx = {
+		.arena = arena, .spend = spend, .now_ns = INT64_C(1700000000000000000)
+	};
 	const struct value args[] = { first, second };
 	struct value ret = VALUE_UNDEF;
 	enum builtin_status status;
@@ -40,31 +40,26 @@ call(struct arena *arena, const char *name, struct value first,
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-	static const char *const types[] = { "RSA PRIVATE KEY", "PRIVATE KEY",
-		"EC PRIVATE KEY", "CERTIFICATE", "PUBLIC KEY" };
+	static const char *const types[] = { "RSA PRIVATE KEY", "PRIVATE KEY", "EC PRIVATE KEY",
+		"CERTIFICATE", "PUBLIC KEY" };
 	struct arena *arena = arena_new();
-	const struct value bytes = value_string(str_from((const char *)data,
-	    size));
+	const struct value bytes = value_string(str_from((const char *)data, size));
 	struct builtin_ctx ctx = { .arena = arena };
 	struct value text, pem, none = value_string_c("e30.e30.AA");
 
-	MUST(builtin_find(STR("base64.encode"))->fn(&ctx, &bytes, &text) ==
-	    BUILTIN_OK);
+	MUST(builtin_find(STR("base64.encode"))->fn(&ctx, &bytes, &text) == BUILTIN_OK);
 	arena_set_budget(arena, arena_bytes(arena) + BUDGET);
-	IGNORE_RESULT(value_defined(call(arena, "crypto.x509.parse_certificates",
-	    text, none)));
-	IGNORE_RESULT(value_defined(call(arena,
-	    "crypto.x509.parse_and_verify_certificates", text, none)));
-	IGNORE_RESULT(value_defined(call(arena,
-	    "crypto.x509.parse_certificate_request", text, none)));
+	IGNORE_RESULT(value_defined(call(arena, "crypto.x509.parse_certificates", text, none)));
+	IGNORE_RESULT(value_defined(call(arena, "crypto.x509.parse_and_verify_certificates", text,
+	    none)));
+	IGNORE_RESULT(value_defined(call(arena, "crypto.x509.parse_certificate_request", text,
+	    none)));
 	for (size_t i = 0; i < ARRAY_LEN(types); i++) {
 		pem = value_string_c(arena_printf(arena,
-		    "-----BEGIN %s-----\n" STR_FMT "\n-----END %s-----\n",
-		    types[i], STR_ARG(value_str(text)), types[i]));
-		IGNORE_RESULT(value_defined(call(arena, "crypto.parse_private_keys",
-		    pem, none)));
-		IGNORE_RESULT(value_defined(call(arena, "io.jwt.verify_rs256", none,
-		    pem)));
+		    "-----BEGIN %s-----\n" STR_FMT "\n-----END %s-----\n", types[i],
+		    STR_ARG(value_str(text)), types[i]));
+		IGNORE_RESULT(value_defined(call(arena, "crypto.parse_private_keys", pem, none)));
+		IGNORE_RESULT(value_defined(call(arena, "io.jwt.verify_rs256", none, pem)));
 	}
 	arena_free(arena);
 	return 0;

@@ -25,8 +25,7 @@ replay_file(const char *path)
 		fprintf(stderr, "%s: %s\n", path, diag.text);
 		exit(1);
 	}
-	IGNORE_RESULT(LLVMFuzzerTestOneInput((const unsigned char *)buf.data,
-	    buf.len));
+	IGNORE_RESULT(LLVMFuzzerTestOneInput((const unsigned char *)buf.data, buf.len));
 	buf_fini(&buf);
 	replayed++;
 }
@@ -46,8 +45,7 @@ replay_dir(const char *path)
 
 		if (entry->d_name[0] == '.')
 			continue;
-		if (snprintf(file, sizeof(file), "%s/%s", path, entry->d_name) <
-		    (int)sizeof(file))
+		if (snprintf(file, sizeof(file), "%s/%s", path, entry->d_name) < (int)sizeof(file))
 			replay_file(file);
 	}
 	closedir(dir);

@@ -17,16 +17,23 @@ observe(struct fixture *w, struct value tick, struct buf *samples)
 	w->tick.tick_ns = now_ns;
 	w->tick.period_ns = fixture_int(tick, "period") * NS_PER_S;
 	w->tick.queried = fixture_get(tick, "queries");
-	w->observed = (struct pipeline_observed){ .known = true, .replicas = existing,
+	w->observed = (struct pipeline_observed){ .known = true,
+		.replicas = existing,
 		.since_ns = existing == w->observed.replicas ? w->observed.since_ns : now_ns,
-		.ready_known = true, .ready = (uint32_t)fixture_int(tick, "ready"),
-		.requested_known = true, .requested = (uint32_t)fixture_int(tick, "replicas"),
-		.at_ns = now_ns, .samples = buf_str(samples), .samples_ns = now_ns };
+		.ready_known = true,
+		.ready = (uint32_t)fixture_int(tick, "ready"),
+		.requested_known = true,
+		.requested = (uint32_t)fixture_int(tick, "replicas"),
+		.at_ns = now_ns,
+		.samples = buf_str(samples),
+		.samples_ns = now_ns };
 	if (value_defined(fixture_get(tick, "calls")))
-		fixture_report(w, "a1", &(struct metric_bucket){
-		    .key = value_str(fixture_get(w->row, "key")), .start_s = fixture_now(w) - 1,
-		    .sums = { .requests = (uint64_t)fixture_int(tick, "calls"), .cpu_n = 1,
-			.cpu_sum = 0.3 } });
+		fixture_report(w, "a1",
+		    &(struct metric_bucket){ .key = value_str(fixture_get(w->row, "key")),
+			.start_s = fixture_now(w) - 1,
+			.sums = { .requests = (uint64_t)fixture_int(tick, "calls"),
+			    .cpu_n = 1,
+			    .cpu_sum = 0.3 } });
 }
 
 int

@@ -42,16 +42,13 @@ add_error(const struct rego_error *error, struct buf *out)
 			tabs++;
 		buf_add_byte(&text, '\n');
 		buf_add(&text, error->line.p + tabs, error->line.len - tabs);
-		buf_printf(&text, "\n%*s^",
-		    (int)(MAX(error->line_offset, tabs) - tabs), "");
+		buf_printf(&text, "\n%*s^", (int)(MAX(error->line_offset, tabs) - tabs), "");
 	}
 	buf_add_byte(out, '{');
 	add_string("code", str_from_c(rego_code_text(error->code)), out);
 	buf_add_byte(out, ',');
-	add_string("file",
-	    str_from_c(error->loc.file == NULL ? "" : error->loc.file), out);
-	buf_printf(out, ",\"row\":%u,\"col\":%u,", error->loc.row,
-	    error->loc.col);
+	add_string("file", str_from_c(error->loc.file == NULL ? "" : error->loc.file), out);
+	buf_printf(out, ",\"row\":%u,\"col\":%u,", error->loc.row, error->loc.col);
 	add_string("text", buf_str(&text), out);
 	buf_add_byte(out, '}');
 	buf_fini(&text);
@@ -62,8 +59,7 @@ diagnose(struct arena *arena, struct value request, struct buf *out)
 {
 	const struct value *modules = value_object_get_c(request, "modules");
 	const struct value *version = value_object_get_c(request, "version");
-	struct rego_options options = { .strict = flag(request, "strict"),
-		.print = true };
+	struct rego_options options = { .strict = flag(request, "strict"), .print = true };
 	struct rego_errors errors = { .arena = arena };
 	struct rego_source sources[MODULES_MAX] = { 0 };
 	struct rego_policy *policy = NULL;

@@ -64,8 +64,7 @@ enum variant {
 	VARIANT_PARTIAL,
 };
 static const char *const variant_names[] = { "unmodified", "instrumented",
-	"parsed with the not keyword", "formatted", "optimized", "inlined",
-	"partially evaluated" };
+	"parsed with the not keyword", "formatted", "optimized", "inlined", "partially evaluated" };
 
 struct tally {
 	unsigned passed, failed, skipped;
@@ -121,8 +120,7 @@ static struct rego_options
 compile_options(const struct case_run *t)
 {
 	return (struct rego_options){ .trace = t->variant == VARIANT_TRACED,
-		.not_keyword = t->run->options.not_keyword ||
-		    t->variant == VARIANT_NOT_KEYWORD };
+		.not_keyword = t->run->options.not_keyword || t->variant == VARIANT_NOT_KEYWORD };
 }
 
 /* -- comparing -------------------------------------------------------------- */
@@ -150,8 +148,7 @@ sorted(struct arena *arena, struct value v)
 static struct value
 normalize_bindings(const struct case_run *t, struct value bindings)
 {
-	struct value_pair *pairs = arena_array(t->arena, bindings.len,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(t->arena, bindings.len, sizeof(*pairs));
 	size_t i, n = 0;
 
 	for (i = 0; i < bindings.len; i++) {
@@ -216,12 +213,12 @@ check_error(struct case_run *t)
 	rego_errors_format(&t->errors, &got);
 	ok = (want.len > 0 || code.len > 0) && t->errors.list.n > 0 &&
 	    (want.len == 0 || str_find(buf_str(&got), want, 0) >= 0) &&
-	    (code.len == 0 || str_eq_c(code,
-	    rego_code_text(t->errors.list.items[0].code)));
+	    (code.len == 0 || str_eq_c(code, rego_code_text(t->errors.list.items[0].code)));
 	if (!ok)
-		buf_printf(&t->failure, "  want " STR_FMT " " STR_FMT "%s\n"
-		    "  got  " STR_FMT "\n", STR_ARG(code), STR_ARG(want),
-		    want.len + code.len == 0 ? "no error" : "",
+		buf_printf(&t->failure,
+		    "  want " STR_FMT " " STR_FMT "%s\n"
+		    "  got  " STR_FMT "\n",
+		    STR_ARG(code), STR_ARG(want), want.len + code.len == 0 ? "no error" : "",
 		    STR_ARG(buf_str(&got)));
 	buf_fini(&got);
 	return ok;
@@ -242,8 +239,8 @@ read_input(struct case_run *t, struct value *ret)
 
 /* Appends an evaluation's complete results or errors. */
 static void
-format_outcome(enum err e, const struct rego_results *results,
-    const struct rego_errors *errors, struct buf *out)
+format_outcome(enum err e, const struct rego_results *results, const struct rego_errors *errors,
+    struct buf *out)
 {
 	if (e != OK)
 		rego_errors_format(errors, out);
@@ -257,8 +254,8 @@ format_outcome(enum err e, const struct rego_results *results,
 
 /* Evaluates again and returns true if the output equals `first`. */
 static bool
-check_repeat(struct case_run *t, const struct rego_query *query,
-    const struct rego_eval *eval, const char *mode, struct str first)
+check_repeat(struct case_run *t, const struct rego_query *query, const struct rego_eval *eval,
+    const char *mode, struct str first)
 {
 	struct rego_errors errors = { .arena = t->arena };
 	struct arena *arena = arena_new();
@@ -271,8 +268,7 @@ check_repeat(struct case_run *t, const struct rego_query *query,
 	format_outcome(e, &results, &errors, &again);
 	ok = str_eq(first, buf_str(&again));
 	if (!ok)
-		buf_printf(&t->failure,
-		    "  %s returns " STR_FMT ", expected " STR_FMT "\n", mode,
+		buf_printf(&t->failure, "  %s returns " STR_FMT ", expected " STR_FMT "\n", mode,
 		    STR_ARG(buf_str(&again)), STR_ARG(first));
 	buf_fini(&again);
 	arena_free(arena);
@@ -282,11 +278,9 @@ check_repeat(struct case_run *t, const struct rego_query *query,
 /* Projects the input to the parts that the query reads. Leaves it whole if JSON
  * cannot represent it. */
 static void
-project_input(struct case_run *t, const struct rego_query *query,
-    struct rego_eval *eval)
+project_input(struct case_run *t, const struct rego_query *query, struct rego_eval *eval)
 {
-	struct value *slots = arena_zalloc(t->arena,
-	    rego_query_n_slots(query) * sizeof(*slots));
+	struct value *slots = arena_zalloc(t->arena, rego_query_n_slots(query) * sizeof(*slots));
 	struct buf json = { 0 };
 	struct value whole;
 
@@ -296,8 +290,8 @@ project_input(struct case_run *t, const struct rego_query *query,
 	if (value_from_json(t->arena, buf_str(&json), NULL, &whole, NULL) == OK &&
 	    value_eq(whole, eval->input)) {
 		MUST(projection_from_json(t->arena, buf_str(&json), NULL,
-		    rego_query_input_projection(query, t->arena), &eval->input,
-		    slots, NULL) == OK);
+			 rego_query_input_projection(query, t->arena), &eval->input, slots,
+			 NULL) == OK);
 		eval->slots = slots;
 	}
 	buf_fini(&json);
@@ -307,8 +301,7 @@ project_input(struct case_run *t, const struct rego_query *query,
  * of the first evaluation. */
 static bool
 check_all_modes(struct case_run *t, const struct rego_policy *policy,
-    const struct rego_query *query, struct rego_eval eval, struct value nondet,
-    struct str first)
+    const struct rego_query *query, struct rego_eval eval, struct value nondet, struct str first)
 {
 	struct rego_precomputed *precomputed;
 	bool ok;
@@ -321,23 +314,16 @@ check_all_modes(struct case_run *t, const struct rego_policy *policy,
 	ok = check_repeat(t, query, &eval, "the IR interpreter", first);
 	eval.plain = false;
 	eval.batch = rego_batch_new(policy);
-	ok = ok &&
-	    check_repeat(t, query, &eval, "the first evaluation of a batch",
-		first) &&
-	    check_repeat(t, query, &eval, "the second evaluation of a batch",
-		first);
+	ok = ok && check_repeat(t, query, &eval, "the first evaluation of a batch", first) &&
+	    check_repeat(t, query, &eval, "the second evaluation of a batch", first);
 	rego_batch_free(eval.batch);
 	eval.batch = NULL;
 	eval.precomputed = precomputed = rego_precomputed_new(policy, eval.data);
-	ok = ok &&
-	    check_repeat(t, query, &eval, "evaluation with precomputed rules",
-		first);
+	ok = ok && check_repeat(t, query, &eval, "evaluation with precomputed rules", first);
 	rego_precomputed_free(precomputed);
 	eval.precomputed = NULL;
 	project_input(t, query, &eval);
-	return ok &&
-	    check_repeat(t, query, &eval, "evaluation with a projected input",
-		first);
+	return ok && check_repeat(t, query, &eval, "evaluation with a projected input", first);
 }
 
 static void
@@ -348,12 +334,10 @@ count_event(void *ctx, const struct trace_event *event)
 }
 
 static bool
-evaluate(struct case_run *t, const struct rego_policy *policy,
-    const struct rego_query *query)
+evaluate(struct case_run *t, const struct rego_policy *policy, const struct rego_query *query)
 {
 	size_t n_events = 0;
-	const struct rego_trace trace = { .event = count_event,
-		.ctx = &n_events, .vars = true };
+	const struct rego_trace trace = { .event = count_event, .ctx = &n_events, .vars = true };
 	struct value nondet = VALUE_UNDEF;
 	struct rego_eval eval = {
 		.data = field(t, "data"),
@@ -380,8 +364,7 @@ evaluate(struct case_run *t, const struct rego_policy *policy,
 		ok = false;
 	}
 	if (ok && t->run->options.all_variants && eval.trace == NULL)
-		ok = check_all_modes(t, policy, query, eval, nondet,
-		    buf_str(&outcome));
+		ok = check_all_modes(t, policy, query, eval, nondet, buf_str(&outcome));
 	buf_fini(&outcome);
 	arena_free(eval_arena);
 	return ok;
@@ -390,8 +373,7 @@ evaluate(struct case_run *t, const struct rego_policy *policy,
 static bool
 evaluate_partially(struct case_run *t, struct rego_policy *policy)
 {
-	struct residual_check check = { t->arena, t->sources, t->n_sources,
-		compile_options(t),
+	struct residual_check check = { t->arena, t->sources, t->n_sources, compile_options(t),
 		.eval = { .data = field(t, "data"),
 		    .now_ns = clock_wall_ns(),
 		    .limits = { .fuel = FUEL_MAX } },
@@ -410,14 +392,12 @@ format(struct case_run *t, struct rego_source *source)
 		.newest = source->version };
 	struct rego_errors errors = { .arena = t->arena };
 	struct buf text = { 0 };
-	enum err e = format_source(t->arena, source->file, source->text,
-	    source->version, &options, &text, &errors);
+	enum err e = format_source(t->arena, source->file, source->text, source->version, &options,
+	    &text, &errors);
 
 	if (e == OK)
-		source->text = str_from(arena_strndup(t->arena, text.data,
-		    text.len), text.len);
-	else if (e == ERR_INVAL &&
-	    vec_last(&errors.list).code == REGO_FORMAT)
+		source->text = str_from(arena_strndup(t->arena, text.data, text.len), text.len);
+	else if (e == ERR_INVAL && vec_last(&errors.list).code == REGO_FORMAT)
 		rego_errors_format(&errors, &t->failure);
 	else
 		e = OK;
@@ -442,8 +422,7 @@ optimize(struct case_run *t, struct rego_source *sources, size_t n,
 	struct diag diag = { 0 };
 	enum err e;
 
-	e = tool_optimize(t->arena, sources, n, &optimize_options, &t->errors,
-	    &diag);
+	e = tool_optimize(t->arena, sources, n, &optimize_options, &t->errors, &diag);
 	for (size_t i = 0; i < n && e == OK; i++)
 		e = format(t, &sources[i]);
 	return e;
@@ -463,17 +442,16 @@ compile(struct case_run *t, struct rego_policy **ret)
 	for (i = 0; i < n; i++) {
 		sources[i].file = arena_printf(t->arena, "test-%zu.rego", i);
 		sources[i].text = modules.items[i].tag == VALUE_STRING ?
-		    value_str(modules.items[i]) : STR("");
-		sources[i].version = str_eq(text(t, "rego_version"),
-		    STR("v0")) ? REGO_V0 : t->version;
+		    value_str(modules.items[i]) :
+		    STR("");
+		sources[i].version = str_eq(text(t, "rego_version"), STR("v0")) ? REGO_V0 :
+										  t->version;
 		if (t->variant == VARIANT_FORMATTED && format(t, &sources[i]) != OK)
 			return ERR_INVAL;
 	}
 	/* Skip strict cases, because constant folding drops builtin errors. */
-	if ((t->variant == VARIANT_OPTIMIZED ||
-		t->variant == VARIANT_INLINED) &&
-	    n > 0 && !flag(t, "strict_error") &&
-	    optimize(t, sources, n, &options) != OK)
+	if ((t->variant == VARIANT_OPTIMIZED || t->variant == VARIANT_INLINED) && n > 0 &&
+	    !flag(t, "strict_error") && optimize(t, sources, n, &options) != OK)
 		return ERR_INVAL;
 	t->sources = arena_memdup(t->arena, sources, n * sizeof(*sources));
 	t->n_sources = n;
@@ -498,8 +476,7 @@ is_wanted(const struct rego_error *error, struct value want)
 
 	return code != NULL && message != NULL &&
 	    str_eq_c(value_str(*code), rego_code_text(error->code)) &&
-	    number(want, "row") == error->loc.row &&
-	    number(want, "col") == error->loc.col &&
+	    number(want, "row") == error->loc.row && number(want, "col") == error->loc.col &&
 	    str_eq_c(value_str(*message), error->text);
 }
 
@@ -512,10 +489,8 @@ check_errors(struct case_run *t, struct value wanted)
 		bool found = false;
 
 		for (size_t k = 0; k < t->errors.list.n; k++)
-			found |= is_wanted(&t->errors.list.items[k],
-			    wanted.items[i]);
-		if (!found ||
-		    (flag(t, "exhaustive") && t->errors.list.n != wanted.len)) {
+			found |= is_wanted(&t->errors.list.items[k], wanted.items[i]);
+		if (!found || (flag(t, "exhaustive") && t->errors.list.n != wanted.len)) {
 			buf_add_c(&t->failure, "  want ");
 			value_to_json(wanted, JSON_COMPACT, &t->failure);
 			buf_add_c(&t->failure, "\n  got  ");
@@ -542,8 +517,7 @@ run_variant(struct case_run *t)
 		return check_errors(t, wanted);
 	}
 	if (compile(t, &policy) != OK ||
-	    rego_prepare(policy, text(t, "query"), &options, &query,
-	    &t->errors) != OK)
+	    rego_prepare(policy, text(t, "query"), &options, &query, &t->errors) != OK)
 		ok = check_error(t);
 	else if (t->variant == VARIANT_PARTIAL)
 		ok = evaluate_partially(t, policy);
@@ -565,8 +539,7 @@ run_case(struct case_run *t)
 		if (run_variant(t))
 			continue;
 		if (i > 0)
-			buf_printf(&t->failure, "  in variant: %s\n",
-			    variant_names[i]);
+			buf_printf(&t->failure, "  in variant: %s\n", variant_names[i]);
 		return false;
 	}
 	return true;
@@ -591,18 +564,17 @@ record_failure(struct run *run, const char *where, const struct case_run *t)
 	struct str note = text(t, "note");
 
 	if (run->options.list_failed) {
-		buf_printf(&run->failures, "%s: " STR_FMT "\n", where,
-		    STR_ARG(note));
+		buf_printf(&run->failures, "%s: " STR_FMT "\n", where, STR_ARG(note));
 		return;
 	}
 	if (run->shown++ < SHOWN_MAX)
-		buf_printf(&run->failures, "%s: " STR_FMT "\n" STR_FMT, where,
-		    STR_ARG(note), STR_ARG(buf_str(&t->failure)));
+		buf_printf(&run->failures, "%s: " STR_FMT "\n" STR_FMT, where, STR_ARG(note),
+		    STR_ARG(buf_str(&t->failure)));
 }
 
 static void
-run_cases(struct run *run, const char *where, struct value cases,
-    enum rego_version version, bool skip, struct tally *tally)
+run_cases(struct run *run, const char *where, struct value cases, enum rego_version version,
+    bool skip, struct tally *tally)
 {
 	struct case_run t;
 	size_t i;
@@ -612,8 +584,9 @@ run_cases(struct run *run, const char *where, struct value cases,
 			tally->skipped++;
 			continue;
 		}
-		t = (struct case_run){ .run = run, .arena = arena_new(),
-		    .version = version, .spec = cases.items[i] };
+		t = (struct case_run){
+			.run = run, .arena = arena_new(), .version = version, .spec = cases.items[i]
+		};
 		if (run_case(&t)) {
 			tally->passed++;
 		} else {
@@ -626,8 +599,8 @@ run_cases(struct run *run, const char *where, struct value cases,
 }
 
 static void
-run_file(struct run *run, const char *path, const char *where,
-    enum rego_version version, bool skip, struct tally *tally)
+run_file(struct run *run, const char *path, const char *where, enum rego_version version, bool skip,
+    struct tally *tally)
 {
 	const struct value *cases = NULL;
 	struct arena *arena = arena_new();
@@ -637,8 +610,7 @@ run_file(struct run *run, const char *path, const char *where,
 	struct value v;
 
 	if (file_read(path, CASE_FILE_MAX, &bytes, &diag) == OK &&
-	    yaml_to_value(arena, buf_str(&bytes), path, &v, &diag) == OK &&
-	    v.tag == VALUE_OBJECT)
+	    yaml_to_value(arena, buf_str(&bytes), path, &v, &diag) == OK && v.tag == VALUE_OBJECT)
 		cases = value_object_get_c(v, "cases");
 	if (cases == NULL || cases->tag != VALUE_ARRAY) {
 		diag_format(&diag, message, sizeof(message));
@@ -688,8 +660,7 @@ name_list_read(struct name_list *names, const char *dir)
 			vec_push(names, mem_strdup(entry->d_name));
 	closedir(d);
 	if (names->n > 0)
-		qsort(names->items, names->n, sizeof(*names->items),
-		    compare_names);
+		qsort(names->items, names->n, sizeof(*names->items), compare_names);
 	return true;
 }
 
@@ -720,8 +691,7 @@ run_folder(struct run *run, const char *dir, enum rego_version version)
 
 	if (is_compile_case(dir))
 		skip = false;
-	if (run->options.folder != NULL &&
-	    strcmp(run->options.folder, name) != 0)
+	if (run->options.folder != NULL && strcmp(run->options.folder, name) != 0)
 		return;
 	if (!name_list_read(&names, dir)) {
 		run->broken = true;
@@ -732,11 +702,10 @@ run_folder(struct run *run, const char *dir, enum rego_version version)
 		buf_clear(&path);
 		buf_printf(&path, "%s/%s", dir, names.items[i]);
 		if (str_ends_with(buf_str(&path), STR(".yaml")))
-			run_file(run, buf_cstr(&path), buf_cstr(&where),
-			    version, skip, &tally);
+			run_file(run, buf_cstr(&path), buf_cstr(&where), version, skip, &tally);
 	}
-	printf("%-50s %5u passed %5u failed %5u skipped\n", buf_cstr(&where),
-	    tally.passed, tally.failed, tally.skipped);
+	printf("%-50s %5u passed %5u failed %5u skipped\n", buf_cstr(&where), tally.passed,
+	    tally.failed, tally.skipped);
 	run->total.passed += tally.passed;
 	run->total.failed += tally.failed;
 	run->total.skipped += tally.skipped;
@@ -776,8 +745,7 @@ version_from_path(const char *path, enum rego_version *ret, bool *ret_last)
 
 	*ret_last = true;
 	while ((slash = memrchr(path, '/', (size_t)(end - path))) != NULL) {
-		if (end - slash == 3 && slash[1] == 'v' &&
-		    (slash[2] == '0' || slash[2] == '1')) {
+		if (end - slash == 3 && slash[1] == 'v' && (slash[2] == '0' || slash[2] == '1')) {
 			*ret = slash[2] == '0' ? REGO_V0 : REGO_V1;
 			return true;
 		}
@@ -810,8 +778,10 @@ run_directory(struct run *run, const char *arg)
 	if (found)
 		return true;
 	if (!version_from_path(dir, &version, &last)) {
-		fprintf(stderr, "conformance: %s: expected a directory that contains "
-		    "v0 or v1, or is below one of them\n", arg);
+		fprintf(stderr,
+		    "conformance: %s: expected a directory that contains v0 or v1, or is below one "
+		    "of them\n",
+		    arg);
 		return false;
 	}
 	if (last)
@@ -824,8 +794,9 @@ run_directory(struct run *run, const char *arg)
 static int
 usage(void)
 {
-	fputs("usage: conformance [--folder NAME] [--all] [--list-failed] "
-	    "[--not-keyword] [--ways] DIR...\n", stderr);
+	fputs("usage: conformance [--folder NAME] [--all] [--list-failed] [--not-keyword] [--ways] "
+	      "DIR...\n",
+	    stderr);
 	return 2;
 }
 
@@ -844,12 +815,23 @@ parse_options(int argc, char **argv, struct options *ret)
 
 	while ((c = getopt_long(argc, argv, "", long_options, NULL)) != -1) {
 		switch (c) {
-		case 'f': ret->folder = optarg; break;
-		case 'a': ret->all = true; break;
-		case 'l': ret->list_failed = true; break;
-		case 'n': ret->not_keyword = true; break;
-		case 'w': ret->all_variants = true; break;
-		default: return false;
+		case 'f':
+			ret->folder = optarg;
+			break;
+		case 'a':
+			ret->all = true;
+			break;
+		case 'l':
+			ret->list_failed = true;
+			break;
+		case 'n':
+			ret->not_keyword = true;
+			break;
+		case 'w':
+			ret->all_variants = true;
+			break;
+		default:
+			return false;
 		}
 	}
 	return optind < argc;
@@ -871,12 +853,11 @@ main(int argc, char **argv)
 			run.broken = true;
 	printf(STR_FMT, STR_ARG(buf_str(&run.failures)));
 	if (run.shown > SHOWN_MAX)
-		printf("and %u more: see --list-failed\n",
-		    run.shown - SHOWN_MAX);
+		printf("and %u more: see --list-failed\n", run.shown - SHOWN_MAX);
 	buf_fini(&run.failures);
 	fetch_free(fetch);
-	printf("%u passed, %u failed, %u skipped\n", run.total.passed,
-	    run.total.failed, run.total.skipped);
+	printf("%u passed, %u failed, %u skipped\n", run.total.passed, run.total.failed,
+	    run.total.skipped);
 	if (run.total.failed > 0)
 		return 1;
 	return run.broken ? 2 : 0;

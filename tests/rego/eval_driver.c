@@ -61,8 +61,7 @@ show_errors(const struct rego_errors *errors, struct buf *out)
 {
 	buf_add_c(out, "error");
 	for (size_t i = 0; i < errors->list.n; i++)
-		buf_printf(out, " %s",
-		    rego_code_text(errors->list.items[i].code));
+		buf_printf(out, " %s", rego_code_text(errors->list.items[i].code));
 }
 
 static void
@@ -98,16 +97,14 @@ show_printed(struct str printed, struct buf *out)
 
 /* Projects the input to the parts that the query reads. */
 static void
-project_input(const struct rego_query *query, struct rego_eval *eval,
-    struct arena *arena)
+project_input(const struct rego_query *query, struct rego_eval *eval, struct arena *arena)
 {
 	struct value *slots = arena_zalloc(arena, rego_query_n_slots(query) * sizeof(*slots));
 	struct buf json = { 0 };
 
 	value_to_json(eval->input, JSON_COMPACT, &json);
 	MUST(projection_from_json(arena, buf_str(&json), NULL,
-		 rego_query_input_projection(query, arena), &eval->input, slots,
-		 NULL) == OK);
+		 rego_query_input_projection(query, arena), &eval->input, slots, NULL) == OK);
 	eval->slots = slots;
 	buf_fini(&json);
 }
@@ -115,16 +112,17 @@ project_input(const struct rego_query *query, struct rego_eval *eval,
 /* Checks partial evaluation of the query and of its value. Replaces `out` with
  * a description of any mismatch. */
 static void
-check_residuals(struct rego_policy *policy, struct str query,
-    const struct rego_eval *eval, struct arena *arena, struct buf *out)
+check_residuals(struct rego_policy *policy, struct str query, const struct rego_eval *eval,
+    struct arena *arena, struct buf *out)
 {
 	struct buf mismatch = { 0 };
-	struct residual_check t = { arena, driver.sources, driver.n_sources,
-		.eval = *eval, .failure = &mismatch };
+	struct residual_check t = { arena, driver.sources, driver.n_sources, .eval = *eval,
+		.failure = &mismatch };
 
 	t.eval.print = NULL;
-	if (!residual_agrees(&t, policy, query) || !residual_agrees(&t, policy,
-	    str_from_c(arena_printf(arena, "value = " STR_FMT, STR_ARG(query))))) {
+	if (!residual_agrees(&t, policy, query) ||
+	    !residual_agrees(&t, policy,
+		str_from_c(arena_printf(arena, "value = " STR_FMT, STR_ARG(query))))) {
 		buf_clear(out);
 		buf_add_str(out, buf_str(&mismatch));
 	}
@@ -139,8 +137,8 @@ ignore_event(void *ctx, const struct trace_event *event)
 }
 
 static void
-evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
-    struct value request, struct value spec, struct buf *out)
+evaluate(struct rego_policy *policy, struct rego_batch *const *batches, struct value request,
+    struct value spec, struct buf *out)
 {
 	static const struct rego_trace trace = { .event = ignore_event, .vars = true };
 	struct arena *arena = arena_new();
@@ -157,19 +155,16 @@ evaluate(struct rego_policy *policy, struct rego_batch *const *batches,
 		.data = field(request, "data"),
 		.now_ns = NOW_NS,
 		.strict_errors = strict,
-		.limits = { .fuel = fuel.tag == VALUE_INT ? (uint64_t)fuel.i :
-							    FUEL_MAX },
+		.limits = { .fuel = fuel.tag == VALUE_INT ? (uint64_t)fuel.i : FUEL_MAX },
 		.print = driver.silent ? NULL : &printed,
 		.plain = driver.plain,
 		.trace = driver.traced ? &trace : NULL,
 		.batch = batches[strict],
 	};
-	enum err e = rego_prepare(policy, text(spec, "query"), &options,
-	    &query, &errors);
+	enum err e = rego_prepare(policy, text(spec, "query"), &options, &query, &errors);
 
 	if (e == OK && driver.batch && driver.line % 2 == 0)
-		eval.precomputed = precomputed = rego_precomputed_new(policy,
-		    eval.data);
+		eval.precomputed = precomputed = rego_precomputed_new(policy, eval.data);
 	if (e == OK && driver.slots && value_defined(eval.input))
 		project_input(query, &eval, arena);
 	if (e != OK || rego_eval(query, &eval, arena, &results, &errors) != OK)
@@ -198,13 +193,12 @@ optimize(struct value data, const struct rego_options *options, struct arena *ar
 	struct rego_errors errors = { .arena = arena };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(tool_optimize(arena, driver.sources, driver.n_sources,
-	    &wanted, &errors, &diag));
+	IGNORE_RESULT(tool_optimize(arena, driver.sources, driver.n_sources, &wanted, &errors,
+	    &diag));
 }
 
 static enum err
-compile(struct value request, struct rego_policy **ret,
-    struct rego_errors *errors)
+compile(struct value request, struct rego_policy **ret, struct rego_errors *errors)
 {
 	struct value modules = field(request, "modules");
 	struct value version = field(request, "version");
@@ -247,8 +241,7 @@ handle_request(struct arena *arena, struct value request, struct buf *out)
 		if (err != OK)
 			show_errors(&errors, &one);
 		else
-			evaluate(policy, batches, request, evals.items[i],
-			    &one);
+			evaluate(policy, batches, request, evals.items[i], &one);
 		value_to_json(value_string(buf_str(&one)), JSON_COMPACT, out);
 	}
 	buf_add_c(out, "]\n");

@@ -38,16 +38,14 @@ struct run {
 };
 
 static void
-record_result(struct run *run, bool ok, const char *path, const char *want,
-    const struct buf *got)
+record_result(struct run *run, bool ok, const char *path, const char *want, const struct buf *got)
 {
 	if (ok) {
 		run->passed++;
 		return;
 	}
 	run->failed++;
-	printf("FAILED %s: want %s, got:\n" STR_FMT "\n", path, want,
-	    STR_ARG(buf_str(got)));
+	printf("FAILED %s: want %s, got:\n" STR_FMT "\n", path, want, STR_ARG(buf_str(got)));
 }
 
 /* Formats the text into `out`, or writes the errors there. */
@@ -57,8 +55,7 @@ format_text(const char *file, struct str text, enum rego_version version,
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena, .limit = SIZE_MAX };
-	enum err e = format_source(arena, file, text, version, options, out,
-	    &errors);
+	enum err e = format_source(arena, file, text, version, options, out, &errors);
 
 	if (e != OK)
 		rego_errors_format(&errors, out);
@@ -75,8 +72,8 @@ is_stable(struct str text, const struct format_options *options)
 
 	for (; ok && version <= options->newest; version++) {
 		buf_clear(&again);
-		ok = format_text("again.rego", text, version, options,
-		    &again) == OK && str_eq(buf_str(&again), text);
+		ok = format_text("again.rego", text, version, options, &again) == OK &&
+		    str_eq(buf_str(&again), text);
 	}
 	buf_fini(&again);
 	return ok;
@@ -84,8 +81,7 @@ is_stable(struct str text, const struct format_options *options)
 
 /* Reads the file `path` + `suffix`. Returns false if it cannot be read. */
 static bool
-read_sibling(struct run *run, const char *path, const char *suffix,
-    struct buf *ret)
+read_sibling(struct run *run, const char *path, const char *suffix, struct buf *ret)
 {
 	struct diag diag = { 0 };
 	char name[PATH_MAX];
@@ -108,23 +104,24 @@ run_invalid(struct run *run, const char *path, struct str text)
 	struct buf got = { 0 };
 	enum err e = format_text(path, text, REGO_V1, &options, &got);
 
-	record_result(run, e == ERR_SYNTAX && str_find(buf_str(&got),
-	    STR("rego_parse_error: unexpected eof token"), 0) >= 0,
+	record_result(run,
+	    e == ERR_SYNTAX &&
+		str_find(buf_str(&got), STR("rego_parse_error: unexpected eof token"), 0) >= 0,
 	    path, "an unexpected eof error", &got);
 	buf_fini(&got);
 }
 
 static void
-run_formatted(struct run *run, const struct folder *folder, const char *path,
-    struct str source, const char *suffix)
+run_formatted(struct run *run, const struct folder *folder, const char *path, struct str source,
+    const char *suffix)
 {
 	struct format_options options = { folder->oldest, folder->newest, false,
 		strcmp(suffix, ".formatted") != 0 };
 	struct buf want = { 0 }, got = { 0 };
 
 	if (read_sibling(run, path, suffix, &want)) {
-		bool ok = format_text(path, source, folder->oldest, &options,
-		    &got) == OK && str_eq(buf_str(&want), buf_str(&got));
+		bool ok = format_text(path, source, folder->oldest, &options, &got) == OK &&
+		    str_eq(buf_str(&want), buf_str(&got));
 
 		record_result(run, ok, path, suffix, &got);
 		record_result(run, is_stable(buf_str(&want), &options), path,
@@ -135,11 +132,10 @@ run_formatted(struct run *run, const struct folder *folder, const char *path,
 }
 
 static void
-run_error(struct run *run, const struct folder *folder, const char *path,
-    const char *name, struct str source)
+run_error(struct run *run, const struct folder *folder, const char *path, const char *name,
+    struct str source)
 {
-	struct format_options options = { folder->oldest, folder->newest, false,
-		false };
+	struct format_options options = { folder->oldest, folder->newest, false, false };
 	struct buf want = { 0 }, got = { 0 }, other = { 0 };
 	char file[PATH_MAX];
 
@@ -151,11 +147,10 @@ run_error(struct run *run, const struct folder *folder, const char *path,
 	if (read_sibling(run, path, ".formatted", &other)) {
 		run_invalid(run, path, buf_str(&want));
 	} else {
-		bool refused = format_text(file, source, folder->oldest,
-		    &options, &got) != OK;
+		bool refused = format_text(file, source, folder->oldest, &options, &got) != OK;
 
-		record_result(run, refused && str_eq(buf_str(&want), buf_str(&got)),
-		    path, "the error", &got);
+		record_result(run, refused && str_eq(buf_str(&want), buf_str(&got)), path,
+		    "the error", &got);
 	}
 	buf_fini(&want);
 	buf_fini(&got);
@@ -163,19 +158,16 @@ run_error(struct run *run, const struct folder *folder, const char *path,
 }
 
 static void
-run_file(struct run *run, const struct folder *folder, const char *dir,
-    const char *name)
+run_file(struct run *run, const struct folder *folder, const char *dir, const char *name)
 {
 	struct buf source = { 0 }, joined = { 0 };
 	const char *path;
 
 	buf_printf(&joined, "%s/%s", dir, name);
 	path = buf_cstr(&joined);
-	if (str_ends_with(buf_str(&joined), STR(".rego")) &&
-	    read_sibling(run, path, "", &source)) {
+	if (str_ends_with(buf_str(&joined), STR(".rego")) && read_sibling(run, path, "", &source)) {
 		run->seen++;
-		run_formatted(run, folder, path, buf_str(&source),
-		    ".formatted");
+		run_formatted(run, folder, path, buf_str(&source), ".formatted");
 		run_formatted(run, folder, path, buf_str(&source),
 		    ".formatted_no_keywords_in_refs");
 		run_error(run, folder, path, name, buf_str(&source));
@@ -215,8 +207,7 @@ main(int argc, char **argv)
 	for (int i = 1; i < argc; i++)
 		for (size_t k = 0; k < ARRAY_LEN(folders); k++)
 			run_folder(&run, &folders[k], argv[i]);
-	printf("%u sources: %u passed, %u failed\n", run.seen, run.passed,
-	    run.failed);
+	printf("%u sources: %u passed, %u failed\n", run.seen, run.passed, run.failed);
 	if (run.broken || run.seen == 0)
 		return 2;
 	return run.failed > 0;

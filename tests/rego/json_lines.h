@@ -28,8 +28,8 @@ serve_json_lines(ssize_t max,
 		arena_reset(arena);
 		buf_clear(&out);
 		if (len > max ||
-		    value_from_json(arena, str_from(line, (size_t)len),
-			&json_limits_default, &request, &diag) != OK) {
+		    value_from_json(arena, str_from(line, (size_t)len), &json_limits_default,
+			&request, &diag) != OK) {
 			status = 2;
 			break;
 		}

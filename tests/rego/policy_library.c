@@ -6,8 +6,8 @@
 #include "decision/sim/sim.h"
 
 static bool
-is_true(struct rego_policy *policy, const struct bundle *bundle,
-    const struct rego_host *host, const char *path)
+is_true(struct rego_policy *policy, const struct bundle *bundle, const struct rego_host *host,
+    const char *path)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
@@ -18,9 +18,8 @@ is_true(struct rego_policy *policy, const struct bundle *bundle,
 	struct buf text = { 0 };
 	bool ok;
 
-	ok = rego_prepare(policy, str_from_c(path), &options, &query,
-	    &errors) == OK && rego_eval_value(query, &eval, arena, &v,
-	    &errors) == OK && v.tag == VALUE_TRUE;
+	ok = rego_prepare(policy, str_from_c(path), &options, &query, &errors) == OK &&
+	    rego_eval_value(query, &eval, arena, &v, &errors) == OK && v.tag == VALUE_TRUE;
 	if (!ok) {
 		rego_errors_format(&errors, &text);
 		printf("FAIL: %s %s\n", path, buf_cstr(&text));
@@ -32,8 +31,7 @@ is_true(struct rego_policy *policy, const struct bundle *bundle,
 }
 
 static int
-run_tests(struct rego_policy *policy, const struct bundle *bundle,
-    const struct rego_host *host)
+run_tests(struct rego_policy *policy, const struct bundle *bundle, const struct rego_host *host)
 {
 	size_t i, n = 0, failed = 0;
 	struct rego_rule_info rule;
@@ -62,22 +60,21 @@ main(void)
 	/* The manifests belong to the regions' bundles. This test loads
 	 * everything as one bundle. */
 	const char *manifest = ".manifest";
-	const struct bundle_options bundle_options = { .unverified = true,
-		.ignore = &manifest, .n_ignore = 1 };
+	const struct bundle_options bundle_options = {
+		.unverified = true, .ignore = &manifest, .n_ignore = 1
+	};
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 	struct bundle bundle;
 	int status = 1;
 
 	if (bundle_read_with(arena,
-		arena_printf(arena, "%s/policies",
-		    srcdir == NULL ? "." : srcdir),
-		&bundle_options, &bundle, &diag) != OK) {
+		arena_printf(arena, "%s/policies", srcdir == NULL ? "." : srcdir), &bundle_options,
+		&bundle, &diag) != OK) {
 		printf("%s: %s\n", diag.file, diag.text);
-	} else if (rego_compile(bundle.sources, bundle.n_sources, &options,
-		       &policy, &errors) != OK ||
-	    pipeline_tester_new(policy, bundle.scaling, bundle.circuit, &tester,
-		&errors) != OK) {
+	} else if (rego_compile(bundle.sources, bundle.n_sources, &options, &policy, &errors) !=
+		OK ||
+	    pipeline_tester_new(policy, bundle.scaling, bundle.circuit, &tester, &errors) != OK) {
 		rego_errors_format(&errors, &text);
 		printf("%s\n", buf_cstr(&text));
 	} else {

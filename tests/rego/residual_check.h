@@ -28,15 +28,14 @@ residual_solve(struct residual_check *t, struct rego_policy *policy, struct str 
 {
 	struct rego_query *query = NULL;
 	struct rego_results results = { 0 };
-	enum err e = rego_prepare(policy, text.len > 0 ? text : STR("true"),
-	    &t->options, &query, errors);
+	enum err e = rego_prepare(policy, text.len > 0 ? text : STR("true"), &t->options, &query,
+	    errors);
 
 	if (e == OK)
 		e = rego_eval(query, &t->eval, t->arena, &results, errors);
 	for (size_t i = 0; e == OK && i < results.n; i++) {
 		struct value all = value_copy(t->arena, results.list[i].bindings);
-		struct value_pair *pairs = arena_array(t->arena, all.len,
-		    sizeof(*pairs));
+		struct value_pair *pairs = arena_array(t->arena, all.len, sizeof(*pairs));
 		size_t n = 0;
 
 		for (size_t k = 0; k < all.len; k++)
@@ -63,8 +62,9 @@ static inline void
 residual_add_unknowns(struct residual_check *t, const char *root, struct value document,
     size_t step, const char **refs, size_t *n)
 {
-	for (size_t i = 0; document.tag == VALUE_OBJECT && i < document.len &&
-	    *n < RESIDUAL_UNKNOWNS_MAX; i += step) {
+	for (size_t i = 0;
+	     document.tag == VALUE_OBJECT && i < document.len && *n < RESIDUAL_UNKNOWNS_MAX;
+	     i += step) {
 		struct value key = document.pairs[i].key;
 		struct buf ref = { 0 };
 		uint64_t number;
@@ -96,13 +96,13 @@ residual_unknown_half(struct residual_check *t, struct value document)
 }
 
 static inline bool
-residual_matches(struct residual_check *t, const struct tool_residual *residual,
-    bool half, struct value want)
+residual_matches(struct residual_check *t, const struct tool_residual *residual, bool half,
+    struct value want)
 {
 	struct value input = t->eval.input;
 	struct rego_errors errors = { .arena = t->arena };
-	struct rego_source *all = arena_array(t->arena,
-	    t->n_sources + residual->modules.list.n + 1, sizeof(*all));
+	struct rego_source *all = arena_array(t->arena, t->n_sources + residual->modules.list.n + 1,
+	    sizeof(*all));
 	struct rego_policy *policy = NULL;
 	struct value got;
 	size_t n = 0;
@@ -159,8 +159,10 @@ residual_agrees(struct residual_check *t, struct rego_policy *policy, struct str
 	MUST(rego_prepare(policy, text, &t->options, &query, &errors) == OK);
 	for (int variant = 0; agrees && variant < VARIANTS; variant++) {
 		const char *refs[RESIDUAL_UNKNOWNS_MAX] = { "input" };
-		struct tool_unknowns unknowns = { .refs = refs, .n_refs = variant != HALF,
-			.shallow = variant == SHALLOW, .nondeterministic = true };
+		struct tool_unknowns unknowns = { .refs = refs,
+			.n_refs = variant != HALF,
+			.shallow = variant == SHALLOW,
+			.nondeterministic = true };
 		struct tool_residual residual;
 		enum err e;
 
@@ -169,13 +171,11 @@ residual_agrees(struct residual_check *t, struct rego_policy *policy, struct str
 		if (variant != INPUT)
 			residual_add_unknowns(t, "data", t->eval.data, variant == HALF ? 2 : 1,
 			    refs, &unknowns.n_refs);
-		e = tool_partial_eval(query, &unknowns, &t->eval, t->arena,
-		    &residual, &errors);
+		e = tool_partial_eval(query, &unknowns, &t->eval, t->arena, &residual, &errors);
 		/* Partial evaluation may hit an error on a path that this input does not
 		 * take. */
-		agrees = e == OK ?
-		    residual_matches(t, &residual, variant == HALF, want) :
-		    e == ERR_EVAL;
+		agrees = e == OK ? residual_matches(t, &residual, variant == HALF, want) :
+				   e == ERR_EVAL;
 		if (e != OK && !agrees)
 			rego_errors_format(&errors, t->failure);
 	}

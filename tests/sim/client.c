@@ -16,8 +16,7 @@ enum { QUOTA = 8 << 20, REGIONS = 2, NAMES = 4 };
 /* Commands */
 
 static void
-random_command_json(struct sim *sim, struct buf *text,
-    enum state_command_kind *kind)
+random_command_json(struct sim *sim, struct buf *text, enum state_command_kind *kind)
 {
 	static const char *const regions[REGIONS] = { "eu", "us" };
 	const char *region = regions[sim_rand_below(sim, REGIONS)];
@@ -26,29 +25,32 @@ random_command_json(struct sim *sim, struct buf *text,
 	switch (sim_rand_below(sim, 6)) {
 	case 0:
 		*kind = STATE_PUT_CIRCUIT;
-		buf_printf(text, "{\"key\":\"%s/p/circuit/c%u\","
-		    "\"spec\":{\"service\":\"s%u\"}}", region, name, min);
+		buf_printf(text,
+		    "{\"key\":\"%s/p/circuit/c%u\","
+		    "\"spec\":{\"service\":\"s%u\"}}",
+		    region, name, min);
 		break;
 	case 1:
 		*kind = STATE_REGISTER_AGENT;
-		buf_printf(text, "{\"agent\":\"a%u\",\"region\":\"%s\"}", name,
-		    region);
+		buf_printf(text, "{\"agent\":\"a%u\",\"region\":\"%s\"}", name, region);
 		break;
 	case 2:
 		*kind = STATE_DELETE_TARGET;
-		buf_printf(text, "{\"key\":\"%s/p/deployment/t%u\"}", region,
-		    name);
+		buf_printf(text, "{\"key\":\"%s/p/deployment/t%u\"}", region, name);
 		break;
 	case 3:
 		*kind = STATE_OVERRIDE_CIRCUIT;
-		buf_printf(text, "{\"key\":\"%s/p/circuit/c%u\","
-		    "\"state\":\"open\"}", region, name);
+		buf_printf(text,
+		    "{\"key\":\"%s/p/circuit/c%u\","
+		    "\"state\":\"open\"}",
+		    region, name);
 		break;
 	default:
 		*kind = STATE_PUT_TARGET;
-		buf_printf(text, "{\"key\":\"%s/p/deployment/t%u\","
-		    "\"spec\":{\"min\":%u,\"max\":%u}}", region, name, min,
-		    min + 3);
+		buf_printf(text,
+		    "{\"key\":\"%s/p/deployment/t%u\","
+		    "\"spec\":{\"min\":%u,\"max\":%u}}",
+		    region, name, min, min + 3);
 		break;
 	}
 }
@@ -59,15 +61,15 @@ command_new(struct sim *sim)
 {
 	struct clients *clients = &sim->clients;
 	struct command command = { .state = COMMAND_PENDING };
-	struct state_command encode = { .principal = STR("1000@1"),
-		.client = STR("sim"), .seq = clients->commands.n + 1 };
+	struct state_command encode = {
+		.principal = STR("1000@1"), .client = STR("sim"), .seq = clients->commands.n + 1
+	};
 	struct buf text = { 0 }, bytes = { 0 };
 	struct diag diag = { 0 };
 	enum err e;
 
 	random_command_json(sim, &text, &encode.kind);
-	e = value_from_json(clients->arena, buf_str(&text), NULL, &encode.args,
-	    &diag);
+	e = value_from_json(clients->arena, buf_str(&text), NULL, &encode.args, &diag);
 	if (e == OK)
 		e = state_command_encode(&encode, &bytes, &diag);
 	if (e != OK)
@@ -100,8 +102,7 @@ proposal_new(const struct node *node)
 {
 	struct sim *sim = node->sim;
 	struct clients *clients = &sim->clients;
-	struct proposal proposal = { .n = sim_rand_range(sim, 1,
-	    PROPOSAL_COMMANDS_MAX) };
+	struct proposal proposal = { .n = sim_rand_range(sim, 1, PROPOSAL_COMMANDS_MAX) };
 	struct state_batch batch = { 0 };
 	struct buf bytes = { 0 };
 	int64_t now_ns = BEGIN_NS + node->clock_offset_ms * NS_PER_MS +
@@ -113,11 +114,9 @@ proposal_new(const struct node *node)
 
 		proposal.commands[i] = number;
 		command->state = COMMAND_IN_FLIGHT;
-		if (!state_batch_add(&batch, str_from(
-			(const char *)command->blob->bytes,
-			command->blob->len)))
-			sim_fail(sim, "%zu commands do not fit into one entry",
-			    proposal.n);
+		if (!state_batch_add(&batch,
+			str_from((const char *)command->blob->bytes, command->blob->len)))
+			sim_fail(sim, "%zu commands do not fit into one entry", proposal.n);
 	}
 	state_batch_finish(&batch, now_ns, QUOTA, &bytes);
 	state_batch_fini(&batch);
@@ -138,8 +137,7 @@ proposal_retry(struct sim *sim, size_t number)
 	const struct proposal *proposal = &clients->proposals.items[number];
 
 	for (size_t i = 0; i < proposal->n; i++) {
-		struct command *command =
-		    &clients->commands.items[proposal->commands[i]];
+		struct command *command = &clients->commands.items[proposal->commands[i]];
 
 		if (command->state != COMMAND_IN_FLIGHT)
 			continue;
@@ -204,8 +202,7 @@ propose(struct node *node, void *data)
 	bytes = raft_malloc(blob->len);
 	memcpy(bytes, blob->bytes, blob->len);
 	sim_count(sim, SIM_PROPOSED);
-	if (shim_propose(node->guard, bytes, blob->len, on_proposed, inflight) !=
-	    OK) {
+	if (shim_propose(node->guard, bytes, blob->len, on_proposed, inflight) != OK) {
 		proposal_retry(sim, inflight->proposal);
 		inflight_remove(inflight);
 	}
@@ -220,9 +217,9 @@ client_event(struct sim *sim)
 
 	if (sim->clients.stopped)
 		return;
-	sim_schedule(sim, sim->clients.interval_us / 2 +
-	    sim_rand_below(sim, sim->clients.interval_us), EVENT_CLIENT, NULL,
-	    NULL);
+	sim_schedule(sim,
+	    sim->clients.interval_us / 2 + sim_rand_below(sim, sim->clients.interval_us),
+	    EVENT_CLIENT, NULL, NULL);
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *node = &sim->nodes[i];
 
@@ -241,20 +238,18 @@ acknowledge(struct node *node, struct inflight_proposal *inflight)
 {
 	struct sim *sim = node->sim;
 	struct clients *clients = &sim->clients;
-	const struct proposal *proposal =
-	    &clients->proposals.items[inflight->proposal];
-	const struct reference_entry *entry =
-	    &sim->checks.log.items[inflight->index];
+	const struct proposal *proposal = &clients->proposals.items[inflight->proposal];
+	const struct reference_entry *entry = &sim->checks.log.items[inflight->index];
 
 	if (entry->entry_hash != blob_hash(proposal->blob)) {
-		sim_fail(sim, "member %llu acknowledged entry %" PRIu64
-		    ", but a different entry was applied at that index", node->id,
-		    inflight->index);
+		sim_fail(sim,
+		    "member %llu acknowledged entry %" PRIu64
+		    ", but a different entry was applied at that index",
+		    node->id, inflight->index);
 		return;
 	}
 	for (size_t i = 0; i < proposal->n; i++) {
-		struct command *command =
-		    &clients->commands.items[proposal->commands[i]];
+		struct command *command = &clients->commands.items[proposal->commands[i]];
 
 		command->state = COMMAND_ACKED;
 		command->index = inflight->index;
@@ -269,8 +264,8 @@ client_applied(struct node *node, uint64_t index)
 {
 	bool acknowledged = false;
 
-	for (struct inflight_proposal *inflight = node->inflight, *next;
-	     inflight != NULL; inflight = next) {
+	for (struct inflight_proposal *inflight = node->inflight, *next; inflight != NULL;
+	     inflight = next) {
 		next = inflight->next;
 		if (!inflight->committed || inflight->index != index)
 			continue;
@@ -297,16 +292,15 @@ client_first_applied(struct sim *sim, const struct blob *entry, uint64_t index,
 	}
 	proposal = &clients->proposals.items[number - 1];
 	for (size_t i = 0; i < proposal->n; i++) {
-		struct command *command =
-		    &clients->commands.items[proposal->commands[i]];
+		struct command *command = &clients->commands.items[proposal->commands[i]];
 		const struct state_result *result = &results->items[i];
 
 		if (result->duplicate)
 			sim_count(sim, SIM_REPEATED);
 		else if (result->code == OK && ++command->n_executions > 1)
-			sim_fail(sim, "command %zu was executed twice, the "
-			    "second time by entry %" PRIu64, proposal->commands[i],
-			    index);
+			sim_fail(sim,
+			    "command %zu was executed twice, the second time by entry %" PRIu64,
+			    proposal->commands[i], index);
 	}
 }
 

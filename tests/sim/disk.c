@@ -52,8 +52,7 @@ blob_hash(const struct blob *blob)
 	for (size_t i = 0; i < blob->len; i += sizeof(uint64_t)) {
 		uint64_t chunk = 0;
 
-		memcpy(&chunk, blob->bytes + i,
-		    MIN(sizeof(chunk), blob->len - i));
+		memcpy(&chunk, blob->bytes + i, MIN(sizeof(chunk), blob->len - i));
 		hash = rng_mix(hash ^ chunk);
 	}
 	return hash;
@@ -92,8 +91,8 @@ conf_to_raft(const struct conf *conf, struct raft_configuration *to)
 	raft_configuration_init(to);
 	for (unsigned i = 0; i < conf->n; i++) {
 		char address[2] = { (char)('0' + conf->servers[i].id), 0 };
-		int status = raft_configuration_add(to, conf->servers[i].id,
-		    address, conf->servers[i].role);
+		int status = raft_configuration_add(to, conf->servers[i].id, address,
+		    conf->servers[i].role);
 
 		assert(status == 0);
 		UNUSED(status);
@@ -215,8 +214,7 @@ persist_snapshot(struct disk *disk, const struct disk_op *op)
 {
 	raft_index keep;
 
-	if (disk->snapshot != NULL &&
-	    disk->snapshot->index > op->snapshot->index)
+	if (disk->snapshot != NULL && disk->snapshot->index > op->snapshot->index)
 		return;
 	snapshot_unref(disk->snapshot);
 	disk->snapshot = snapshot_ref(op->snapshot);
@@ -253,8 +251,7 @@ op_persist(struct disk *disk, const struct disk_op *op, unsigned n)
 		break;
 	case DISK_TRUNCATE:
 		if (op->index >= disk->first && op->index <= disk_last(disk))
-			entries_drop(disk, op->index - disk->first,
-			    disk->entries.n);
+			entries_drop(disk, op->index - disk->first, disk->entries.n);
 		break;
 	case DISK_INSTALL:
 	case DISK_SNAPSHOT:
@@ -314,8 +311,7 @@ disk_crash(struct node *node)
 		op_free(op);
 	}
 	while (disk->snapshot_ops != NULL) {
-		struct disk_op *op = op_pop(&disk->snapshot_ops,
-		    &disk->snapshot_last);
+		struct disk_op *op = op_pop(&disk->snapshot_ops, &disk->snapshot_last);
 
 		if (sim_chance(sim, 500))
 			op_persist(disk, op, 0);
@@ -336,8 +332,7 @@ write_latency_us(struct node *node)
 
 	us = us / 2 + sim_rand_below(sim, us);
 	if (node->disk.slow_until > sim->now)
-		us += sim_rand_range(sim, 50, sim->faults.slow_disk_ms) *
-		    SIM_US_PER_MS;
+		us += sim_rand_range(sim, 50, sim->faults.slow_disk_ms) * SIM_US_PER_MS;
 	return us;
 }
 
@@ -346,8 +341,7 @@ static uint64_t
 snapshot_latency_us(struct node *node)
 {
 	return write_latency_us(node) +
-	    sim_rand_below(node->sim,
-		node->sim->faults.snapshot_ms * SIM_US_PER_MS);
+	    sim_rand_below(node->sim, node->sim->faults.snapshot_ms * SIM_US_PER_MS);
 }
 
 static void
@@ -355,21 +349,18 @@ log_op_add(struct node *node, struct disk_op *op)
 {
 	struct disk *disk = &node->disk;
 	uint64_t deadline = MAX(node->sim->now +
-		(op->kind == DISK_INSTALL ? snapshot_latency_us(node) :
-					    write_latency_us(node)),
+		(op->kind == DISK_INSTALL ? snapshot_latency_us(node) : write_latency_us(node)),
 	    disk->log_deadline + 1);
 
 	if (disk->fail_log > 0) {
 		disk->fail_log--;
-		op->status = sim_chance(node->sim, 500) ? RAFT_NOSPACE :
-							  RAFT_IOERR;
+		op->status = sim_chance(node->sim, 500) ? RAFT_NOSPACE : RAFT_IOERR;
 		sim_count(node->sim, SIM_LOG_ERRORS);
 	}
 	*disk->log_last = op;
 	disk->log_last = &op->next;
 	disk->log_deadline = deadline;
-	sim_schedule(node->sim, deadline - node->sim->now, EVENT_LOG_WRITE, node,
-	    NULL);
+	sim_schedule(node->sim, deadline - node->sim->now, EVENT_LOG_WRITE, node, NULL);
 	fault_on_write(node);
 }
 
@@ -384,8 +375,7 @@ disk_log_written(struct node *node)
 		if (op->kind == DISK_INSTALL)
 			sim_count(node->sim, SIM_INSTALLED);
 	} else {
-		for (struct disk_op *at = disk->log_ops; at != NULL;
-		     at = at->next)
+		for (struct disk_op *at = disk->log_ops; at != NULL; at = at->next)
 			at->status = op->status;
 		if (op->kind == DISK_APPEND)
 			disk->next = MIN(disk->next, op->index);
@@ -448,8 +438,8 @@ disk_set_vote(struct node *node, raft_id vote)
 }
 
 int
-disk_append(struct node *node, struct raft_io_append *req,
-    const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
+disk_append(struct node *node, struct raft_io_append *req, const struct raft_entry entries[],
+    unsigned n, raft_io_append_cb cb)
 {
 	struct disk *disk = &node->disk;
 	struct disk_op *op;
@@ -467,11 +457,9 @@ disk_append(struct node *node, struct raft_io_append *req,
 	op->append = req;
 	op->append_cb = cb;
 	for (unsigned i = 0; i < n; i++) {
-		op->entries[i] = (struct log_entry){ entries[i].term,
-			entries[i].type,
+		op->entries[i] = (struct log_entry){ entries[i].term, entries[i].type,
 			blob_new(entries[i].buf.base, entries[i].buf.len) };
-		check_written(node, op->index + i, entries[i].term,
-		    op->entries[i].blob);
+		check_written(node, op->index + i, entries[i].term, op->entries[i].blob);
 	}
 	disk->next += n;
 	log_op_add(node, op);
@@ -491,9 +479,8 @@ disk_truncate(struct node *node, raft_index index)
 }
 
 int
-disk_snapshot_put(struct node *node, unsigned trailing,
-    struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
-    raft_io_snapshot_put_cb cb)
+disk_snapshot_put(struct node *node, unsigned trailing, struct raft_io_snapshot_put *req,
+    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
 	struct disk *disk = &node->disk;
 	struct disk_op *op = mem_zalloc(sizeof(*op));
@@ -525,8 +512,7 @@ disk_snapshot_put(struct node *node, unsigned trailing,
 	}
 	*disk->snapshot_last = op;
 	disk->snapshot_last = &op->next;
-	sim_schedule(node->sim, snapshot_latency_us(node), EVENT_SNAPSHOT_WRITE,
-	    node, NULL);
+	sim_schedule(node->sim, snapshot_latency_us(node), EVENT_SNAPSHOT_WRITE, node, NULL);
 	return 0;
 }
 
@@ -549,16 +535,14 @@ snapshot_to_raft(const struct snapshot *from)
 }
 
 int
-disk_snapshot_get(struct node *node, struct raft_io_snapshot_get *req,
-    raft_io_snapshot_get_cb cb)
+disk_snapshot_get(struct node *node, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
 {
 	struct disk_read *read = mem_alloc(sizeof(*read));
 
 	*read = (struct disk_read){ NULL, req, cb };
 	*node->disk.reads_last = read;
 	node->disk.reads_last = &read->next;
-	sim_schedule(node->sim, write_latency_us(node), EVENT_SNAPSHOT_READ, node,
-	    NULL);
+	sim_schedule(node->sim, write_latency_us(node), EVENT_SNAPSHOT_READ, node, NULL);
 	return 0;
 }
 
@@ -575,9 +559,8 @@ disk_snapshot_read(struct node *node)
 }
 
 int
-disk_load(struct node *node, raft_term *term, raft_id *vote,
-    struct raft_snapshot **snapshot, raft_index *start_index,
-    struct raft_entry *entries[], size_t *n_entries)
+disk_load(struct node *node, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
+    raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
 {
 	struct disk *disk = &node->disk;
 	size_t n, bytes = 0, at = 0;
@@ -592,8 +575,7 @@ disk_load(struct node *node, raft_term *term, raft_id *vote,
 	n = disk->entries.n;
 	*term = disk->term;
 	*vote = disk->vote;
-	*snapshot = disk->snapshot == NULL ? NULL :
-					     snapshot_to_raft(disk->snapshot);
+	*snapshot = disk->snapshot == NULL ? NULL : snapshot_to_raft(disk->snapshot);
 	*start_index = disk->first;
 	*entries = NULL;
 	*n_entries = n;

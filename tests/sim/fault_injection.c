@@ -30,8 +30,8 @@ static void
 crash_later(struct node *node, unsigned ms)
 {
 	if (node->up)
-		sim_schedule(node->sim, sim_rand_below(node->sim,
-		    ms * SIM_US_PER_MS + 1), EVENT_CRASH, node, NULL);
+		sim_schedule(node->sim, sim_rand_below(node->sim, ms * SIM_US_PER_MS + 1),
+		    EVENT_CRASH, node, NULL);
 }
 
 static void
@@ -66,7 +66,9 @@ partition(struct node *node, unsigned ms)
 	unsigned direction = sim_rand_below(sim, 6);
 
 	sim_trace(sim, "member %llu is partitioned for %u ms%s", node->id, ms,
-	    direction == 0 ? " (outbound)" : direction == 1 ? " (inbound)" : "");
+	    direction == 0     ? " (outbound)" :
+		direction == 1 ? " (inbound)" :
+				 "");
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *other = &sim->nodes[i];
 
@@ -82,8 +84,8 @@ partition(struct node *node, unsigned ms)
 static void
 partition_later(struct node *node, unsigned ms)
 {
-	sim_schedule(node->sim, sim_rand_below(node->sim, ms * SIM_US_PER_MS + 1),
-	    EVENT_PARTITION, node, NULL);
+	sim_schedule(node->sim, sim_rand_below(node->sim, ms * SIM_US_PER_MS + 1), EVENT_PARTITION,
+	    node, NULL);
 }
 
 void
@@ -141,9 +143,7 @@ fault_network_conditions(struct sim *sim)
 	struct net_conditions *conditions = &sim->net.conditions;
 
 	*conditions = sim->faults.baseline;
-	conditions->drop = sim_rand_below(sim, 3) == 0 ?
-	    sim_rand_below(sim, 300) :
-	    0;
+	conditions->drop = sim_rand_below(sim, 3) == 0 ? sim_rand_below(sim, 300) : 0;
 	conditions->duplicate = sim_rand_below(sim, 2) * sim_rand_below(sim, 200);
 	conditions->slow = sim_rand_below(sim, 2) * sim_rand_below(sim, 100);
 	conditions->slow_ms = sim_rand_range(sim, 100, 2000);
@@ -191,8 +191,7 @@ fault_hung_disk(struct sim *sim)
 		return;
 	node->disk.hung_until = sim->now + ms * SIM_US_PER_MS;
 	if (node->up && ms > STALL_MS)
-		sim_schedule(sim, STALL_MS * SIM_US_PER_MS, EVENT_CRASH, node,
-		    NULL);
+		sim_schedule(sim, STALL_MS * SIM_US_PER_MS, EVENT_CRASH, node, NULL);
 	sim_trace(sim, "the disk of member %llu hangs for %u ms", node->id, ms);
 	sim_count(sim, SIM_HUNG_DISKS);
 }
@@ -261,8 +260,7 @@ fault_stale_disk(struct sim *sim)
 {
 	struct node *node = random_node(sim);
 
-	if (!node->image.is_saved || !may_lose_disk(sim) ||
-	    !sim_peers_detect_stale_disk(node))
+	if (!node->image.is_saved || !may_lose_disk(sim) || !sim_peers_detect_stale_disk(node))
 		return;
 	node->image.restore_pending = true;
 	if (node->up)
@@ -272,8 +270,7 @@ fault_stale_disk(struct sim *sim)
 static void
 fault_pause(struct sim *sim)
 {
-	pick_victim(sim)->paused_until = sim->now +
-	    sim_rand_range(sim, 50, 3000) * SIM_US_PER_MS;
+	pick_victim(sim)->paused_until = sim->now + sim_rand_range(sim, 50, 3000) * SIM_US_PER_MS;
 	sim_count(sim, SIM_PAUSES);
 }
 
@@ -284,9 +281,7 @@ fault_clock(struct sim *sim)
 {
 	enum { DAY_MS = 24 * 3600 * 1000 };
 
-	pick_victim(sim)->clock_offset_ms = (int)sim_rand_below(sim,
-						2 * DAY_MS) -
-	    DAY_MS;
+	pick_victim(sim)->clock_offset_ms = (int)sim_rand_below(sim, 2 * DAY_MS) - DAY_MS;
 	sim_count(sim, SIM_CLOCKS);
 }
 
@@ -295,8 +290,7 @@ transfer_later(struct node *node, raft_id to, unsigned ms)
 {
 	node->transfer_to = to;
 	if (node->up)
-		sim_schedule(node->sim, ms * SIM_US_PER_MS, EVENT_TRANSFER, node,
-		    NULL);
+		sim_schedule(node->sim, ms * SIM_US_PER_MS, EVENT_TRANSFER, node, NULL);
 }
 
 /* Starts a leadership transfer whose TimeoutNow message may arrive after it has
@@ -306,8 +300,7 @@ fault_transfer(struct sim *sim)
 {
 	struct node *node = pick_victim(sim);
 
-	sim->net.timeout_now_ms = sim_chance(sim, 500) ?
-	    sim_rand_range(sim, 0, 3000) : 0;
+	sim->net.timeout_now_ms = sim_chance(sim, 500) ? sim_rand_range(sim, 0, 3000) : 0;
 	transfer_later(node, 0, 0);
 	if (sim_chance(sim, 500))
 		partition_later(node, 1);
@@ -340,8 +333,7 @@ fault_partitioned_transfer(struct sim *sim)
 
 	if (!node_is_leader(leader) || to == leader)
 		return;
-	sim_trace(sim, "member %llu receives nothing for %u ms and will transfer "
-	    "leadership",
+	sim_trace(sim, "member %llu receives nothing for %u ms and will transfer leadership",
 	    leader->id, ms);
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *node = &sim->nodes[i];
@@ -439,12 +431,9 @@ use_low_proposal_rate(struct sim *sim)
 	struct faults *faults = &sim->faults;
 
 	sim->clients.interval_us = sim_rand_range(sim, 100, 800) * SIM_US_PER_MS;
-	faults->partition_proposer = sim_rand_below(sim, 2) *
-	    sim_rand_range(sim, 100, 700);
-	faults->partition_new_leader = sim_rand_below(sim, 2) *
-	    sim_rand_below(sim, 500);
-	faults->crash_new_leader = sim_rand_below(sim, 2) *
-	    sim_rand_below(sim, 500);
+	faults->partition_proposer = sim_rand_below(sim, 2) * sim_rand_range(sim, 100, 700);
+	faults->partition_new_leader = sim_rand_below(sim, 2) * sim_rand_below(sim, 500);
+	faults->crash_new_leader = sim_rand_below(sim, 2) * sim_rand_below(sim, 500);
 }
 
 void
@@ -458,15 +447,13 @@ fault_init(struct sim *sim)
 	kind_permille = sim_chance(sim, 500) ? 600 : sim_rand_range(sim, 50, 200);
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
 		faults->weights[i] = sim_chance(sim, kind_permille) ?
-		    sim_rand_range(sim, 1, kinds[i].weight) : 0;
+		    sim_rand_range(sim, 1, kinds[i].weight) :
+		    0;
 	faults->weights[sim_rand_below(sim, ARRAY_LEN(kinds))]++;
 	faults->interval_ms = sim_rand_range(sim, 100, 1200);
-	faults->partition_new_leader = sim_rand_below(sim, 2) *
-	    sim_rand_below(sim, 700);
-	faults->crash_new_leader = sim_rand_below(sim, 2) *
-	    sim_rand_below(sim, 300);
-	faults->partition_proposer = sim_rand_below(sim, 2) *
-	    sim_rand_below(sim, 100);
+	faults->partition_new_leader = sim_rand_below(sim, 2) * sim_rand_below(sim, 700);
+	faults->crash_new_leader = sim_rand_below(sim, 2) * sim_rand_below(sim, 300);
+	faults->partition_proposer = sim_rand_below(sim, 2) * sim_rand_below(sim, 100);
 	faults->crash_after_ack = sim_rand_below(sim, 2) * sim_rand_below(sim, 100);
 	faults->save_disk = sim_rand_below(sim, 2) * sim_rand_below(sim, 500);
 	faults->crash_writer = sim_rand_below(sim, 2) * sim_rand_below(sim, 30);
@@ -474,8 +461,7 @@ fault_init(struct sim *sim)
 	faults->baseline.jitter_ms = sim_rand_range(sim, 0, 10);
 	faults->disk_ms = sim_rand_range(sim, 1, 10);
 	faults->slow_disk_ms = sim_rand_range(sim, 100, 4000);
-	faults->snapshot_ms = sim_rand_range(sim, 1,
-	    sim_chance(sim, 500) ? 30 : 3000);
+	faults->snapshot_ms = sim_rand_range(sim, 1, sim_chance(sim, 500) ? 30 : 3000);
 	faults->threshold = sim_chance(sim, 300) ? sim_rand_range(sim, 1, 6) :
 						   sim_rand_range(sim, 8, 60);
 	faults->trailing = sim_rand_range(sim, 1, MIN(faults->threshold, 20));
@@ -518,8 +504,7 @@ fault_event(struct sim *sim)
 	struct faults *faults = &sim->faults;
 	unsigned sum = 0, at;
 
-	sim_schedule(sim,
-	    sim_rand_range(sim, 1, 2 * faults->interval_ms) * SIM_US_PER_MS,
+	sim_schedule(sim, sim_rand_range(sim, 1, 2 * faults->interval_ms) * SIM_US_PER_MS,
 	    EVENT_FAULT, NULL, NULL);
 	if (!faults->enabled)
 		return;

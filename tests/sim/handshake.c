@@ -37,8 +37,10 @@ static enum err
 validate_peer(struct node *node, const struct node *other)
 {
 	const struct member *identity = &other->peers.member;
-	struct member_hello claim = { .from = other->id, .to = node->id,
-		.starts = identity->starts, .rejoining = other->rejoining,
+	struct member_hello claim = { .from = other->id,
+		.to = node->id,
+		.starts = identity->starts,
+		.rejoining = other->rejoining,
 		.last_index = raft_last_index((struct raft *)&other->raft),
 		.conf_index = 1 };
 	struct diag diag = { 0 };
@@ -53,14 +55,12 @@ validate_peer(struct node *node, const struct node *other)
 	if (changed)
 		node->peers.durable = node->peers.member;
 	if (e == ERR_REFUSED)
-		sim_fail(node->sim, "member %llu refused a peer: %s", node->id,
-		    diag.text);
+		sim_fail(node->sim, "member %llu refused a peer: %s", node->id, diag.text);
 	else if (e != OK)
-		sim_trace(node->sim, "member %llu rejected a handshake: %s",
-		    node->id, diag.text);
+		sim_trace(node->sim, "member %llu rejected a handshake: %s", node->id, diag.text);
 	else if (other->image.in_use)
-		sim_fail(node->sim, "member %llu accepted member %llu although "
-		    "its disk is stale", node->id, other->id);
+		sim_fail(node->sim, "member %llu accepted member %llu although its disk is stale",
+		    node->id, other->id);
 	return e;
 }
 
@@ -99,8 +99,7 @@ sim_peers_connect(struct node *a, struct node *b)
 	if (*accepted_b == b->epoch + 1 && *accepted_a == a->epoch + 1)
 		return true;
 	if (a->disk_lost || b->disk_lost ||
-	    !(sim_chance(a->sim, 500) ? exchange_identities(a, b) :
-					exchange_identities(b, a)))
+	    !(sim_chance(a->sim, 500) ? exchange_identities(a, b) : exchange_identities(b, a)))
 		return false;
 	*accepted_b = b->epoch + 1;
 	*accepted_a = a->epoch + 1;
@@ -117,8 +116,7 @@ connect_all(struct node *node)
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		struct node *other = &sim->nodes[i];
 
-		if (other != node && other->up &&
-		    other->paused_until <= sim->now &&
+		if (other != node && other->up && other->paused_until <= sim->now &&
 		    sim->net.cut_until[i][node->i] <= sim->now &&
 		    sim->net.cut_until[node->i][i] <= sim->now)
 			IGNORE_RESULT(sim_peers_connect(node, other));
@@ -152,9 +150,8 @@ sim_peers_record_ack(struct node *node, const struct node *from, unsigned epoch,
 {
 	const struct raft *raft = &node->raft;
 
-	if (node->peers.accepted_epoch[from->i] == epoch + 1 &&
-	    result->rejected == 0 && raft->state == RAFT_LEADER &&
-	    result->term == raft->current_term)
+	if (node->peers.accepted_epoch[from->i] == epoch + 1 && result->rejected == 0 &&
+	    raft->state == RAFT_LEADER && result->term == raft->current_term)
 		IGNORE_RESULT(member_record_acked(&node->peers.member, from->id,
 		    MIN(result->last_log_index, raft->commit_index)));
 }
@@ -194,12 +191,10 @@ sim_peers_detect_stale_disk(const struct node *node)
 			continue;
 		if (peer_record == NULL ||
 		    (peer_record->starts <= old->starts &&
-			is_same_incarnation(peer_record->incarnation,
-			    old->incarnation)))
+			is_same_incarnation(peer_record->incarnation, old->incarnation)))
 			return false;
 		detectable = detectable || stale_record == NULL ||
-		    is_same_incarnation(stale_record->incarnation,
-			other->incarnation);
+		    is_same_incarnation(stale_record->incarnation, other->incarnation);
 	}
 	return detectable;
 }

@@ -45,8 +45,7 @@ check_fini(struct sim *sim)
 }
 
 void
-check_written(struct node *node, raft_index index, raft_term term,
-    const struct blob *blob)
+check_written(struct node *node, raft_index index, raft_term term, const struct blob *blob)
 {
 	struct reference_entry *entry = entry_at(node->sim, index);
 	uint64_t hash = blob_hash(blob);
@@ -55,8 +54,8 @@ check_written(struct node *node, raft_index index, raft_term term,
 		if (entry->written.items[i] != term)
 			continue;
 		if (entry->written.items[i + 1] != hash)
-			sim_fail(node->sim, "member %llu wrote two different "
-			    "entries with index %llu and term %llu",
+			sim_fail(node->sim,
+			    "member %llu wrote two different entries with index %llu and term %llu",
 			    node->id, index, term);
 		return;
 	}
@@ -80,8 +79,8 @@ check_leader(struct node *node)
 	if (*leader == node->i + 1)
 		return;
 	if (*leader != 0) {
-		sim_fail(sim, "members %u and %llu are both leader in term %llu",
-		    *leader, node->id, term);
+		sim_fail(sim, "members %u and %llu are both leader in term %llu", *leader, node->id,
+		    term);
 		return;
 	}
 	*leader = node->i + 1;
@@ -93,8 +92,8 @@ check_leader(struct node *node)
 		    shim_term_at(raft, i) == entry->term)
 			continue;
 		sim_fail(sim,
-		    "member %llu is leader in term %llu but lacks "
-		    "entry %llu, which was committed in term %llu",
+		    "member %llu is leader in term %llu but lacks entry %llu, which was committed "
+		    "in term %llu",
 		    node->id, term, i, entry->commit_term);
 		return;
 	}
@@ -118,8 +117,7 @@ static bool
 was_durable(const struct node *node, raft_index index, raft_term term)
 {
 	for (size_t i = 0; i < node->lost_entries.n; i += 2)
-		if (node->lost_entries.items[i] == index &&
-		    node->lost_entries.items[i + 1] == term)
+		if (node->lost_entries.items[i] == index && node->lost_entries.items[i + 1] == term)
 			return true;
 	return index <= node->lost_snapshot_index;
 }
@@ -138,10 +136,10 @@ check_commit(struct node *node, raft_index index)
 		return; /* The entry was compacted into a snapshot. */
 	if (entry->term != 0) {
 		if (entry->term != term)
-			sim_fail(sim, "member %llu committed entry %llu with "
-			    "term %llu, but it was already committed with "
-			    "term %llu", node->id,
-			    index, term, entry->term);
+			sim_fail(sim,
+			    "member %llu committed entry %llu with term %llu, but it was already "
+			    "committed with term %llu",
+			    node->id, index, term, entry->term);
 		return;
 	}
 	entry->term = term;
@@ -158,8 +156,8 @@ check_commit(struct node *node, raft_index index)
 		    was_durable(&sim->nodes[i], index, term);
 	if (n <= sim->n_nodes / 2)
 		sim_fail(sim,
-		    "member %llu committed entry %llu of term %llu "
-		    "in term %llu, but only %u of %u disks have it",
+		    "member %llu committed entry %llu of term %llu in term %llu, but only %u of %u "
+		    "disks have it",
 		    node->id, index, term, entry->commit_term, n, sim->n_nodes);
 }
 
@@ -175,13 +173,12 @@ check_log(struct node *node)
 		stored = MAX(stored, disk->snapshot->index);
 	if (last + 1 != disk->next)
 		sim_fail(node->sim,
-		    "the log of member %llu ends at entry %llu "
-		    "in memory but at %llu on disk",
+		    "the log of member %llu ends at entry %llu in memory but at %llu on disk",
 		    node->id, last, disk->next - 1);
 	else if (raft->last_stored > stored)
-		sim_fail(node->sim, "member %llu considers entry %llu durable, "
-		    "but its disk ends at %llu", node->id, raft->last_stored,
-		    stored);
+		sim_fail(node->sim,
+		    "member %llu considers entry %llu durable, but its disk ends at %llu", node->id,
+		    raft->last_stored, stored);
 }
 
 void
@@ -191,8 +188,8 @@ check_node(struct node *node)
 	const struct raft *raft = &node->raft;
 
 	if (raft->current_term < node->seen_term)
-		sim_fail(sim, "the term of member %llu decreased from %llu to %llu",
-		    node->id, node->seen_term, raft->current_term);
+		sim_fail(sim, "the term of member %llu decreased from %llu to %llu", node->id,
+		    node->seen_term, raft->current_term);
 	node->seen_term = raft->current_term;
 	if (raft_state((struct raft *)raft) == RAFT_LEADER)
 		check_leader(node);
@@ -201,17 +198,18 @@ check_node(struct node *node)
 	if (raft->commit_index > node->seen_commit &&
 	    raft_state((struct raft *)raft) == RAFT_LEADER &&
 	    shim_term_at(raft, raft->commit_index) != raft->current_term)
-		sim_fail(sim, "member %llu committed old entry %llu of term "
-		    "%llu in term %llu by counting replicas", node->id,
-		    raft->commit_index,
-		    shim_term_at(raft, raft->commit_index),
+		sim_fail(sim,
+		    "member %llu committed old entry %llu of term %llu in term %llu by counting "
+		    "replicas",
+		    node->id, raft->commit_index, shim_term_at(raft, raft->commit_index),
 		    raft->current_term);
 	node->seen_commit = raft->commit_index;
 	if (raft->configuration_uncommitted_index != 0 &&
 	    raft->configuration_uncommitted_index <= raft->last_applied)
-		sim_fail(sim, "member %llu applied entry %llu, but its "
-		    "configuration at entry %llu is still uncommitted", node->id,
-		    raft->last_applied, raft->configuration_uncommitted_index);
+		sim_fail(sim,
+		    "member %llu applied entry %llu, but its configuration at entry %llu is still "
+		    "uncommitted",
+		    node->id, raft->last_applied, raft->configuration_uncommitted_index);
 	/* With the STORAGE rule disabled, the run continues to expose the
 	 * consequences. */
 	if (!sim->options->off[GUARD_STORAGE])
@@ -228,18 +226,18 @@ check_started(struct node *node)
 
 	node->seen_commit = raft->commit_index;
 	if (store->applied != node->seen_applied)
-		sim_fail(node->sim, "member %llu had applied entry %" PRIu64
-		    ", but restarted at %" PRIu64, node->id,
-		    node->seen_applied, store->applied);
+		sim_fail(node->sim,
+		    "member %llu had applied entry %" PRIu64 ", but restarted at %" PRIu64,
+		    node->id, node->seen_applied, store->applied);
 	else if (raft_last_index(raft) < store->applied)
-		sim_fail(node->sim, "the log of member %llu ends at entry "
-		    "%llu, but entry %" PRIu64 " was applied", node->id,
-		    raft_last_index(raft), store->applied);
+		sim_fail(node->sim,
+		    "the log of member %llu ends at entry %llu, but entry %" PRIu64 " was applied",
+		    node->id, raft_last_index(raft), store->applied);
 }
 
 void
-check_applied(struct node *node, uint64_t index, uint64_t term,
-    const struct blob *blob, const struct state_results *results)
+check_applied(struct node *node, uint64_t index, uint64_t term, const struct blob *blob,
+    const struct state_results *results)
 {
 	struct sim *sim = node->sim;
 	struct reference_entry *entry = entry_at(sim, index);
@@ -252,8 +250,7 @@ check_applied(struct node *node, uint64_t index, uint64_t term,
 	 * do not advance it. */
 	if (index < node->seen_applied + (blob != NULL))
 		sim_fail(sim,
-		    "the applied index of member %llu decreased from %" PRIu64
-		    " to %" PRIu64,
+		    "the applied index of member %llu decreased from %" PRIu64 " to %" PRIu64,
 		    node->id, node->seen_applied, index);
 	node->seen_applied = index;
 	if (!entry->applied) {
@@ -264,27 +261,31 @@ check_applied(struct node *node, uint64_t index, uint64_t term,
 			client_first_applied(sim, blob, index, results);
 	}
 	if (entry->term != term)
-		sim_fail(sim, "member %llu applied entry %" PRIu64 " of term %"
-		    PRIu64 ", but the committed entry has term %llu", node->id,
-		    index, term, entry->term);
+		sim_fail(sim,
+		    "member %llu applied entry %" PRIu64 " of term %" PRIu64
+		    ", but the committed entry has term %llu",
+		    node->id, index, term, entry->term);
 	else if (entry->entry_hash != bytes)
-		sim_fail(sim, "member %llu applied an entry %" PRIu64
-		    " that differs from the other members'", node->id, index);
+		sim_fail(sim,
+		    "member %llu applied an entry %" PRIu64 " that differs from the other members'",
+		    node->id, index);
 	else if (strcmp(entry->state_hash, status.hash) != 0)
-		sim_fail(sim, "the state hash of member %llu differs from the "
-		    "other members' at entry %" PRIu64, node->id, index);
+		sim_fail(sim,
+		    "the state hash of member %llu differs from the other members' at entry "
+		    "%" PRIu64,
+		    node->id, index);
 }
 
 void
-check_skipped(struct node *node, uint64_t index, uint64_t term,
-    const struct blob *blob)
+check_skipped(struct node *node, uint64_t index, uint64_t term, const struct blob *blob)
 {
 	const struct reference_entry *entry = entry_at(node->sim, index);
 
-	if (index > node->store.applied || !entry->applied ||
-	    entry->term != term || entry->entry_hash != blob_hash(blob))
-		sim_fail(node->sim, "member %llu skipped entry %" PRIu64
-		    ", which it has not applied", node->id, index);
+	if (index > node->store.applied || !entry->applied || entry->term != term ||
+	    entry->entry_hash != blob_hash(blob))
+		sim_fail(node->sim,
+		    "member %llu skipped entry %" PRIu64 ", which it has not applied", node->id,
+		    index);
 }
 
 bool
@@ -298,10 +299,8 @@ check_converged(struct sim *sim)
 	for (unsigned i = 0; i < sim->n_nodes; i++) {
 		const struct node *node = &sim->nodes[i];
 
-		if (!node->up || node->disk_lost ||
-		    node->store.applied != applied ||
-		    node->raft.commit_index < sim->checks.last ||
-		    node->store.jobs != NULL)
+		if (!node->up || node->disk_lost || node->store.applied != applied ||
+		    node->raft.commit_index < sim->checks.last || node->store.jobs != NULL)
 			return false;
 	}
 	if (applied < sim->clients.last_acked)

@@ -22,36 +22,36 @@ struct arguments {
 static const char *const unreachable[GUARD__COUNT] = {
 	[GUARD_STALE_RESULT] = "CLAMP makes such a result acknowledge nothing",
 	[GUARD_SKIP_SNAPSHOT] = "it triggers, but reproducing the stall "
-	    "without it takes more seeds than a test run has",
+				"without it takes more seeds than a test run has",
 	[GUARD_APPLIED] = "it only detects a loss: the cluster has already "
-	    "continued without an acknowledged entry",
+			  "continued without an acknowledged entry",
 	[GUARD_SNAPSHOT_CONF] = "it triggers, but the majorities of "
-	    "consecutive configurations always overlap",
+				"consecutive configurations always overlap",
 	[GUARD_OWN_BUFFER] = "fewer than one seed in 1,000 compacts a loaded "
-	    "entry during its send",
+			     "entry during its send",
 #if LIBRAFT_MINOR == 15
 	[GUARD_STORED_VOTE] = "PENDING drops the votes that the candidate "
-	    "would gain",
+			      "would gain",
 	[GUARD_PENDING] = "it triggers, but STORED_VOTE keeps such a candidate "
-	    "from winning with entries that may be lost",
+			  "from winning with entries that may be lost",
 	[GUARD_SECOND_VOTE] = "no seed has two candidates of one term reach a "
-	    "voter that is transferring leadership",
+			      "voter that is transferring leadership",
 	[GUARD_INSTALLING] = "it triggers, but STORED_VOTE makes a member with "
-	    "a partial snapshot advertise an empty log",
+			     "a partial snapshot advertise an empty log",
 	[GUARD_SNAPSHOT_TERM] = "no seed installs a snapshot that ends exactly "
-	    "at a conflicting entry",
+				"at a conflicting entry",
 	[GUARD_LOST_LOG] = "it only prevents delays",
 #else
 	[GUARD_NOOP] = "this core commits safely; the no-op only tells the "
-	    "owner that the leader is ready",
+		       "owner that the leader is ready",
 	[GUARD_CLAMP] = "this core tracks the match itself, except in its "
-	    "answer to an old term",
+			"answer to an old term",
 	[GUARD_ONE_IN_FLIGHT] = "this core tests the quorum at every entry",
 	[GUARD_PENDING] = "this core does not campaign during a write, but "
-	    "would drop a leadership transfer",
+			  "would drop a leadership transfer",
 	[GUARD_OWN_TERM] = "few seeds leave just two such survivors",
 	[GUARD_KEPT_VOTE] = "no seed fails the write of a repeated vote and "
-	    "then has a second candidate in that term",
+			    "then has a second candidate in that term",
 	[GUARD_LATE_VOTE] = "it only prevents needless elections",
 	[GUARD_CONFLICT_WAIT] = "no seed has two leader changes during one write",
 	[GUARD_CONTACT] = "it only prevents delays",
@@ -68,22 +68,20 @@ static const char *const counter_descriptions[SIM__COUNTS] = {
 static void
 usage(FILE *to)
 {
-	fputs(
-	    "usage: sim [--seeds N] [--first SEED] [--without RULE]... [--verbose] [--jobs N]\n"
-	    "       sim --each-rule [--seeds N] [--first SEED] [--jobs N]\n"
-	    "\n"
-	    "Simulate N seeds (default 100), starting at SEED (default 1). The last line is\n"
-	    "`N passed, M failed`. The exit status is 1 if a seed failed.\n"
-	    "\n"
-	    "--without disables a rule of the I/O shim and stops at the first failing seed;\n"
-	    "the exit status is 1 if none fails. --each-rule does so for every rule, and\n"
-	    "counts rules instead of seeds. --verbose traces events, one seed at a time.\n"
-	    "\n"
-	    "Rules:\n",
+	fputs("usage: sim [--seeds N] [--first SEED] [--without RULE]... [--verbose] [--jobs N]\n"
+	      "       sim --each-rule [--seeds N] [--first SEED] [--jobs N]\n"
+	      "\n"
+	      "Simulate N seeds (default 100), starting at SEED (default 1). The last line is\n"
+	      "`N passed, M failed`. The exit status is 1 if a seed failed.\n"
+	      "\n"
+	      "--without disables a rule of the I/O shim and stops at the first failing seed;\n"
+	      "the exit status is 1 if none fails. --each-rule does so for every rule, and\n"
+	      "counts rules instead of seeds. --verbose traces events, one seed at a time.\n"
+	      "\n"
+	      "Rules:\n",
 	    to);
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
-		fprintf(to, "  %-14s %s\n", shim_rule_name(i),
-		    shim_rule_text(i));
+		fprintf(to, "  %-14s %s\n", shim_rule_name(i), shim_rule_text(i));
 }
 
 static uint64_t
@@ -93,9 +91,8 @@ parse_number(const char *text, uint64_t max)
 	unsigned long long n = strtoull(text, &end, 10);
 
 	if (*text < '0' || *text > '9' || *end != 0 || n > max) {
-		fprintf(stderr, "sim: invalid argument %s: expected a number "
-		    "up to %" PRIu64
-		    "\n", text, max);
+		fprintf(stderr, "sim: invalid argument %s: expected a number up to %" PRIu64 "\n",
+		    text, max);
 		exit(2);
 	}
 	return n;
@@ -120,14 +117,24 @@ parse_arguments(struct arguments *args, int argc, char **argv)
 
 	while ((c = getopt_long(argc, argv, "", options, NULL)) != -1) {
 		switch (c) {
-		case 'n': runner->n = parse_number(optarg, SEEDS_MAX); break;
+		case 'n':
+			runner->n = parse_number(optarg, SEEDS_MAX);
+			break;
 		case 'f':
 			runner->first = parse_number(optarg, UINT64_MAX >> 1);
 			break;
-		case 'j': runner->jobs = parse_number(optarg, 1000); break;
-		case 'e': args->each_rule = true; break;
-		case 'v': runner->options.verbose = true; break;
-		case 'h': usage(stdout); exit(0);
+		case 'j':
+			runner->jobs = parse_number(optarg, 1000);
+			break;
+		case 'e':
+			args->each_rule = true;
+			break;
+		case 'v':
+			runner->options.verbose = true;
+			break;
+		case 'h':
+			usage(stdout);
+			exit(0);
 		case 'w':
 			if (shim_rule_parse(optarg, &rule)) {
 				runner->options.off[rule] = true;
@@ -136,7 +143,9 @@ parse_arguments(struct arguments *args, int argc, char **argv)
 			}
 			fprintf(stderr, "sim: unknown rule %s\n", optarg);
 			/* fallthrough */
-		default: usage(stderr); exit(2);
+		default:
+			usage(stderr);
+			exit(2);
 		}
 	}
 	if (optind != argc || (args->each_rule && runner->stop_on_failure)) {
@@ -153,12 +162,10 @@ static void
 report_counts(const struct runner *runner)
 {
 	for (unsigned i = 0; i < SIM__COUNTS; i++)
-		printf("%10" PRIu64 "  %s\n", runner->counts[i],
-		    counter_descriptions[i]);
+		printf("%10" PRIu64 "  %s\n", runner->counts[i], counter_descriptions[i]);
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
-		printf("%10" PRIu64 "  times %s triggered: %s\n",
-		    runner->rule_triggers[i], shim_rule_name(i),
-		    shim_rule_text(i));
+		printf("%10" PRIu64 "  times %s triggered: %s\n", runner->rule_triggers[i],
+		    shim_rule_name(i), shim_rule_text(i));
 }
 
 static int
@@ -171,10 +178,8 @@ run_all(struct runner *seeds)
 	found = seeds->n_failed != 0;
 	report_counts(seeds);
 	if (seeds->stop_on_failure && found)
-		printf("seed %" PRIu64 " found: %s\n", seeds->failed_seed,
-		    seeds->failure);
-	printf("%" PRIu64 " passed, %" PRIu64 " failed\n", seeds->n_passed,
-	    seeds->n_failed);
+		printf("seed %" PRIu64 " found: %s\n", seeds->failed_seed, seeds->failure);
+	printf("%" PRIu64 " passed, %" PRIu64 " failed\n", seeds->n_passed, seeds->n_failed);
 	return found != seeds->stop_on_failure;
 }
 
@@ -191,8 +196,8 @@ run_without_rule(const struct runner *seeds, enum shim_rule rule, bool *ret_foun
 		return false;
 	*ret_found = without.n_failed != 0;
 	if (*ret_found)
-		printf("ok without %s: seed %" PRIu64 " found: %s\n",
-		    shim_rule_name(rule), without.failed_seed, without.failure);
+		printf("ok without %s: seed %" PRIu64 " found: %s\n", shim_rule_name(rule),
+		    without.failed_seed, without.failure);
 	else
 		printf("FAILED without %s: none of %" PRIu64 " seeds failed\n",
 		    shim_rule_name(rule), without.n_passed);
@@ -208,8 +213,7 @@ run_each_rule(const struct runner *seeds)
 		bool found;
 
 		if (unreachable[i] != NULL) {
-			printf("not reached: %s: %s\n", shim_rule_name(i),
-			    unreachable[i]);
+			printf("not reached: %s: %s\n", shim_rule_name(i), unreachable[i]);
 			continue;
 		}
 		if (!run_without_rule(seeds, i, &found))
@@ -233,6 +237,5 @@ main(int argc, char **argv)
 	parse_arguments(&args, argc, argv);
 	IGNORE_RESULT(sigaction(SIGINT, &action, NULL));
 	IGNORE_RESULT(sigaction(SIGTERM, &action, NULL));
-	return args.each_rule ? run_each_rule(&args.runner) :
-				   run_all(&args.runner);
+	return args.each_rule ? run_each_rule(&args.runner) : run_all(&args.runner);
 }

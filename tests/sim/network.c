@@ -36,13 +36,11 @@ message_new(struct node *from, const struct raft_message *raft)
 	message->raft = *raft;
 	if (raft->type == RAFT_APPEND_ENTRIES) {
 		message->n = append->n_entries;
-		message->entries = mem_calloc(message->n,
-		    sizeof(message->entries[0]));
+		message->entries = mem_calloc(message->n, sizeof(message->entries[0]));
 		for (unsigned i = 0; i < message->n; i++) {
 			const struct raft_entry *entry = &append->entries[i];
 
-			message->entries[i] = (struct log_entry){ entry->term,
-				entry->type,
+			message->entries[i] = (struct log_entry){ entry->term, entry->type,
 				blob_new(entry->buf.base, entry->buf.len) };
 		}
 		append->entries = NULL;
@@ -69,8 +67,7 @@ message_unref(struct message *message)
 
 /* Copies the entries into one batch in the receiver's heap. */
 static void
-entries_to_raft(const struct message *message,
-    struct raft_append_entries *append)
+entries_to_raft(const struct message *message, struct raft_append_entries *append)
 {
 	size_t bytes = 0, at = 0;
 	unsigned char *batch;
@@ -109,48 +106,40 @@ trace_message(const struct node *node, const struct message *message)
 	switch (raft->type) {
 	case RAFT_APPEND_ENTRIES:
 		sim_trace(node->sim,
-		    "%llu -> %llu: AppendEntries term=%llu "
-		    "entries=%u prev_index=%llu prev_term=%llu commit=%llu",
-		    from, to, raft->append_entries.term,
-		    raft->append_entries.n_entries,
-		    raft->append_entries.prev_log_index,
-		    raft->append_entries.prev_log_term,
+		    "%llu -> %llu: AppendEntries term=%llu entries=%u prev_index=%llu "
+		    "prev_term=%llu commit=%llu",
+		    from, to, raft->append_entries.term, raft->append_entries.n_entries,
+		    raft->append_entries.prev_log_index, raft->append_entries.prev_log_term,
 		    raft->append_entries.leader_commit);
 		break;
 	case RAFT_APPEND_ENTRIES_RESULT:
 		sim_trace(node->sim,
-		    "%llu -> %llu: AppendEntriesResult "
-		    "term=%llu rejected=%llu last_index=%llu",
+		    "%llu -> %llu: AppendEntriesResult term=%llu rejected=%llu last_index=%llu",
 		    from, to, raft->append_entries_result.term,
 		    raft->append_entries_result.rejected,
 		    raft->append_entries_result.last_log_index);
 		break;
 	case RAFT_REQUEST_VOTE:
-		sim_trace(node->sim, "%llu -> %llu: RequestVote term=%llu "
-		    "kind=%svote last_index=%llu last_term=%llu", from, to,
-		    raft->request_vote.term,
-		    raft->request_vote.pre_vote ? "pre-" : "",
-		    raft->request_vote.last_log_index,
-		    raft->request_vote.last_log_term);
+		sim_trace(node->sim,
+		    "%llu -> %llu: RequestVote term=%llu kind=%svote last_index=%llu "
+		    "last_term=%llu",
+		    from, to, raft->request_vote.term, raft->request_vote.pre_vote ? "pre-" : "",
+		    raft->request_vote.last_log_index, raft->request_vote.last_log_term);
 		break;
 	case RAFT_REQUEST_VOTE_RESULT:
-		sim_trace(node->sim, "%llu -> %llu: RequestVoteResult term=%llu "
-		    "vote=%s", from, to,
+		sim_trace(node->sim, "%llu -> %llu: RequestVoteResult term=%llu vote=%s", from, to,
 		    raft->request_vote_result.term,
-		    raft->request_vote_result.vote_granted ? "granted" :
-							     "refused");
+		    raft->request_vote_result.vote_granted ? "granted" : "refused");
 		break;
 	case RAFT_INSTALL_SNAPSHOT:
 		sim_trace(node->sim,
-		    "%llu -> %llu: InstallSnapshot term=%llu "
-		    "last_index=%llu last_term=%llu",
-		    from, to, raft->install_snapshot.term,
-		    raft->install_snapshot.last_index,
+		    "%llu -> %llu: InstallSnapshot term=%llu last_index=%llu last_term=%llu", from,
+		    to, raft->install_snapshot.term, raft->install_snapshot.last_index,
 		    raft->install_snapshot.last_term);
 		break;
 	default:
-		sim_trace(node->sim, "%llu -> %llu: TimeoutNow term=%llu", from,
-		    to, raft->timeout_now.term);
+		sim_trace(node->sim, "%llu -> %llu: TimeoutNow term=%llu", from, to,
+		    raft->timeout_now.term);
 		break;
 	}
 }
@@ -184,8 +173,7 @@ net_on_message(struct node *node, void *data)
 
 		conf_to_raft(&message->conf, &install->conf);
 		install->data.base = raft_malloc(message->data->len);
-		memcpy(install->data.base, message->data->bytes,
-		    message->data->len);
+		memcpy(install->data.base, message->data->bytes, message->data->len);
 	}
 	message_unref(message);
 	shim_receive(node->guard, &raft);
@@ -240,8 +228,7 @@ delay_us(struct node *from, struct node *to, const struct message *message)
 static void
 deliver(struct node *from, struct node *to, struct message *message)
 {
-	struct event event = { .kind = EVENT_MESSAGE, .node = to,
-		.data = message };
+	struct event event = { .kind = EVENT_MESSAGE, .node = to, .data = message };
 
 	message->refs++;
 	/* The message is delivered even if the receiver restarts in the meantime. */
@@ -252,11 +239,9 @@ deliver(struct node *from, struct node *to, struct message *message)
 /* Returns true for the first AppendEntries to a peer that has restarted. That
  * send fails, as in the production transport. */
 static bool
-peer_has_restarted(struct node *from, const struct node *to,
-    const struct raft_message *message)
+peer_has_restarted(struct node *from, const struct node *to, const struct raft_message *message)
 {
-	unsigned *epoch = &from->sim->net.peer_epoch[from->i][to->i],
-		 previous = *epoch;
+	unsigned *epoch = &from->sim->net.peer_epoch[from->i][to->i], previous = *epoch;
 
 	if (message->type != RAFT_APPEND_ENTRIES || !to->up)
 		return false;
@@ -265,8 +250,8 @@ peer_has_restarted(struct node *from, const struct node *to,
 }
 
 int
-net_send(struct node *node, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+net_send(struct node *node, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	struct sim *sim = node->sim;
 	const struct net_conditions *conditions = &sim->net.conditions;
@@ -293,13 +278,11 @@ net_send(struct node *node, struct raft_io_send *req,
 		struct message *copy = message_new(node, message);
 
 		deliver(node, to, copy);
-		if (conditions->duplicate != 0 &&
-		    sim_chance(sim, conditions->duplicate)) {
+		if (conditions->duplicate != 0 && sim_chance(sim, conditions->duplicate)) {
 			sim_count(sim, SIM_DUPLICATED);
 			deliver(node, to, copy);
 		}
 	}
-	sim_schedule(sim, sim_rand_below(sim, 3 * SIM_US_PER_MS), EVENT_SENT, node,
-	    completion);
+	sim_schedule(sim, sim_rand_below(sim, 3 * SIM_US_PER_MS), EVENT_SENT, node, completion);
 	return 0;
 }

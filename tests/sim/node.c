@@ -37,24 +37,21 @@ io_close(struct raft_io *io, raft_io_close_cb cb)
 }
 
 static int
-io_load(struct raft_io *io, raft_term *term, raft_id *vote,
-    struct raft_snapshot **snapshot, raft_index *start_index,
-    struct raft_entry *entries[], size_t *n_entries)
+io_load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
+    raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
 {
-	return disk_load(node_from_io(io), term, vote, snapshot, start_index,
-	    entries, n_entries);
+	return disk_load(node_from_io(io), term, vote, snapshot, start_index, entries, n_entries);
 }
 
 static int
-io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
-    raft_io_recv_cb recv)
+io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
 	struct node *node = node_from_io(io);
 
 	node->tick = tick;
 	node->recv = recv;
-	sim_schedule(node->sim, sim_rand_below(node->sim, msecs * SIM_US_PER_MS),
-	    EVENT_TICK, node, NULL);
+	sim_schedule(node->sim, sim_rand_below(node->sim, msecs * SIM_US_PER_MS), EVENT_TICK, node,
+	    NULL);
 	return 0;
 }
 
@@ -79,15 +76,15 @@ io_set_vote(struct raft_io *io, raft_id vote)
 }
 
 static int
-io_send(struct raft_io *io, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	return net_send(node_from_io(io), req, message, cb);
 }
 
 static int
-io_append(struct raft_io *io, struct raft_io_append *req,
-    const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
+io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
+    unsigned n, raft_io_append_cb cb)
 {
 	return disk_append(node_from_io(io), req, entries, n, cb);
 }
@@ -99,16 +96,14 @@ io_truncate(struct raft_io *io, raft_index index)
 }
 
 static int
-io_snapshot_put(struct raft_io *io, unsigned trailing,
-    struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
-    raft_io_snapshot_put_cb cb)
+io_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
+    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
 	return disk_snapshot_put(node_from_io(io), trailing, req, snapshot, cb);
 }
 
 static int
-io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
-    raft_io_snapshot_get_cb cb)
+io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
 {
 	return disk_snapshot_get(node_from_io(io), req, cb);
 }
@@ -130,15 +125,14 @@ io_random(struct raft_io *io, int min, int max)
 }
 
 static int
-io_async_work(struct raft_io *io, struct raft_io_async_work *req,
-    raft_io_async_work_cb cb)
+io_async_work(struct raft_io *io, struct raft_io_async_work *req, raft_io_async_work_cb cb)
 {
 	struct node *node = node_from_io(io);
 	struct async_work *async = mem_alloc(sizeof(*async));
 
 	*async = (struct async_work){ req, cb };
-	sim_schedule(node->sim, sim_rand_below(node->sim, 20 * SIM_US_PER_MS),
-	    EVENT_ASYNC, node, async);
+	sim_schedule(node->sim, sim_rand_below(node->sim, 20 * SIM_US_PER_MS), EVENT_ASYNC, node,
+	    async);
 	return 0;
 }
 
@@ -229,8 +223,7 @@ node_init(struct sim *sim, unsigned i)
 	node->i = i;
 	node->id = i + 1;
 	snprintf(node->address, sizeof(node->address), "%u", i + 1);
-	snprintf(node->dir, sizeof(node->dir), "%s/%u", sim->options->dir,
-	    i + 1);
+	snprintf(node->dir, sizeof(node->dir), "%s/%u", sim->options->dir, i + 1);
 	heap_init(&node->heap);
 	create_disk(node);
 	sim_peers_init(node);
@@ -241,8 +234,8 @@ node_crash(struct node *node)
 {
 	struct sim *sim = node->sim;
 
-	sim_trace(sim, "member %llu crashes%s%s", node->id,
-	    node->exit_reason[0] == 0 ? "" : ": ", node->exit_reason);
+	sim_trace(sim, "member %llu crashes%s%s", node->id, node->exit_reason[0] == 0 ? "" : ": ",
+	    node->exit_reason);
 	client_node_crashed(node);
 	disk_crash(node);
 	store_crash(node);
@@ -283,8 +276,7 @@ destroy_disk(struct node *node)
 		vec_push(&node->lost_entries, disk_term_at(disk, i));
 	}
 	if (disk->snapshot != NULL)
-		node->lost_snapshot_index = MAX(node->lost_snapshot_index,
-		    disk->snapshot->index);
+		node->lost_snapshot_index = MAX(node->lost_snapshot_index, disk->snapshot->index);
 	disk_fini(&node->disk);
 	IGNORE_RESULT(file_remove_tree(node->dir, NULL));
 	node->seen_applied = 0;
@@ -341,17 +333,15 @@ collect_peer_status(struct node *node)
 		struct node *other = &sim->nodes[i];
 		struct rejoin_peer *peer = &node->peer_status[i];
 
-		if (other == node || !other->up ||
-		    (peer->received && peer->healthy) ||
-		    other->paused_until > sim->now ||
-		    sim->net.cut_until[i][node->i] > sim->now ||
-		    sim->net.cut_until[node->i][i] > sim->now ||
-		    !sim_peers_connect(node, other))
+		if (other == node || !other->up || (peer->received && peer->healthy) ||
+		    other->paused_until > sim->now || sim->net.cut_until[i][node->i] > sim->now ||
+		    sim->net.cut_until[node->i][i] > sim->now || !sim_peers_connect(node, other))
 			continue;
 		*peer = (struct rejoin_peer){ .id = other->id,
-			.received = true, .healthy = !other->rejoining,
-			.term = other->raft.current_term, .last_index =
-			    raft_last_index((struct raft *)&other->raft) };
+			.received = true,
+			.healthy = !other->rejoining,
+			.term = other->raft.current_term,
+			.last_index = raft_last_index((struct raft *)&other->raft) };
 	}
 }
 
@@ -379,9 +369,13 @@ static void
 start(struct node *node, void *data)
 {
 	struct shim_options options = {
-		.die = on_die, .lost = on_lost, .applied = get_applied_index,
-		.on_noop = on_noop, .async_work = io_async_work,
-		.rejoin = &node->rejoin, .data = node,
+		.die = on_die,
+		.lost = on_lost,
+		.applied = get_applied_index,
+		.on_noop = on_noop,
+		.async_work = io_async_work,
+		.rejoin = &node->rejoin,
+		.data = node,
 	};
 	struct sim *sim = node->sim;
 	struct raft *raft = &node->raft;
@@ -396,8 +390,8 @@ start(struct node *node, void *data)
 	node->clock_rate = sim_rand_range(sim, 1000 - sim->faults.clock_drift,
 	    1000 + sim->faults.clock_drift);
 	memset(node->peer_status, 0, sizeof(node->peer_status));
-	node->rejoin = (struct rejoin){ .phase = node->rejoining ?
-		REJOIN_AWAIT_TERMS : REJOIN_DONE };
+	node->rejoin = (struct rejoin){ .phase = node->rejoining ? REJOIN_AWAIT_TERMS :
+								   REJOIN_DONE };
 	store_start(node);
 	if (sim->failed)
 		return;
@@ -407,8 +401,7 @@ start(struct node *node, void *data)
 	store_fsm(node, &node->fsm);
 	memset(raft, 0, sizeof(*raft));
 	node->up = true;
-	status = raft_init(raft, shim_io(node->guard), &node->fsm, node->id,
-	    node->address);
+	status = raft_init(raft, shim_io(node->guard), &node->fsm, node->id, node->address);
 	if (status == 0) {
 		raft_set_election_timeout(raft, SIM_ELECTION_MS);
 		raft_set_heartbeat_timeout(raft, SIM_HEARTBEAT_MS);
@@ -419,8 +412,7 @@ start(struct node *node, void *data)
 		status = raft_start(raft);
 	}
 	if (status != 0)
-		sim_fail(sim, "member %llu cannot start: %s", node->id,
-		    raft_errmsg(raft));
+		sim_fail(sim, "member %llu cannot start: %s", node->id, raft_errmsg(raft));
 	else
 		check_started(node);
 }
@@ -494,13 +486,11 @@ membership_change_is_safe(const struct node *node, raft_id except)
 		const struct raft_server *server = &conf->servers[i];
 
 		status.members[i] = (struct cluster_member){ .id = server->id,
-			.suffrage = server->role == RAFT_VOTER ? CLUSTER_VOTER :
-							     CLUSTER_LEARNER,
+			.suffrage = server->role == RAFT_VOTER ? CLUSTER_VOTER : CLUSTER_LEARNER,
 			.last_index = MIN(shim_acknowledged(node->guard, server->id),
 			    disk_last(&node->sim->nodes[server->id - 1].disk)) };
 	}
-	return membership_config_replicated(&status, except,
-	    libraft_conf_index(&node->raft));
+	return membership_config_replicated(&status, except, libraft_conf_index(&node->raft));
 }
 
 /* Demotes a member to learner, or promotes the learner again. There is at most
@@ -512,8 +502,7 @@ change_membership(struct node *node)
 {
 	struct sim *sim = node->sim;
 	const struct raft_configuration *conf = &node->raft.configuration;
-	raft_id id = 1 +
-	    (node->i + 1 + sim_rand_below(sim, sim->n_nodes - 1)) % sim->n_nodes;
+	raft_id id = 1 + (node->i + 1 + sim_rand_below(sim, sim->n_nodes - 1)) % sim->n_nodes;
 	int role = RAFT_STANDBY;
 
 	for (unsigned i = 0; i < conf->n; i++) {
@@ -524,8 +513,8 @@ change_membership(struct node *node)
 	}
 	if (node_is_leader(node) && !shim_can_propose(node->guard))
 		sim_schedule(sim, SIM_US_PER_MS, EVENT_CHANGE, node, NULL);
-	if (!node_is_leader(node) || !shim_can_propose(node->guard) ||
-	    is_disk_lost(sim) || !membership_change_is_safe(node, id) ||
+	if (!node_is_leader(node) || !shim_can_propose(node->guard) || is_disk_lost(sim) ||
+	    !membership_change_is_safe(node, id) ||
 	    raft_assign(&node->raft, &node->change, id, role, NULL) != 0)
 		return;
 	sim_count(sim, SIM_CHANGES);
@@ -540,8 +529,8 @@ dispatch(struct node *node, void *data)
 
 	switch (event->kind) {
 	case EVENT_TICK:
-		sim_schedule(node->sim, SIM_HEARTBEAT_MS * SIM_US_PER_MS * 1000 /
-		    node->clock_rate, EVENT_TICK, node, NULL);
+		sim_schedule(node->sim, SIM_HEARTBEAT_MS * SIM_US_PER_MS * 1000 / node->clock_rate,
+		    EVENT_TICK, node, NULL);
 		sim_peers_tick(node);
 		node->tick(&node->io);
 		break;
@@ -589,19 +578,16 @@ after_event(struct node *node)
 	struct raft *raft = &node->raft;
 
 	if (raft_state(raft) == RAFT_UNAVAILABLE) {
-		sim_fail(sim, "libraft shut down on member %llu: %s", node->id,
-		    raft_errmsg(raft));
+		sim_fail(sim, "libraft shut down on member %llu: %s", node->id, raft_errmsg(raft));
 		return;
 	}
 	check_node(node);
 	if (node->rejoining)
 		rejoin(node);
-	if (raft_state(raft) == RAFT_LEADER &&
-	    node->leader_term != raft->current_term) {
+	if (raft_state(raft) == RAFT_LEADER && node->leader_term != raft->current_term) {
 		node->leader_term = raft->current_term;
 		sim_count(sim, SIM_ELECTED);
-		sim_trace(sim, "member %llu is leader in term %llu", node->id,
-		    raft->current_term);
+		sim_trace(sim, "member %llu is leader in term %llu", node->id, raft->current_term);
 		fault_on_leader(node);
 	}
 }
@@ -616,8 +602,7 @@ crash_and_schedule_restart(struct node *node)
 	if (!node->image.is_saved && !node->rejoining && !node->image.in_use &&
 	    sim_chance(sim, sim->faults.save_disk))
 		save_disk_image(node);
-	sim_schedule(sim, sim_rand_range(sim, 50, 3000) * SIM_US_PER_MS,
-	    EVENT_START, node, NULL);
+	sim_schedule(sim, sim_rand_range(sim, 50, 3000) * SIM_US_PER_MS, EVENT_START, node, NULL);
 }
 
 void
@@ -646,11 +631,9 @@ node_start(struct node *node)
 static uint64_t
 blocked_until(const struct node *node, const struct event *event)
 {
-	bool disk = event->kind == EVENT_LOG_WRITE ||
-	    event->kind == EVENT_SNAPSHOT_WRITE ||
+	bool disk = event->kind == EVENT_LOG_WRITE || event->kind == EVENT_SNAPSHOT_WRITE ||
 	    event->kind == EVENT_SNAPSHOT_READ || event->kind == EVENT_START;
-	uint64_t until = MAX(node->paused_until,
-	    disk ? node->disk.hung_until : 0);
+	uint64_t until = MAX(node->paused_until, disk ? node->disk.hung_until : 0);
 
 	return until > node->sim->now ? until : 0;
 }
@@ -677,8 +660,7 @@ node_event(struct node *node, struct event *event)
 			node_start(node);
 		return;
 	}
-	if (!node->up ||
-	    (event->kind != EVENT_MESSAGE && event->epoch != node->epoch)) {
+	if (!node->up || (event->kind != EVENT_MESSAGE && event->epoch != node->epoch)) {
 		event_discard(event);
 		return;
 	}

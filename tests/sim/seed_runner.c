@@ -58,8 +58,7 @@ run_child(const struct runner *runner, uint64_t seed, struct slot *slot)
 }
 
 static bool
-start_worker(const struct runner *runner, struct worker *job, uint64_t seed,
-    struct slot *slot)
+start_worker(const struct runner *runner, struct worker *job, uint64_t seed, struct slot *slot)
 {
 	memset(slot, 0, sizeof(*slot));
 	fflush(stdout);
@@ -72,17 +71,14 @@ start_worker(const struct runner *runner, struct worker *job, uint64_t seed,
 
 /* Collects the result of a child that has exited. */
 static void
-collect_result(struct runner *runner, const struct worker *job, int status,
-    struct slot *slot)
+collect_result(struct runner *runner, const struct worker *job, int status, struct slot *slot)
 {
 	struct sim_result *result = &slot->result;
 
 	if (WIFSIGNALED(status)) {
 		result->failed = true;
 		snprintf(result->failure, sizeof(result->failure),
-		    "the process was "
-		    "killed by a signal: %s",
-		    strsignal(WTERMSIG(status)));
+		    "the process was killed by a signal: %s", strsignal(WTERMSIG(status)));
 	} else if (!slot->finished || WEXITSTATUS(status) != 0) {
 		result->failed = true;
 		snprintf(result->failure, sizeof(result->failure),
@@ -93,8 +89,7 @@ collect_result(struct runner *runner, const struct worker *job, int status,
 	for (unsigned i = 0; i < GUARD__COUNT; i++)
 		runner->rule_triggers[i] += result->rule_triggers[i];
 	if (runner->options.verbose)
-		printf("digest of seed %" PRIu64 ": %016" PRIx64 "\n",
-		    job->seed, result->digest);
+		printf("digest of seed %" PRIu64 ": %016" PRIx64 "\n", job->seed, result->digest);
 	if (!result->failed) {
 		runner->n_passed++;
 		return;
@@ -140,8 +135,7 @@ run_seeds(struct runner *runner, struct slot *slots)
 		for (unsigned i = 0; more && i < runner->jobs; i++) {
 			if (jobs[i].pid != 0)
 				continue;
-			ok = start_worker(runner, &jobs[i], runner->first + next++,
-			    &slots[i]);
+			ok = start_worker(runner, &jobs[i], runner->first + next++, &slots[i]);
 			if (!ok)
 				break;
 			more = next < runner->n;
@@ -166,11 +160,9 @@ runner_run(struct runner *runner)
 
 	runner->jobs = MIN(MAX(runner->jobs, 1), JOBS_MAX);
 	size = runner->jobs * sizeof(*slots);
-	slots = mmap(NULL, size, PROT_READ | PROT_WRITE,
-	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	slots = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (slots == MAP_FAILED) {
-		fprintf(stderr, "sim: cannot map shared memory: %s\n",
-		    strerror(errno));
+		fprintf(stderr, "sim: cannot map shared memory: %s\n", strerror(errno));
 		return false;
 	}
 	snprintf(dir, sizeof(dir), "%s/regent-sim-XXXXXX",
@@ -182,8 +174,7 @@ runner_run(struct runner *runner)
 		IGNORE_RESULT(file_remove_tree(dir, NULL));
 		runner->options.dir = NULL;
 	} else {
-		fprintf(stderr, "sim: cannot create %s: %s\n", dir,
-		    strerror(errno));
+		fprintf(stderr, "sim: cannot create %s: %s\n", dir, strerror(errno));
 	}
 	IGNORE_RESULT(munmap(slots, size));
 	return ok;

@@ -235,17 +235,15 @@ raft_term disk_term_at(const struct disk *disk, raft_index index);
 void disk_crash(struct node *node);
 /* The next seven functions implement the raft_io methods of the same names and
  * return libraft status codes. */
-int disk_load(struct node *node, raft_term *term, raft_id *vote,
-    struct raft_snapshot **snapshot, raft_index *start_index,
-    struct raft_entry *entries[], size_t *n_entries);
+int disk_load(struct node *node, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
+    raft_index *start_index, struct raft_entry *entries[], size_t *n_entries);
 int disk_set_term(struct node *node, raft_term term);
 int disk_set_vote(struct node *node, raft_id vote);
-int disk_append(struct node *node, struct raft_io_append *req,
-    const struct raft_entry entries[], unsigned n, raft_io_append_cb cb);
+int disk_append(struct node *node, struct raft_io_append *req, const struct raft_entry entries[],
+    unsigned n, raft_io_append_cb cb);
 int disk_truncate(struct node *node, raft_index index);
-int disk_snapshot_put(struct node *node, unsigned trailing,
-    struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
-    raft_io_snapshot_put_cb cb);
+int disk_snapshot_put(struct node *node, unsigned trailing, struct raft_io_snapshot_put *req,
+    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
 int disk_snapshot_get(struct node *node, struct raft_io_snapshot_get *req,
     raft_io_snapshot_get_cb cb);
 
@@ -278,8 +276,8 @@ struct net {
 };
 
 /* Implements raft_io's send. Copies the message, and returns 0 or RAFT_NOCONNECTION. */
-int net_send(struct node *node, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb);
+int net_send(struct node *node, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb);
 
 /* Handles EVENT_MESSAGE: delivers the message in `data` and releases it. */
 void net_on_message(struct node *node, void *data);
@@ -321,8 +319,8 @@ bool sim_peers_connect(struct node *a, struct node *b);
 /* Returns true if `node` accepts messages that `from` sent in `epoch`. */
 bool sim_peers_accepts(struct node *node, struct node *from, unsigned epoch);
 /* Records on a leader the index that `from` has acknowledged. */
-void sim_peers_record_ack(struct node *node, const struct node *from,
-    unsigned epoch, const struct raft_append_entries_result *result);
+void sim_peers_record_ack(struct node *node, const struct node *from, unsigned epoch,
+    const struct raft_append_entries_result *result);
 /* Returns true if all peers would detect the node's saved image as stale, and
  * the node would accept the verdict of at least one of them. */
 bool sim_peers_detect_stale_disk(const struct node *node);
@@ -500,8 +498,8 @@ void client_event(struct sim *sim);
 /* Acknowledges the node's proposal at `index`, which the node has just applied. */
 void client_applied(struct node *node, uint64_t index);
 /* Checks that no command executes twice. Called when the first node applies `entry`. */
-void client_first_applied(struct sim *sim, const struct blob *entry,
-    uint64_t index, const struct state_results *results);
+void client_first_applied(struct sim *sim, const struct blob *entry, uint64_t index,
+    const struct state_results *results);
 
 /* Queues the node's in-flight commands for retry. */
 void client_node_crashed(struct node *node);
@@ -515,12 +513,11 @@ struct faults {
 	/* Probabilities of targeted faults, in parts per 1000: a partition or
 	 * crash after an election, a partition after a proposal, a crash after
 	 * an acknowledgment, and a crash during a log write. */
-	unsigned partition_new_leader, crash_new_leader, partition_proposer,
-	    crash_after_ack, crash_writer;
+	unsigned partition_new_leader, crash_new_leader, partition_proposer, crash_after_ack,
+	    crash_writer;
 	unsigned save_disk; /* probability of saving the disk after a crash */
 	/* Progress of the scenario of figure 8 in the Raft paper. */
-	enum { FIGURE_8_NONE, FIGURE_8_FIRST, FIGURE_8_SECOND,
-		FIGURE_8_RETURN } figure_8;
+	enum { FIGURE_8_NONE, FIGURE_8_FIRST, FIGURE_8_SECOND, FIGURE_8_RETURN } figure_8;
 	struct node *first, *second; /* leaders with an unreplicated entry */
 	struct net_conditions baseline;
 	/* Write latencies: the mean, and the maximum added for a slow disk and
@@ -589,16 +586,14 @@ void check_node(struct node *node);
 /* Checks that a restarted node has kept its applied index and the log up to it. */
 void check_started(struct node *node);
 /* Checks log matching for an entry that is about to be written. */
-void check_written(struct node *node, raft_index index, raft_term term,
-    const struct blob *blob);
+void check_written(struct node *node, raft_index index, raft_term term, const struct blob *blob);
 /* Checks state machine safety after applying an entry, or a snapshot if `blob`
  * is NULL. */
-void check_applied(struct node *node, uint64_t index, uint64_t term,
-    const struct blob *blob, const struct state_results *results);
+void check_applied(struct node *node, uint64_t index, uint64_t term, const struct blob *blob,
+    const struct state_results *results);
 /* Checks that a skipped entry was already applied. A snapshot taken during log
  * replay contains more than its index indicates. */
-void check_skipped(struct node *node, uint64_t index, uint64_t term,
-    const struct blob *blob);
+void check_skipped(struct node *node, uint64_t index, uint64_t term, const struct blob *blob);
 /* Returns true if all nodes are running and idle and have applied all committed
  * entries. */
 bool check_converged(struct sim *sim);
@@ -637,8 +632,7 @@ struct sim_result {
 };
 
 /* Simulates one seed and stores the outcome in *ret_result. */
-void sim_run(uint64_t seed, const struct sim_options *options,
-    struct sim_result *ret_result);
+void sim_run(uint64_t seed, const struct sim_options *options, struct sim_result *ret_result);
 /* Fails the run. Only the first message is kept. */
 void sim_fail(struct sim *sim, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* Prints a line with the virtual time if --verbose is set. */
@@ -653,5 +647,5 @@ bool sim_chance(struct sim *sim, unsigned permille);
 void sim_count(struct sim *sim, enum sim_count count);
 /* Schedules an event in `us` microseconds, for the node's current epoch. `node`
  * may be NULL. */
-void sim_schedule(struct sim *sim, uint64_t us, enum event_kind kind,
-    struct node *node, void *data);
+void sim_schedule(struct sim *sim, uint64_t us, enum event_kind kind, struct node *node,
+    void *data);

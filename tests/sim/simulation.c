@@ -69,11 +69,12 @@ sim_trace(const struct sim *sim, const char *fmt, ...)
 }
 
 void
-sim_schedule(struct sim *sim, uint64_t us, enum event_kind kind, struct node *node,
-    void *data)
+sim_schedule(struct sim *sim, uint64_t us, enum event_kind kind, struct node *node, void *data)
 {
-	struct event event = { .at = sim->now + us, .kind = kind,
-		.node = node, .epoch = node == NULL ? 0 : node->epoch,
+	struct event event = { .at = sim->now + us,
+		.kind = kind,
+		.node = node,
+		.epoch = node == NULL ? 0 : node->epoch,
 		.data = data };
 
 	event_add(&sim->queue, event);
@@ -88,8 +89,7 @@ step(struct sim *sim, struct event *event)
 {
 	sim->now = event->at;
 	sim->n_events++;
-	sim->digest = rng_mix(sim->digest ^ event->at ^
-	    (uint64_t)event->kind << 56 ^
+	sim->digest = rng_mix(sim->digest ^ event->at ^ (uint64_t)event->kind << 56 ^
 	    (event->node == NULL ? 0 : (uint64_t)event->node->id << 48));
 	if (event->kind == EVENT_CLIENT)
 		client_event(sim);
@@ -113,8 +113,7 @@ run_until(struct sim *sim, unsigned ms, done_fn *done, uint64_t data)
 		if (done != NULL && done(sim, data))
 			return true;
 		if (sim->n_events > SIM_EVENTS_MAX) {
-			sim_fail(sim, "livelock: the run exceeded %d events",
-			    SIM_EVENTS_MAX);
+			sim_fail(sim, "livelock: the run exceeded %d events", SIM_EVENTS_MAX);
 			break;
 		}
 		if (!event_pop(&sim->queue, &event))
@@ -139,8 +138,7 @@ static bool
 has_caught_up(struct sim *sim, uint64_t index)
 {
 	for (unsigned i = 0; i < sim->n_nodes; i++)
-		if (!sim->nodes[i].up ||
-		    sim->nodes[i].raft.last_applied < index ||
+		if (!sim->nodes[i].up || sim->nodes[i].raft.last_applied < index ||
 		    sim->nodes[i].store.jobs != NULL)
 			return false;
 	return true;
@@ -161,11 +159,11 @@ run_recovery_phase(struct sim *sim)
 	sim_trace(sim, "recovery phase; %llu entries are committed", committed);
 	fault_heal(sim);
 	if (!run_until(sim, RECOVERY_MAX_MS, has_progress, sim->clients.n_acked))
-		sim_fail(sim, "no progress within %d s after all faults were "
-		    "healed", RECOVERY_MAX_MS / 1000);
+		sim_fail(sim, "no progress within %d s after all faults were healed",
+		    RECOVERY_MAX_MS / 1000);
 	else if (!run_until(sim, RECOVERY_MAX_MS, has_caught_up, committed))
-		sim_fail(sim, "not all members applied entry %llu within %d s "
-		    "without faults", committed, RECOVERY_MAX_MS / 1000);
+		sim_fail(sim, "not all members applied entry %llu within %d s without faults",
+		    committed, RECOVERY_MAX_MS / 1000);
 }
 
 static void
@@ -173,34 +171,29 @@ run_phases(struct sim *sim)
 {
 	for (unsigned i = 0; i < ROUNDS_MAX && !sim->failed; i++) {
 		run_recovery_phase(sim);
-		if (sim->checks.last >= SIM_COMMITTED_MIN &&
-		    sim->checks.n_terms >= SIM_TERMS_MIN)
+		if (sim->checks.last >= SIM_COMMITTED_MIN && sim->checks.n_terms >= SIM_TERMS_MIN)
 			break;
 		sim_trace(sim, "fault phase");
 		fault_enable(sim);
 		IGNORE_RESULT(run_until(sim,
-		    sim_rand_range(sim, FAULT_PHASE_MIN_MS, FAULT_PHASE_MAX_MS),
-		    NULL, 0));
+		    sim_rand_range(sim, FAULT_PHASE_MIN_MS, FAULT_PHASE_MAX_MS), NULL, 0));
 	}
 	if (sim->failed)
 		return;
-	if (sim->checks.last < SIM_COMMITTED_MIN ||
-	    sim->checks.n_terms < SIM_TERMS_MIN) {
-		sim_fail(sim, "only %llu entries in %u terms were committed "
-		    "after %d fault phases",
+	if (sim->checks.last < SIM_COMMITTED_MIN || sim->checks.n_terms < SIM_TERMS_MIN) {
+		sim_fail(sim, "only %llu entries in %u terms were committed after %d fault phases",
 		    sim->checks.last, sim->checks.n_terms, ROUNDS_MAX);
 		return;
 	}
 	sim->clients.stopped = true;
 	fault_heal(sim);
 	if (!run_until(sim, RECOVERY_MAX_MS, has_converged, 0))
-		sim_fail(sim, "the members did not converge within %d s "
-		    "without faults", RECOVERY_MAX_MS / 1000);
-	else if (fault_lose_final_disk(sim) &&
-	    !run_until(sim, RECOVERY_MAX_MS, has_converged, 0))
+		sim_fail(sim, "the members did not converge within %d s without faults",
+		    RECOVERY_MAX_MS / 1000);
+	else if (fault_lose_final_disk(sim) && !run_until(sim, RECOVERY_MAX_MS, has_converged, 0))
 		sim_fail(sim,
-		    "the member that lost its disk did not "
-		    "resynchronize within %d s in an idle cluster",
+		    "the member that lost its disk did not resynchronize within %d s in an idle "
+		    "cluster",
 		    RECOVERY_MAX_MS / 1000);
 }
 
@@ -220,8 +213,7 @@ sim_fini(struct sim *sim)
 }
 
 void
-sim_run(uint64_t seed, const struct sim_options *options,
-    struct sim_result *ret_result)
+sim_run(uint64_t seed, const struct sim_options *options, struct sim_result *ret_result)
 {
 	struct sim *sim = mem_zalloc(sizeof(*sim));
 

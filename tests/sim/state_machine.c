@@ -13,8 +13,7 @@
 enum { ENVELOPE_SIZE = 16 }; /* snapshot header: index and term */
 
 static void
-job_add(struct node *node, enum job_kind kind, uint64_t index, uint64_t term,
-    struct blob *blob)
+job_add(struct node *node, enum job_kind kind, uint64_t index, uint64_t term, struct blob *blob)
 {
 	struct store *store = &node->store;
 	struct job *job = mem_alloc(sizeof(*job));
@@ -55,8 +54,7 @@ store_status(struct node *node, struct state_status *ret_status)
 		state_view_close(view);
 	}
 	if (e != OK)
-		sim_fail(node->sim, "member %llu cannot read its state: %s",
-		    node->id, diag.text);
+		sim_fail(node->sim, "member %llu cannot read its state: %s", node->id, diag.text);
 	return e == OK;
 }
 
@@ -69,16 +67,15 @@ dump(struct node *node, struct diag *diag)
 	struct state_view *view;
 
 	if (state_view_open(store->state, &view, diag) != OK) {
-		sim_fail(node->sim, "member %llu cannot open a read view: %s",
-		    node->id, diag->text);
+		sim_fail(node->sim, "member %llu cannot open a read view: %s", node->id,
+		    diag->text);
 		return;
 	}
 	buf_clear(&store->dump);
 	buf_add(&store->dump, &store->view_index, 8);
 	buf_add(&store->dump, &store->view_term, 8);
 	if (state_dump(view, &store->dump, diag) != OK)
-		sim_fail(node->sim, "member %llu cannot dump its state: %s",
-		    node->id, diag->text);
+		sim_fail(node->sim, "member %llu cannot dump its state: %s", node->id, diag->text);
 	state_view_close(view);
 	store->dumped = true;
 }
@@ -88,14 +85,13 @@ apply(struct node *node, const struct job *job, struct diag *diag)
 {
 	struct state_results *results = NULL;
 	enum err e = state_apply(node->store.state, job->index, job->term,
-	    str_from((const char *)job->blob->bytes, job->blob->len), &results,
-	    diag);
+	    str_from((const char *)job->blob->bytes, job->blob->len), &results, diag);
 
 	if (e == OK)
 		e = state_commit(node->store.state, diag);
 	if (e != OK)
-		sim_fail(node->sim, "member %llu cannot apply entry %" PRIu64
-		    ": %s", node->id, job->index, diag->text);
+		sim_fail(node->sim, "member %llu cannot apply entry %" PRIu64 ": %s", node->id,
+		    job->index, diag->text);
 	else if (results->skipped)
 		check_skipped(node, job->index, job->term, job->blob);
 	else {
@@ -109,16 +105,15 @@ apply(struct node *node, const struct job *job, struct diag *diag)
 static void
 restore(struct node *node, const struct job *job, struct diag *diag)
 {
-	struct str bytes = str_from((const char *)job->blob->bytes,
-	    job->blob->len);
+	struct str bytes = str_from((const char *)job->blob->bytes, job->blob->len);
 	struct state_status status;
 
 	bytes.p += ENVELOPE_SIZE;
 	bytes.len -= ENVELOPE_SIZE;
 	if (state_restore(node->store.state, bytes, diag) != OK) {
-		sim_fail(node->sim, "member %llu cannot restore the snapshot "
-		    "of entry %" PRIu64 ": %s", node->id, job->index,
-		    diag->text);
+		sim_fail(node->sim,
+		    "member %llu cannot restore the snapshot of entry %" PRIu64 ": %s", node->id,
+		    job->index, diag->text);
 		return;
 	}
 	/* The store's index may be lower than the snapshot's, because
@@ -227,15 +222,13 @@ store_dumped(const struct node *node)
 }
 
 static int
-on_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *buffers[],
-    unsigned *n)
+on_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *n)
 {
 	struct node *node = fsm->data;
 	struct store *store = &node->store;
 
 	assert(store->dumped);
-	store->buffers[0] = (struct raft_buffer){ store->dump.data,
-		store->dump.len };
+	store->buffers[0] = (struct raft_buffer){ store->dump.data, store->dump.len };
 	*buffers = store->buffers;
 	*n = 1;
 	return 0;
@@ -264,8 +257,7 @@ on_restore(struct raft_fsm *fsm, struct raft_buffer *buffer)
 	memcpy(&term, (char *)buffer->base + 8, 8);
 	if (index > store->started && index > store->queued) {
 		store->queued = index;
-		job_add(node, JOB_RESTORE, index, term,
-		    blob_new(buffer->base, buffer->len));
+		job_add(node, JOB_RESTORE, index, term, blob_new(buffer->base, buffer->len));
 	}
 	raft_free(buffer->base);
 	return 0;
@@ -291,7 +283,9 @@ void
 store_start(struct node *node)
 {
 	static const struct store_options options = {
-		.map_bytes = 16 << 20, .sparse = true, .no_sync = true,
+		.map_bytes = 16 << 20,
+		.sparse = true,
+		.no_sync = true,
 	};
 	struct store *store = &node->store;
 	struct state_status status = { 0 };

@@ -20,7 +20,7 @@ static struct value
 text_value(struct arena *arena, const char *text)
 {
 	return text == NULL || text[0] == '\0' ? VALUE_UNDEF :
-	    value_string_c(arena_strdup(arena, text));
+						 value_string_c(arena_strdup(arena, text));
 }
 
 /* Returns since when runs fail, or else observations fail, or else runs are busy, or 0. */
@@ -53,30 +53,32 @@ actuator_collect_results(struct actuator *actuator, struct arena *arena)
 
 		if (!target->assigned ||
 		    (!has_run && !status->known && target->observe_error == NULL) ||
-		    (target->last_run.reported_ns != 0 && now - target->last_run.reported_ns <
-			(since_ns != 0 ? FAILURE_REPEAT_S : RESULT_REPEAT_S) * NS_PER_S))
+		    (target->last_run.reported_ns != 0 &&
+			now - target->last_run.reported_ns <
+			    (since_ns != 0 ? FAILURE_REPEAT_S : RESULT_REPEAT_S) * NS_PER_S))
 			continue;
 		target->last_run.reported_ns = now;
-		list[n++] = wire_object(arena, WIRE_FIELDS(hook,
-		    .key = value_string_c(target->key),
-		    .result = has_run ? value_string_c(target->last_run.result) : VALUE_UNDEF,
-		    .reason = text_value(arena, status->reason),
-		    .message = text_value(arena, status->message),
-		    .autoscaler = text_value(arena, status->autoscaler),
-		    .plugin = text_value(arena, status->plugin),
-		    .failing_s = since_ns == 0 ? VALUE_UNDEF :
-			value_int((now - since_ns) / NS_PER_S),
-		    .status = value_int(target->last_run.status),
-		    .signal = target->last_run.signal == 0 ? VALUE_UNDEF :
-			value_int(target->last_run.signal),
-		    .failures = value_int(target->failures),
-		    .desired = wire_u64(arena, target->last_run.decision.desired),
-		    .revision = wire_u64(arena, target->last_run.decision.revision),
-		    .time = value_int(target->last_run.time_ns),
-		    .token = wire_u64(arena, target->token),
-		    .observe_error = text_value(arena, target->observe_error),
-		    .errors = !has_run ? VALUE_UNDEF : value_string_c(arena_strdup(arena,
-			target->last_run.errors))));
+		list[n++] = wire_object(arena,
+		    WIRE_FIELDS(hook, .key = value_string_c(target->key),
+			.result = has_run ? value_string_c(target->last_run.result) : VALUE_UNDEF,
+			.reason = text_value(arena, status->reason),
+			.message = text_value(arena, status->message),
+			.autoscaler = text_value(arena, status->autoscaler),
+			.plugin = text_value(arena, status->plugin),
+			.failing_s = since_ns == 0 ? VALUE_UNDEF :
+						     value_int((now - since_ns) / NS_PER_S),
+			.status = value_int(target->last_run.status),
+			.signal = target->last_run.signal == 0 ? VALUE_UNDEF :
+								 value_int(target->last_run.signal),
+			.failures = value_int(target->failures),
+			.desired = wire_u64(arena, target->last_run.decision.desired),
+			.revision = wire_u64(arena, target->last_run.decision.revision),
+			.time = value_int(target->last_run.time_ns),
+			.token = wire_u64(arena, target->token),
+			.observe_error = text_value(arena, target->observe_error),
+			.errors = !has_run ?
+			    VALUE_UNDEF :
+			    value_string_c(arena_strdup(arena, target->last_run.errors))));
 		bytes += value_total_size(list[n - 1]) * sizeof(struct value);
 	}
 	if (bytes < RESULT_BYTES_MAX)
@@ -105,15 +107,16 @@ on_observe_timer(void *data)
 }
 
 bool
-actuator_record_replicas(struct actuator *actuator, struct str key,
-    uint64_t requested, uint64_t replicas, uint64_t ready)
+actuator_record_replicas(struct actuator *actuator, struct str key, uint64_t requested,
+    uint64_t replicas, uint64_t ready)
 {
 	struct managed_target *target = map_get(&actuator->targets, key);
 
 	if (target == NULL || !target->assigned || target_has_observer(target))
 		return false;
-	observer_record(target, &(struct wire_counted){ .replicas = replicas,
-	    .requested = requested, .ready = ready }, false);
+	observer_record(target,
+	    &(struct wire_counted){ .replicas = replicas, .requested = requested, .ready = ready },
+	    false);
 	reconciler_run(target);
 	return true;
 }
@@ -125,9 +128,10 @@ requested_value(const struct managed_target *target, struct arena *arena)
 {
 	if (target->requested != ACTUATOR_READY_UNKNOWN)
 		return wire_u64(arena, target->requested);
-	return target->last_run.result != NULL && target->running.desired >
-	    target->observed && !target->dirty && !target->drift.converged ?
-	    wire_u64(arena, target->running.desired) : VALUE_UNDEF;
+	return target->last_run.result != NULL && target->running.desired > target->observed &&
+		!target->dirty && !target->drift.converged ?
+	    wire_u64(arena, target->running.desired) :
+	    VALUE_UNDEF;
 }
 
 struct value
@@ -143,20 +147,20 @@ actuator_observations(const struct actuator *actuator, struct arena *arena)
 
 		if (!target->assigned || !target_is_observed(target))
 			continue;
-		list[n++] = wire_object(arena, WIRE_FIELDS(observed,
-		    .key = value_string_c(target->key),
-		    .replicas = wire_u64(arena, target->observed),
-		    .requested = requested_value(target, arena),
-		    .ready = target_ready_value(target, arena),
-		    .takeover = target->takeover.id == 0 ? VALUE_UNDEF :
-			wire_u64(arena, target->takeover.id),
-		    .yielded = target->status.yielded ? value_bool(true) : VALUE_UNDEF,
-		    .delegated = target->status.delegated ? value_bool(true) : VALUE_UNDEF,
-		    .rolling = target->status.rolling ? value_bool(true) : VALUE_UNDEF,
-		    .sampled = target->status.sampled ? value_bool(true) : VALUE_UNDEF,
-		    .revision = wire_u64(arena, target->applied.revision),
-		    .time = value_int(target->observed_ns),
-		    .token = wire_u64(arena, target->token)));
+		list[n++] = wire_object(arena,
+		    WIRE_FIELDS(observed, .key = value_string_c(target->key),
+			.replicas = wire_u64(arena, target->observed),
+			.requested = requested_value(target, arena),
+			.ready = target_ready_value(target, arena),
+			.takeover = target->takeover.id == 0 ? VALUE_UNDEF :
+							       wire_u64(arena, target->takeover.id),
+			.yielded = target->status.yielded ? value_bool(true) : VALUE_UNDEF,
+			.delegated = target->status.delegated ? value_bool(true) : VALUE_UNDEF,
+			.rolling = target->status.rolling ? value_bool(true) : VALUE_UNDEF,
+			.sampled = target->status.sampled ? value_bool(true) : VALUE_UNDEF,
+			.revision = wire_u64(arena, target->applied.revision),
+			.time = value_int(target->observed_ns),
+			.token = wire_u64(arena, target->token)));
 	}
 	return value_array(list, n);
 }
@@ -166,8 +170,7 @@ actuator_collect_observations(struct actuator *actuator, struct arena *arena)
 {
 	struct value all = actuator_observations(actuator, arena);
 	struct value *list = arena_array(arena, all.len, sizeof(*list));
-	uint64_t period = MIN(1 + all.len / OBSERVATIONS_PER_S,
-	    (uint32_t)OBSERVATION_REPEAT_MAX_S);
+	uint64_t period = MIN(1 + all.len / OBSERVATIONS_PER_S, (uint32_t)OBSERVATION_REPEAT_MAX_S);
 	size_t n = 0;
 
 	actuator->round++;
@@ -175,8 +178,8 @@ actuator_collect_observations(struct actuator *actuator, struct arena *arena)
 		struct value item = all.items[i];
 		struct managed_target *target = map_get(&actuator->targets,
 		    value_str(value_get(item, value_string_c("key"))));
-		uint64_t hash = value_hash(value_object_with(arena, item,
-		    value_string_c("time"), VALUE_NIL));
+		uint64_t hash = value_hash(value_object_with(arena, item, value_string_c("time"),
+		    VALUE_NIL));
 		/* The leader adopts a size only from a report of the last second. */
 		bool adopted = target->size == ROW_SIZE_CONFIRMED &&
 		    target->takeover.id == target->takeover.decided_id;
@@ -214,16 +217,16 @@ get_target(struct actuator *actuator, struct str key)
 	if (target != NULL)
 		return target;
 	target = reconciler_new_target(actuator, key);
-	IGNORE_RESULT(map_put(&actuator->targets,
-	    str_from(target->key, key.len), target));
+	IGNORE_RESULT(map_put(&actuator->targets, str_from(target->key, key.len), target));
 	return target;
 }
 
 static struct value
 namespace_prefix(const struct agent_config *config, const char *name, struct arena *arena)
 {
-	return value_string_c(strcmp(name, "*") == 0 ? config->region :
-	    arena_printf(arena, "%s/%s", config->region, name));
+	return value_string_c(strcmp(name, "*") == 0 ?
+		config->region :
+		arena_printf(arena, "%s/%s", config->region, name));
 }
 
 /* Returns the scope without the namespaces of plugins. Kubernetes takes the namespace from the
@@ -236,7 +239,8 @@ base_scope(const struct actuator *actuator, struct arena *arena)
 	struct value *list = arena_array(arena, names->n + 1, sizeof(*list));
 
 	list[0] = value_string_c(config->kubernetes || !actuator_can_scale(actuator) ?
-	    config->region : "*");
+		config->region :
+		"*");
 	for (size_t i = 0; i < names->n; i++)
 		list[i] = namespace_prefix(config, names->items[i], arena);
 	return value_array(list, MAX(names->n, (size_t)1));
@@ -265,8 +269,7 @@ is_assigned(const struct actuator *actuator, struct value scope, struct str key,
     const struct row_target *row)
 {
 	return str_eq_c(row_target_lease(row).agent, actuator->runtime->config->id) &&
-	    !row_is_summary(row->raw) &&
-	    row_agent_actuates(scope, key, row->namespace_assigned);
+	    !row_is_summary(row->raw) && row_agent_actuates(scope, key, row->namespace_assigned);
 }
 
 /* Removes the targets that are no longer assigned. One with a scale run in
@@ -316,7 +319,8 @@ actuator_refresh(struct actuator *actuator)
 	backends_prepare(actuator);
 	for (i = 0; state_cache_next_target(actuator->cache, &i, &key, &row);) {
 		struct managed_target *target = is_assigned(actuator, scope, key, row) ?
-		    get_target(actuator, key) : NULL;
+		    get_target(actuator, key) :
+		    NULL;
 		bool resumed, moved;
 
 		if (target == NULL)
@@ -349,9 +353,8 @@ actuator_refresh(struct actuator *actuator)
 }
 
 struct actuator *
-actuator_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, const struct agent_kubernetes *kubernetes,
-    struct plugins *plugins)
+actuator_open(const struct agent_runtime *runtime, const struct agent_state *state,
+    const struct agent_kubernetes *kubernetes, struct plugins *plugins)
 {
 	const struct agent_config *config = runtime->config;
 	struct actuator *actuator = mem_zalloc(sizeof(*actuator));
@@ -370,8 +373,7 @@ actuator_open(const struct agent_runtime *runtime,
 	backends_open(actuator);
 	run_queue_init(&actuator->scale_queue, runtime->loop, reconciler_run);
 	run_queue_init(&actuator->observe_queue, runtime->loop, reconciler_observe);
-	actuator->observe_timer =
-	    net_timer_new(runtime->loop, on_observe_timer, actuator);
+	actuator->observe_timer = net_timer_new(runtime->loop, on_observe_timer, actuator);
 	net_timer_start(actuator->observe_timer, 0, config->observe_ms);
 	actuator_refresh(actuator);
 	return actuator;

@@ -55,9 +55,8 @@ struct plugins;
 
 /* Creates the actuator and starts reconciling the targets in the saved state. Borrows
  * its arguments. `kubernetes` and `plugins` may be NULL. */
-struct actuator *actuator_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, const struct agent_kubernetes *kubernetes,
-    struct plugins *plugins);
+struct actuator *actuator_open(const struct agent_runtime *runtime, const struct agent_state *state,
+    const struct agent_kubernetes *kubernetes, struct plugins *plugins);
 
 /* Frees the actuator and kills its observers. A running scale command is left to
  * finish; if the process exits first, the next start repeats it. Accepts NULL. */
@@ -74,8 +73,7 @@ struct actuator_supervisor {
 	/* Returns false to prevent the write until the next observation or decision. */
 	bool (*may_scale)(void *arg, struct str key);
 	/* Receives the result. `error` is NULL on success. */
-	void (*on_scaled)(void *arg, struct str key, uint64_t from, uint64_t to,
-	    const char *error);
+	void (*on_scaled)(void *arg, struct str key, uint64_t from, uint64_t to, const char *error);
 	void *arg;
 };
 
@@ -98,17 +96,15 @@ struct value actuator_scope(const struct actuator *actuator, struct arena *arena
 /* Records a replica count that an application or collector reported. Returns false if
  * the target is not assigned to this agent, or if its back end is
  * the source of its count. `requested` and `ready` may be ACTUATOR_READY_UNKNOWN. */
-bool actuator_record_replicas(struct actuator *actuator, struct str key,
-    uint64_t requested, uint64_t replicas, uint64_t ready);
+bool actuator_record_replicas(struct actuator *actuator, struct str key, uint64_t requested,
+    uint64_t replicas, uint64_t ready);
 
 /* Returns the fresh observations for a report. Borrows from `arena` and `actuator`. */
-struct value actuator_observations(const struct actuator *actuator,
-    struct arena *arena);
+struct value actuator_observations(const struct actuator *actuator, struct arena *arena);
 
 /* Returns those of the fresh observations that are due. With many targets, an unchanged
  * one is only repeated every few calls. Call once per second. */
-struct value actuator_collect_observations(struct actuator *actuator,
-    struct arena *arena);
+struct value actuator_collect_observations(struct actuator *actuator, struct arena *arena);
 
 /* Returns true if targets wait too long for a scale run, because of ACTUATOR_RUNS_MAX. */
 bool actuator_scaling_is_late(const struct actuator *actuator);
@@ -118,15 +114,13 @@ bool actuator_observing_is_late(const struct actuator *actuator);
 
 /* Returns the run results that are due for a report, and marks them as reported.
  * Borrows from `arena` and `actuator`. */
-struct value actuator_collect_results(struct actuator *actuator,
-    struct arena *arena);
+struct value actuator_collect_results(struct actuator *actuator, struct arena *arena);
 
 /* Returns claims for the leases that the state cache assigns to this agent, with the
  * last applied revision (0 if none in this timeline). If they exceed one message, the
  * next call continues. `only_new` omits those that were claimed before. Borrows from
  * `arena` and `actuator`. */
-struct value actuator_lease_claims(struct actuator *actuator, bool only_new,
-    struct arena *arena);
+struct value actuator_lease_claims(struct actuator *actuator, bool only_new, struct arena *arena);
 
 /* Returns true if a lease has not been claimed yet. */
 bool actuator_has_new_claims(const struct actuator *actuator);
@@ -140,8 +134,7 @@ size_t actuator_count_leases(const struct actuator *actuator);
 
 /* Extends the leases that the leader confirmed for a request sent at `requested_ns`
  * (clock_boot_ns), and starts the runs that waited for them. */
-void actuator_confirm_leases(struct actuator *actuator, struct value leases,
-    int64_t requested_ns);
+void actuator_confirm_leases(struct actuator *actuator, struct value leases, int64_t requested_ns);
 
 /* Observes all targets in the next loop iteration, and then at this interval. */
 void actuator_set_observe_interval(struct actuator *actuator, uint64_t interval_ms);

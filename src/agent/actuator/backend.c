@@ -15,15 +15,17 @@ explain_no_backend(struct managed_target *target, const struct row_target *row)
 {
 	UNUSED(row);
 	if (target->enforce && actuator_can_scale(target->actuator))
-		target_set_problem(target, "NoActuator", "the agent scales this namespace's "
-		    "targets only through plugins: set actuator.plugin and actuator.resource");
+		target_set_problem(target, "NoActuator",
+		    "the agent scales this namespace's targets only through plugins: set "
+		    "actuator.plugin and actuator.resource");
 	else if (target->status.known)
 		target_set_problem(target, "", "");
 }
 
 /* It only takes the counts that applications and collectors report. */
-static const struct actuator_backend no_backend = { .checks_namespace = true,
-	.accepts = accepts_any, .refresh = explain_no_backend };
+static const struct actuator_backend no_backend = {
+	.checks_namespace = true, .accepts = accepts_any, .refresh = explain_no_backend
+};
 
 static const struct actuator_backend *const backends[] = {
 	&plugin_backend,
@@ -93,7 +95,8 @@ leave_backend(struct managed_target *target)
 		target_set_problem(target, "", "");
 	observer_forget(target);
 	target->takeover = (struct takeover){ .decided_id = target->takeover.decided_id,
-		.unchecked = true, .awaits_observation = true };
+		.unchecked = true,
+		.awaits_observation = true };
 }
 
 bool

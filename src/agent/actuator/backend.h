@@ -53,8 +53,8 @@ struct actuator_backend {
 	    struct diag *diag);
 };
 
-extern const struct actuator_backend hook_backend, kubernetes_backend, plugin_backend,
-    pool_backend, unresolved_pool_backend;
+extern const struct actuator_backend hook_backend, kubernetes_backend, plugin_backend, pool_backend,
+    unresolved_pool_backend;
 
 /* -- backend.c ------------------------------------------------------------ */
 

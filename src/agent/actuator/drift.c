@@ -19,16 +19,14 @@ drift_reset(struct drift *drift, bool converged, int64_t now_ns)
 }
 
 bool
-drift_observe(struct drift *drift, uint64_t observed, uint64_t desired,
-    int64_t progress_s, int64_t now_ns)
+drift_observe(struct drift *drift, uint64_t observed, uint64_t desired, int64_t progress_s,
+    int64_t now_ns)
 {
-	uint64_t distance = observed > desired ? observed - desired :
-	    desired - observed;
+	uint64_t distance = observed > desired ? observed - desired : desired - observed;
 	bool first = distance == 0 && !drift->converged;
 
 	/* The target has just drifted, or has come closer. */
-	if (drift->min_distance == 0 ? distance != 0 :
-				       distance < drift->min_distance) {
+	if (drift->min_distance == 0 ? distance != 0 : distance < drift->min_distance) {
 		drift->min_distance = distance;
 		drift->since_ns = now_ns;
 	}
@@ -41,11 +39,10 @@ drift_observe(struct drift *drift, uint64_t observed, uint64_t desired,
 }
 
 bool
-drift_needs_correction(const struct drift *drift, int64_t progress_s,
-    int64_t now_ns)
+drift_needs_correction(const struct drift *drift, int64_t progress_s, int64_t now_ns)
 {
-	int64_t wait_ns = NS_PER_S * (drift->converged ?
-	    MIN(progress_s, (int64_t)DRIFT_GRACE_S) : progress_s);
+	int64_t wait_ns = NS_PER_S *
+	    (drift->converged ? MIN(progress_s, (int64_t)DRIFT_GRACE_S) : progress_s);
 
 	if (drift->min_distance == 0 || drift->min_distance == UINT64_MAX)
 		return false;

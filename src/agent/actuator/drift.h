@@ -29,10 +29,9 @@ struct drift { /* State since the last scale run. */
  * or was another agent's. */
 void drift_reset(struct drift *drift, bool converged, int64_t now_ns);
 /* Records an observed count. Returns true when it first equals `desired`. */
-bool drift_observe(struct drift *drift, uint64_t observed, uint64_t desired,
-    int64_t progress_s, int64_t now_ns);
-/* Returns true if the target must be scaled again. */
-bool drift_needs_correction(const struct drift *drift, int64_t progress_s,
+bool drift_observe(struct drift *drift, uint64_t observed, uint64_t desired, int64_t progress_s,
     int64_t now_ns);
+/* Returns true if the target must be scaled again. */
+bool drift_needs_correction(const struct drift *drift, int64_t progress_s, int64_t now_ns);
 /* Returns the backoff in milliseconds after `runs` unsuccessful runs. */
 int64_t drift_backoff_ms(unsigned runs);

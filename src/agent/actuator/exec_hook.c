@@ -20,7 +20,6 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-
 enum {
 	HOOK_LINGER_MS = 200,
 	HOOK_CHUNK = 4096,
@@ -143,8 +142,7 @@ hook_exited(uv_process_t *process, int64_t status, int signal)
 	if (hook->open_pipes == 0)
 		hook_finish(hook);
 	else
-		IGNORE_RESULT(uv_timer_start(&hook->timer, hook_timed_out,
-		    HOOK_LINGER_MS, 0));
+		IGNORE_RESULT(uv_timer_start(&hook->timer, hook_timed_out, HOOK_LINGER_MS, 0));
 }
 
 static void
@@ -229,8 +227,8 @@ register_fork_handler(void)
 }
 
 static int
-spawn_until(struct hook *hook, uv_loop_t *loop,
-    const uv_process_options_t *options, int64_t until_ns)
+spawn_until(struct hook *hook, uv_loop_t *loop, const uv_process_options_t *options,
+    int64_t until_ns)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	int rv;
@@ -249,19 +247,16 @@ hook_result_text(const struct hook_result *result, char text[HOOK_TEXT_MAX])
 	int n;
 
 	if (result->e == ERR_TIMEOUT)
-		n = snprintf(text, HOOK_TEXT_MAX,
-		    "timed out and was killed");
+		n = snprintf(text, HOOK_TEXT_MAX, "timed out and was killed");
 	else if (result->e == ERR_LIMIT)
-		n = snprintf(text, HOOK_TEXT_MAX, "printed more than %d bytes "
-		    "and was killed", HOOK_OUTPUT_MAX);
+		n = snprintf(text, HOOK_TEXT_MAX, "printed more than %d bytes and was killed",
+		    HOOK_OUTPUT_MAX);
 	else if (result->e == ERR_DENIED)
 		n = snprintf(text, HOOK_TEXT_MAX, "request failed");
 	else if (result->signal != 0)
-		n = snprintf(text, HOOK_TEXT_MAX, "killed by signal %d",
-		    result->signal);
+		n = snprintf(text, HOOK_TEXT_MAX, "killed by signal %d", result->signal);
 	else
-		n = snprintf(text, HOOK_TEXT_MAX, "exit status %d",
-		    result->status);
+		n = snprintf(text, HOOK_TEXT_MAX, "exit status %d", result->status);
 	assert(n > 0 && n < HOOK_TEXT_MAX);
 	return text;
 }
@@ -278,12 +273,10 @@ hook_read_counts(struct value v, struct wire_counted *ret, struct diag *diag)
 	if (e != OK)
 		return e;
 	wire_counted_read(v, &counts);
-	if (counts.replicas > SCALE_REPLICAS_MAX || (counts.ready !=
-	    ACTUATOR_READY_UNKNOWN && counts.ready > SCALE_REPLICAS_MAX) ||
-	    (counts.requested != ACTUATOR_READY_UNKNOWN &&
-	    counts.requested > SCALE_REPLICAS_MAX))
-		return err_set(diag, ERR_INVAL, "a replica count exceeds %d",
-		    SCALE_REPLICAS_MAX);
+	if (counts.replicas > SCALE_REPLICAS_MAX ||
+	    (counts.ready != ACTUATOR_READY_UNKNOWN && counts.ready > SCALE_REPLICAS_MAX) ||
+	    (counts.requested != ACTUATOR_READY_UNKNOWN && counts.requested > SCALE_REPLICAS_MAX))
+		return err_set(diag, ERR_INVAL, "a replica count exceeds %d", SCALE_REPLICAS_MAX);
 	*ret = counts;
 	return OK;
 }
@@ -306,9 +299,8 @@ create_input_file(struct str input, int *ret_fd, struct diag *diag)
 {
 	int fd = memfd_create("hook-input", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 
-	if (fd >= 0 && pwrite(fd, input.p, input.len, 0) ==
-	    (ssize_t)input.len && fcntl(fd, F_ADD_SEALS, F_SEAL_WRITE |
-	    F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL) == 0) {
+	if (fd >= 0 && pwrite(fd, input.p, input.len, 0) == (ssize_t)input.len &&
+	    fcntl(fd, F_ADD_SEALS, F_SEAL_WRITE | F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL) == 0) {
 		*ret_fd = fd;
 		return OK;
 	}
@@ -318,8 +310,7 @@ create_input_file(struct str input, int *ret_fd, struct diag *diag)
 }
 
 static int
-hook_spawn(struct hook *hook, uv_loop_t *loop, const struct hook_config *config,
-    int input)
+hook_spawn(struct hook *hook, uv_loop_t *loop, const struct hook_config *config, int input)
 {
 	char *const *argv = config->argv;
 	uv_stdio_container_t stdio[3] = {
@@ -342,8 +333,7 @@ hook_spawn(struct hook *hook, uv_loop_t *loop, const struct hook_config *config,
 }
 
 enum err
-hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
-    struct diag *diag)
+hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret, struct diag *diag)
 {
 	struct hook *hook;
 	int rv, input, deadline_fd;
@@ -351,9 +341,8 @@ hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
 
 	if (config->input.len > HOOK_INPUT_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "the command's input has %zu "
-		    "bytes, but the limit is %d",
-		    config->input.len, HOOK_INPUT_MAX);
+		    "the command's input has %zu bytes, but the limit is %d", config->input.len,
+		    HOOK_INPUT_MAX);
 	deadline_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	if (deadline_fd < 0)
 		return err_errno(diag, "eventfd for a command");
@@ -373,17 +362,14 @@ hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
 	if (rv != 0) {
 		hook->fn = NULL; /* Return the error instead of running the callback. */
 		hook_finish(hook);
-		return err_set(diag, ERR_IO, "cannot start %s: %s",
-		    config->argv[0], uv_strerror(rv));
+		return err_set(diag, ERR_IO, "cannot start %s: %s", config->argv[0],
+		    uv_strerror(rv));
 	}
 	hook->open_pipes = 2;
-	MUST(uv_read_start((uv_stream_t *)&hook->out, hook_alloc, hook_read) ==
-	    0);
-	MUST(uv_read_start((uv_stream_t *)&hook->errors, hook_alloc,
-	    hook_read) == 0);
+	MUST(uv_read_start((uv_stream_t *)&hook->out, hook_alloc, hook_read) == 0);
+	MUST(uv_read_start((uv_stream_t *)&hook->errors, hook_alloc, hook_read) == 0);
 	MUST(uv_timer_start(&hook->timer, hook_timed_out,
-	    config->timeout_ms != 0 ? config->timeout_ms : HOOK_TIMEOUT_MS,
-	    0) == 0);
+		 config->timeout_ms != 0 ? config->timeout_ms : HOOK_TIMEOUT_MS, 0) == 0);
 	*ret = hook;
 	return OK;
 }

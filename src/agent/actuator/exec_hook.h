@@ -34,8 +34,7 @@ struct hook_result {
 };
 enum { HOOK_TEXT_MAX = 128 };
 /* Describes how a run ended, such as "exit status 7", and returns `text`. */
-const char *hook_result_text(const struct hook_result *result,
-    char text[HOOK_TEXT_MAX]);
+const char *hook_result_text(const struct hook_result *result, char text[HOOK_TEXT_MAX]);
 /* Parses an observer's output, {"replicas": N} with optional "requested" and
  * "ready". Fails for invalid JSON, wrong types, or a count above
  * SCALE_REPLICAS_MAX. */
@@ -66,7 +65,7 @@ struct hook_config {
 /* Starts a command in its own process group. `*ret` is valid until the callback
  * has run. Returns ERR_IO if the command cannot start and ERR_LIMIT if the
  * input is too large; the callback does not run after an error. */
-MUST_CHECK enum err hook_run(uv_loop_t *loop, const struct hook_config *config,
-    struct hook **ret, struct diag *diag);
+MUST_CHECK enum err hook_run(uv_loop_t *loop, const struct hook_config *config, struct hook **ret,
+    struct diag *diag);
 /* Sends SIGKILL to the command's process group. The callback still runs. */
 void hook_kill(struct hook *hook);

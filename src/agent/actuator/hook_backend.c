@@ -14,15 +14,20 @@ hook_backend_run(struct managed_target *target, const struct hook_command *comma
 
 	value_to_json(scale_input(target, command->desired, arena), JSON_COMPACT, &input);
 	buf_add_byte(&input, '\n');
-	e = hook_run(target->actuator->runtime->loop, &(struct hook_config){
-	    .argv = (char *const *)(uintptr_t)command->argv, .input = buf_str(&input),
-	    .until_ns = run->until_ns, .timeout_ms = run->timeout_ms,
-	    .discard_output = command->discard_output, .fn = command->done, .owner = target },
+	e = hook_run(target->actuator->runtime->loop,
+	    &(struct hook_config){ .argv = (char *const *)(uintptr_t)command->argv,
+		.input = buf_str(&input),
+		.until_ns = run->until_ns,
+		.timeout_ms = run->timeout_ms,
+		.discard_output = command->discard_output,
+		.fn = command->done,
+		.owner = target },
 	    ret, &cause);
 	buf_fini(&input);
 	arena_free(arena);
-	return e == OK ? OK : err_set(diag, e, "%.900s%s", cause.text,
-	    command->hint != NULL ? command->hint : "");
+	return e == OK ?
+	    OK :
+	    err_set(diag, e, "%.900s%s", cause.text, command->hint != NULL ? command->hint : "");
 }
 
 enum err
@@ -59,14 +64,17 @@ record_output(struct managed_target *target, const struct hook_result *result)
 	enum log_level level;
 
 	if (result->e != OK) {
-		level = observer_fail(target, arena_printf(arena, "%s\n" STR_FMT,
-		    hook_result_text(result, text), STR_ARG(errors)));
+		level = observer_fail(target,
+		    arena_printf(arena, "%s\n" STR_FMT, hook_result_text(result, text),
+			STR_ARG(errors)));
 		log_line(level, "cannot observe replicas: target=%s error=%s output=" STR_FMT,
 		    target->key, text, STR_ARG(errors));
 	} else if (hook_parse_counts(arena, result->output, &counts, &diag) != OK) {
 		level = observer_fail(target, diag.text);
-		log_line(level, "observe-command must print {\"replicas\":N} or "
-		    "{\"replicas\":N,\"ready\":M}: target=%s error=%s", target->key, diag.text);
+		log_line(level,
+		    "observe-command must print {\"replicas\":N} or {\"replicas\":N,\"ready\":M}: "
+		    "target=%s error=%s",
+		    target->key, diag.text);
 	} else {
 		observer_record(target, &counts, target->overlapped);
 	}
@@ -122,9 +130,10 @@ observe(struct managed_target *target)
 	const struct agent_config *config = target->actuator->runtime->config;
 	struct diag diag = { 0 };
 
-	hook_backend_observe(target, &(struct hook_command){
-	    .argv = config->observe_command.items, .desired = target->latest.desired,
-	    .done = hook_backend_on_observed },
+	hook_backend_observe(target,
+	    &(struct hook_command){ .argv = config->observe_command.items,
+		.desired = target->latest.desired,
+		.done = hook_backend_on_observed },
 	    &(struct scale_run){ .timeout_ms = (unsigned)config->hook_ms }, &diag);
 }
 
@@ -149,9 +158,11 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 {
 	struct hook *hook; /* Unused, because only its timeout kills a scale run. */
 
-	return hook_backend_run(target, &(struct hook_command){
-	    .argv = target->actuator->runtime->config->scale_command.items,
-	    .desired = target->latest.desired, .discard_output = true, .done = on_scaled },
+	return hook_backend_run(target,
+	    &(struct hook_command){ .argv = target->actuator->runtime->config->scale_command.items,
+		.desired = target->latest.desired,
+		.discard_output = true,
+		.done = on_scaled },
 	    run, &hook, diag);
 }
 

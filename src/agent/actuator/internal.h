@@ -284,8 +284,8 @@ int64_t run_queue_delay_ms(const struct run_queue *queue);
 
 /* Records a replica count. Drift detection ignores a count that `overlapped` a scale
  * run, because it does not show the effect of that run. */
-void observer_record(struct managed_target *target,
-    const struct wire_counted *counts, bool overlapped);
+void observer_record(struct managed_target *target, const struct wire_counted *counts,
+    bool overlapped);
 
 /* Records a failed observation. Returns the level at which the caller logs it. */
 enum log_level observer_fail(struct managed_target *target, const char *error);
@@ -299,8 +299,7 @@ void observer_forget(struct managed_target *target);
 /* -- reconciler.c --------------------------------------------------------- */
 
 /* Creates a target and loads its journal. Copies `key`. */
-struct managed_target *reconciler_new_target(struct actuator *actuator,
-    struct str key);
+struct managed_target *reconciler_new_target(struct actuator *actuator, struct str key);
 
 /* Kills the target's observer, and frees the target once no command is running. */
 void reconciler_close_target(struct managed_target *target);

@@ -95,8 +95,8 @@ journal_load(struct managed_target *target, const char *directory)
 	if (entry != NULL &&
 	    sscanf(entry + strlen(entry) + 1,
 		"1 %" SCNu64 " %" SCNu64 " %" SCNu64 " %d %" SCNu64 " %d %" SCNu64,
-		&applied.timeline, &applied.revision, &applied.desired, &dirty,
-		&token, &converged, &fence) == 7) {
+		&applied.timeline, &applied.revision, &applied.desired, &dirty, &token, &converged,
+		&fence) == 7) {
 		target->applied = applied;
 		target->token = token;
 		target->fence = fence;
@@ -124,9 +124,9 @@ on_written(void *owner, const struct diag *error)
 	struct managed_target *target = owner;
 
 	if (error != NULL)
-		log_warn("cannot write the journal, so a restart may repeat the last "
-		    "decision: target=%s path=%s error=%s", target->key,
-		    target->journal_path, error->text);
+		log_warn("cannot write the journal, so a restart may repeat the last decision: "
+			 "target=%s path=%s error=%s",
+		    target->key, target->journal_path, error->text);
 	if (target->awaits_journal && !journal_is_pending(target))
 		net_timer_start(target->retry, 0, 0);
 }
@@ -138,15 +138,17 @@ journal_save(struct managed_target *target)
 
 	if (target->journal_path == NULL)
 		return;
-	buf_printf(&text,
-	    "1 %" PRIu64 " %" PRIu64 " %" PRIu64 " %d %" PRIu64 " %d %" PRIu64 "\n",
-	    target->applied.timeline, target->applied.revision,
-	    target->applied.desired, target->dirty, target->token,
-	    target->drift.converged, target->fence);
+	buf_printf(&text, "1 %" PRIu64 " %" PRIu64 " %" PRIu64 " %d %" PRIu64 " %d %" PRIu64 "\n",
+	    target->applied.timeline, target->applied.revision, target->applied.desired,
+	    target->dirty, target->token, target->drift.converged, target->fence);
 	remember(target->actuator, target->journal_path, buf_str(&text));
-	file_writer_submit(target->actuator->journal_writer, (struct file_write){
-	    .path = target->journal_path, .content = text, .done = on_written, .owner = target,
-	    .mode = target->backend->volatile_journal ? FILE_WRITE_UNSYNCED : FILE_WRITE_ATOMIC });
+	file_writer_submit(target->actuator->journal_writer,
+	    (struct file_write){ .path = target->journal_path,
+		.content = text,
+		.done = on_written,
+		.owner = target,
+		.mode = target->backend->volatile_journal ? FILE_WRITE_UNSYNCED :
+							    FILE_WRITE_ATOMIC });
 }
 
 bool

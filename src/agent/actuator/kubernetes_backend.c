@@ -44,8 +44,8 @@ track(struct managed_target *target)
 	struct kubernetes_target *kube = target->state;
 
 	kube->workload = workloads_track(get_workloads(target->actuator), str_from_c(target->key),
-	    target->enforce, kube->may_wake ||
-	    (target->applied.revision != 0 && target->applied.desired == 0));
+	    target->enforce,
+	    kube->may_wake || (target->applied.revision != 0 && target->applied.desired == 0));
 	copy_status(target, kube->workload);
 }
 
@@ -96,8 +96,11 @@ observe(struct managed_target *target)
 		return;
 	target->observer_ran = true;
 	target->status.rolling = is_rolling(target);
-	observer_record(target, &(struct wire_counted){ .replicas = workload->existing,
-	    .requested = workload->requested, .ready = workload->ready }, false);
+	observer_record(target,
+	    &(struct wire_counted){ .replicas = workload->existing,
+		.requested = workload->requested,
+		.ready = workload->ready },
+	    false);
 	reconciler_run(target);
 }
 
@@ -146,10 +149,11 @@ on_scaled(void *owner, enum err e, const char *error)
 	const struct kubernetes_target *kube = target->state;
 
 	if (supervisor->on_scaled != NULL && e != ERR_CANCELLED)
-		supervisor->on_scaled(supervisor->arg, str_from_c(target->key),
-		    kube->scaled_from, target->running.desired, e == OK ? NULL : error);
-	reconciler_on_scaled(target, &(struct hook_result){ .e = e,
-	    .status = e == OK ? 0 : -1, .errors = str_from_c(error) });
+		supervisor->on_scaled(supervisor->arg, str_from_c(target->key), kube->scaled_from,
+		    target->running.desired, e == OK ? NULL : error);
+	reconciler_on_scaled(target,
+	    &(struct hook_result){
+		.e = e, .status = e == OK ? 0 : -1, .errors = str_from_c(error) });
 }
 
 static enum err
@@ -160,8 +164,11 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 	kube->scaled_from = kube->workload->requested;
 	return workloads_scale(get_workloads(target->actuator), str_from_c(target->key),
 	    &(struct workload_write){ .replicas = target->latest.desired,
-		.until_ns = run->until_ns, .timeout_ms = run->timeout_ms, .done = on_scaled,
-		.owner = target }, diag);
+		.until_ns = run->until_ns,
+		.timeout_ms = run->timeout_ms,
+		.done = on_scaled,
+		.owner = target },
+	    diag);
 }
 
 static bool

@@ -30,15 +30,16 @@ claim_value(const struct managed_target *target, struct arena *arena)
 	bool same_timeline = target->applied.timeline ==
 	    state_cache_timeline(target->actuator->cache);
 
-	return wire_object(arena, WIRE_FIELDS(lease_renewal,
-	    .key = value_string_c(target->key),
-	    .token = wire_u64(arena, target->token),
-	    .fence = wire_u64(arena, target->fence),
-	    .held = value_bool(target->lease_until_ns != 0 || target->applied_here),
-	    .revision = wire_u64(arena, same_timeline ? target->applied.revision : 0),
-	    .desired = wire_u64(arena, target->applied.desired),
-	    .lost = same_timeline && !target->applied_here && !takeover_is_pending(target) &&
-		reconciler_has_drifted(target) ? value_bool(true) : VALUE_UNDEF));
+	return wire_object(arena,
+	    WIRE_FIELDS(lease_renewal, .key = value_string_c(target->key),
+		.token = wire_u64(arena, target->token), .fence = wire_u64(arena, target->fence),
+		.held = value_bool(target->lease_until_ns != 0 || target->applied_here),
+		.revision = wire_u64(arena, same_timeline ? target->applied.revision : 0),
+		.desired = wire_u64(arena, target->applied.desired),
+		.lost = same_timeline && !target->applied_here && !takeover_is_pending(target) &&
+			reconciler_has_drifted(target) ?
+		    value_bool(true) :
+		    VALUE_UNDEF));
 }
 
 struct value
@@ -116,8 +117,7 @@ extend_lease(struct managed_target *target, uint64_t fence, int64_t until_ns)
 }
 
 void
-actuator_confirm_leases(struct actuator *actuator, struct value leases,
-    int64_t requested_ns)
+actuator_confirm_leases(struct actuator *actuator, struct value leases, int64_t requested_ns)
 {
 	int64_t until_ns = requested_ns + WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
 

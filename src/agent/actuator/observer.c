@@ -34,8 +34,7 @@ observer_forget(struct managed_target *target)
 }
 
 void
-observer_record(struct managed_target *target, const struct wire_counted *counts,
-    bool overlapped)
+observer_record(struct managed_target *target, const struct wire_counted *counts, bool overlapped)
 {
 	if (target->failure_logged_ns != 0)
 		log_info("observation succeeds again: target=%s", target->key);
@@ -43,7 +42,8 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	target->has_observed = true;
 	target->observed = counts->replicas;
 	target->requested = counts->requested;
-	target->ready = counts->ready == ACTUATOR_READY_UNKNOWN ? counts->ready :
+	target->ready = counts->ready == ACTUATOR_READY_UNKNOWN ?
+	    counts->ready :
 	    MIN(counts->ready, counts->replicas);
 	target->observed_ns = clock_wall_ns();
 	target->observed_mono_ns = clock_mono_ns();
@@ -56,7 +56,7 @@ observer_record(struct managed_target *target, const struct wire_counted *counts
 	takeover_check_size(target);
 	if (target->applied.revision != 0 &&
 	    drift_observe(&target->drift, target_size(target), target->applied.desired,
-	    target_progress_s(target), target->observed_mono_ns))
+		target_progress_s(target), target->observed_mono_ns))
 		journal_save(target);
 }
 

@@ -70,12 +70,15 @@ update_status(struct managed_target *target, bool observed_now)
 	status->yielded = target->enforce && (state->rival != NULL || status->autoscaler != NULL);
 	status->read_only = status->yielded || !target->enforce;
 	if (status->yielded && state->rival != NULL) {
-		buf_printf(&message, "the target %s names the same resource, so neither scales "
-		    "it: delete one of them, or rename a plugin if the resources differ",
+		buf_printf(&message,
+		    "the target %s names the same resource, so neither scales it: delete one of "
+		    "them, or rename a plugin if the resources differ",
 		    state->rival);
 	} else if (status->yielded) {
-		buf_printf(&message, "%s also scales this resource, so Regent does not: remove it, "
-		    "or set the target's mode to observe", status->autoscaler);
+		buf_printf(&message,
+		    "%s also scales this resource, so Regent does not: remove it, or set the "
+		    "target's mode to observe",
+		    status->autoscaler);
 	} else {
 		reason = state->problem != NULL ? "PlatformProblem" : "";
 		buf_add_c(&message, state->problem != NULL ? state->problem : "");
@@ -116,8 +119,9 @@ find_problem(const struct managed_target *target, struct value body, uint64_t re
 	    requested == target->applied.desired ||
 	    clock_mono_ns() - target->drift.since_ns < DRIFT_GRACE_S * NS_PER_S)
 		return problem;
-	return arena_printf(arena, "the plugin accepted a count of %" PRIu64 ", but the platform "
-	    "has %" PRIu64 ": check its limits, and what else changes the count",
+	return arena_printf(arena,
+	    "the plugin accepted a count of %" PRIu64 ", but the platform has %" PRIu64
+	    ": check its limits, and what else changes the count",
 	    target->applied.desired, requested);
 }
 
@@ -184,8 +188,8 @@ send_batch(void *data)
 
 	if (batcher->call != NULL || batcher->waiting.n == 0)
 		return;
-	for (size_t i = 0; batcher->n < PLUGIN_BATCH_MAX &&
-	    (entry = map_next(&batcher->waiting, &i)) != NULL;) {
+	for (size_t i = 0;
+	     batcher->n < PLUGIN_BATCH_MAX && (entry = map_next(&batcher->waiting, &i)) != NULL;) {
 		struct managed_target *target = map_delete(&batcher->waiting, entry->key);
 		const struct plugin_target *state = target->state;
 
@@ -194,8 +198,11 @@ send_batch(void *data)
 		batcher->batch[batcher->n++] = target;
 	}
 	member.val = value_array(resources, batcher->n);
-	batcher->call = plugin_call(batcher->plugin, &(struct plugin_request){ .method = "observe",
-	    .members = value_object_from(&member, 1), .done = on_observed, .owner = batcher });
+	batcher->call = plugin_call(batcher->plugin,
+	    &(struct plugin_request){ .method = "observe",
+		.members = value_object_from(&member, 1),
+		.done = on_observed,
+		.owner = batcher });
 }
 
 static void
@@ -265,13 +272,13 @@ collect_claims(void *data)
 	arena_free(shared->arena);
 	shared->arena = arena_new();
 	for (size_t i = 0; plugin_configs_count(actuator->runtime->config) != 0 &&
-	    state_cache_next_target(actuator->cache, &i, &key, &row);) {
+	     state_cache_next_target(actuator->cache, &i, &key, &row);) {
 		struct claim *claim;
 		struct str id;
 
 		if (!accepts(NULL, row) || !target_row_enforces(row) ||
-		    plugins_find(actuator->plugins, row->spec.actuator.plugin, key, row,
-			&plugin, NULL) != OK)
+		    plugins_find(actuator->plugins, row->spec.actuator.plugin, key, row, &plugin,
+			NULL) != OK)
 			continue;
 		id = str_from_c(resource_id(shared->arena, row));
 		claim = map_get(&shared->claims, id);
@@ -289,7 +296,8 @@ find_rival(const struct managed_target *target, const char *id)
 	const struct plugin_shared *shared = target->shared;
 	const struct claim *claim = map_get(&shared->claims, str_from_c(id));
 
-	return claim == NULL || claim->keys[1] == NULL ? "" :
+	return claim == NULL || claim->keys[1] == NULL ?
+	    "" :
 	    claim->keys[strcmp(claim->keys[0], target->key) == 0];
 }
 
@@ -372,9 +380,10 @@ on_scaled(void *owner, const struct plugin_response *response)
 	state->call = NULL;
 	if (response->e == ERR_CANCELLED)
 		observe(target); /* The next run needs it. */
-	reconciler_on_scaled(target, &(struct hook_result){
-	    .e = failed ? ERR_DENIED : response->e,
-	    .status = response->e == OK ? 0 : -1, .errors = str_from_c(response->text) });
+	reconciler_on_scaled(target,
+	    &(struct hook_result){ .e = failed ? ERR_DENIED : response->e,
+		.status = response->e == OK ? 0 : -1,
+		.errors = str_from_c(response->text) });
 }
 
 /* A hook that starts in time may write until its timeout, and the lease is held for that long.
@@ -391,17 +400,20 @@ scale(struct managed_target *target, const struct scale_run *run, struct diag *d
 {
 	struct plugin_target *state = target->state;
 	struct arena *arena = arena_new();
-	struct value own = OBJECT(arena,
-	    { "resource", value_string_c(state->resource) },
-	    { "requested", target->requested == ACTUATOR_READY_UNKNOWN ? VALUE_UNDEF :
-		wire_u64(arena, target->requested) });
+	struct value own = OBJECT(arena, { "resource", value_string_c(state->resource) },
+	    { "requested",
+		target->requested == ACTUATOR_READY_UNKNOWN ? VALUE_UNDEF :
+							      wire_u64(arena, target->requested) });
 
 	UNUSED(diag);
-	state->call = plugin_call(state->batcher->plugin, &(struct plugin_request){
-	    .method = "scale",
-	    .members = value_merge(arena, own, scale_input(target, target->latest.desired, arena)),
-	    .until_ns = write_deadline_ns(run), .timeout_ms = run->timeout_ms,
-	    .done = on_scaled, .owner = target });
+	state->call = plugin_call(state->batcher->plugin,
+	    &(struct plugin_request){ .method = "scale",
+		.members = value_merge(arena, own,
+		    scale_input(target, target->latest.desired, arena)),
+		.until_ns = write_deadline_ns(run),
+		.timeout_ms = run->timeout_ms,
+		.done = on_scaled,
+		.owner = target });
 	arena_free(arena);
 	return OK;
 }

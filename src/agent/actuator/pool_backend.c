@@ -10,7 +10,8 @@ enum { PROBLEM_BYTES_MAX = 1000 };
 static const char *
 start_hint(const char *hook)
 {
-	return access(hook, X_OK) == 0 ? " (pools need python3)" :
+	return access(hook, X_OK) == 0 ?
+	    " (pools need python3)" :
 	    " (the agent's package or make install provides this hook)";
 }
 
@@ -76,7 +77,7 @@ static uint64_t
 restart_count(const struct managed_target *target)
 {
 	return target->stopped ? target->applied.desired :
-	    MIN(target->latest.desired, target->applied.desired);
+				 MIN(target->latest.desired, target->applied.desired);
 }
 
 static struct hook_command
@@ -84,15 +85,18 @@ pool_command(const struct managed_target *target, enum backend_action action, ho
     const char *argv[4])
 {
 	static const char *const names[] = { [BACKEND_OBSERVE] = "observe",
-		[BACKEND_SCALE] = "scale", [BACKEND_RESTART] = "restart" };
+		[BACKEND_SCALE] = "scale",
+		[BACKEND_RESTART] = "restart" };
 
 	argv[0] = target->actuator->pools->hook;
 	argv[1] = names[action];
 	argv[2] = find_pool(target)->json;
 	argv[3] = NULL;
-	return (struct hook_command){ .argv = argv, .hint = start_hint(argv[0]), .done = done,
+	return (struct hook_command){ .argv = argv,
+		.hint = start_hint(argv[0]),
+		.done = done,
 		.desired = action == BACKEND_RESTART ? restart_count(target) :
-		    target->latest.desired };
+						       target->latest.desired };
 }
 
 /* Returns the error output of a failed run, or else how it ended. */
@@ -213,8 +217,9 @@ static void
 explain_unresolved(struct managed_target *target, const struct row_target *row)
 {
 	UNUSED(row);
-	set_problem(target, STR("no entry of the agent's pools names this "
-	    "target uniquely; set a pool's target to the whole key"));
+	set_problem(target,
+	    STR("no entry of the agent's pools names this target uniquely; set a pool's target to "
+		"the whole key"));
 }
 
 static void
@@ -258,8 +263,7 @@ on_check_done(void *owner, const struct hook_result *result)
 }
 
 enum err
-actuator_check_pools(const struct agent_config *config, struct buf *setup_output,
-    struct diag *diag)
+actuator_check_pools(const struct agent_config *config, struct buf *setup_output, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct pool_configs pools = { 0 };
@@ -270,16 +274,18 @@ actuator_check_pools(const struct agent_config *config, struct buf *setup_output
 	uv_loop_t loop;
 
 	if (check.e == OK && pools.hook == NULL && setup_output != NULL)
-		check.e = err_set(diag, ERR_INVAL, "pools: missing; to revoke earlier privileges, "
-		    "set pools: []");
+		check.e = err_set(diag, ERR_INVAL,
+		    "pools: missing; to revoke earlier privileges, set pools: []");
 	if (pools.hook != NULL) {
 		argv[0] = pools.hook;
 		argv[1] = arena_strdup(arena, setup_output != NULL ? "setup" : "check");
 		for (size_t i = 0; i < pools.n; i++)
 			argv[i + 2] = pools.items[i].json;
 		MUST(uv_loop_init(&loop) == 0);
-		if (hook_run(&loop, &(struct hook_config){ .argv = argv, .input = STR(""),
-		    .fn = on_check_done, .owner = &check }, &hook, &cause) != OK)
+		if (hook_run(&loop,
+			&(struct hook_config){
+			    .argv = argv, .input = STR(""), .fn = on_check_done, .owner = &check },
+			&hook, &cause) != OK)
 			check.e = err_set(diag, cause.code, "%.900s%s", cause.text,
 			    start_hint(pools.hook));
 		IGNORE_RESULT(uv_run(&loop, UV_RUN_DEFAULT));

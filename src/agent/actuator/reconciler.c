@@ -30,8 +30,8 @@ detach_target(struct managed_target *target)
 	if (target->backend->release != NULL)
 		target->backend->release(target);
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
-		metric_remove(target->actuator->runtime->metrics, METRIC_HOOK_RUNS,
-		    target->key, results[i]);
+		metric_remove(target->actuator->runtime->metrics, METRIC_HOOK_RUNS, target->key,
+		    results[i]);
 }
 
 void
@@ -139,8 +139,8 @@ static void
 record_run(struct managed_target *target, const struct hook_result *result)
 {
 	record_result(target, result);
-	metric_add(target->actuator->runtime->metrics, METRIC_HOOK_RUNS,
-	    target->key, target->last_run.result, 1);
+	metric_add(target->actuator->runtime->metrics, METRIC_HOOK_RUNS, target->key,
+	    target->last_run.result, 1);
 }
 
 /* Records the current run as applied. If the token has changed since it
@@ -170,36 +170,31 @@ reconciler_on_scaled(void *owner, const struct hook_result *result)
 		mark_applied(target, false);
 	/* The target was only kept until this run ended. */
 	if (!target->closing && !target->assigned)
-		IGNORE_RESULT(map_delete(&target->actuator->targets,
-		    str_from_c(target->key)));
+		IGNORE_RESULT(map_delete(&target->actuator->targets, str_from_c(target->key)));
 	if (target->closing || !target->assigned) {
 		reconciler_close_target(target);
 		return;
 	}
 	run_queue_leave(&target->actuator->scale_queue, target);
 	if (result->e == ERR_CANCELLED) {
-		log_warn("lease expired before the scale run started: "
-		    "target=%s revision=%" PRIu64, target->key, target->running.revision);
+		log_warn("lease expired before the scale run started: target=%s revision=%" PRIu64,
+		    target->key, target->running.revision);
 		reconciler_run(target); /* The lease may have been renewed meanwhile. */
 		return;
 	}
 	record_run(target, result);
 	if (result->e == OK) {
-		log_info("scaled target: target=%s replicas=%" PRIu64
-			 " revision=%" PRIu64,
-		    target->key, target->running.desired,
-		    target->running.revision);
+		log_info("scaled target: target=%s replicas=%" PRIu64 " revision=%" PRIu64,
+		    target->key, target->running.desired, target->running.revision);
 	} else if (result->e == ERR_BUSY) {
 		log_line(target->deferrals == 0 ? LOG_INFO : LOG_DEBUG,
 		    "platform is busy, so scaling waits: target=%s replicas=%" PRIu64 " output=%s",
 		    target->key, target->running.desired, target->last_run.errors);
 		schedule_retry(target, true);
 	} else {
-		log_warn(
-		    "cannot scale target: target=%s error=%s output=" STR_FMT,
-		    target->key, hook_result_text(result, text),
-		    (int)MIN(result->errors.len, (size_t)STDERR_LOG_MAX),
-		    result->errors.p);
+		log_warn("cannot scale target: target=%s error=%s output=" STR_FMT, target->key,
+		    hook_result_text(result, text),
+		    (int)MIN(result->errors.len, (size_t)STDERR_LOG_MAX), result->errors.p);
 		schedule_retry(target, false);
 	}
 	reconciler_run(target); /* A newer decision may be waiting. */
@@ -216,8 +211,7 @@ record_start_failure(struct managed_target *target, const struct diag *diag)
 	diag_format(diag, error, sizeof(error));
 	result.errors = str_from_c(error);
 	record_run(target, &result);
-	log_error("cannot start the scale run: target=%s error=%s", target->key,
-	    error);
+	log_error("cannot start the scale run: target=%s error=%s", target->key, error);
 	schedule_retry(target, false);
 }
 
@@ -233,8 +227,9 @@ awaits_adoption(const struct managed_target *target)
 		    (target_size(target) != 0 || target->applied.revision == 0 ||
 			target->applied.desired != 0);
 	/* The guards did not start from the live size, so they cannot have limited a scale-in. */
-	return target_has_observer(target) && (!target->observer_ran ||
-	    (target->has_observed && target->latest.desired < target_size(target)));
+	return target_has_observer(target) &&
+	    (!target->observer_ran ||
+		(target->has_observed && target->latest.desired < target_size(target)));
 }
 
 /* Returns true if a run may start now. */
@@ -267,8 +262,7 @@ reconciler_has_drifted(const struct managed_target *target)
 	return target->applied.revision != 0 && target->enforce && !target->stopped &&
 	    target->drift.min_distance != 0 && target_is_observed(target) &&
 	    !is_newer(&target->latest, &target->applied) &&
-	    drift_needs_correction(&target->drift, target_progress_s(target),
-		clock_mono_ns());
+	    drift_needs_correction(&target->drift, target_progress_s(target), clock_mono_ns());
 }
 
 /* Returns true if the latest decision needs a run. Marks it as applied if it
@@ -280,15 +274,12 @@ needs_run(struct managed_target *target)
 	 * sees that the target differs. */
 	bool overridden = target->override_revision > target->applied.revision;
 
-	if (is_newer(&target->latest, &target->applied) &&
-	    target->applied.revision != 0 && !target->dirty && !overridden &&
-	    target->latest.desired == target->applied.desired)
+	if (is_newer(&target->latest, &target->applied) && target->applied.revision != 0 &&
+	    !target->dirty && !overridden && target->latest.desired == target->applied.desired)
 		target->applied = target->latest;
 	if (is_newer(&target->latest, &target->applied))
-		return !target->backing_off ||
-		    is_newer(&target->latest, &target->running);
-	return !target->backing_off && target->applied_here &&
-	    reconciler_has_drifted(target);
+		return !target->backing_off || is_newer(&target->latest, &target->running);
+	return !target->backing_off && target->applied_here && reconciler_has_drifted(target);
 }
 
 unsigned
@@ -325,7 +316,7 @@ start_step(struct managed_target *target, file_written_fn *on_written)
 		return;
 	}
 	e = on_written != NULL ? scale_input_write(target, on_written, &diag) :
-	    target->backend->scale(target, &run, &diag);
+				 target->backend->scale(target, &run, &diag);
 	target->scaling = e == OK;
 	target->overlapped = true;
 	target->observed_since_run &= on_written != NULL;
@@ -345,8 +336,9 @@ on_file_written(void *owner, const struct diag *error)
 	mem_free(target->file_path);
 	target->file_path = NULL;
 	if (is_complete || is_canceled) {
-		reconciler_on_scaled(target, &(struct hook_result){ .errors = STR(""),
-		    .e = is_complete ? OK : ERR_CANCELLED });
+		reconciler_on_scaled(target,
+		    &(struct hook_result){
+			.errors = STR(""), .e = is_complete ? OK : ERR_CANCELLED });
 		return;
 	}
 	target->scaling = false;
@@ -459,9 +451,11 @@ reconciler_allowed_action(const struct managed_target *target)
 	if (may_run(target))
 		return BACKEND_SCALE;
 	return target->enforce && target->applied.revision != 0 &&
-	    ((target->stopped && target->size == ROW_SIZE_OUTDATED) || !awaits_adoption(target)) &&
-	    !connectivity_id_is_taken(target->actuator->connectivity) ?
-	    BACKEND_RESTART : BACKEND_OBSERVE;
+		((target->stopped && target->size == ROW_SIZE_OUTDATED) ||
+		    !awaits_adoption(target)) &&
+		!connectivity_id_is_taken(target->actuator->connectivity) ?
+	    BACKEND_RESTART :
+	    BACKEND_OBSERVE;
 }
 
 void

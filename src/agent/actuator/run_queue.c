@@ -108,6 +108,7 @@ run_queue_delay_ms(const struct run_queue *queue)
 {
 	const struct map_entry *first = map_next(&queue->waiting, &(size_t){ 0 });
 
-	return first == NULL ? 0 :
+	return first == NULL ?
+	    0 :
 	    (clock_mono_ns() - ((const struct waiter *)first->data)->since_ns) / NS_PER_MS;
 }

@@ -12,19 +12,18 @@ scale_input(const struct managed_target *target, uint64_t desired, struct arena 
 	reason.len = MIN(reason.len, (size_t)REASON_MAX);
 	reason.len = utf8_invalid_at(reason); /* Truncation may have split a UTF-8 sequence. */
 	clock_format_rfc3339(clock_wall_ns(), time);
-	return wire_object(arena, WIRE_FIELDS(scale,
-	    .target = value_string_c(target->key),
-	    .desired = wire_u64(arena, desired),
-	    .previous = target->applied.revision != 0 ?
-		wire_u64(arena, target->applied.desired) : VALUE_UNDEF,
-	    .observed = target->has_observed ?
-		wire_u64(arena, target->observed) : VALUE_UNDEF,
-	    .ready = target_ready_value(target, arena),
-	    .revision = wire_u64(arena, target->latest.revision),
-	    .timeline = wire_u64(arena, target->latest.timeline),
-	    .token = wire_u64(arena, target->fence),
-	    .reason = row_text(reason),
-	    .time = value_string_c(time)));
+	return wire_object(arena,
+	    WIRE_FIELDS(scale, .target = value_string_c(target->key),
+		.desired = wire_u64(arena, desired),
+		.previous = target->applied.revision != 0 ?
+		    wire_u64(arena, target->applied.desired) :
+		    VALUE_UNDEF,
+		.observed = target->has_observed ? wire_u64(arena, target->observed) : VALUE_UNDEF,
+		.ready = target_ready_value(target, arena),
+		.revision = wire_u64(arena, target->latest.revision),
+		.timeline = wire_u64(arena, target->latest.timeline),
+		.token = wire_u64(arena, target->fence), .reason = row_text(reason),
+		.time = value_string_c(time)));
 }
 
 /* Appends DIRECTORY/REGION/NAMESPACE/KIND/NAME.json. Returns false if the key
@@ -53,8 +52,12 @@ scale_input_write(struct managed_target *target, file_written_fn *on_done, struc
 	value_to_json(scale_input(target, target->latest.desired, arena), JSON_COMPACT, &text);
 	buf_add_byte(&text, '\n');
 	arena_free(arena);
-	file_writer_submit(target->actuator->directory_writer, (struct file_write){
-	    .path = target->file_path, .mode = FILE_WRITE_WITH_PARENTS, .content = text,
-	    .until_ns = target->lease_until_ns, .done = on_done, .owner = target });
+	file_writer_submit(target->actuator->directory_writer,
+	    (struct file_write){ .path = target->file_path,
+		.mode = FILE_WRITE_WITH_PARENTS,
+		.content = text,
+		.until_ns = target->lease_until_ns,
+		.done = on_done,
+		.owner = target });
 	return OK;
 }

@@ -82,7 +82,7 @@ is_foreign_size(const struct managed_target *target)
 	if (target->takeover.has_known_size && size == target->takeover.known_size)
 		return false;
 	return target->requested != ACTUATOR_READY_UNKNOWN ? size != target->latest.desired :
-	    size > target->latest.desired;
+							     size > target->latest.desired;
 }
 
 /* Returns true if someone has asked the platform for more replicas than were decided. To revert
@@ -113,7 +113,8 @@ static void
 take_over(struct managed_target *target, const char *when)
 {
 	log_info("size was changed %s, so scaling continues from it: target=%s observed=%" PRIu64
-	    " desired=%" PRIu64, when, target->key, target_size(target), target->latest.desired);
+		 " desired=%" PRIu64,
+	    when, target->key, target_size(target), target->latest.desired);
 	remember_size(target);
 	takeover_begin(target, target->takeover.id >> TAKEOVER_NONCE_BITS);
 }
@@ -122,8 +123,8 @@ bool
 takeover_refresh_stop(struct managed_target *target, const struct row_target *row)
 {
 	/* An override that expired under the stop stays in the row until the next tick. */
-	bool stopped = row->stop.known || (target->stopped && row->override.known &&
-	    row->override.until <= clock_wall_ns());
+	bool stopped = row->stop.known ||
+	    (target->stopped && row->override.known && row->override.until <= clock_wall_ns());
 	bool ended = target->stopped && !stopped;
 
 	target->stopped = stopped;
@@ -148,8 +149,7 @@ takeover_check_size(struct managed_target *target)
 	takeover->unchecked = !confirmed;
 	takeover->after_stop = false;
 	/* The leader may have missed a short stop, or adopted an observation from its middle. */
-	if (after_stop && can_take_over(target) &&
-	    target_size(target) != target->latest.desired) {
+	if (after_stop && can_take_over(target) && target_size(target) != target->latest.desired) {
 		take_over(target, "during an emergency stop");
 	} else if (target->applied.revision != 0 &&
 	    target_size(target) == target->applied.desired) {

@@ -32,7 +32,7 @@ target_observe_period(const struct managed_target *target)
 {
 	uint64_t tick_ms = target->actuator->runtime->config->observe_ms;
 	uint64_t ms = target->backend->interval_ms == NULL ? 0 :
-	    target->backend->interval_ms(target);
+							     target->backend->interval_ms(target);
 
 	return ms <= tick_ms ? 1 : (ms + tick_ms - 1) / tick_ms;
 }
@@ -40,27 +40,29 @@ target_observe_period(const struct managed_target *target)
 bool
 target_is_observed(const struct managed_target *target)
 {
-	uint64_t ms = OBSERVED_SLACK_MS + OBSERVED_INTERVALS * target_observe_period(target) *
-	    target->actuator->runtime->config->observe_ms;
+	uint64_t ms = OBSERVED_SLACK_MS +
+	    OBSERVED_INTERVALS * target_observe_period(target) *
+		target->actuator->runtime->config->observe_ms;
 
 	if (!target->has_observed)
 		return false;
-	return target->backend->is_fresh != NULL ? target->backend->is_fresh(target) :
+	return target->backend->is_fresh != NULL ?
+	    target->backend->is_fresh(target) :
 	    clock_mono_ns() - target->observed_mono_ns < (int64_t)ms * NS_PER_MS;
 }
 
 uint64_t
 target_size(const struct managed_target *target)
 {
-	return target->requested != ACTUATOR_READY_UNKNOWN ? target->requested :
-	    target->observed;
+	return target->requested != ACTUATOR_READY_UNKNOWN ? target->requested : target->observed;
 }
 
 struct value
 target_ready_value(const struct managed_target *target, struct arena *arena)
 {
 	return target->has_observed && target->ready != ACTUATOR_READY_UNKNOWN ?
-	    wire_u64(arena, target->ready) : VALUE_UNDEF;
+	    wire_u64(arena, target->ready) :
+	    VALUE_UNDEF;
 }
 
 int64_t
@@ -69,8 +71,8 @@ target_progress_s(const struct managed_target *target)
 	const struct compiled_bundle *policy = bundle_cache_current(target->actuator->bundles);
 	struct scale_settings settings;
 
-	pipeline_scale_settings(policy == NULL ? NULL : policy->policy,
-	    str_from_c(target->key), target_row(target)->spec.raw, &settings);
+	pipeline_scale_settings(policy == NULL ? NULL : policy->policy, str_from_c(target->key),
+	    target_row(target)->spec.raw, &settings);
 	return settings.progress_s;
 }
 

@@ -2,9 +2,8 @@
 #include "agent/api/internal.h"
 
 enum err
-agent_api_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct breakers *breakers,
-    struct agent_api **ret, struct diag *diag)
+agent_api_open(const struct agent_runtime *runtime, const struct agent_state *state,
+    struct breakers *breakers, struct agent_api **ret, struct diag *diag)
 {
 	struct agent_api *api = mem_zalloc(sizeof(*api));
 	enum err e;

@@ -13,8 +13,8 @@ struct agent_api;
 /* Creates the component and opens the decision log. Borrows its dependencies. Fails if
  * the decision log cannot be set up or no timer is available. */
 MUST_CHECK enum err agent_api_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct breakers *breakers,
-    struct agent_api **ret, struct diag *diag);
+    const struct agent_state *state, struct breakers *breakers, struct agent_api **ret,
+    struct diag *diag);
 
 /* Completes pending requests and frees the component. Close the HTTP listeners first.
  * Accepts NULL. */
@@ -26,8 +26,8 @@ bool request_policy_handle_check(struct agent_api *api, struct str name,
     const struct http_request *request, struct http_response *response);
 
 /* Handles any route of the OPA REST API except /health. */
-void agent_opa_handle_request(struct agent_api *api,
-    const struct http_request *request, struct http_response *response);
+void agent_opa_handle_request(struct agent_api *api, const struct http_request *request,
+    struct http_response *response);
 
 /* Returns the handle for opa_log_decision(), loaded with the current bundle, or NULL
  * if decision logging is off. It lives as long as `api`. */

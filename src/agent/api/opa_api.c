@@ -40,8 +40,7 @@ empty_parts(const struct agent_api *api)
 {
 	const struct bundle none = { .revision = "" };
 	struct arena *arena = arena_new();
-	struct opa_parts parts = opa_bundle_parts(arena,
-	    api->runtime->config->region, &none);
+	struct opa_parts parts = opa_bundle_parts(arena, api->runtime->config->region, &none);
 
 	parts.awaiting_bundle = true;
 	parts.release = release_arena;
@@ -53,8 +52,7 @@ static void
 load_current_bundle(struct agent_api *api)
 {
 	struct compiled_bundle *current = bundle_cache_current(api->bundles);
-	struct opa_parts parts = current == NULL ? empty_parts(api) :
-						   current->opa_parts;
+	struct opa_parts parts = current == NULL ? empty_parts(api) : current->opa_parts;
 	struct rego_errors errors = { .arena = arena_new() };
 
 	if (current != NULL) {
@@ -94,8 +92,7 @@ void
 agent_opa_handle_request(struct agent_api *api, const struct http_request *request,
     struct http_response *response)
 {
-	opa_serve(api->opa_service->server, current_opa(api), STR(""), request,
-	    response);
+	opa_serve(api->opa_service->server, current_opa(api), STR(""), request, response);
 }
 
 enum err
@@ -108,16 +105,14 @@ agent_opa_open(struct agent_api *api, struct diag *diag)
 		.decision_ids = true,
 		.authorizes = api->runtime->config->authorization,
 		.identifies = true,
-		.log = { .id = api->runtime->config->id,
-		    .region = api->runtime->config->region } };
+		.log = { .id = api->runtime->config->id, .region = api->runtime->config->region } };
 	struct decision_log_config log = decision_log_daemon_config(&api->runtime->config->log,
 	    api->runtime->config->data_dir, api->runtime->metrics);
 	struct opa_service *service = mem_zalloc(sizeof(*service));
 	enum err e;
 
 	api->opa_service = service;
-	e = decision_log_new(api->runtime->loop, &log, &service->decision_log,
-	    diag);
+	e = decision_log_new(api->runtime->loop, &log, &service->decision_log, diag);
 	if (e != OK)
 		return e;
 	config.log.logger = service->decision_log;

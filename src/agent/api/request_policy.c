@@ -51,11 +51,9 @@ struct check_queue {
 static enum err
 eval_query(struct check *check, enum policy_query query, struct value *ret)
 {
-	const struct policy_eval_options options = { check->input, check->now_ns,
-		&check->cancel };
+	const struct policy_eval_options options = { check->input, check->now_ns, &check->cancel };
 
-	return compiled_bundle_eval(check->policy, query, &options,
-	    check->arena, ret, NULL);
+	return compiled_bundle_eval(check->policy, query, &options, check->arena, ret, NULL);
 }
 
 static void
@@ -92,17 +90,18 @@ check_respond(struct check *check, const char *result)
 
 	if (result == NULL) {
 		admission.allow = check->allow;
-		admission.reason = check->reason.len != 0 ? arena_strndup(arena,
-		    check->reason.p, check->reason.len) : check->allow ?
-		    "the policy admits this request" : admission.reason;
+		admission.reason = check->reason.len != 0 ?
+		    arena_strndup(arena, check->reason.p, check->reason.len) :
+		    check->allow ? "the policy admits this request" :
+				   admission.reason;
 		if (admission.allow)
 			admission.retry_after_ms = 0;
 		result = admission.allow ? "allow" : "deny";
 	}
 	metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL, 1);
 	http_response_init(&response);
-	agent_response_write_admission(api->runtime->metrics, api->breakers,
-	    arena, &admission, &response);
+	agent_response_write_admission(api->runtime->metrics, api->breakers, arena, &admission,
+	    &response);
 	http_deferred_complete(check->deferred, &response);
 	check->deferred = NULL;
 	arena_reset(arena);
@@ -207,45 +206,38 @@ build_input(const struct agent_api *api, struct arena *arena, struct str key,
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(parts); i++) {
-		ptrdiff_t end = i + 1 == ARRAY_LEN(parts) ? -1 :
-		    str_find(rest, STR("/"), 0);
+		ptrdiff_t end = i + 1 == ARRAY_LEN(parts) ? -1 : str_find(rest, STR("/"), 0);
 		size_t len = end < 0 ? rest.len : (size_t)end;
 
 		parts[i] = str_from(rest.p, len);
-		rest = str_from(rest.p + MIN(len + 1, rest.len),
-		    rest.len - MIN(len + 1, rest.len));
+		rest = str_from(rest.p + MIN(len + 1, rest.len), rest.len - MIN(len + 1, rest.len));
 	}
 	if (local.state == ROW_CLOSED)
 		local = (struct local_breaker_state){ .frozen = row->frozen,
-			.since_ns = row->since, .opens = row->opens,
+			.since_ns = row->since,
+			.opens = row->opens,
 			.state = row->state };
 	row_input_read(local.frozen, &frozen);
-	circuit = OBJECT(arena,
-	    { "state", row_enum_value(ROW_ENUM_state, (int)local.state) },
+	circuit = OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state, (int)local.state) },
 	    { "since", time_text(arena, local.since_ns) },
 	    { "opens", wire_u64(arena, local.opens) });
-	return value_copy(arena, OBJECT(arena,
-	    { "region", value_string_c(api->runtime->config->region) },
-	    { "namespace", value_string(parts[1]) },
-	    { "name", value_string(parts[3]) },
-	    { "service", value_string(spec->service.len != 0 ?
-		spec->service : parts[3]) },
-	    { "zone", zone != NULL && spec->scope == ROW_ZONE ?
-		value_string_c(zone) : row_text(spec->zone) },
-	    { "labels", map_or_empty(spec->labels) },
-	    { "circuit", circuit },
-	    { "metrics", map_or_empty(frozen.metrics) },
-	    { "window", frozen.window.raw },
-	    { "time", time_text(arena, now_ns) },
-	    { "request", request }));
+	return value_copy(arena,
+	    OBJECT(arena, { "region", value_string_c(api->runtime->config->region) },
+		{ "namespace", value_string(parts[1]) }, { "name", value_string(parts[3]) },
+		{ "service", value_string(spec->service.len != 0 ? spec->service : parts[3]) },
+		{ "zone",
+		    zone != NULL && spec->scope == ROW_ZONE ? value_string_c(zone) :
+							      row_text(spec->zone) },
+		{ "labels", map_or_empty(spec->labels) }, { "circuit", circuit },
+		{ "metrics", map_or_empty(frozen.metrics) }, { "window", frozen.window.raw },
+		{ "time", time_text(arena, now_ns) }, { "request", request }));
 }
 
 /* Submits the check to the worker, where the circuits' namespaces take turns. Returns false
  * if the namespace has filled its share of the queue. */
 static bool
-check_submit(struct agent_api *api, struct arena *arena,
-    const struct http_request *request, const struct admission_result *admission,
-    struct value input, int64_t now_ns)
+check_submit(struct agent_api *api, struct arena *arena, const struct http_request *request,
+    const struct admission_result *admission, struct value input, int64_t now_ns)
 {
 	struct check_queue *queue = api->checks;
 	struct check *check = mem_zalloc(sizeof(*check));
@@ -257,8 +249,8 @@ check_submit(struct agent_api *api, struct arena *arena,
 	check->policy = compiled_bundle_ref(bundle_cache_current(api->bundles));
 	check->input = input;
 	check->admission = *admission;
-	check->admission.key = str_from(arena_strndup(arena, admission->key.p,
-	    admission->key.len), admission->key.len);
+	check->admission.key = str_from(arena_strndup(arena, admission->key.p, admission->key.len),
+	    admission->key.len);
 	check->admission.settings = value_copy(arena, admission->settings);
 	check->now_ns = now_ns;
 	check->deadline_ns = clock_mono_ns() +
@@ -267,8 +259,7 @@ check_submit(struct agent_api *api, struct arena *arena,
 		namespace_share_refuse(&share, namespace, NULL);
 		compiled_bundle_unref(check->policy);
 		mem_free(check);
-		metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, "busy",
-		    NULL, 1);
+		metric_add(api->runtime->metrics, METRIC_REQUEST_CHECKS, "busy", NULL, 1);
 		return false;
 	}
 	check->deferred = http_defer(request);
@@ -281,8 +272,8 @@ check_submit(struct agent_api *api, struct arena *arena,
 
 /* Returns true if the policy could change the circuit's result. */
 static bool
-policy_applies(const struct agent_api *api,
-    const struct admission_result *admission, const struct row_circuit *row)
+policy_applies(const struct agent_api *api, const struct admission_result *admission,
+    const struct row_circuit *row)
 {
 	return !admission->allow && bundle_cache_current(api->bundles) != NULL &&
 	    row->mode == ROW_AUTO;
@@ -296,14 +287,12 @@ policy_applies(const struct agent_api *api,
 WIRE_STRUCT(check_body, CHECK_BODY)
 
 static enum err
-parse_body(struct arena *arena, struct str body, struct check_body *ret,
-    struct diag *diag)
+parse_body(struct arena *arena, struct str body, struct check_body *ret, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { CHECK_BODY(WIRE_SPEC) };
 	const struct json_limits limits = { BODY_BYTES_MAX, BODY_DEPTH_MAX };
 	struct value v = value_object_from(NULL, 0);
-	enum err e = body.len == 0 ? OK : value_from_json(arena, body,
-	    &limits, &v, diag);
+	enum err e = body.len == 0 ? OK : value_from_json(arena, body, &limits, &v, diag);
 
 	if (e == OK)
 		e = wire_check(v, fields, ARRAY_LEN(fields), "body", diag);
@@ -338,12 +327,11 @@ request_policy_handle_check(struct agent_api *api, struct str name,
 		row = state_cache_circuit(api->cache, admission.key);
 		deferred = policy_applies(api, &admission, row) &&
 		    check_submit(api, arena, request, &admission,
-			build_input(api, arena, admission.key, row,
-			    decoded.request, now_ns),
+			build_input(api, arena, admission.key, row, decoded.request, now_ns),
 			now_ns);
 		if (!deferred)
-			agent_response_write_admission(api->runtime->metrics,
-			    api->breakers, arena, &admission, response);
+			agent_response_write_admission(api->runtime->metrics, api->breakers, arena,
+			    &admission, response);
 	}
 	if (!deferred)
 		arena_free(arena);

@@ -23,16 +23,15 @@ struct value
 agent_response_admission_value(const struct breakers *breakers, struct arena *arena,
     const struct admission_result *result)
 {
-	return OBJECT(arena,
-	    { "circuit", value_string(result->key) },
+	return OBJECT(arena, { "circuit", value_string(result->key) },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
-	    { "allow", value_bool(result->allow) },
-	    { "reason", value_string_c(result->reason) },
+	    { "allow", value_bool(result->allow) }, { "reason", value_string_c(result->reason) },
 	    { "retry_after_ms", value_int(result->retry_after_ms) },
 	    { "generation", wire_u64(arena, result->generation) },
-	    { "share", result->share == 0 ? VALUE_UNDEF :
-		metric_round(arena, (double)result->share * 100 /
-		(double)CIRCUIT_ALL) },
+	    { "share",
+		result->share == 0 ?
+		    VALUE_UNDEF :
+		    metric_round(arena, (double)result->share * 100 / (double)CIRCUIT_ALL) },
 	    { "limit", result->limit == 0 ? VALUE_UNDEF : value_int(result->limit) },
 	    { "settings", result->settings },
 	    { "local_breakers", local_breaker_status(breakers, arena, result->key) });
@@ -40,8 +39,7 @@ agent_response_admission_value(const struct breakers *breakers, struct arena *ar
 
 void
 agent_response_write_admission(struct metrics *metrics, struct breakers *breakers,
-    struct arena *arena, const struct admission_result *result,
-    struct http_response *response)
+    struct arena *arena, const struct admission_result *result, struct http_response *response)
 {
 	agent_response_write_json(response,
 	    agent_response_admission_value(breakers, arena, result));
@@ -57,6 +55,8 @@ agent_response_fail_unknown(const struct http_request *request, struct str name,
 		http_fail(response, 404, "circuit " STR_FMT " is unknown or its name is ambiguous",
 		    STR_ARG(name));
 	else
-		http_fail(response, 404, "circuit " STR_FMT " is unknown in the namespace " STR_FMT
-		    ", to which the token is limited", STR_ARG(name), STR_ARG(request->namespace));
+		http_fail(response, 404,
+		    "circuit " STR_FMT " is unknown in the namespace " STR_FMT
+		    ", to which the token is limited",
+		    STR_ARG(name), STR_ARG(request->namespace));
 }

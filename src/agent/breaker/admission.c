@@ -61,15 +61,16 @@ struct permit_pool {
 static void
 pool_reset(struct permit_pool *pool, uint64_t generation, int64_t now_ns)
 {
-	*pool = (struct permit_pool){ .key = pool->key, .generation = generation,
-		.sequence = pool->sequence, .since_ns = now_ns,
+	*pool = (struct permit_pool){ .key = pool->key,
+		.generation = generation,
+		.sequence = pool->sequence,
+		.since_ns = now_ns,
 		/* A late outcome shows that the client did make calls. */
 		.has_poller = pool->has_poller && pool->settled == 0 };
 }
 
 static struct permit_pool *
-get_pool(struct breakers *breakers, struct str key, uint64_t generation,
-    int64_t now_ns)
+get_pool(struct breakers *breakers, struct str key, uint64_t generation, int64_t now_ns)
 {
 	struct permit_pool *pool = map_get(&breakers->permit_pools, key);
 
@@ -80,8 +81,7 @@ get_pool(struct breakers *breakers, struct str key, uint64_t generation,
 		 * calls. */
 		pool->sequence = breakers->runtime->epoch + circuit_seed(key);
 		pool_reset(pool, generation, now_ns);
-		IGNORE_RESULT(map_put(&breakers->permit_pools,
-		    str_from(pool->key, key.len), pool));
+		IGNORE_RESULT(map_put(&breakers->permit_pools, str_from(pool->key, key.len), pool));
 	}
 	if (pool->generation != generation)
 		pool_reset(pool, generation, now_ns);
@@ -91,8 +91,7 @@ get_pool(struct breakers *breakers, struct str key, uint64_t generation,
 static int64_t
 probe_ns(const struct row_circuit *row)
 {
-	int64_t ms = row->permits.probe_ms != 0 ? row->permits.probe_ms :
-	    DEFAULT_PROBE_MS;
+	int64_t ms = row->permits.probe_ms != 0 ? row->permits.probe_ms : DEFAULT_PROBE_MS;
 
 	return MIN(MAX(ms, 1), INT64_C(3600000)) * NS_PER_MS;
 }
@@ -111,34 +110,35 @@ struct allotment {
 static uint64_t
 row_share(const struct row_circuit *row)
 {
-	return row->state != ROW_HALF_OPEN ||
-	    !value_is_number(row->permits.share) ? 0 :
+	return row->state != ROW_HALF_OPEN || !value_is_number(row->permits.share) ?
+	    0 :
 	    circuit_share(value_to_double(row->permits.share));
 }
 
 static struct allotment
-get_allotment(const struct breakers *breakers, struct str key,
-    const struct row_circuit *row)
+get_allotment(const struct breakers *breakers, struct str key, const struct row_circuit *row)
 {
 	struct local_breaker_state local = local_breaker_get(breakers, key);
-	struct allotment allotment = { .share = row_share(row),
-		.generation = row->generation, .probe_ns = probe_ns(row) };
-	uint64_t permits = wire_u64_or(row->permits.agents,
-	    breakers->runtime->config->id, 0);
+	struct allotment allotment = {
+		.share = row_share(row), .generation = row->generation, .probe_ns = probe_ns(row)
+	};
+	uint64_t permits = wire_u64_or(row->permits.agents, breakers->runtime->config->id, 0);
 
 	/* An open circuit may have probes too. */
-	allotment.limited = !mode_is_observe(row) && (row->state ==
-	    ROW_HALF_OPEN || (permits != 0 && row->state == ROW_OPEN &&
-	    !local_trip_has_schedule(breakers, key)));
+	allotment.limited = !mode_is_observe(row) &&
+	    (row->state == ROW_HALF_OPEN ||
+		(permits != 0 && row->state == ROW_OPEN &&
+		    !local_trip_has_schedule(breakers, key)));
 
 	if (local.state == ROW_HALF_OPEN) {
 		permits = local.permits;
-		allotment = (struct allotment){ .limited = true, .local = true,
+		allotment = (struct allotment){ .limited = true,
+			.local = true,
 			.generation = local.generation,
 			.probe_ns = local.probe_ns };
 	}
-	allotment.permits = (uint32_t)MIN(permits, allotment.share != 0 ?
-	    (uint64_t)UINT32_MAX : (uint64_t)PERMITS_MAX);
+	allotment.permits = (uint32_t)MIN(permits,
+	    allotment.share != 0 ? (uint64_t)UINT32_MAX : (uint64_t)PERMITS_MAX);
 	return allotment;
 }
 
@@ -169,8 +169,7 @@ drop_pools(struct breakers *breakers, bool all)
 		struct permit_pool *pool = e->data;
 
 		if (!all &&
-		    get_allotment(breakers, e->key,
-			state_cache_circuit(breakers->cache, e->key))
+		    get_allotment(breakers, e->key, state_cache_circuit(breakers->cache, e->key))
 			.limited)
 			continue;
 		IGNORE_RESULT(map_delete(&breakers->permit_pools, e->key));
@@ -204,15 +203,13 @@ admission_on_synced(struct breakers *breakers)
 	agent_state_mark_synced(breakers->state);
 	while (state_cache_next_circuit(breakers->cache, &i, &key, &row))
 		if (row->state == ROW_HALF_OPEN)
-			get_pool(breakers, key, row->generation, clock_wall_ns())
-			    ->inherited = true;
+			get_pool(breakers, key, row->generation, clock_wall_ns())->inherited = true;
 }
 
 /* -- Permits ---------------------------------------------------------------- */
 
 uint32_t
-admission_permits(const struct breakers *breakers, struct str key,
-    const struct row_circuit *row)
+admission_permits(const struct breakers *breakers, struct str key, const struct row_circuit *row)
 {
 	struct allotment allotment = get_allotment(breakers, key, row);
 
@@ -220,8 +217,7 @@ admission_permits(const struct breakers *breakers, struct str key,
 }
 
 uint64_t
-admission_share(const struct breakers *breakers, struct str key,
-    const struct row_circuit *row)
+admission_share(const struct breakers *breakers, struct str key, const struct row_circuit *row)
 {
 	struct allotment allotment = get_allotment(breakers, key, row);
 
@@ -262,16 +258,15 @@ available_permits(const struct breakers *breakers, const struct permit_pool *poo
 /* Returns the slot of the oldest outstanding permit if its outcome is overdue,
  * or NULL. */
 static int64_t *
-lend_permit(const struct breakers *breakers, struct str key,
-    struct permit_pool *pool, const struct allotment *allotment, int64_t now_ns)
+lend_permit(const struct breakers *breakers, struct str key, struct permit_pool *pool,
+    const struct allotment *allotment, int64_t now_ns)
 {
 	int64_t wait_ns = MAX(inflight_max_duration_ns(breakers, key) * 3 / 2,
 	    LEND_AFTER_MS * NS_PER_MS);
 	int64_t *oldest = NULL;
 
 	for (size_t i = 0; i < PERMITS_MAX; i++)
-		if (pool->deadlines[i] > now_ns &&
-		    (oldest == NULL || pool->deadlines[i] < *oldest))
+		if (pool->deadlines[i] > now_ns && (oldest == NULL || pool->deadlines[i] < *oldest))
 			oldest = &pool->deadlines[i];
 	if (pool->has_poller && wait_ns == LEND_AFTER_MS * NS_PER_MS)
 		wait_ns = LEND_AFTER_POLLER_MS * NS_PER_MS;
@@ -283,12 +278,12 @@ lend_permit(const struct breakers *breakers, struct str key,
 }
 
 static bool
-acquire_permit(struct breakers *breakers, struct str key,
-    const struct row_circuit *row, int64_t now_ns)
+acquire_permit(struct breakers *breakers, struct str key, const struct row_circuit *row,
+    int64_t now_ns)
 {
 	struct allotment allotment = get_allotment(breakers, key, row);
-	struct permit_pool *pool = get_pool(breakers, pool_key(breakers, key),
-	    allotment.generation, now_ns);
+	struct permit_pool *pool = get_pool(breakers, pool_key(breakers, key), allotment.generation,
+	    now_ns);
 	int64_t *slot = pool_expire(pool, now_ns);
 
 	if (slot != NULL && available_permits(breakers, pool, &allotment) != 0)
@@ -304,8 +299,8 @@ acquire_permit(struct breakers *breakers, struct str key,
 }
 
 bool
-admission_has_permit(const struct breakers *breakers, struct str key,
-    const struct row_circuit *row, int64_t now_ns)
+admission_has_permit(const struct breakers *breakers, struct str key, const struct row_circuit *row,
+    int64_t now_ns)
 {
 	struct allotment allotment = get_allotment(breakers, key, row);
 	const struct permit_pool *pool;
@@ -325,8 +320,7 @@ admission_has_permit(const struct breakers *breakers, struct str key,
 }
 
 uint32_t
-admission_reserve(struct breakers *breakers, struct str key, uint32_t n,
-    int64_t now_ns)
+admission_reserve(struct breakers *breakers, struct str key, uint32_t n, int64_t now_ns)
 {
 	struct allotment allotment = get_allotment(breakers, key,
 	    state_cache_circuit(breakers->cache, key));
@@ -334,8 +328,7 @@ admission_reserve(struct breakers *breakers, struct str key, uint32_t n,
 
 	if (!allotment.limited)
 		return 0;
-	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation,
-	    now_ns);
+	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation, now_ns);
 	IGNORE_RESULT(pool_expire(pool, now_ns));
 	n = MIN(n, available_permits(breakers, pool, &allotment));
 	pool->used += n;
@@ -343,11 +336,10 @@ admission_reserve(struct breakers *breakers, struct str key, uint32_t n,
 }
 
 void
-admission_start_reserved(struct breakers *breakers, struct str key,
-    uint64_t generation, uint32_t n, int64_t now_ns)
+admission_start_reserved(struct breakers *breakers, struct str key, uint64_t generation, uint32_t n,
+    int64_t now_ns)
 {
-	struct permit_pool *pool = map_get(&breakers->permit_pools,
-	    pool_key(breakers, key));
+	struct permit_pool *pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	struct allotment allotment = get_allotment(breakers, key,
 	    state_cache_circuit(breakers->cache, key));
 	int64_t *slot;
@@ -368,7 +360,8 @@ report_probes(struct breakers *breakers, struct str key, struct permit_pool *poo
     const struct allotment *allotment, int64_t now_s)
 {
 	uint64_t max = allotment->share == 0 ? pool->settled :
-	    allotment->permits != 0 ? allotment->permits : UINT64_MAX;
+	    allotment->permits != 0	     ? allotment->permits :
+					       UINT64_MAX;
 	uint64_t ok, bad;
 
 	if (!probe_tally_take(&pool->tally, max, &ok, &bad))
@@ -376,8 +369,7 @@ report_probes(struct breakers *breakers, struct str key, struct permit_pool *poo
 	if (allotment->local)
 		local_breaker_add_probes(breakers, key, pool->generation, ok, bad);
 	else
-		buckets_add_probes(breakers->buckets, key, pool->generation, ok,
-		    bad, now_s);
+		buckets_add_probes(breakers->buckets, key, pool->generation, ok, bad, now_s);
 }
 
 /* Records ended calls and returns how many outstanding permits they consume. */
@@ -399,16 +391,15 @@ pool_settle(struct permit_pool *pool, uint32_t count, bool failed, int64_t now_n
 }
 
 uint32_t
-admission_settle(struct breakers *breakers, struct str key, uint64_t generation,
-    uint32_t count, bool failed, int64_t now_ns, bool *ret_stale)
+admission_settle(struct breakers *breakers, struct str key, uint64_t generation, uint32_t count,
+    bool failed, int64_t now_ns, bool *ret_stale)
 {
 	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
 	struct allotment allotment = get_allotment(breakers, key, row);
 	struct permit_pool *pool;
 	uint32_t settled;
 
-	*ret_stale = generation != row->generation &&
-	    generation != allotment.generation;
+	*ret_stale = generation != row->generation && generation != allotment.generation;
 	if (generation != allotment.generation || !allotment.limited)
 		return 0;
 	key = pool_key(breakers, key);
@@ -421,8 +412,8 @@ admission_settle(struct breakers *breakers, struct str key, uint64_t generation,
 
 /* Returns true if a call that began at `started_ns` can have been admitted as a probe. */
 static bool
-was_permit_outstanding(const struct permit_pool *pool,
-    const struct allotment *allotment, int64_t started_ns, int64_t now_ns)
+was_permit_outstanding(const struct permit_pool *pool, const struct allotment *allotment,
+    int64_t started_ns, int64_t now_ns)
 {
 	size_t i;
 
@@ -447,8 +438,8 @@ adopt_as_probes(struct breakers *breakers, struct permit_pool *pool,
 }
 
 uint32_t
-admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t count,
-    bool failed, int64_t started_ns, int64_t now_ns, uint64_t *ret_generation)
+admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t count, bool failed,
+    int64_t started_ns, int64_t now_ns, uint64_t *ret_generation)
 {
 	struct allotment allotment = get_allotment(breakers, key,
 	    state_cache_circuit(breakers->cache, key));
@@ -457,25 +448,24 @@ admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t co
 
 	if (!allotment.limited)
 		return 0;
-	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation,
-	    now_ns);
+	pool = get_pool(breakers, pool_key(breakers, key), allotment.generation, now_ns);
 	/* The order within a report means nothing, so its first item must not take the permit
 	 * and hide the failures that follow. */
-	if (!(failed && pool->inferred_ns == now_ns) && !was_permit_outstanding(pool, &allotment,
-		started_ns + TIMING_SLACK_MS * NS_PER_MS, now_ns)) {
+	if (!(failed && pool->inferred_ns == now_ns) &&
+	    !was_permit_outstanding(pool, &allotment, started_ns + TIMING_SLACK_MS * NS_PER_MS,
+		now_ns)) {
 		if (pool->probed || pool->since_ns >= started_ns)
 			return 0;
 		adopt_as_probes(breakers, pool, &allotment, count);
 	}
 	pool->inferred_ns = now_ns;
 	*ret_generation = allotment.generation;
-	return admission_settle(breakers, key, allotment.generation, count, failed,
-	    now_ns, &stale);
+	return admission_settle(breakers, key, allotment.generation, count, failed, now_ns, &stale);
 }
 
 uint64_t
-admission_settle_counts(struct breakers *breakers, struct str key,
-    uint64_t ended, uint64_t failed, int64_t now_ns)
+admission_settle_counts(struct breakers *breakers, struct str key, uint64_t ended, uint64_t failed,
+    int64_t now_ns)
 {
 	const struct row_circuit *row = state_cache_circuit(breakers->cache, key);
 	uint64_t generation = 0;
@@ -487,8 +477,8 @@ admission_settle_counts(struct breakers *breakers, struct str key,
 	/* A caller that checks the circuit makes no other calls. */
 	if (pool == NULL || !pool->probed)
 		started_ns -= COLLECTOR_DELAY_MS * NS_PER_MS;
-	IGNORE_RESULT(admission_settle_inferred(breakers, key, n, false,
-	    started_ns, now_ns, &generation));
+	IGNORE_RESULT(admission_settle_inferred(breakers, key, n, false, started_ns, now_ns,
+	    &generation));
 	pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	if (pool != NULL && pool->generation == row->generation &&
 	    (generation != 0 || pool->tally.ended != 0))
@@ -497,11 +487,10 @@ admission_settle_counts(struct breakers *breakers, struct str key,
 }
 
 uint32_t
-admission_release(struct breakers *breakers, struct str key, uint64_t generation,
-    uint32_t n, int64_t now_ns)
+admission_release(struct breakers *breakers, struct str key, uint64_t generation, uint32_t n,
+    int64_t now_ns)
 {
-	struct permit_pool *pool = map_get(&breakers->permit_pools,
-	    pool_key(breakers, key));
+	struct permit_pool *pool = map_get(&breakers->permit_pools, pool_key(breakers, key));
 	uint32_t released = 0;
 	size_t i;
 
@@ -539,13 +528,13 @@ admission_report_probes(struct breakers *breakers, int64_t now_s)
 static int64_t
 ms_until(int64_t until_ns, int64_t now_ns)
 {
-	return until_ns <= now_ns || until_ns == INT64_MAX ? 0 :
+	return until_ns <= now_ns || until_ns == INT64_MAX ?
+	    0 :
 	    (until_ns - now_ns - 1) / NS_PER_MS + 1;
 }
 
 static void
-deny_until(struct admission_result *result, const char *reason, int64_t until_ns,
-    int64_t now_ns)
+deny_until(struct admission_result *result, const char *reason, int64_t until_ns, int64_t now_ns)
 {
 	result->allow = false;
 	result->reason = reason;
@@ -554,8 +543,8 @@ deny_until(struct admission_result *result, const char *reason, int64_t until_ns
 
 /* Applies a local breaker that is not closed to the result. */
 static void
-apply_local_breaker(struct admission_result *result,
-    const struct local_breaker_state *local, int64_t now_ns)
+apply_local_breaker(struct admission_result *result, const struct local_breaker_state *local,
+    int64_t now_ns)
 {
 	result->allow = false;
 	result->state = local->state;
@@ -566,20 +555,20 @@ apply_local_breaker(struct admission_result *result,
 		result->retry_after_ms = ms_until(local->until_ns, now_ns);
 	} else {
 		result->limited = true;
-		result->reason = "the local breaker is half-open: only probes "
-		    "are admitted";
+		result->reason = "the local breaker is half-open: only probes are admitted";
 		result->generation = local->generation;
 	}
 }
 
 struct admission_result
-admission_peek(const struct breakers *breakers, struct str key,
-    const struct row_circuit *row, int64_t now_ns)
+admission_peek(const struct breakers *breakers, struct str key, const struct row_circuit *row,
+    int64_t now_ns)
 {
 	enum breaker_mode mode = mode_effective(breakers, row, now_ns);
 	struct admission_result result = { .key = key,
 		.state = breaker_effective(mode, row->state),
-		.allow = true, .reason = "",
+		.allow = true,
+		.reason = "",
 		.generation = row->generation,
 		.passive = mode == BREAKER_OBSERVE || mode == BREAKER_FORCED_CLOSED,
 		.settings = row->settings };
@@ -594,20 +583,18 @@ admission_peek(const struct breakers *breakers, struct str key,
 	} else if (row->state != ROW_CLOSED) {
 		if (mode_is_expired(breakers, row, now_ns)) {
 			result.state = ROW_CLOSED;
-			result.reason = "the circuit's state expired while no "
-			    "controller was reachable";
+			result.reason =
+			    "the circuit's state expired while no controller was reachable";
 		} else if (mode == BREAKER_OBSERVE) {
 			result.reason = "the circuit is open, but in observe mode";
 		} else if (row->state == ROW_HALF_OPEN) {
 			result.allow = false;
 			result.limited = true;
 			result.share = row_share(row);
-			result.reason = result.share != 0 ?
-			    CIRCUIT_SHARE_REASON :
-			    "only probes are let through";
+			result.reason = result.share != 0 ? CIRCUIT_SHARE_REASON :
+							    "only probes are let through";
 		} else {
-			deny_until(&result, "the circuit is open",
-			    row->open_until, now_ns);
+			deny_until(&result, "the circuit is open", row->open_until, now_ns);
 			result.limited = true;
 		}
 	}
@@ -639,22 +626,17 @@ admit_limited(struct breakers *breakers, const struct admission_result *result,
 		return false;
 	if (allotment.share == 0)
 		return acquire_permit(breakers, result->key, row, now_ns);
-	pool = get_pool(breakers, pool_key(breakers, result->key),
-	    allotment.generation, now_ns);
-	return (caller.len != 0 ?
-		       circuit_sample_by_caller(circuit_seed(result->key),
-			   caller) :
-		       circuit_sample_by_sequence(pool->sequence++)) <
-	    allotment.share;
+	pool = get_pool(breakers, pool_key(breakers, result->key), allotment.generation, now_ns);
+	return (caller.len != 0 ? circuit_sample_by_caller(circuit_seed(result->key), caller) :
+				  circuit_sample_by_sequence(pool->sequence++)) < allotment.share;
 }
 
 bool
-admission_check(struct breakers *breakers, struct str name, struct str caller,
-    int64_t now_ns, struct admission_result *ret)
+admission_check(struct breakers *breakers, struct str name, struct str caller, int64_t now_ns,
+    struct admission_result *ret)
 {
 	struct str key;
-	const struct row_circuit *row =
-	    state_cache_find_circuit(breakers->cache, name, &key);
+	const struct row_circuit *row = state_cache_find_circuit(breakers->cache, name, &key);
 	struct admission_result result;
 
 	if (!row->known)
@@ -665,8 +647,7 @@ admission_check(struct breakers *breakers, struct str name, struct str caller,
 	    concurrency_is_reached(breakers, key)) {
 		result.allow = false;
 		result.reason = "the concurrency limit is reached";
-	} else if (result.limited &&
-	    admit_limited(breakers, &result, row, caller, now_ns)) {
+	} else if (result.limited && admit_limited(breakers, &result, row, caller, now_ns)) {
 		result.allow = true;
 		result.retry_after_ms = 0;
 		result.reason = result.share != 0 ? "" : CIRCUIT_PROBE_REASON;
@@ -676,8 +657,7 @@ admission_check(struct breakers *breakers, struct str name, struct str caller,
 }
 
 void
-admission_record_started(struct breakers *breakers, struct str key, uint64_t generation,
-    uint32_t n)
+admission_record_started(struct breakers *breakers, struct str key, uint64_t generation, uint32_t n)
 {
 	unsigned tick = circuit_tick(clock_mono_ns());
 
@@ -690,8 +670,9 @@ admission_record_started(struct breakers *breakers, struct str key, uint64_t gen
 static void
 count_call(struct breakers *breakers, const struct admission_result *result)
 {
-	const struct outcome denial = { .rejected = true, .duration_ms = -1,
-		.count = 1, .generation = result->generation };
+	const struct outcome denial = {
+		.rejected = true, .duration_ms = -1, .count = 1, .generation = result->generation
+	};
 
 	if (result->counted)
 		return;
@@ -706,8 +687,7 @@ count_call(struct breakers *breakers, const struct admission_result *result)
 	else if (inflight_callers_report(breakers, result->key) &&
 	    !buckets_add_outcome(breakers->buckets, result->key, &denial,
 		clock_wall_ns() / NS_PER_S))
-		metric_add(breakers->runtime->metrics, METRIC_OUTCOMES_DROPPED,
-		    NULL, NULL, 1);
+		metric_add(breakers->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL, 1);
 }
 
 void
@@ -715,6 +695,7 @@ admission_record(struct breakers *breakers, struct arena *arena,
     const struct admission_result *result)
 {
 	count_call(breakers, result);
-	metric_add(breakers->runtime->metrics, METRIC_CHECKS, arena_strndup(arena,
-	    result->key.p, result->key.len), result->allow ? "allow" : "deny", 1);
+	metric_add(breakers->runtime->metrics, METRIC_CHECKS,
+	    arena_strndup(arena, result->key.p, result->key.len), result->allow ? "allow" : "deny",
+	    1);
 }

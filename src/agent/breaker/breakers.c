@@ -2,8 +2,8 @@
 #include "agent/breaker/internal.h"
 
 enum err
-breakers_open(const struct agent_runtime *runtime, struct agent_state *state,
-    struct breakers **ret, struct diag *diag)
+breakers_open(const struct agent_runtime *runtime, struct agent_state *state, struct breakers **ret,
+    struct diag *diag)
 {
 	struct breakers *breakers = mem_zalloc(sizeof(*breakers));
 	enum err e;

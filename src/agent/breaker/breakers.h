@@ -22,8 +22,8 @@ struct breakers;
 /* Creates the component and its shared-memory files, and publishes the saved state
  * there. Borrows `runtime` and `state`. Fails if an explicitly configured shm-dir or
  * user cannot be set up. */
-MUST_CHECK enum err breakers_open(const struct agent_runtime *runtime,
-    struct agent_state *state, struct breakers **ret, struct diag *diag);
+MUST_CHECK enum err breakers_open(const struct agent_runtime *runtime, struct agent_state *state,
+    struct breakers **ret, struct diag *diag);
 
 /* Cancels running policy evaluations and frees the component. Accepts NULL. */
 void breakers_close(struct breakers *breakers);
@@ -57,13 +57,13 @@ struct admission_result {
 /* Decides whether one call may proceed, and acquires a permit if it needs one. `name`
  * is a key or a unique key suffix. If a share of the calls passes, all calls with the
  * same nonempty `caller` get the same result. Returns false for an unknown circuit. */
-bool admission_check(struct breakers *breakers, struct str name,
-    struct str caller, int64_t now_ns, struct admission_result *ret);
+bool admission_check(struct breakers *breakers, struct str name, struct str caller, int64_t now_ns,
+    struct admission_result *ret);
 
 /* Returns a circuit's status without side effects. A call that needs a permit is
  * shown as denied. */
-struct admission_result admission_peek(const struct breakers *breakers,
-    struct str key, const struct row_circuit *row, int64_t now_ns);
+struct admission_result admission_peek(const struct breakers *breakers, struct str key,
+    const struct row_circuit *row, int64_t now_ns);
 
 /* Accounts for a result that was sent to a caller: counts the check, and tracks an
  * admitted call as in flight or a denied one as rejected. `arena` is scratch space. */
@@ -72,8 +72,8 @@ void admission_record(struct breakers *breakers, struct arena *arena,
 
 /* Tracks `n` calls that a client admitted itself, like calls that passed a check. They
  * hold no permits. */
-void admission_record_started(struct breakers *breakers, struct str key,
-    uint64_t generation, uint32_t n);
+void admission_record_started(struct breakers *breakers, struct str key, uint64_t generation,
+    uint32_t n);
 
 /* Returns true if a check would now acquire a permit. Has no side effects. */
 bool admission_has_permit(const struct breakers *breakers, struct str key,
@@ -81,25 +81,23 @@ bool admission_has_permit(const struct breakers *breakers, struct str key,
 
 /* Records `count` outcomes of `generation` and returns how many of the controllers'
  * permits they settle. Sets `*ret_stale` if the generation is no longer current. */
-uint32_t admission_settle(struct breakers *breakers, struct str key,
-    uint64_t generation, uint32_t count, bool failed, int64_t now_ns,
-    bool *ret_stale);
+uint32_t admission_settle(struct breakers *breakers, struct str key, uint64_t generation,
+    uint32_t count, bool failed, int64_t now_ns, bool *ret_stale);
 
 /* Settles outcomes that carry no generation. They count as probes if a permit was
  * outstanding at `started_ns`, or if no caller checks the circuit; only then is
  * `*ret_generation` set. Returns the number of permits settled. */
-uint32_t admission_settle_inferred(struct breakers *breakers, struct str key,
-    uint32_t count, bool failed, int64_t started_ns, int64_t now_ns,
-    uint64_t *ret_generation);
+uint32_t admission_settle_inferred(struct breakers *breakers, struct str key, uint32_t count,
+    bool failed, int64_t started_ns, int64_t now_ns, uint64_t *ret_generation);
 
 /* Settles a collector's counts of ended and failed calls, which may arrive separately.
  * Returns the generation that admitted the calls, or 0 if it is unknown. */
-uint64_t admission_settle_counts(struct breakers *breakers, struct str key,
-    uint64_t ended, uint64_t failed, int64_t now_ns);
+uint64_t admission_settle_counts(struct breakers *breakers, struct str key, uint64_t ended,
+    uint64_t failed, int64_t now_ns);
 
 /* Releases up to `n` permits whose calls were not made, and returns their number. */
-uint32_t admission_release(struct breakers *breakers, struct str key,
-    uint64_t generation, uint32_t n, int64_t now_ns);
+uint32_t admission_release(struct breakers *breakers, struct str key, uint64_t generation,
+    uint32_t n, int64_t now_ns);
 
 /* Returns this agent's number of permits for the circuit's current generation. */
 uint32_t admission_permits(const struct breakers *breakers, struct str key,
@@ -118,9 +116,8 @@ void rejected_demand_add(struct breakers *breakers, struct str key, uint64_t n);
 /* Ends `n` calls that were admitted through the API, matching them by `duration_ns`
  * (negative if unknown). If `*generation` is 0, any generation matches and the match
  * is stored. Returns how many of the calls were already counted as hung. */
-uint32_t inflight_end_by_duration(struct breakers *breakers, struct str key,
-    uint64_t *generation, uint32_t n, bool succeeded, int64_t duration_ns,
-    int64_t now_ns);
+uint32_t inflight_end_by_duration(struct breakers *breakers, struct str key, uint64_t *generation,
+    uint32_t n, bool succeeded, int64_t duration_ns, int64_t now_ns);
 
 /* Ends the calls of a caller's outcome in the same way, and sets its `generation`,
  * `hung` and `admitted`. */
@@ -146,8 +143,7 @@ void concurrency_commit(struct breakers *breakers);
 
 /* Returns the result's call settings for a caller that enforces only those: with its limit as
  * `max_concurrency`, and without retries while there is one. May allocate in `arena`. */
-struct value admission_limited_settings(struct arena *arena,
-    const struct admission_result *result);
+struct value admission_limited_settings(struct arena *arena, const struct admission_result *result);
 
 /* -- Local breakers ------------------------------------------------------- */
 
@@ -166,12 +162,10 @@ struct local_breaker_state {
 };
 
 /* Returns the local breaker's state. An instance uses the breaker of its service. */
-struct local_breaker_state local_breaker_get(const struct breakers *breakers,
-    struct str key);
+struct local_breaker_state local_breaker_get(const struct breakers *breakers, struct str key);
 
 /* Adds flushed metric buckets to the windows of the local breakers. */
-void local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
-    int64_t now_ns);
+void local_breaker_add_buckets(struct breakers *breakers, struct value buckets, int64_t now_ns);
 
 /* Advances all local breakers and starts their policy evaluations. Call once per
  * second, after local_breaker_add_buckets(). */
@@ -179,8 +173,8 @@ void local_breaker_tick(struct breakers *breakers, int64_t now_ns);
 
 /* Returns a local breaker's state and the origin of its last verdict, allocated in
  * `arena`, or undefined if this agent does not decide the circuit. */
-struct value local_breaker_status(const struct breakers *breakers,
-    struct arena *arena, struct str key);
+struct value local_breaker_status(const struct breakers *breakers, struct arena *arena,
+    struct str key);
 
 /* Returns up to 32 local breakers that are not closed and concurrency limits, for the next
  * report. Returns undefined if there are none and the previous call found none either. */

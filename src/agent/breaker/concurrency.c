@@ -89,9 +89,9 @@ static bool
 mode_allows(const struct breakers *breakers, struct str key)
 {
 	return mode_effective(breakers, state_cache_circuit(breakers->cache, key),
-	    clock_wall_ns()) == BREAKER_AUTO &&
+		   clock_wall_ns()) == BREAKER_AUTO &&
 	    (!connectivity_is_disconnected(breakers->connectivity) ||
-	    strcmp(breakers->runtime->config->on_disconnect, "closed") != 0);
+		strcmp(breakers->runtime->config->on_disconnect, "closed") != 0);
 }
 
 static void
@@ -121,9 +121,10 @@ commit(struct breakers *breakers, struct concurrency *c)
 	if (limit == c->limit)
 		return;
 	if (c->limit == 0)
-		log_warn("concurrency limit started: circuit=%s limit=%u reason=calls queue up: "
-		    "latency %.0f ms, normally %.0f ms", c->key, limit, c->limiter.latency_ms,
-		    c->limiter.base_ms);
+		log_warn(
+		    "concurrency limit started: circuit=%s limit=%u reason=calls queue up: latency "
+		    "%.0f ms, normally %.0f ms",
+		    c->key, limit, c->limiter.latency_ms, c->limiter.base_ms);
 	else if (limit == 0)
 		log_info("concurrency limit ended: circuit=%s", c->key);
 	set_limit(breakers, c, limit);
@@ -189,9 +190,11 @@ concurrency_report(const struct breakers *breakers, struct arena *arena, struct 
 			list[n++] = OBJECT(arena,
 			    { "key", value_string_c(arena_strdup(arena, c->key)) },
 			    { "limit", value_int(c->limit) },
-			    { "reason", value_string_c(arena_printf(arena, "calls queued up at the "
-				"service; latency %.0f ms, normally %.0f ms",
-				c->limiter.latency_ms, c->limiter.normal_ms)) });
+			    { "reason",
+				value_string_c(arena_printf(arena,
+				    "calls queued up at the service; latency %.0f ms, normally "
+				    "%.0f ms",
+				    c->limiter.latency_ms, c->limiter.normal_ms)) });
 	}
 	return n;
 }
@@ -203,13 +206,13 @@ concurrency_is_reached(const struct breakers *breakers, struct str key)
 
 	/* Checks that only poll the state would never give up their places. */
 	return c != NULL && c->limit != 0 && inflight_callers_report(breakers, key) &&
-	    inflight_count(breakers, key, (int64_t)(MAX(c->limiter.timeout_ms,
-		2 * c->limiter.latency_ms) + REPORT_DELAY_MS) * NS_PER_MS) >= c->limit;
+	    inflight_count(breakers, key,
+		(int64_t)(MAX(c->limiter.timeout_ms, 2 * c->limiter.latency_ms) + REPORT_DELAY_MS) *
+		    NS_PER_MS) >= c->limit;
 }
 
 bool
-concurrency_explains(const struct breakers *breakers, struct str key,
-    const struct outcome *outcome)
+concurrency_explains(const struct breakers *breakers, struct str key, const struct outcome *outcome)
 {
 	const struct concurrency *c = find(breakers, key);
 
@@ -225,11 +228,15 @@ admission_limited_settings(struct arena *arena, const struct admission_result *r
 	if (result->limit == 0)
 		return result->settings;
 	call_settings_read(result->settings, &settings);
-	return value_merge(arena, OBJECT(arena,
-	    { "max_concurrency", value_int(settings.max_concurrency == 0 ? result->limit :
-		MIN(settings.max_concurrency, result->limit)) },
-	    { "retries", settings.retries.max == 0 ? VALUE_UNDEF :
-		OBJECT(arena, { "max", value_int(0) }) }),
+	return value_merge(arena,
+	    OBJECT(arena,
+		{ "max_concurrency",
+		    value_int(settings.max_concurrency == 0 ?
+			    result->limit :
+			    MIN(settings.max_concurrency, result->limit)) },
+		{ "retries",
+		    settings.retries.max == 0 ? VALUE_UNDEF :
+						OBJECT(arena, { "max", value_int(0) }) }),
 	    value_defined(result->settings) ? result->settings : value_object_from(NULL, 0));
 }
 

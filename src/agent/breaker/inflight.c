@@ -30,15 +30,12 @@ enum {
 	COHORTS_MAX = 2048, /* Per circuit and source. */
 	SLOW_MIN_MS = 5000, /* Lower bound of the adaptive time limit. */
 	SAMPLES_MIN = 20, /* Samples needed before any call counts as hung. */
-	SAMPLES_MAX =
-	    4000, /* The long-term counts are halved above this many samples. */
-	RECENT_MAX =
-	    60, /* The recent counts are halved above this many calls. */
+	SAMPLES_MAX = 4000, /* The long-term counts are halved above this many samples. */
+	RECENT_MAX = 60, /* The recent counts are halved above this many calls. */
 	SIGMAS = 3,
 	HUNG_COHORT_DIVISOR =
 	    8, /* Down-weights unreported calls in a cohort that has hung calls. */
-	MAXIMUM_PERIOD_S =
-	    300, /* The duration maxima cover this period and the previous one. */
+	MAXIMUM_PERIOD_S = 300, /* The duration maxima cover this period and the previous one. */
 	LATE_SUCCESS_S = 10, /* A hung call's success applies this much longer than it took. */
 	RELIABLE_DIVISOR = 500, /* Reliable callers lose at most one outcome in this many. */
 	LEARNING_PAUSE_S = 15, /* Exceeds the controllers' wait for late answers. */
@@ -110,8 +107,7 @@ get_cohort(struct call_tracker *tracker, uint64_t generation, unsigned tick)
 		limit_reached(LIMIT_ID_CALL_GROUPS);
 		return NULL;
 	}
-	vec_push(&tracker->cohorts,
-	    ((struct cohort){ .tick = tick, .generation = generation }));
+	vec_push(&tracker->cohorts, ((struct cohort){ .tick = tick, .generation = generation }));
 	return &vec_last(&tracker->cohorts);
 }
 
@@ -121,24 +117,24 @@ get_tracker(struct breakers *breakers, struct str key, enum inflight_source sour
 {
 	struct call_tracker *tracker = map_get(&breakers->trackers[source], key);
 
-	if (tracker != NULL || namespace_share_acquire(&breakers->tracker_shares[source],
-	    scoped_name_namespace(key), 1, NULL) != OK)
+	if (tracker != NULL ||
+	    namespace_share_acquire(&breakers->tracker_shares[source], scoped_name_namespace(key),
+		1, NULL) != OK)
 		return tracker;
 	tracker = mem_zalloc(sizeof(*tracker));
 	tracker->key = mem_memdup0(key.p, key.len);
 	tracker->probe_generation = UINT64_MAX; /* A new circuit is closed in generation 0. */
-	IGNORE_RESULT(map_put(&breakers->trackers[source],
-	    str_from(tracker->key, key.len), tracker));
+	IGNORE_RESULT(map_put(&breakers->trackers[source], str_from(tracker->key, key.len),
+	    tracker));
 	return tracker;
 }
 
 void
-inflight_begin(struct breakers *breakers, struct str key,
-    enum inflight_source source, uint64_t generation, unsigned tick, uint32_t n)
+inflight_begin(struct breakers *breakers, struct str key, enum inflight_source source,
+    uint64_t generation, unsigned tick, uint32_t n)
 {
 	struct call_tracker *tracker = get_tracker(breakers, key, source);
-	struct cohort *cohort = tracker == NULL ? NULL :
-	    get_cohort(tracker, generation, tick);
+	struct cohort *cohort = tracker == NULL ? NULL : get_cohort(tracker, generation, tick);
 
 	if (source == INFLIGHT_SHM)
 		concurrency_add_started(breakers, key, n);
@@ -162,8 +158,7 @@ inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t gene
 }
 
 void
-inflight_mark_probing(struct breakers *breakers, struct str key,
-    uint64_t generation)
+inflight_mark_probing(struct breakers *breakers, struct str key, uint64_t generation)
 {
 	struct call_tracker *tracker = get_tracker(breakers, key, INFLIGHT_API);
 
@@ -189,8 +184,7 @@ cohort_end(struct call_tracker *tracker, struct cohort *cohort, uint32_t n)
 }
 
 static void
-remember_success(struct call_tracker *tracker, int64_t duration_ns, bool hung,
-    int64_t now_ns)
+remember_success(struct call_tracker *tracker, int64_t duration_ns, bool hung, int64_t now_ns)
 {
 	if (!hung) {
 		tracker->longest_ns[0] = MAX(tracker->longest_ns[0], duration_ns);
@@ -202,8 +196,8 @@ remember_success(struct call_tracker *tracker, int64_t duration_ns, bool hung,
 }
 
 uint32_t
-inflight_end(struct breakers *breakers, struct str key, uint64_t generation,
-    unsigned tick, uint32_t n, bool succeeded, int64_t now_ns)
+inflight_end(struct breakers *breakers, struct str key, uint64_t generation, unsigned tick,
+    uint32_t n, bool succeeded, int64_t now_ns)
 {
 	/* A ring is not read in order, so an end may arrive before its start.
 	 * Create the tracker and the cohort if necessary. */
@@ -216,8 +210,9 @@ inflight_end(struct breakers *breakers, struct str key, uint64_t generation,
 	cohort = get_cohort(tracker, generation, tick);
 	hung = cohort == NULL ? 0 : cohort_end(tracker, cohort, n);
 	if (succeeded)
-		remember_success(tracker, circuit_ticks_since(tick, now_ns) *
-		    CIRCUIT_TICK_MS * NS_PER_MS, hung != 0, now_ns);
+		remember_success(tracker,
+		    circuit_ticks_since(tick, now_ns) * CIRCUIT_TICK_MS * NS_PER_MS, hung != 0,
+		    now_ns);
 	return hung;
 }
 
@@ -225,8 +220,10 @@ inflight_end(struct breakers *breakers, struct str key, uint64_t generation,
 static uint32_t
 cohort_open_calls(const struct cohort *cohort, uint64_t generation)
 {
-	return cohort->began > cohort->ended && (generation == 0 ||
-	    cohort->generation == generation) ? cohort->began - cohort->ended : 0;
+	return cohort->began > cohort->ended &&
+		(generation == 0 || cohort->generation == generation) ?
+	    cohort->began - cohort->ended :
+	    0;
 }
 
 uint64_t
@@ -254,8 +251,8 @@ struct matched {
 };
 
 static struct matched
-match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n,
-    bool succeeded, int64_t duration_ns, int64_t now_ns)
+match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n, bool succeeded,
+    int64_t duration_ns, int64_t now_ns)
 {
 	int64_t age = MAX(duration_ns, 0) / (CIRCUIT_TICK_MS * NS_PER_MS);
 	uint64_t wanted = *generation;
@@ -267,8 +264,9 @@ match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n,
 	for (enum match match = duration_ns < 0 ? MATCH_NEXT_OLDER : MATCH_SAME_AGE;
 	     match < MATCH__COUNT; match++)
 		for (size_t i = 0; i < tracker->cohorts.n && n > 0; i++) {
-			struct cohort *cohort = &tracker->cohorts.items[
-			    match == MATCH_NEXT_OLDER ? tracker->cohorts.n - 1 - i : i];
+			struct cohort *cohort =
+			    &tracker->cohorts
+				 .items[match == MATCH_NEXT_OLDER ? tracker->cohorts.n - 1 - i : i];
 			uint32_t open = MIN(cohort_open_calls(cohort, wanted), n);
 			uint32_t admitted = MIN(open - MIN(open, cohort->hung), cohort->admitted);
 			int64_t older = (int64_t)circuit_ticks_since(cohort->tick, now_ns) - age;
@@ -291,9 +289,8 @@ match_calls(struct call_tracker *tracker, uint64_t *generation, uint32_t n,
 }
 
 uint32_t
-inflight_end_by_duration(struct breakers *breakers, struct str key,
-    uint64_t *generation, uint32_t n, bool succeeded, int64_t duration_ns,
-    int64_t now_ns)
+inflight_end_by_duration(struct breakers *breakers, struct str key, uint64_t *generation,
+    uint32_t n, bool succeeded, int64_t duration_ns, int64_t now_ns)
 {
 	struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
 
@@ -312,8 +309,8 @@ inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *
 
 	if (tracker == NULL)
 		return;
-	matched = match_calls(tracker, &outcome->generation, outcome->count, succeeded,
-	    duration_ns, now_ns);
+	matched = match_calls(tracker, &outcome->generation, outcome->count, succeeded, duration_ns,
+	    now_ns);
 	outcome->hung = matched.hung;
 	outcome->admitted = matched.admitted;
 }
@@ -321,26 +318,22 @@ inflight_end_outcome(struct breakers *breakers, struct str key, struct outcome *
 bool
 inflight_callers_report(const struct breakers *breakers, struct str key)
 {
-	const struct call_tracker *tracker =
-	    map_get(&breakers->trackers[INFLIGHT_API], key);
+	const struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
 
 	/* In an outage, an agent gets a turn to probe only if it reports demand. Its callers
 	 * have no outcomes until then, so only known pollers are left out. */
 	if (local_trip_has_schedule(breakers, key))
 		return tracker == NULL || tracker->has_outcomes || tracker->samples < SAMPLES_MIN;
 	return tracker != NULL && tracker->has_outcomes &&
-	    (tracker->samples < SAMPLES_MIN ||
-		2 * tracker->unreported <= tracker->samples);
+	    (tracker->samples < SAMPLES_MIN || 2 * tracker->unreported <= tracker->samples);
 }
 
 int64_t
 inflight_max_duration_ns(const struct breakers *breakers, struct str key)
 {
-	const struct call_tracker *tracker =
-	    map_get(&breakers->trackers[INFLIGHT_API], key);
+	const struct call_tracker *tracker = map_get(&breakers->trackers[INFLIGHT_API], key);
 
-	return tracker == NULL ? 0 : MAX(tracker->worst_ns[0],
-	    tracker->worst_ns[1]);
+	return tracker == NULL ? 0 : MAX(tracker->worst_ns[0], tracker->worst_ns[1]);
 }
 
 bool
@@ -359,16 +352,14 @@ time_limit_ns(const struct breakers *breakers, struct str key)
 	int64_t longest = 0;
 
 	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++) {
-		const struct call_tracker *tracker =
-		    map_get(&breakers->trackers[source], key);
+		const struct call_tracker *tracker = map_get(&breakers->trackers[source], key);
 
 		if (tracker == NULL)
 			continue;
 		if (tracker->slow_ms != 0)
 			return tracker->slow_ms * NS_PER_MS;
 		longest = MAX(longest, tracker->late_ns);
-		longest = MAX(longest,
-		    MAX(tracker->longest_ns[0], tracker->longest_ns[1]));
+		longest = MAX(longest, MAX(tracker->longest_ns[0], tracker->longest_ns[1]));
 	}
 	return MAX(2 * longest, SLOW_MIN_MS * NS_PER_MS);
 }
@@ -376,12 +367,9 @@ time_limit_ns(const struct breakers *breakers, struct str key)
 int64_t
 inflight_slow_ns(const struct breakers *breakers, struct str key)
 {
-	const struct call_tracker *shm =
-	    map_get(&breakers->trackers[INFLIGHT_SHM], key);
-	const struct call_tracker *api = map_get(&breakers->trackers[INFLIGHT_API],
-	    key);
-	int64_t ms = shm != NULL ? shm->slow_ms : api != NULL ?
-	    api->slow_ms : 0;
+	const struct call_tracker *shm = map_get(&breakers->trackers[INFLIGHT_SHM], key);
+	const struct call_tracker *api = map_get(&breakers->trackers[INFLIGHT_API], key);
+	int64_t ms = shm != NULL ? shm->slow_ms : api != NULL ? api->slow_ms : 0;
 
 	return ms == 0 ? INT64_MAX : ms * NS_PER_MS;
 }
@@ -392,12 +380,10 @@ static uint64_t
 excess_open_calls(const struct call_tracker *tracker)
 {
 	double rate = (double)tracker->unreported / (double)tracker->samples;
-	double n = (double)tracker->recent, excess = (double)tracker->open -
-	    n * rate - SIGMAS * sqrt(n * rate * (1 - rate));
+	double n = (double)tracker->recent,
+	       excess = (double)tracker->open - n * rate - SIGMAS * sqrt(n * rate * (1 - rate));
 
-	return excess > (double)tracker->hung ?
-	    (uint64_t)excess - tracker->hung :
-	    0;
+	return excess > (double)tracker->hung ? (uint64_t)excess - tracker->hung : 0;
 }
 
 /* Returns true if no call of a later cohort has ended. */
@@ -414,8 +400,7 @@ is_silent_after(const struct call_tracker *tracker, const struct cohort *cohort)
 static void
 cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now_ns)
 {
-	uint32_t open = cohort->began > cohort->ended ? cohort->began -
-	    cohort->ended : 0;
+	uint32_t open = cohort->began > cohort->ended ? cohort->began - cohort->ended : 0;
 	bool from_pollers = tracker->probe_succeeded &&
 	    cohort->generation == tracker->probe_generation;
 	uint32_t hung = 0, unreported;
@@ -455,16 +440,15 @@ cohort_classify(struct call_tracker *tracker, struct cohort *cohort, int64_t now
 
 /* Counts a classified cohort's hung calls. Only some may have counted as admitted. */
 static void
-count_hung(struct buckets *buckets, struct str key, struct cohort *cohort, bool shm,
-    int64_t now_s)
+count_hung(struct buckets *buckets, struct str key, struct cohort *cohort, bool shm, int64_t now_s)
 {
 	uint32_t counted = shm ? cohort->hung : MIN(cohort->hung, cohort->admitted);
 
 	if (counted != 0)
 		buckets_add_hung(buckets, key, cohort->generation, counted, true, now_s);
 	if (cohort->hung > counted)
-		buckets_add_hung(buckets, key, cohort->generation, cohort->hung - counted,
-		    false, now_s);
+		buckets_add_hung(buckets, key, cohort->generation, cohort->hung - counted, false,
+		    now_s);
 	cohort->admitted -= MIN(counted, cohort->admitted);
 }
 
@@ -482,19 +466,15 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
 		unsigned since = circuit_ticks_since(cohort->tick, now_ns);
 		bool expired = since >= CIRCUIT_TICKS_MAX - 10;
 
-		if (!cohort->classified && (expired || (int64_t)since *
-		    CIRCUIT_TICK_MS * NS_PER_MS > slow_ns)) {
+		if (!cohort->classified &&
+		    (expired || (int64_t)since * CIRCUIT_TICK_MS * NS_PER_MS > slow_ns)) {
 			cohort_classify(tracker, cohort, now_ns);
 			count_hung(breakers->buckets, key, cohort, shm, now_s);
 		}
-		if (expired && cohort->began > cohort->ended &&
-		    (shm || cohort->hung != 0))
-			buckets_add_abandoned(breakers->buckets, key,
-			    cohort->generation,
-			    shm ? cohort->began - cohort->ended : cohort->hung,
-			    now_s);
-		if (!expired &&
-		    (!cohort->classified || cohort->began > cohort->ended))
+		if (expired && cohort->began > cohort->ended && (shm || cohort->hung != 0))
+			buckets_add_abandoned(breakers->buckets, key, cohort->generation,
+			    shm ? cohort->began - cohort->ended : cohort->hung, now_s);
+		if (!expired && (!cohort->classified || cohort->began > cohort->ended))
 			tracker->cohorts.items[n++] = *cohort;
 	}
 	tracker->cohorts.n = n;
@@ -503,30 +483,25 @@ detect_hung_calls(struct breakers *breakers, struct call_tracker *tracker,
 void
 inflight_poll(struct breakers *breakers, int64_t now_ns, int64_t now_s)
 {
-	for (enum inflight_source source = 0; source < INFLIGHT_SOURCE__COUNT;
-	     source++) {
+	for (enum inflight_source source = 0; source < INFLIGHT_SOURCE__COUNT; source++) {
 		struct map_entry *e;
 		size_t i = 0;
 
 		while ((e = map_next(&breakers->trackers[source], &i)) != NULL) {
 			struct call_tracker *tracker = e->data;
-			const struct row_circuit *row =
-			    state_cache_circuit(breakers->cache, e->key);
+			const struct row_circuit *row = state_cache_circuit(breakers->cache,
+			    e->key);
 
 			if (tracker->cohorts.n != 0)
 				tracker->used_s = now_ns / NS_PER_S;
-			if (!row->known || tracker->used_s +
-			    TRACKER_IDLE_S < now_ns / NS_PER_S) {
+			if (!row->known || tracker->used_s + TRACKER_IDLE_S < now_ns / NS_PER_S) {
 				namespace_share_release(&breakers->tracker_shares[source],
 				    scoped_name_namespace(e->key), 1);
-				IGNORE_RESULT(map_delete(&breakers->trackers
-							      [source],
-				    e->key));
+				IGNORE_RESULT(map_delete(&breakers->trackers[source], e->key));
 				tracker_free(tracker);
 				continue;
 			}
-			if (tracker->longest_since_s + MAXIMUM_PERIOD_S <
-			    now_ns / NS_PER_S) {
+			if (tracker->longest_since_s + MAXIMUM_PERIOD_S < now_ns / NS_PER_S) {
 				tracker->longest_ns[1] = tracker->longest_ns[0];
 				tracker->longest_ns[0] = 0;
 				tracker->worst_ns[1] = tracker->worst_ns[0];
@@ -547,7 +522,8 @@ inflight_init(struct breakers *breakers)
 	for (size_t source = 0; source < INFLIGHT_SOURCE__COUNT; source++)
 		breakers->tracker_shares[source] = (struct namespace_share){
 			"circuits with calls in progress", BUCKETS_KEYS_MAX,
-			input_status_share_observer(agent_state_inputs(breakers->state)) };
+			input_status_share_observer(agent_state_inputs(breakers->state))
+		};
 }
 
 void

@@ -56,22 +56,21 @@ bool mode_is_observe(const struct row_circuit *row);
 
 /* Returns when the cached state expires if no controller updates it, or INT64_MAX if
  * it never does. */
-int64_t mode_expiry_ns(const struct breakers *breakers,
-    const struct row_circuit *row);
+int64_t mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row);
 
 /* Returns true if the agent is disconnected and the cached state has expired. */
-bool mode_is_expired(const struct breakers *breakers,
-    const struct row_circuit *row, int64_t now_ns);
+bool mode_is_expired(const struct breakers *breakers, const struct row_circuit *row,
+    int64_t now_ns);
 
 /* Returns the circuit's mode, ignoring an override that expired while disconnected. */
-enum breaker_mode mode_effective(const struct breakers *breakers,
-    const struct row_circuit *row, int64_t now_ns);
+enum breaker_mode mode_effective(const struct breakers *breakers, const struct row_circuit *row,
+    int64_t now_ns);
 
 /* -- inflight.c ----------------------------------------------------------- */
 
 /* Tracks `n` calls that were admitted in `tick`, as defined in api/shm/shm.h. */
-void inflight_begin(struct breakers *breakers, struct str key,
-    enum inflight_source source, uint64_t generation, unsigned tick, uint32_t n);
+void inflight_begin(struct breakers *breakers, struct str key, enum inflight_source source,
+    uint64_t generation, unsigned tick, uint32_t n);
 
 /* Counts `n` tracked API calls as admitted now, which lets the controller see a queue
  * grow. Unless the callers report reliably, calls count only when they end. */
@@ -79,14 +78,12 @@ void inflight_count_admitted(struct breakers *breakers, struct str key, uint64_t
     unsigned tick, uint32_t n, int64_t now_s);
 
 /* Records that the calls of `generation` admitted through the API are probes. */
-void inflight_mark_probing(struct breakers *breakers, struct str key,
-    uint64_t generation);
+void inflight_mark_probing(struct breakers *breakers, struct str key, uint64_t generation);
 
 /* Ends `n` shared-memory calls that began in `tick`. Returns how many of them were
  * already counted as hung. */
-uint32_t inflight_end(struct breakers *breakers, struct str key,
-    uint64_t generation, unsigned tick, uint32_t n, bool succeeded,
-    int64_t now_ns);
+uint32_t inflight_end(struct breakers *breakers, struct str key, uint64_t generation, unsigned tick,
+    uint32_t n, bool succeeded, int64_t now_ns);
 
 /* Returns true if the circuit's API callers report outcomes for most of their checks,
  * and false if they only poll its state. */
@@ -139,8 +136,8 @@ void concurrency_fini(struct breakers *breakers);
 /* -- local_policy.c ------------------------------------------------------- */
 
 /* Receives the policy's verdict for query `query_id` of the tick at `now_ns`. */
-typedef void local_verdict_fn(struct breakers *breakers, struct str key,
-    uint64_t query_id, const struct pipeline_local *query, int64_t now_ns);
+typedef void local_verdict_fn(struct breakers *breakers, struct str key, uint64_t query_id,
+    const struct pipeline_local *query, int64_t now_ns);
 
 /* Starts the worker thread and registers the receiver of its verdicts. */
 void local_policy_init(struct breakers *breakers, local_verdict_fn *on_verdict);
@@ -154,18 +151,16 @@ bool local_policy_begin(struct breakers *breakers, int64_t now_ns);
 
 /* Fills `query` with the circuit's input document and call counts. The caller has set
  * its zone and breaker fields. The data lives as long as the batch. */
-void local_policy_prepare(struct breakers *breakers, struct str key,
-    struct value spec, const struct breaker_settings *settings,
-    struct pipeline_local *query);
+void local_policy_prepare(struct breakers *breakers, struct str key, struct value spec,
+    const struct breaker_settings *settings, struct pipeline_local *query);
 
 /* Returns true if the batch's policy has circuit rules. Otherwise `*ret_reason` is a
  * static explanation. */
-bool local_policy_is_available(const struct breakers *breakers,
-    const char **ret_reason);
+bool local_policy_is_available(const struct breakers *breakers, const char **ret_reason);
 
 /* Adds a prepared query to the batch. */
-void local_policy_enqueue(struct breakers *breakers,
-    const struct pipeline_local *query, uint64_t query_id);
+void local_policy_enqueue(struct breakers *breakers, const struct pipeline_local *query,
+    uint64_t query_id);
 
 /* Submits the batch to the worker, or frees it if it is empty. */
 void local_policy_submit(struct breakers *breakers);
@@ -209,8 +204,8 @@ void local_breaker_init(struct breakers *breakers);
 void local_breaker_fini(struct breakers *breakers);
 
 /* Counts probe results if the breaker is still half-open in `generation`. */
-void local_breaker_add_probes(struct breakers *breakers, struct str key,
-    uint64_t generation, uint64_t ok, uint64_t failed);
+void local_breaker_add_probes(struct breakers *breakers, struct str key, uint64_t generation,
+    uint64_t ok, uint64_t failed);
 
 /* Returns true if this agent, and no controller, decides the circuit by its error rate. */
 bool local_breaker_decides(const struct breakers *breakers, const struct row_circuit *row,
@@ -227,8 +222,8 @@ void local_advance(struct breakers *breakers, struct local_breaker *local,
     const struct row_circuit *row, int64_t now_ns);
 
 /* Opens a closed breaker because of its error rate. `input` is the policy's input. */
-void local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
-    struct value input, const char *reason, int64_t now_ns);
+void local_open_by_rate(struct breakers *breakers, struct local_breaker *local, struct value input,
+    const char *reason, int64_t now_ns);
 
 /* Creates the timer. */
 void local_trip_init(struct breakers *breakers);
@@ -253,12 +248,11 @@ uint64_t admission_share(const struct breakers *breakers, struct str key,
     const struct row_circuit *row);
 
 /* Reserves up to `n` permits for a shared-memory ring and returns their number. */
-uint32_t admission_reserve(struct breakers *breakers, struct str key, uint32_t n,
-    int64_t now_ns);
+uint32_t admission_reserve(struct breakers *breakers, struct str key, uint32_t n, int64_t now_ns);
 
 /* Starts the deadlines of `n` reserved permits that an application has acquired. */
-void admission_start_reserved(struct breakers *breakers, struct str key,
-    uint64_t generation, uint32_t n, int64_t now_ns);
+void admission_start_reserved(struct breakers *breakers, struct str key, uint64_t generation,
+    uint32_t n, int64_t now_ns);
 
 /* Frees the permit pools of circuits that no longer limit calls. */
 void admission_poll(struct breakers *breakers);
@@ -278,8 +272,7 @@ void rejected_demand_clear(struct breakers *breakers);
 
 /* Creates the table and the rings, unless shm-dir is empty. A failure with the default
  * directory and no extra users is only logged. */
-MUST_CHECK enum err shm_publisher_open(struct breakers *breakers,
-    struct diag *diag);
+MUST_CHECK enum err shm_publisher_open(struct breakers *breakers, struct diag *diag);
 
 /* Closes the table and the rings, if they are open. */
 void shm_publisher_close(struct breakers *breakers);

@@ -53,8 +53,7 @@ has_window(const struct local_breaker *local, int64_t now_ns)
 /* Returns the buckets of those circuits. An empty bucket is kept only if the
  * circuit has had calls. */
 static struct value
-filter_buckets(struct breakers *breakers, struct arena *arena,
-    struct value buckets, int64_t now_ns)
+filter_buckets(struct breakers *breakers, struct arena *arena, struct value buckets, int64_t now_ns)
 {
 	struct value *list = arena_array(arena, buckets.len, sizeof(*list));
 	uint32_t n = 0;
@@ -76,8 +75,7 @@ filter_buckets(struct breakers *breakers, struct arena *arena,
 }
 
 void
-local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
-    int64_t now_ns)
+local_breaker_add_buckets(struct breakers *breakers, struct value buckets, int64_t now_ns)
 {
 	struct arena *arena = arena_new();
 	struct value fields = OBJECT(arena,
@@ -90,8 +88,7 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
 	struct diag diag = { 0 };
 
 	if (metric_report_parse(arena, fields, &report, &diag) != OK)
-		log_error("cannot parse the agent's own buckets: error=%s",
-		    diag.text);
+		log_error("cannot parse the agent's own buckets: error=%s", diag.text);
 	else if (report.n_buckets != 0)
 		IGNORE_RESULT(window_store_add(breakers->local_windows, &report,
 		    now_ns / NS_PER_S));
@@ -102,15 +99,15 @@ local_breaker_add_buckets(struct breakers *breakers, struct value buckets,
 
 /* Records the origin of a verdict, and logs a change to the fallback thresholds. */
 static void
-set_origin(struct local_breaker *local, enum verdict_origin origin,
-    const char *reason)
+set_origin(struct local_breaker *local, enum verdict_origin origin, const char *reason)
 {
 	if (local->origin == origin && local->origin_reason != NULL &&
 	    strcmp(local->origin_reason, reason) == 0)
 		return;
 	if (origin == ORIGIN_THRESHOLDS)
-		log_info("local breaker uses fixed thresholds instead of the "
-		    "policy: circuit=%s reason=%s", local->key, reason);
+		log_info("local breaker uses fixed thresholds instead of the policy: circuit=%s "
+			 "reason=%s",
+		    local->key, reason);
 	mem_free(local->origin_reason);
 	local->origin = origin;
 	local->origin_reason = mem_memdup0(reason, strlen(reason));
@@ -130,8 +127,7 @@ evaluate_thresholds(struct breakers *breakers, struct local_breaker *local,
 	char text[LOCAL_REASON_MAX];
 
 	set_origin(local, ORIGIN_THRESHOLDS, reason);
-	if (query->requests < BREAKER_QUORUM_VOLUME ||
-	    !exceeds_failure_threshold(query))
+	if (query->requests < BREAKER_QUORUM_VOLUME || !exceeds_failure_threshold(query))
 		return;
 	IGNORE_RESULT(snprintf(text, sizeof(text), "error rate %.3g%% >= %d%% (%llu calls)",
 	    100 * (double)query->errors / (double)query->requests, FALLBACK_PERCENT,
@@ -154,11 +150,10 @@ on_verdict(struct breakers *breakers, struct str key, uint64_t query_id,
 		evaluate_thresholds(breakers, local, query, query->text, now_ns);
 		return;
 	}
-	set_origin(local, ORIGIN_POLICY, query->outcome == POLICY_UNDEFINED ?
-	    query->text : "");
-	if (query->outcome == POLICY_DEFINED && query->open && (query->requests >=
-	    (uint64_t)local->settings.min_volume ||
-	    exceeds_failure_threshold(query)))
+	set_origin(local, ORIGIN_POLICY, query->outcome == POLICY_UNDEFINED ? query->text : "");
+	if (query->outcome == POLICY_DEFINED && query->open &&
+	    (query->requests >= (uint64_t)local->settings.min_volume ||
+		exceeds_failure_threshold(query)))
 		local_open_by_rate(breakers, local, query->input, query->cause, now_ns);
 }
 
@@ -169,16 +164,15 @@ evaluate_closed(struct breakers *breakers, struct local_breaker *local,
 	const struct breaker_settings *s = &local->settings;
 	const char *zone = agent_zone(breakers->runtime->config), *reason;
 	struct pipeline_local query = { .breaker = { .opens = local->opens,
-		.since_ns = local->trip.breaker.since_ns } };
+					    .since_ns = local->trip.breaker.since_ns } };
 
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
 		query.zone = str_from_c(zone);
-	local_policy_prepare(breakers, str_from_c(local->key), row->spec.raw, s,
-	    &query);
+	local_policy_prepare(breakers, str_from_c(local->key), row->spec.raw, s, &query);
 	if (s->error_percent == 0 && !local_policy_is_available(breakers, &reason)) {
 		if (query.requests != 0)
-			metric_add(breakers->runtime->metrics,
-			    METRIC_LOCAL_VERDICTS, "no_policy", NULL, 1);
+			metric_add(breakers->runtime->metrics, METRIC_LOCAL_VERDICTS, "no_policy",
+			    NULL, 1);
 		evaluate_thresholds(breakers, local, &query, reason, now_ns);
 	} else if (query.requests != 0 &&
 	    query.requests >= (uint64_t)MIN((int64_t)BREAKER_QUORUM_VOLUME, s->min_volume)) {
@@ -193,8 +187,9 @@ bool
 local_breaker_decides(const struct breakers *breakers, const struct row_circuit *row,
     int64_t now_ns)
 {
-	return (has_agent_scope(row) || (falls_back_to_local(breakers) &&
-	    connectivity_is_disconnected(breakers->connectivity))) &&
+	return (has_agent_scope(row) ||
+		   (falls_back_to_local(breakers) &&
+		       connectivity_is_disconnected(breakers->connectivity))) &&
 	    row->mode == ROW_AUTO && !mode_is_observe(row) &&
 	    (row->state == ROW_CLOSED || now_ns > mode_expiry_ns(breakers, row));
 }
@@ -230,8 +225,7 @@ local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 
 	while ((e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		struct local_breaker *local = e->data;
-		const struct row_circuit *row = state_cache_circuit(breakers->cache,
-		    e->key);
+		const struct row_circuit *row = state_cache_circuit(breakers->cache, e->key);
 
 		local_advance(breakers, local, row, now_ns);
 		if (!local_breaker_decides(breakers, row, now_ns))
@@ -248,11 +242,9 @@ local_breaker_tick(struct breakers *breakers, int64_t now_ns)
 /* -- Status ----------------------------------------------------------------- */
 
 struct value
-local_breaker_status(const struct breakers *breakers, struct arena *arena,
-    struct str key)
+local_breaker_status(const struct breakers *breakers, struct arena *arena, struct str key)
 {
-	static const char *const names[] = { "none", "policy",
-		"thresholds", "trip_failures" };
+	static const char *const names[] = { "none", "policy", "thresholds", "trip_failures" };
 	static const struct local_breaker none = { 0 };
 	const struct local_breaker *local = map_get(&breakers->local_breakers, key);
 	struct local_breaker_state now = local_breaker_get(breakers, key);
@@ -261,13 +253,13 @@ local_breaker_status(const struct breakers *breakers, struct arena *arena,
 
 	if (local == NULL)
 		local = &none;
-	if (now.state == ROW_CLOSED && !local_breaker_decides(breakers,
-	    state_cache_circuit(breakers->cache, key), clock_wall_ns()))
+	if (now.state == ROW_CLOSED &&
+	    !local_breaker_decides(breakers, state_cache_circuit(breakers->cache, key),
+		clock_wall_ns()))
 		return VALUE_UNDEF;
 	tripped = local->trip.breaker.state != ROW_CLOSED && !local->trip.by_rate;
 	why = tripped ? local->reason : local->origin_reason;
-	return OBJECT(arena,
-	    { "state", row_enum_value(ROW_ENUM_state, (int)now.state) },
+	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state, (int)now.state) },
 	    { "decided_by", value_string_c(names[tripped ? ORIGIN_TRIP : local->origin]) },
 	    { "reason", value_string_c(why == NULL ? "" : arena_strdup(arena, why)) },
 	    { "opens", wire_u64(arena, local->opens) },
@@ -283,8 +275,7 @@ local_breaker_report(struct breakers *breakers, struct arena *arena)
 	uint32_t n = 0;
 	size_t i = 0;
 
-	while (n < LOCAL_REPORTED_MAX &&
-	    (e = map_next(&breakers->local_breakers, &i)) != NULL) {
+	while (n < LOCAL_REPORTED_MAX && (e = map_next(&breakers->local_breakers, &i)) != NULL) {
 		const struct local_breaker *local = e->data;
 
 		/* A confirmed outage would list every agent. */
@@ -299,8 +290,8 @@ local_breaker_report(struct breakers *breakers, struct arena *arena)
 }
 
 void
-local_breaker_add_probes(struct breakers *breakers, struct str key,
-    uint64_t generation, uint64_t ok, uint64_t failed)
+local_breaker_add_probes(struct breakers *breakers, struct str key, uint64_t generation,
+    uint64_t ok, uint64_t failed)
 {
 	struct local_breaker *local = map_get(&breakers->local_breakers, key);
 

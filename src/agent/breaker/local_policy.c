@@ -53,12 +53,10 @@ local_policy_begin(struct breakers *breakers, int64_t now_ns)
 	batch = mem_zalloc(sizeof(*batch));
 	batch->breakers = breakers;
 	batch->arena = arena_new();
-	batch->policy =
-	    compiled_bundle_ref(bundle_cache_current(breakers->bundles));
+	batch->policy = compiled_bundle_ref(bundle_cache_current(breakers->bundles));
 	if (batch->policy != NULL)
 		active.policy = batch->policy->policy;
-	batch->tick = pipeline_tick_init(breakers->local_windows, now_ns,
-	    NS_PER_S, &active);
+	batch->tick = pipeline_tick_init(breakers->local_windows, now_ns, NS_PER_S, &active);
 	batch->tick.cancel = &batch->cancel;
 	batch->tick.fuel = EVAL_FUEL;
 	worker->batch = batch;
@@ -80,11 +78,10 @@ local_policy_prepare(struct breakers *breakers, struct str key, struct value spe
 bool
 local_policy_is_available(const struct breakers *breakers, const char **ret_reason)
 {
-	const struct pipeline_policy *policy =
-	    breakers->local_policy->batch->tick.active.policy;
+	const struct pipeline_policy *policy = breakers->local_policy->batch->tick.active.policy;
 
 	*ret_reason = policy == NULL ? "no bundle is loaded" :
-	    "the bundle has no rule for circuits";
+				       "the bundle has no rule for circuits";
 	return policy != NULL && pipeline_policy_has_circuits(policy);
 }
 
@@ -108,8 +105,7 @@ batch_run(void *data)
 	struct batch *batch = data;
 
 	for (size_t i = 0; i < batch->queries.n; i++)
-		pipeline_local_evaluate(&batch->tick,
-		    &batch->queries.items[i].query, batch->arena);
+		pipeline_local_evaluate(&batch->tick, &batch->queries.items[i].query, batch->arena);
 }
 
 /* -- Verdicts --------------------------------------------------------------- */
@@ -135,8 +131,8 @@ batch_done(void *data)
 
 		metric_add(breakers->runtime->metrics, METRIC_LOCAL_VERDICTS,
 		    verdict_label(&queued->query), NULL, 1);
-		breakers->local_policy->on_verdict(breakers, queued->query.key,
-		    queued->id, &queued->query, batch->tick.tick_ns);
+		breakers->local_policy->on_verdict(breakers, queued->query.key, queued->id,
+		    &queued->query, batch->tick.tick_ns);
 	}
 	batch_free(batch);
 }
@@ -164,8 +160,7 @@ local_policy_init(struct breakers *breakers, local_verdict_fn *on_verdict)
 {
 	breakers->local_policy = mem_zalloc(sizeof(*breakers->local_policy));
 	breakers->local_policy->on_verdict = on_verdict;
-	breakers->local_policy->pool = net_pool_new(breakers->runtime->loop, 1,
-	    QUEUE_MAX);
+	breakers->local_policy->pool = net_pool_new(breakers->runtime->loop, 1, QUEUE_MAX);
 }
 
 void

@@ -47,8 +47,8 @@ on_transition(struct breakers *breakers, struct local_breaker *local, enum row_s
 		local->opens++;
 		IGNORE_RESULT(snprintf(local->reason, sizeof(local->reason), "%s", reason));
 		metric_add(breakers->runtime->metrics, METRIC_LOCAL_OPENS, local->key, NULL, 1);
-		log_warn("local breaker opened: circuit=%s reason=closed -> open: %s",
-		    local->key, reason);
+		log_warn("local breaker opened: circuit=%s reason=closed -> open: %s", local->key,
+		    reason);
 	} else if (to == ROW_CLOSED && !local->enabled) {
 		log_info("local breaker superseded: circuit=%s reason=%s", local->key, reason);
 	} else if (to == ROW_CLOSED) {
@@ -56,8 +56,7 @@ on_transition(struct breakers *breakers, struct local_breaker *local, enum row_s
 		    row_enum_name(ROW_ENUM_state, (int)from), reason);
 	} else {
 		log_debug("local breaker is probing: circuit=%s state=%s failed_probes=%u",
-		    local->key, row_enum_name(ROW_ENUM_state, (int)to),
-		    local->trip.failed_probes);
+		    local->key, row_enum_name(ROW_ENUM_state, (int)to), local->trip.failed_probes);
 	}
 	breakers->trips_changed = true;
 	net_timer_start(breakers->trip_timer, 0, 0);
@@ -71,7 +70,7 @@ is_enabled(const struct breakers *breakers, const struct local_breaker *local,
 		return local_breaker_decides(breakers, row, now_ns);
 	if (mode_effective(breakers, row, now_ns) != BREAKER_AUTO ||
 	    (connectivity_is_disconnected(breakers->connectivity) &&
-	    strcmp(breakers->runtime->config->on_disconnect, "closed") == 0))
+		strcmp(breakers->runtime->config->on_disconnect, "closed") == 0))
 		return false;
 	if (row->state != ROW_CLOSED && !mode_is_expired(breakers, row, now_ns))
 		return get_schedule(breakers, row).since_ns != 0;
@@ -79,8 +78,8 @@ is_enabled(const struct breakers *breakers, const struct local_breaker *local,
 }
 
 void
-local_advance(struct breakers *breakers, struct local_breaker *local,
-    const struct row_circuit *row, int64_t now_ns)
+local_advance(struct breakers *breakers, struct local_breaker *local, const struct row_circuit *row,
+    int64_t now_ns)
 {
 	struct trip_schedule schedule = { 0 };
 	enum row_state from = local->trip.breaker.state;
@@ -95,9 +94,9 @@ local_advance(struct breakers *breakers, struct local_breaker *local,
 		trip_close(&local->trip, now_ns);
 	trip_advance(&local->trip, &local->settings, &schedule, now_ns);
 	on_transition(breakers, local, from,
-	    from == ROW_CLOSED ? "the controllers confirmed an outage" :
-	    by_rate && local->enabled ? "the probes succeeded" :
-	    "the state from the controllers applies");
+	    from == ROW_CLOSED		  ? "the controllers confirmed an outage" :
+		by_rate && local->enabled ? "the probes succeeded" :
+					    "the state from the controllers applies");
 }
 
 /* Discards the input that last opened the breaker. */
@@ -111,8 +110,8 @@ reset_input(struct local_breaker *local)
 }
 
 void
-local_open_by_rate(struct breakers *breakers, struct local_breaker *local,
-    struct value input, const char *reason, int64_t now_ns)
+local_open_by_rate(struct breakers *breakers, struct local_breaker *local, struct value input,
+    const char *reason, int64_t now_ns)
 {
 	reset_input(local);
 	local->frozen = value_copy(local->arena, input);
@@ -126,8 +125,8 @@ read_settings(const struct breakers *breakers, struct local_breaker *local,
 {
 	const struct compiled_bundle *bundle = bundle_cache_current(breakers->bundles);
 
-	pipeline_breaker_settings(bundle == NULL ? NULL : bundle->policy,
-	    str_from_c(local->key), row->spec.raw, &local->settings);
+	pipeline_breaker_settings(bundle == NULL ? NULL : bundle->policy, str_from_c(local->key),
+	    row->spec.raw, &local->settings);
 }
 
 struct local_breaker *
@@ -154,8 +153,8 @@ local_ensure(struct breakers *breakers, struct str key, int64_t now_ns)
 int64_t
 local_slow_ms(struct breakers *breakers, struct str key)
 {
-	return local_ensure(breakers, scoped_name_without_instance(key),
-	    clock_wall_ns())->settings.slow_ms;
+	return local_ensure(breakers, scoped_name_without_instance(key), clock_wall_ns())
+	    ->settings.slow_ms;
 }
 
 /* Evaluates the policy over the run of failures. A bundle that is not loaded yet might
@@ -172,14 +171,14 @@ policy_agrees(struct breakers *breakers, struct local_breaker *local, int64_t no
 
 	if ((bundle == NULL && bundle_cache_is_expected(breakers->bundles)) ||
 	    (now_ns >= local->refused_ns &&
-	    now_ns - local->refused_ns < TRIP_POLICY_PAUSE_MS * NS_PER_MS))
+		now_ns - local->refused_ns < TRIP_POLICY_PAUSE_MS * NS_PER_MS))
 		return false;
 	reset_input(local);
 	query.spec = row->spec.raw;
 	if (zone != NULL && row->spec.scope == ROW_ZONE)
 		query.zone = str_from_c(zone);
 	if (!pipeline_local_allows_trip(bundle == NULL ? NULL : bundle->policy, &query,
-	    &local->settings, now_ns, local->arena)) {
+		&local->settings, now_ns, local->arena)) {
 		local->refused_ns = now_ns;
 		return false;
 	}
@@ -189,8 +188,8 @@ policy_agrees(struct breakers *breakers, struct local_breaker *local, int64_t no
 
 /* Applies and clears `counts`. */
 static void
-local_commit(struct breakers *breakers, struct local_breaker *local,
-    struct call_counts *counts, int64_t now_ns)
+local_commit(struct breakers *breakers, struct local_breaker *local, struct call_counts *counts,
+    int64_t now_ns)
 {
 	uint64_t failed = MIN(counts->failed, counts->ended), ok = counts->ended - failed;
 	unsigned failed_probes = local->trip.failed_probes;
@@ -205,15 +204,16 @@ local_commit(struct breakers *breakers, struct local_breaker *local,
 		    (unsigned long long)local->trip.run,
 		    (unsigned long long)trip_threshold(&local->trip, &local->settings)));
 	} else if (from != ROW_CLOSED && ok != 0) {
-		IGNORE_RESULT(snprintf(reason, sizeof(reason), "successful calls %llu >= 1 "
-		    "(after %u failed probes)", (unsigned long long)ok, failed_probes));
+		IGNORE_RESULT(snprintf(reason, sizeof(reason),
+		    "successful calls %llu >= 1 (after %u failed probes)", (unsigned long long)ok,
+		    failed_probes));
 	}
 	on_transition(breakers, local, from, reason);
 }
 
 void
-local_trip_add_outcome(struct breakers *breakers, struct str key,
-    const struct outcome *outcome, int64_t now_ns)
+local_trip_add_outcome(struct breakers *breakers, struct str key, const struct outcome *outcome,
+    int64_t now_ns)
 {
 	struct local_breaker *local;
 
@@ -225,15 +225,16 @@ local_trip_add_outcome(struct breakers *breakers, struct str key,
 		return;
 	/* A dependency that asks for less load is not dead, and needs a limit instead. A probe
 	 * has used up the only permit, however, so it must fail for another one to follow. */
-	if (local->trip.breaker.state != ROW_HALF_OPEN && (outcome->overload ||
-	    (local->settings.strategy == ROW_ADAPTIVE &&
-	    concurrency_explains(breakers, key, outcome))))
+	if (local->trip.breaker.state != ROW_HALF_OPEN &&
+	    (outcome->overload ||
+		(local->settings.strategy == ROW_ADAPTIVE &&
+		    concurrency_explains(breakers, key, outcome))))
 		return;
 	/* A call that began before the probe or the recovery is no evidence against it. */
 	if (outcome->error && local->trip.breaker.since_ns != 0 &&
 	    outcome->generation < LOCAL_GENERATION &&
 	    (outcome->duration_ms - TIMING_SLACK_MS) * NS_PER_MS >
-	    (double)(now_ns - local->trip.breaker.since_ns))
+		(double)(now_ns - local->trip.breaker.since_ns))
 		return;
 	if (local->batch.ended == 0)
 		vec_push(&breakers->uncommitted_trips, local);
@@ -253,8 +254,8 @@ local_trip_commit(struct breakers *breakers, int64_t now_ns)
 }
 
 void
-local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t ended,
-    uint64_t failed, int64_t now_ns)
+local_trip_add_counts(struct breakers *breakers, struct str key, uint64_t ended, uint64_t failed,
+    int64_t now_ns)
 {
 	struct local_breaker *local = local_ensure(breakers, key, now_ns);
 
@@ -359,17 +360,21 @@ local_breaker_get(const struct breakers *breakers, struct str key)
 		return (struct local_breaker_state){ .state = ROW_CLOSED };
 	probe_ns = local->settings.probe_ms * NS_PER_MS;
 	until_ns = b->state == ROW_OPEN ? trip_next_probe_ns(&local->trip) :
-	    local->trip.by_rate ? clock_wall_ns() + probe_ns : b->open_until_ns;
+	    local->trip.by_rate		? clock_wall_ns() + probe_ns :
+					  b->open_until_ns;
 	/* Another agent's probe may end the outage before this agent's turn. */
 	if (local->trip.schedule.since_ns != 0)
-		until_ns = MIN(until_ns,
-		    clock_wall_ns() + local->settings.open_ms * NS_PER_MS);
-	return (struct local_breaker_state){ .state = b->state, .until_ns = until_ns,
-		.generation = b->generation, .probe_ns = probe_ns,
+		until_ns = MIN(until_ns, clock_wall_ns() + local->settings.open_ms * NS_PER_MS);
+	return (struct local_breaker_state){ .state = b->state,
+		.until_ns = until_ns,
+		.generation = b->generation,
+		.probe_ns = probe_ns,
 		.permits = trip_permits(&local->trip, &local->settings),
 		.by_policy = local->trip.by_rate && local->origin == ORIGIN_POLICY,
-		.since_ns = b->since_ns, .opens = local->opens,
-		.frozen = value_defined(local->frozen) ? local->frozen :
+		.since_ns = b->since_ns,
+		.opens = local->opens,
+		.frozen = value_defined(local->frozen) ?
+		    local->frozen :
 		    state_cache_circuit(breakers->cache, key)->frozen };
 }
 

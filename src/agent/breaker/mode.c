@@ -14,8 +14,7 @@ mode_is_observe(const struct row_circuit *row)
 int64_t
 mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row)
 {
-	int64_t grace_ns =
-	    (int64_t)breakers->runtime->config->disconnect_grace_ms * NS_PER_MS;
+	int64_t grace_ns = (int64_t)breakers->runtime->config->disconnect_grace_ms * NS_PER_MS;
 	int64_t until = row->override.until;
 
 	if (row->mode == ROW_FORCED_OPEN)
@@ -26,8 +25,7 @@ mode_expiry_ns(const struct breakers *breakers, const struct row_circuit *row)
 }
 
 bool
-mode_is_expired(const struct breakers *breakers, const struct row_circuit *row,
-    int64_t now_ns)
+mode_is_expired(const struct breakers *breakers, const struct row_circuit *row, int64_t now_ns)
 {
 	return connectivity_is_disconnected(breakers->connectivity) &&
 	    now_ns > mode_expiry_ns(breakers, row);
@@ -35,24 +33,18 @@ mode_is_expired(const struct breakers *breakers, const struct row_circuit *row,
 
 /* Returns true if a timed override has run out and no controller can remove it. */
 static bool
-override_is_expired(const struct breakers *breakers, const struct row_circuit *row,
-    int64_t now_ns)
+override_is_expired(const struct breakers *breakers, const struct row_circuit *row, int64_t now_ns)
 {
 	int64_t until = row->override.until;
 
-	return until != INT64_MAX &&
-	    connectivity_is_disconnected(breakers->connectivity) &&
-	    now_ns > until +
-		(int64_t)breakers->runtime->config->disconnect_grace_ms *
-		    NS_PER_MS;
+	return until != INT64_MAX && connectivity_is_disconnected(breakers->connectivity) &&
+	    now_ns > until + (int64_t)breakers->runtime->config->disconnect_grace_ms * NS_PER_MS;
 }
 
 enum breaker_mode
-mode_effective(const struct breakers *breakers, const struct row_circuit *row,
-    int64_t now_ns)
+mode_effective(const struct breakers *breakers, const struct row_circuit *row, int64_t now_ns)
 {
 	if (row->mode != ROW_AUTO && !override_is_expired(breakers, row, now_ns))
-		return row->mode == ROW_FORCED_OPEN ? BREAKER_FORCED_OPEN :
-		    BREAKER_FORCED_CLOSED;
+		return row->mode == ROW_FORCED_OPEN ? BREAKER_FORCED_OPEN : BREAKER_FORCED_CLOSED;
 	return mode_is_observe(row) ? BREAKER_OBSERVE : BREAKER_AUTO;
 }

@@ -52,8 +52,8 @@ rejected_demand_add(struct breakers *breakers, struct str key, uint64_t n)
 	if (calls == NULL) {
 		calls = mem_zalloc(sizeof(*calls) + service.len + 1);
 		memcpy(calls->service_key, service.p, service.len);
-		IGNORE_RESULT(map_put(&breakers->rejected_calls,
-		    str_from_c(calls->service_key), calls));
+		IGNORE_RESULT(map_put(&breakers->rejected_calls, str_from_c(calls->service_key),
+		    calls));
 	}
 	calls->n += n;
 }
@@ -69,15 +69,13 @@ rejected_demand_flush(struct breakers *breakers, int64_t now_s)
 	while (breakers->rejected_calls.n != 0 &&
 	    state_cache_next_target(breakers->cache, &i, &key, &target)) {
 		struct str service = service_key(buffer, key, target->spec.service);
-		struct rejected_calls *calls = map_get(&breakers->rejected_calls,
-		    service);
+		struct rejected_calls *calls = map_get(&breakers->rejected_calls, service);
 		bool is_shared = target->spec.service.len != 0;
 
 		if (calls == NULL || (is_shared && calls->in_service_series))
 			continue;
 		calls->in_service_series |= is_shared;
-		buckets_add_rejected(breakers->buckets, is_shared ? service : key,
-		    calls->n, now_s);
+		buckets_add_rejected(breakers->buckets, is_shared ? service : key, calls->n, now_s);
 	}
 	rejected_demand_clear(breakers);
 }

@@ -57,16 +57,16 @@ static uint32_t
 observe_permits(struct ring *ring, const struct circuit_slot_info *location)
 {
 	struct ring_usage *usage = &ring->uses[location->slot];
-	unsigned given, taken = circuit_ring_taken(ring->ring, location->slot,
-	    location->stamp, &given);
+	unsigned given,
+	    taken = circuit_ring_taken(ring->ring, location->slot, location->stamp, &given);
 
 	if (usage->stamp != location->stamp) {
 		usage->stamp = location->stamp;
 		usage->acquired = 0;
 	}
 	if (taken > usage->acquired) {
-		admission_start_reserved(ring->breakers, location->name,
-		    location->generation, taken - usage->acquired, ring->now_ns);
+		admission_start_reserved(ring->breakers, location->name, location->generation,
+		    taken - usage->acquired, ring->now_ns);
 		usage->acquired = taken;
 	}
 	return given > taken ? given - taken : 0;
@@ -75,8 +75,8 @@ observe_permits(struct ring *ring, const struct circuit_slot_info *location)
 /* Reclaims one reserved permit from any ring but `except`. Returns false if
  * there is none. */
 static bool
-reclaim_from_rings(struct shm_publisher *shm,
-    const struct circuit_slot_info *location, const struct ring *except)
+reclaim_from_rings(struct shm_publisher *shm, const struct circuit_slot_info *location,
+    const struct ring *except)
 {
 	size_t i;
 
@@ -84,8 +84,7 @@ reclaim_from_rings(struct shm_publisher *shm,
 		struct ring *ring = shm->rings[i];
 
 		if (ring != except && ring->ring != NULL &&
-		    circuit_ring_revoke(ring->ring, location->slot,
-			location->stamp))
+		    circuit_ring_revoke(ring->ring, location->slot, location->stamp))
 			return true;
 	}
 	return false;
@@ -121,8 +120,7 @@ ring_offer(struct ring *ring, const struct circuit_slot_info *location)
 /* Distributes all available permits round-robin over the active rings, once per
  * stamp. */
 static void
-offer_all(struct breakers *breakers, const struct circuit_slot_info *location,
-    int64_t now_ns)
+offer_all(struct breakers *breakers, const struct circuit_slot_info *location, int64_t now_ns)
 {
 	struct shm_publisher *shm = breakers->shm;
 	bool any = true;
@@ -135,16 +133,13 @@ offer_all(struct breakers *breakers, const struct circuit_slot_info *location,
 		any = false;
 		for (i = 0; i < shm->n_rings; i++) {
 			struct ring *ring = shm->rings[i];
-			const struct ring_usage *usage =
-			    &ring->uses[location->slot];
+			const struct ring_usage *usage = &ring->uses[location->slot];
 
 			if (ring->ring == NULL || usage->last_s == 0 ||
 			    usage->last_s + RING_IDLE_S < now_ns / NS_PER_S ||
-			    admission_reserve(breakers, location->name, 1,
-				now_ns) == 0)
+			    admission_reserve(breakers, location->name, 1, now_ns) == 0)
 				continue;
-			circuit_ring_grant(ring->ring, location->slot,
-			    location->stamp, 1);
+			circuit_ring_grant(ring->ring, location->slot, location->stamp, 1);
 			any = true;
 		}
 	}
@@ -174,8 +169,8 @@ static const unsigned mode_numbers[] = {
 };
 
 static bool
-publish_circuit(struct breakers *breakers, struct str key,
-    const struct row_circuit *row, int64_t now_ns)
+publish_circuit(struct breakers *breakers, struct str key, const struct row_circuit *row,
+    int64_t now_ns)
 {
 	struct admission_result result = admission_peek(breakers, key, row, now_ns);
 	struct circuit_entry entry = {
@@ -185,15 +180,11 @@ publish_circuit(struct breakers *breakers, struct str key,
 		.qualified = state_cache_needs_namespace(breakers->cache, key),
 		.generation = result.generation,
 		.limit = result.limit,
-		.permits = result.limited ?
-		    admission_permits(breakers, key, row) :
-		    0,
-		.share = result.limited ? admission_share(breakers, key, row) :
-					  0,
-		.until_ns =
-		    to_mono(MAX(mode_expiry_ns(breakers, row),
-				local_breaker_get(breakers, key).until_ns),
-			now_ns),
+		.permits = result.limited ? admission_permits(breakers, key, row) : 0,
+		.share = result.limited ? admission_share(breakers, key, row) : 0,
+		.until_ns = to_mono(MAX(mode_expiry_ns(breakers, row),
+					local_breaker_get(breakers, key).until_ns),
+		    now_ns),
 		.retry_ns = result.retry_after_ms == 0 ?
 		    0 :
 		    to_mono(now_ns + result.retry_after_ms * NS_PER_MS, now_ns),
@@ -220,11 +211,10 @@ repair_rings(struct shm_publisher *shm, const char *dir)
 	size_t i;
 
 	for (i = 0; i < shm->n_rings; i++)
-		if (shm->rings[i]->ring == NULL && circuit_ring_open(dir,
-		    shm->rings[i]->uid, circuit_table_lanes(shm->table),
-		    &shm->rings[i]->ring, &diag) != OK)
-			log_error("cannot recreate a shared-memory ring: "
-			    "uid=%u error=%s",
+		if (shm->rings[i]->ring == NULL &&
+		    circuit_ring_open(dir, shm->rings[i]->uid, circuit_table_lanes(shm->table),
+			&shm->rings[i]->ring, &diag) != OK)
+			log_error("cannot recreate a shared-memory ring: uid=%u error=%s",
 			    shm->rings[i]->uid, diag.text);
 }
 
@@ -237,12 +227,10 @@ repair_table(struct shm_publisher *shm)
 	bool repaired = circuit_table_repair(shm->table, &diag);
 
 	if (repaired) {
-		log_warn("recreated the shared-memory circuit table, which was "
-		    "damaged or removed");
+		log_warn("recreated the shared-memory circuit table, which was damaged or removed");
 		memset(shm->offered, 0, sizeof(shm->offered));
 	} else if (diag.code != OK && !shm->damage_logged) {
-		log_error("cannot recreate the shared-memory circuit table: "
-		    "error=%s", diag.text);
+		log_error("cannot recreate the shared-memory circuit table: error=%s", diag.text);
 	}
 	shm->damage_logged = !repaired && diag.code != OK;
 }
@@ -270,8 +258,8 @@ shm_publisher_refresh(struct breakers *breakers)
 	circuit_table_end(shm->table);
 	if (full)
 		input_status_add_refusal(agent_state_inputs(breakers->state), STR(""),
-		    "the circuit table in shm-dir is full or a key exceeds 255 bytes, so "
-		    "libregent allows all calls of some circuits");
+		    "the circuit table in shm-dir is full or a key exceeds 255 bytes, so libregent "
+		    "allows all calls of some circuits");
 }
 
 /* -- Outcome rings ---------------------------------------------------------- */
@@ -287,8 +275,8 @@ find_generation(const struct ring *ring, const struct circuit_record *record,
 	if (!circuit_table_at(table, record->slot, location))
 		return false;
 	*ret_stale = location->stamp != record->stamp;
-	return !*ret_stale || circuit_table_generation_at(table, record->slot,
-	    record->stamp, &location->generation);
+	return !*ret_stale ||
+	    circuit_table_generation_at(table, record->slot, record->stamp, &location->generation);
 }
 
 /* Settles a probe's permit, or releases it if the call was not made. */
@@ -304,9 +292,8 @@ end_probe(struct ring *ring, const struct circuit_record *record,
 		IGNORE_RESULT(admission_release(ring->breakers, location->name,
 		    location->generation, record->count, ring->now_ns));
 	else
-		IGNORE_RESULT(admission_settle(ring->breakers, location->name,
-		    location->generation, record->count, record->failed,
-		    ring->now_ns, &stale));
+		IGNORE_RESULT(admission_settle(ring->breakers, location->name, location->generation,
+		    record->count, record->failed, ring->now_ns, &stale));
 }
 
 /* Accounts for calls that have ended. */
@@ -316,22 +303,20 @@ on_end(struct ring *ring, const struct circuit_record *record,
 {
 	struct breakers *breakers = ring->breakers;
 	int64_t mono_ns = clock_mono_ns();
-	bool stale,
-	    has_result = !record->rejected && !record->health && !record->neutral;
+	bool stale, has_result = !record->rejected && !record->health && !record->neutral;
 
-	outcome->hung = inflight_end(breakers, location->name, location->generation,
-	    record->tick, record->count, has_result && !record->failed, mono_ns);
-	outcome->slow |= has_result && outcome->duration_ms * NS_PER_MS >=
-	    (double)inflight_slow_ns(breakers, location->name);
+	outcome->hung = inflight_end(breakers, location->name, location->generation, record->tick,
+	    record->count, has_result && !record->failed, mono_ns);
+	outcome->slow |= has_result &&
+	    outcome->duration_ms * NS_PER_MS >= (double)inflight_slow_ns(breakers, location->name);
 	local_trip_add_outcome(breakers, location->name, outcome, ring->now_ns);
 	if (outcome->stale)
 		return;
 	if (record->probe)
 		end_probe(ring, record, location);
 	else if (has_result)
-		IGNORE_RESULT(admission_settle(breakers, location->name,
-		    location->generation, record->count, record->failed,
-		    ring->now_ns, &stale));
+		IGNORE_RESULT(admission_settle(breakers, location->name, location->generation,
+		    record->count, record->failed, ring->now_ns, &stale));
 }
 
 static void
@@ -341,12 +326,16 @@ on_record(void *owner, const struct circuit_record *record)
 	struct breakers *breakers = ring->breakers;
 	struct circuit_slot_info location;
 	struct outcome outcome = { .error = record->failed,
-		.slow = record->slow, .rejected = record->rejected ||
-		    record->denied,
-		.health = record->health, .neutral = record->neutral,
-		.retry = record->retry, .overload = record->overload,
-		.count = record->count, .admission_counted = !record->denied,
-		.duration_ms = record->latency < 0 ? -1 :
+		.slow = record->slow,
+		.rejected = record->rejected || record->denied,
+		.health = record->health,
+		.neutral = record->neutral,
+		.retry = record->retry,
+		.overload = record->overload,
+		.count = record->count,
+		.admission_counted = !record->denied,
+		.duration_ms = record->latency < 0 ?
+		    -1 :
 		    hist_middle((unsigned)record->latency) / 1000 };
 
 	if (!find_generation(ring, record, &location, &outcome.stale)) {
@@ -356,10 +345,10 @@ on_record(void *owner, const struct circuit_record *record)
 	outcome.generation = location.generation;
 	ring->uses[location.slot].last_s = ring->now_ns / NS_PER_S;
 	if (record->began) {
-		inflight_begin(breakers, location.name, INFLIGHT_SHM,
-		    location.generation, record->tick, record->count);
-		buckets_add_admitted(breakers->buckets, location.name,
-		    location.generation, record->count, ring->now_ns / NS_PER_S);
+		inflight_begin(breakers, location.name, INFLIGHT_SHM, location.generation,
+		    record->tick, record->count);
+		buckets_add_admitted(breakers->buckets, location.name, location.generation,
+		    record->count, ring->now_ns / NS_PER_S);
 		return;
 	}
 	concurrency_add_outcome(breakers, location.name, &outcome);
@@ -370,7 +359,7 @@ on_record(void *owner, const struct circuit_record *record)
 	else if (!outcome.stale)
 		ring_offer(ring, &location);
 	if (!buckets_add_outcome(breakers->buckets, location.name, &outcome,
-	    ring->now_ns / NS_PER_S))
+		ring->now_ns / NS_PER_S))
 		ring->dropped += record->count;
 	else if (outcome.stale)
 		ring->stale += record->count;
@@ -387,8 +376,7 @@ observe_all_permits(struct ring *ring)
 	size_t i = 0;
 
 	while ((e = map_next(&ring->breakers->permit_pools, &i)) != NULL)
-		if (circuit_table_find(ring->breakers->shm->table, e->key,
-		    &location))
+		if (circuit_table_find(ring->breakers->shm->table, e->key, &location))
 			IGNORE_RESULT(observe_permits(ring, &location));
 }
 
@@ -405,16 +393,12 @@ ring_drain(struct ring *ring, int64_t now_ns)
 	ring->accepted = ring->stale = ring->dropped = 0;
 	observe_all_permits(ring);
 	intact = circuit_ring_drain(ring->ring, on_record, ring, &lost);
-	metric_add(metrics, METRIC_OUTCOMES, "accepted", NULL,
-	    (double)ring->accepted);
-	metric_add(metrics, METRIC_OUTCOMES, "stale", NULL,
-	    (double)ring->stale);
-	metric_add(metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
-	    (double)(ring->dropped + lost));
+	metric_add(metrics, METRIC_OUTCOMES, "accepted", NULL, (double)ring->accepted);
+	metric_add(metrics, METRIC_OUTCOMES, "stale", NULL, (double)ring->stale);
+	metric_add(metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL, (double)(ring->dropped + lost));
 	if (intact)
 		return;
-	log_warn("replacing a damaged or removed shared-memory ring: uid=%u",
-	    ring->uid);
+	log_warn("replacing a damaged or removed shared-memory ring: uid=%u", ring->uid);
 	observe_all_permits(ring); /* Its reserved permits may all be in use. */
 	circuit_ring_close(ring->ring);
 	ring->ring = NULL;
@@ -453,15 +437,13 @@ find_user(const char *text, unsigned *ret_uid, struct diag *diag)
 
 	errno = 0;
 	number = strtoul(text, &end, 10);
-	if (text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 &&
-	    number < UINT32_MAX) {
+	if (text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 && number < UINT32_MAX) {
 		*ret_uid = (unsigned)number;
 		return OK;
 	}
 	user = getpwnam(text);
 	if (user == NULL)
-		return err_set(diag, ERR_NOTFOUND,
-		    "circuit-users: unknown user %s", text);
+		return err_set(diag, ERR_NOTFOUND, "circuit-users: unknown user %s", text);
 	*ret_uid = user->pw_uid;
 	return OK;
 }
@@ -478,8 +460,7 @@ add_ring(struct breakers *breakers, unsigned uid, struct diag *diag)
 		if (shm->rings[i]->uid == uid)
 			return OK;
 	if (shm->n_rings == RINGS_MAX)
-		return err_set(diag, ERR_LIMIT,
-		    "circuit-users: at most %d users are allowed",
+		return err_set(diag, ERR_LIMIT, "circuit-users: at most %d users are allowed",
 		    RINGS_MAX - 1);
 	ring = mem_zalloc(sizeof(*ring));
 	ring->breakers = breakers;
@@ -507,24 +488,22 @@ socket_path(const char *socket, char path[SOCKET_PATH_MAX], struct diag *diag)
 	else
 		n = snprintf(path, SOCKET_PATH_MAX, "%s/%s", cwd, socket);
 	if (n < 0 || n >= SOCKET_PATH_MAX)
-		return err_set(diag, ERR_LIMIT, "socket: path is too long: %s",
-		    socket);
+		return err_set(diag, ERR_LIMIT, "socket: path is too long: %s", socket);
 	return OK;
 }
 
 static enum err
 open_all(struct breakers *breakers, struct diag *diag)
 {
-	const struct config_list *users =
-	    &breakers->runtime->config->circuit_users;
+	const struct config_list *users = &breakers->runtime->config->circuit_users;
 	char socket[SOCKET_PATH_MAX];
 	unsigned uid;
 	size_t i;
 	enum err e = socket_path(breakers->runtime->config->socket, socket, diag);
 
 	if (e == OK)
-		e = circuit_table_open(breakers->runtime->config->shm_dir,
-		    socket, &breakers->shm->table, diag);
+		e = circuit_table_open(breakers->runtime->config->shm_dir, socket,
+		    &breakers->shm->table, diag);
 	if (e == OK)
 		e = add_ring(breakers, geteuid(), diag);
 	for (i = 0; i < users->n && e == OK; i++) {
@@ -567,12 +546,11 @@ shm_publisher_open(struct breakers *breakers, struct diag *diag)
 			*diag = error;
 			return e;
 		}
-		log_warn("shared memory is disabled because shm-dir cannot be "
-		    "set up: error=%s", error.text);
+		log_warn("shared memory is disabled because shm-dir cannot be set up: error=%s",
+		    error.text);
 		return OK;
 	}
-	breakers->shm->timer = net_timer_new(breakers->runtime->loop,
-	    on_drain_timer, breakers);
+	breakers->shm->timer = net_timer_new(breakers->runtime->loop, on_drain_timer, breakers);
 	net_timer_start(breakers->shm->timer, 0, DRAIN_INTERVAL_MS);
 	shm_publisher_refresh(breakers); /* Publish the state that was loaded from disk. */
 	return OK;

@@ -43,8 +43,7 @@ struct agent_config {
 	uint64_t resources_per_namespace;
 	bool insecure, verbose;
 	bool kubernetes;
-	uint64_t observe_ms, hook_ms, controller_timeout_ms,
-	    disconnect_grace_ms, policy_timeout_us;
+	uint64_t observe_ms, hook_ms, controller_timeout_ms, disconnect_grace_ms, policy_timeout_us;
 	struct value plugins; /* Parsed by plugins.h. */
 };
 
@@ -53,13 +52,12 @@ extern const struct config_program agent_program;
 
 /* Validates what the key table cannot express, such as names and enumerated values.
  * Returns ERR_INVAL or ERR_LIMIT with the name of the key. */
-MUST_CHECK enum err agent_config_check(const struct agent_config *config,
-    struct diag *diag);
+MUST_CHECK enum err agent_config_check(const struct agent_config *config, struct diag *diag);
 
 /* Parses an authz-routes entry, "HOST/PREFIX=CIRCUIT", in which HOST may be empty. The
  * results borrow from `text`. Returns ERR_INVAL if it is malformed. */
-MUST_CHECK enum err agent_route_read(const char *text, struct str *ret_host,
-    struct str *ret_prefix, struct str *ret_circuit, struct diag *diag);
+MUST_CHECK enum err agent_route_read(const char *text, struct str *ret_host, struct str *ret_prefix,
+    struct str *ret_circuit, struct diag *diag);
 
 /* Parses an envoy-clusters entry, "CLUSTER=CIRCUIT". The results borrow from `text`.
  * Returns ERR_INVAL if it is malformed. */
@@ -68,8 +66,7 @@ MUST_CHECK enum err agent_cluster_read(const char *text, struct str *ret_cluster
 
 /* Returns the circuit that envoy-clusters assigns to an Envoy cluster, or `cluster`
  * itself if it is not listed. */
-struct str agent_cluster_circuit(const struct agent_config *config,
-    struct str cluster);
+struct str agent_cluster_circuit(const struct agent_config *config, struct str cluster);
 
 /* Returns true if the agent accepts service account tokens. */
 bool agent_reviews_tokens(const struct agent_config *config);

@@ -96,9 +96,10 @@ workers_error(const struct pool_entry *pool)
 	if (pool->backend.p != NULL || value_defined(pool->reload) || pool->health.p != NULL ||
 	    is_set(pool->ready_timeout) || is_set(pool->drain_timeout))
 		return "backend, reload, health, ready_timeout and drain_timeout require a proxy; "
-		    "a worker has stop_timeout to finish its job";
-	if (pool->busy_file.p != NULL && (!str_starts_with(pool->busy_file, STR("/")) ||
-	    str_find(pool->busy_file, STR("{replica}"), 0) < 0))
+		       "a worker has stop_timeout to finish its job";
+	if (pool->busy_file.p != NULL &&
+	    (!str_starts_with(pool->busy_file, STR("/")) ||
+		str_find(pool->busy_file, STR("{replica}"), 0) < 0))
 		return "busy_file must be an absolute path with {replica}";
 	return NULL;
 }
@@ -123,8 +124,8 @@ servers_error(const struct pool_entry *pool)
 		return "backend must be a name, and requires haproxy";
 	if (value_defined(pool->reload) && (!has_nginx || !is_command(pool->reload, STR(""))))
 		return "reload must be a command, and requires nginx";
-	if (pool->health.p != NULL && (!str_starts_with(pool->health, STR("/")) ||
-	    !is_word(pool->health, "/-_.~%?=&:,+")))
+	if (pool->health.p != NULL &&
+	    (!str_starts_with(pool->health, STR("/")) || !is_word(pool->health, "/-_.~%?=&:,+")))
 		return "health must be a path, such as /health";
 	return NULL;
 }
@@ -139,8 +140,8 @@ entry_error(const struct pool_entry *pool)
 		return "target must be the key or the name of a target";
 	if (has_unit == value_defined(pool->command))
 		return "set either unit or command";
-	if (has_unit && (!is_word(pool->unit, "@-_.:") ||
-	    !str_ends_with(pool->unit, STR("@.service"))))
+	if (has_unit &&
+	    (!is_word(pool->unit, "@-_.:") || !str_ends_with(pool->unit, STR("@.service"))))
 		return "unit must be a template, such as checkout@.service";
 	return has_workers(pool) ? workers_error(pool) : servers_error(pool);
 }
@@ -181,15 +182,17 @@ convert_timeouts(struct arena *arena, const struct pool_entry *pool, const char 
 		const char *name;
 		int64_t seconds;
 	} timeouts[] = { { "ready_timeout", READY_TIMEOUT_S }, { "drain_timeout", DRAIN_TIMEOUT_S },
-		{ "stop_timeout", has_workers(pool) || pool->unit.p != NULL ? STOP_TIMEOUT_S :
-		    SERVER_STOP_TIMEOUT_S } };
+		{ "stop_timeout",
+		    has_workers(pool) || pool->unit.p != NULL ? STOP_TIMEOUT_S :
+								SERVER_STOP_TIMEOUT_S } };
 	enum err e = OK;
 
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(timeouts); i++) {
 		const char *name = timeouts[i].name;
 
-		e = duration_read_optional(wire_get(*v, name), arena_printf(arena, "%s: %s", where,
-		    name), NS_PER_S, 1, TIMEOUT_MAX_S, &timeouts[i].seconds, diag);
+		e = duration_read_optional(wire_get(*v, name),
+		    arena_printf(arena, "%s: %s", where, name), NS_PER_S, 1, TIMEOUT_MAX_S,
+		    &timeouts[i].seconds, diag);
 		*v = value_object_with(arena, *v, value_string_c(name),
 		    value_int(timeouts[i].seconds));
 	}
@@ -223,10 +226,11 @@ parse_entry(struct arena *arena, const struct agent_config *config, uint32_t ind
 		if (other.port > pool.port)
 			end_port = MIN(end_port, other.port);
 	}
-	v = value_object_with(arena, v, value_string_c("end_port"), wire_u64(arena,
-	    has_workers(&pool) ? POOL_WORKERS_MAX + 1 : end_port));
-	v = value_object_with(arena, v, value_string_c("directory"), value_string_c(
-	    arena_printf(arena, "%s/pools/%s", config->data_dir, directory_name(arena, &pool))));
+	v = value_object_with(arena, v, value_string_c("end_port"),
+	    wire_u64(arena, has_workers(&pool) ? POOL_WORKERS_MAX + 1 : end_port));
+	v = value_object_with(arena, v, value_string_c("directory"),
+	    value_string_c(arena_printf(arena, "%s/pools/%s", config->data_dir,
+		directory_name(arena, &pool))));
 	e = convert_timeouts(arena, &pool, where, &v, diag);
 	if (e != OK)
 		return e;

@@ -31,18 +31,15 @@ enum { UPSTREAM_OVERFLOW = 8, RATE_LIMITED = 12, UNAUTHORIZED = 13 };
 /* The flags for an upstream that was unreachable or did not finish its response. */
 static const uint64_t failures = FLAG(2) /* No healthy upstream. */ |
     FLAG(3) /* Upstream request timeout. */ | FLAG(4) /* Local reset. */ |
-    FLAG(5) /* Upstream remote reset. */ |
-    FLAG(6) /* Upstream connection failure. */ |
-    FLAG(7) /* Upstream connection termination. */ |
-    FLAG(16) /* Retry limit exceeded. */ |
-    FLAG(20) /* Maximum stream duration reached. */ |
-    FLAG(24) /* Upstream protocol error. */ |
+    FLAG(5) /* Upstream remote reset. */ | FLAG(6) /* Upstream connection failure. */ |
+    FLAG(7) /* Upstream connection termination. */ | FLAG(16) /* Retry limit exceeded. */ |
+    FLAG(20) /* Maximum stream duration reached. */ | FLAG(24) /* Upstream protocol error. */ |
     FLAG(27) /* DNS resolution failure. */;
 
 /* The gRPC statuses that are server errors: UNKNOWN, DEADLINE_EXCEEDED,
  * UNIMPLEMENTED, INTERNAL, UNAVAILABLE and DATA_LOSS. */
-static const uint64_t server_statuses = FLAG(2) | FLAG(4) | FLAG(12) |
-    FLAG(13) | FLAG(14) | FLAG(15);
+static const uint64_t server_statuses = FLAG(2) | FLAG(4) | FLAG(12) | FLAG(13) | FLAG(14) |
+    FLAG(15);
 
 /* The fields of an entry that determine its outcome. */
 struct response_info {
@@ -96,8 +93,7 @@ read_filter_metadata(struct str message, struct access_log_entry *ret)
 	double generation = -1, granted = 0;
 
 	while (proto_next(&in, &f)) {
-		if (f.tag != PROTO_BYTES(1) ||
-		    !proto_pair(f.bytes, &name, &bytes))
+		if (f.tag != PROTO_BYTES(1) || !proto_pair(f.bytes, &name, &bytes))
 			continue;
 		value = proto_from(bytes);
 		if (!proto_next(&value, &v))
@@ -109,8 +105,7 @@ read_filter_metadata(struct str message, struct access_log_entry *ret)
 		if (v.tag == PROTO_DOUBLE(2) && str_eq_c(name, "granted_retries"))
 			granted = proto_double(&v);
 	}
-	if (circuit.len != 0 && generation >= 0 &&
-	    generation < (double)INT64_MAX) {
+	if (circuit.len != 0 && generation >= 0 && generation < (double)INT64_MAX) {
 		ret->checked_circuit = circuit;
 		ret->generation = (uint64_t)generation;
 		if (granted > 0 && granted <= OUTCOME_ATTEMPTS_MAX)
@@ -135,8 +130,7 @@ read_metadata(struct str message, struct access_log_entry *ret)
 }
 
 static bool
-read_common(struct str message, struct access_log_entry *ret,
-    struct response_info *info)
+read_common(struct str message, struct access_log_entry *ret, struct response_info *info)
 {
 	struct proto in = proto_from(message);
 	struct str name, value;
@@ -245,14 +239,15 @@ proxy_classify_status(uint64_t status, bool has_retry_after, struct outcome *out
 static struct outcome
 classify(const struct access_log_entry *entry, const struct response_info *info)
 {
-	struct outcome outcome = { .count = 1, .attempts = info->attempts,
-		.duration_ms = upstream_duration_ms(info) };
+	struct outcome outcome = {
+		.count = 1, .attempts = info->attempts, .duration_ms = upstream_duration_ms(info)
+	};
 	uint64_t flags = info->flags;
 
 	/* The overflow flag is also set when a retry is shed after a real failure. */
 	if ((flags & (FLAG(UNAUTHORIZED) | FLAG(RATE_LIMITED))) != 0 ||
 	    ((flags & FLAG(UPSTREAM_OVERFLOW)) != 0 && (flags & failures) == 0 &&
-	    info->first_rx_ms < 0 && info->attempts <= 1))
+		info->first_rx_ms < 0 && info->attempts <= 1))
 		outcome.rejected = true;
 	else if ((flags & failures) != 0)
 		outcome.error = true;
@@ -273,8 +268,9 @@ bool
 access_log_decode_entry(struct str message, struct access_log_entry *ret)
 {
 	struct access_log_entry entry = { .complete = true };
-	struct response_info info = { .first_tx_ms = -1, .first_rx_ms = -1,
-		.last_rx_ms = -1, .total_ms = -1 };
+	struct response_info info = {
+		.first_tx_ms = -1, .first_rx_ms = -1, .last_rx_ms = -1, .total_ms = -1
+	};
 	struct proto in = proto_from(message);
 	struct proto_field f;
 	bool valid = true;
@@ -299,8 +295,7 @@ access_log_decode_entry(struct str message, struct access_log_entry *ret)
 /* Returns the entry's circuit. The order of precedence is the ext_authz check,
  * the custom tag, authz-routes, and the cluster name. */
 static struct str
-entry_circuit(const struct envoy *envoy, struct arena *arena,
-    const struct access_log_entry *entry)
+entry_circuit(const struct envoy *envoy, struct arena *arena, const struct access_log_entry *entry)
 {
 	struct str name = entry->checked_circuit;
 
@@ -308,8 +303,7 @@ entry_circuit(const struct envoy *envoy, struct arena *arena,
 		name = entry->tag;
 	if (name.len == 0)
 		name = ext_authz_match_route(envoy, arena, entry->host, entry->path);
-	return name.len != 0 ? name : agent_cluster_circuit(envoy->runtime->config,
-	    entry->cluster);
+	return name.len != 0 ? name : agent_cluster_circuit(envoy->runtime->config, entry->cluster);
 }
 
 /* Settles the retries of a checked request, or warns about the settings that an
@@ -341,7 +335,8 @@ entry_to_outcome(struct envoy *envoy, struct arena *arena, struct str namespace,
 	    !state_cache_find_circuit(envoy->cache, name, &key)->known)
 		return false;
 	account_settings(envoy, key, entry);
-	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT, .name = name,
+	*ret = (struct reported_outcome){ .object = ROW_CIRCUIT,
+		.name = name,
 		.outcome = entry->outcome,
 		.has_generation = entry->checked_circuit.len != 0,
 		.generation = entry->generation };
@@ -365,11 +360,10 @@ ingest_entries(struct envoy *envoy, struct str namespace, struct str entries, st
 		if (f.tag != PROTO_BYTES(1))
 			continue;
 		if (++n > ACCESS_LOG_ENTRIES_MAX)
-			return err_set(diag, ERR_LIMIT, "more than %d entries "
-			    "in one message", ACCESS_LOG_ENTRIES_MAX);
+			return err_set(diag, ERR_LIMIT, "more than %d entries in one message",
+			    ACCESS_LOG_ENTRIES_MAX);
 		if (!access_log_decode_entry(f.bytes, &entry))
-			return err_set(diag, ERR_SYNTAX, "invalid access log "
-			    "entry");
+			return err_set(diag, ERR_SYNTAX, "invalid access log entry");
 		if (!entry_to_outcome(envoy, arena, namespace, &entry, &outcome))
 			continue;
 		avec_push(arena, &outcomes, outcome);
@@ -387,14 +381,13 @@ ingest_entries(struct envoy *envoy, struct str namespace, struct str entries, st
 	e = push_api_add_outcomes(envoy->ingest, arena, namespace, outcomes.items, outcomes.n,
 	    clock_wall_ns(), diag);
 	if (e == ERR_BUSY) /* Envoy does not resend log entries. */
-		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES_DROPPED,
-		    NULL, NULL, (double)outcomes.n);
+		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
+		    (double)outcomes.n);
 	return e;
 }
 
 void
-access_log_handle_message(struct envoy *envoy, struct grpc_call *call,
-    struct str message)
+access_log_handle_message(struct envoy *envoy, struct grpc_call *call, struct str message)
 {
 	struct proto in = proto_from(message);
 	struct arena *arena = arena_new();
@@ -406,13 +399,12 @@ access_log_handle_message(struct envoy *envoy, struct grpc_call *call,
 	while (proto_next(&in, &f))
 		if (f.tag == PROTO_BYTES(2))
 			entries = f.bytes;
-	e = in.malformed ? err_set(&diag, ERR_SYNTAX,
-	    "invalid StreamAccessLogsMessage") :
-	    ingest_entries(envoy, call->namespace, entries, arena, &diag);
+	e = in.malformed ? err_set(&diag, ERR_SYNTAX, "invalid StreamAccessLogsMessage") :
+			   ingest_entries(envoy, call->namespace, entries, arena, &diag);
 	if (e == ERR_BUSY)
 		grpc_throttle(call);
 	else if (e != OK)
-		grpc_end(call, e == ERR_LIMIT ? GRPC_RESOURCE_EXHAUSTED :
-		    GRPC_INVALID_ARGUMENT, "%s", diag.text);
+		grpc_end(call, e == ERR_LIMIT ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT,
+		    "%s", diag.text);
 	arena_free(arena);
 }

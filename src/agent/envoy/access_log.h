@@ -27,5 +27,4 @@ bool access_log_decode_entry(struct str message, struct access_log_entry *ret);
 
 /* Handles one message of AccessLogService/StreamAccessLogs on the event loop thread.
  * Ends the call if the message is invalid, and throttles it above the rate limit. */
-void access_log_handle_message(struct envoy *envoy, struct grpc_call *call,
-    struct str message);
+void access_log_handle_message(struct envoy *envoy, struct grpc_call *call, struct str message);

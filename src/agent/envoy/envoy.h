@@ -13,9 +13,8 @@ struct envoy;
 
 /* Creates the component and writes envoy-runtime-file from the saved state, replacing
  * what an earlier process left there. Borrows its dependencies. */
-struct envoy *envoy_new(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct breakers *breakers,
-    struct agent_ingest *ingest, struct agent_api *api);
+struct envoy *envoy_new(const struct agent_runtime *runtime, const struct agent_state *state,
+    struct breakers *breakers, struct agent_ingest *ingest, struct agent_api *api);
 
 /* Empties envoy-runtime-file, because Envoy never expires its contents, and stops
  * RTDS. Close the gRPC listener first. */

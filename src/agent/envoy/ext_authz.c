@@ -47,13 +47,13 @@ has_path_prefix(struct str path, struct str prefix)
 {
 	return str_starts_with(path, prefix) &&
 	    (path.len == prefix.len || str_ends_with(prefix, STR("/")) ||
-	    path.p[prefix.len] == '/');
+		path.p[prefix.len] == '/');
 }
 
 /* A route for this host beats a route for any host; then the longest prefix wins. */
 struct str
-ext_authz_match_route(const struct envoy *envoy, struct arena *arena,
-    struct str authority, struct str target)
+ext_authz_match_route(const struct envoy *envoy, struct arena *arena, struct str authority,
+    struct str target)
 {
 	const struct config_list *routes = &envoy->runtime->config->authz_routes;
 	struct str name = host_name(authority), found = STR("");
@@ -64,14 +64,13 @@ ext_authz_match_route(const struct envoy *envoy, struct arena *arena,
 		struct str host, prefix, circuit;
 		size_t score;
 
-		if (agent_route_read(routes->items[i], &host, &prefix, &circuit,
-		    NULL) != OK)
+		if (agent_route_read(routes->items[i], &host, &prefix, &circuit, NULL) != OK)
 			continue;
 		prefix = opa_envoy_normalize_path(arena, prefix).text;
 		host.len -= str_ends_with(host, STR("."));
 		if (!has_path_prefix(path, prefix) ||
-		    (host.len != 0 && (host.len != name.len ||
-		    strncasecmp(host.p, name.p, host.len) != 0)))
+		    (host.len != 0 &&
+			(host.len != name.len || strncasecmp(host.p, name.p, host.len) != 0)))
 			continue;
 		score = prefix.len + (host.len != 0 ? CONFIG_FILE_MAX : 0);
 		if (score > best) {
@@ -95,8 +94,8 @@ proxy_log_unknown(struct envoy *envoy, struct str name)
 		return;
 	copy = mem_memdup0(name.p, name.len);
 	IGNORE_RESULT(map_put(unknown, str_from(copy, name.len), copy));
-	log_warn("allowing a proxy's requests for an unknown or ambiguous "
-	    "circuit: circuit=" STR_FMT,
+	log_warn(
+	    "allowing a proxy's requests for an unknown or ambiguous circuit: circuit=" STR_FMT,
 	    STR_ARG(name));
 }
 
@@ -106,8 +105,9 @@ proxy_scoped_name(struct envoy *envoy, struct arena *arena, struct str namespace
 	struct str scoped = scoped_name(arena, namespace, name);
 
 	if (scoped.len == 0 && name.len != 0)
-		proxy_log_unknown(envoy, str_from_c(arena_printf(arena,
-		    STR_FMT " namespace=" STR_FMT, STR_ARG(name), STR_ARG(namespace))));
+		proxy_log_unknown(envoy,
+		    str_from_c(arena_printf(arena, STR_FMT " namespace=" STR_FMT, STR_ARG(name),
+			STR_ARG(namespace))));
 	return scoped;
 }
 
@@ -153,8 +153,7 @@ encode_json(struct arena *arena, struct value v)
 /* Builds a circuit's denial. The client is untrusted, so it gets only the short
  * name, the state, the reason and the retry time. */
 static void
-deny(struct arena *arena, const struct admission_result *admission,
-    struct opa_authz_result *ruling)
+deny(struct arena *arena, const struct admission_result *admission, struct opa_authz_result *ruling)
 {
 	struct str name = admission->key;
 
@@ -163,22 +162,22 @@ deny(struct arena *arena, const struct admission_result *admission,
 			name = str_from(name.p + i, name.len - i);
 			break;
 		}
-	*ruling = (struct opa_authz_result){ .denied = true,
-		.status = CIRCUIT_DENIED_STATUS };
+	*ruling = (struct opa_authz_result){ .denied = true, .status = CIRCUIT_DENIED_STATUS };
 	add_header(arena, ruling, "content-type", "application/json");
 	proxy_header_add(arena, &ruling->lists[OPA_HEADERS], "retry-after",
 	    proxy_retry_after_s(admission));
-	ruling->body = encode_json(arena, OBJECT(arena,
-	    { "circuit", value_string(name) },
-	    { "state", row_enum_value(ROW_ENUM_state, (int)admission->state) },
-	    { "reason", value_string_c(admission->reason) }));
+	ruling->body = encode_json(arena,
+	    OBJECT(arena, { "circuit", value_string(name) },
+		{ "state", row_enum_value(ROW_ENUM_state, (int)admission->state) },
+		{ "reason", value_string_c(admission->reason) }));
 }
 
 void
 ext_authz_check_circuit(struct envoy *envoy, struct arena *arena, struct str namespace,
     const struct opa_envoy_route *request, struct opa_authz_result *ruling)
 {
-	struct str name = request->circuit.len != 0 ? request->circuit :
+	struct str name = request->circuit.len != 0 ?
+	    request->circuit :
 	    ext_authz_match_route(envoy, arena, request->host, request->path);
 	struct value policy_metadata = ruling->metadata, metadata;
 	struct retry_grant grant = { VALUE_UNDEF, VALUE_UNDEF };
@@ -195,12 +194,10 @@ ext_authz_check_circuit(struct envoy *envoy, struct arena *arena, struct str nam
 	else
 		deny(arena, &admission, ruling);
 	/* The access log returns the circuit and generation to access_log.c. */
-	metadata = OBJECT(arena,
-	    { "circuit", value_string(admission.key) },
+	metadata = OBJECT(arena, { "circuit", value_string(admission.key) },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)admission.state) },
 	    { "generation", wire_u64(arena, admission.generation) },
-	    { "granted_retries", grant.retries },
-	    { "retry_after_max_s", grant.retry_after_max_s },
+	    { "granted_retries", grant.retries }, { "retry_after_max_s", grant.retry_after_max_s },
 	    { "revision", wire_u64(arena, state_cache_revision(envoy->cache)) });
 	ruling->metadata = policy_metadata.tag == VALUE_OBJECT ?
 	    value_merge(arena, policy_metadata, metadata) :
@@ -216,8 +213,7 @@ respond_grpc(struct authz_eval *eval, const struct opa_authz_result *ruling)
 }
 
 void
-ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
-    struct str message)
+ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call, struct str message)
 {
 	struct authz_eval *eval;
 
@@ -226,8 +222,7 @@ ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
 		return;
 	}
 	eval = authz_eval_new(envoy, call->namespace);
-	eval->message = str_from(arena_strndup(eval->arena, message.p, message.len),
-	    message.len);
+	eval->message = str_from(arena_strndup(eval->arena, message.p, message.len), message.len);
 	eval->respond = respond_grpc;
 	eval->data = call;
 	if (authz_eval_start(eval, call->deadline_ns)) {
@@ -254,8 +249,7 @@ ext_authz_http_status(const struct opa_authz_result *ruling)
 {
 	if (!ruling->denied)
 		return 200;
-	return ruling->status >= 500 ? 429 : ruling->status < 300 ? 403 :
-	    ruling->status;
+	return ruling->status >= 500 ? 429 : ruling->status < 300 ? 403 : ruling->status;
 }
 
 static bool
@@ -309,7 +303,8 @@ http_deadline_ns(const struct http_request *request)
 	uint64_t ms;
 
 	return str_to_u64(str_from_c(text), &ms) && ms != 0 && ms <= INT32_MAX ?
-	    clock_mono_ns() + (int64_t)ms * NS_PER_MS : INT64_MAX;
+	    clock_mono_ns() + (int64_t)ms * NS_PER_MS :
+	    INT64_MAX;
 }
 
 void

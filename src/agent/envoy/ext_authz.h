@@ -19,13 +19,12 @@ void ext_authz_check_circuit(struct envoy *envoy, struct arena *arena, struct st
 unsigned ext_authz_http_status(const struct opa_authz_result *ruling);
 
 /* Handles the gRPC method Authorization/Check, possibly asynchronously. */
-void ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call,
-    struct str message);
+void ext_authz_handle_check(struct envoy *envoy, struct grpc_call *call, struct str message);
 
 /* Cancels the evaluation of a Check call that the proxy has abandoned. */
 void ext_authz_handle_cancel(struct grpc_call *call);
 
 /* Handles /v1/authz, possibly asynchronously. The rest of the request target is the
  * client's path. */
-void ext_authz_handle_http(struct envoy *envoy,
-    const struct http_request *request, struct http_response *response);
+void ext_authz_handle_http(struct envoy *envoy, const struct http_request *request,
+    struct http_response *response);

@@ -39,8 +39,7 @@ authz_eval_is_ready(const struct envoy *envoy)
 struct authz_eval *
 authz_eval_new(struct envoy *envoy, struct str namespace)
 {
-	struct arena *arena = envoy->spare_arena != NULL ? envoy->spare_arena :
-							   arena_new();
+	struct arena *arena = envoy->spare_arena != NULL ? envoy->spare_arena : arena_new();
 	struct authz_eval *eval = mem_zalloc(sizeof(*eval));
 
 	envoy->spare_arena = NULL;
@@ -59,8 +58,7 @@ authz_eval_free(struct authz_eval *eval)
 	struct arena *arena = eval->arena;
 
 	compiled_bundle_unref(eval->policy);
-	if (arena != NULL && envoy->spare_arena == NULL &&
-	    arena_bytes(arena) <= SPARE_BYTES_MAX) {
+	if (arena != NULL && envoy->spare_arena == NULL && arena_bytes(arena) <= SPARE_BYTES_MAX) {
 		arena_reset(arena);
 		envoy->spare_arena = arena;
 	} else {
@@ -75,8 +73,7 @@ eval_run(void *data)
 	struct authz_eval *eval = data;
 	struct value input = VALUE_UNDEF, result = VALUE_UNDEF;
 
-	eval->e = opa_envoy_parse_request(eval->arena, eval->message, &input,
-	    &eval->diag);
+	eval->e = opa_envoy_parse_request(eval->arena, eval->message, &input, &eval->diag);
 	eval->invalid = eval->e != OK;
 	if (eval->e == OK)
 		eval->e = compiled_bundle_eval(eval->policy, POLICY_AUTHZ,
@@ -84,13 +81,11 @@ eval_run(void *data)
 			input, eval->now_ns, &eval->cancel, eval->quick },
 		    eval->arena, &result, &eval->diag);
 	if (eval->e == OK)
-		eval->e = opa_envoy_parse_result(eval->arena, result, &eval->ruling,
-		    &eval->diag);
+		eval->e = opa_envoy_parse_result(eval->arena, result, &eval->ruling, &eval->diag);
 	if (eval->logger != NULL)
 		opa_log_decision(eval->logger,
 		    &(struct opa_decision){
-			.path = str_from_c(eval->envoy->runtime->config
-					       ->authz_decision),
+			.path = str_from_c(eval->envoy->runtime->config->authz_decision),
 			.input = input,
 			.result = result,
 			.at_ns = eval->now_ns,
@@ -117,15 +112,17 @@ eval_finish(struct authz_eval *eval)
 {
 	struct envoy *envoy = eval->envoy;
 
-	count_result(eval, eval->invalid ? "invalid" : eval->e != OK ? "failed" :
-	    eval->ruling.denied ? "deny" : "allow");
+	count_result(eval,
+	    eval->invalid	    ? "invalid" :
+		eval->e != OK	    ? "failed" :
+		eval->ruling.denied ? "deny" :
+				      "allow");
 	if (eval->e != OK) {
 		envoy->policy_warning.log = log_warning;
 		log_warn_ratelimited(&envoy->policy_warning,
 		    "denied a proxy's request after an error: error=%s", eval->diag.text);
 	}
-	ext_authz_check_circuit(envoy, eval->arena, eval->namespace, &eval->request,
-	    &eval->ruling);
+	ext_authz_check_circuit(envoy, eval->arena, eval->namespace, &eval->request, &eval->ruling);
 }
 
 /* Evaluates the policy on the event loop under low limits, which saves the handoff to
@@ -205,10 +202,9 @@ submit(struct authz_eval *eval, int64_t deadline_ns)
 	enum err e;
 
 	if (envoy->authz_pool == NULL)
-		envoy->authz_pool = net_pool_new(envoy->runtime->loop,
-		    WORKER_THREADS, QUEUE_MAX);
+		envoy->authz_pool = net_pool_new(envoy->runtime->loop, WORKER_THREADS, QUEUE_MAX);
 	if (namespace_share_check(&envoy->queued_bytes, eval->namespace, charged_bytes(eval),
-	    NULL) != OK)
+		NULL) != OK)
 		return false;
 	e = eval->namespace.len == 0 ?
 	    net_pool_submit(envoy->authz_pool, eval_run, eval_done, eval) :
@@ -222,8 +218,8 @@ submit(struct authz_eval *eval, int64_t deadline_ns)
 		eval->timer = mem_zalloc(sizeof(*eval->timer));
 		MUST(uv_timer_init(envoy->runtime->loop, eval->timer) == 0);
 		eval->timer->data = eval;
-		MUST(uv_timer_start(eval->timer, eval_expire,
-		    opa_envoy_timeout_ms(deadline_ns), 0) == 0);
+		MUST(uv_timer_start(eval->timer, eval_expire, opa_envoy_timeout_ms(deadline_ns),
+			 0) == 0);
 	}
 	return true;
 }

@@ -74,7 +74,8 @@ rejected_permille(const struct admission_result *state)
 {
 	if (state->allow)
 		return 0;
-	return state->share == 0 ? PERMILLE :
+	return state->share == 0 ?
+	    PERMILLE :
 	    PERMILLE - MAX(state->share * PERMILLE / CIRCUIT_ALL, UINT64_C(1));
 }
 
@@ -194,8 +195,11 @@ parse_target(struct str rest, struct str name, struct reported_outcome *ret)
 			return false;
 		ms = ms * 1000 + fraction_ms;
 	}
-	*ret = (struct reported_outcome){ .object = ROW_TARGET, .name = name, .outcome = {
-	    .count = 1, .error = status >= 500, .duration_ms = MIN(ms, OUTCOME_DURATION_MAX_MS) } };
+	*ret = (struct reported_outcome){ .object = ROW_TARGET,
+		.name = name,
+		.outcome = { .count = 1,
+		    .error = status >= 500,
+		    .duration_ms = MIN(ms, OUTCOME_DURATION_MAX_MS) } };
 	return true;
 }
 
@@ -254,7 +258,7 @@ proxy_log_handle(void *owner, struct str packet)
 		return;
 	arena = arena_new();
 	if (push_api_add_outcomes(envoy->ingest, arena, STR(""), &report, 1, clock_wall_ns(),
-	    NULL) != OK)
+		NULL) != OK)
 		metric_add(envoy->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL, 1);
 	arena_free(arena);
 }

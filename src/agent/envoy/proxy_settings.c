@@ -65,7 +65,8 @@ proxy_settings_warn(struct envoy *envoy, enum proxy_kind proxy, struct str key,
 	static const char *const names[] = { [PROXY_ENVOY] = "envoy",
 		[PROXY_ENVOY_AUTHZ] = "envoy-without-rtds",
 		[PROXY_ENVOY_RUNTIME] = "envoy-without-ext_authz",
-		[PROXY_NGINX] = "nginx", [PROXY_HAPROXY] = "haproxy" };
+		[PROXY_NGINX] = "nginx",
+		[PROXY_HAPROXY] = "haproxy" };
 	bool by_headers = proxy == PROXY_ENVOY || proxy == PROXY_ENVOY_AUTHZ;
 	bool retries = s->retries.max != 0;
 	const struct {
@@ -76,14 +77,20 @@ proxy_settings_warn(struct envoy *envoy, enum proxy_kind proxy, struct str key,
 		{ "retries", retries && !by_headers },
 		{ "retry_budget", retries && !by_headers },
 		{ "retries.per_try_timeout", s->retries.per_try_timeout_ms != 0 && !by_headers },
-		{ "retries.on", retries && by_headers && (has_inexact_conditions(s) ||
-		    (proxy == PROXY_ENVOY_AUTHZ && (s->retries.on & RETRY_ON_OVERLOAD) != 0)) },
-		{ "retries.backoff", retries && proxy == PROXY_ENVOY_AUTHZ &&
-		    s->retries.backoff_ms != ENVOY_DEFAULT_BACKOFF_MS },
-		{ "retries.max_backoff", retries && by_headers &&
-		    s->retries.max_backoff_ms != ENVOY_BACKOFF_FACTOR * s->retries.backoff_ms },
-		{ "max_concurrency", s->max_concurrency != 0 &&
-		    (proxy == PROXY_NGINX || proxy == PROXY_ENVOY_AUTHZ) },
+		{ "retries.on",
+		    retries && by_headers &&
+			(has_inexact_conditions(s) ||
+			    (proxy == PROXY_ENVOY_AUTHZ &&
+				(s->retries.on & RETRY_ON_OVERLOAD) != 0)) },
+		{ "retries.backoff",
+		    retries && proxy == PROXY_ENVOY_AUTHZ &&
+			s->retries.backoff_ms != ENVOY_DEFAULT_BACKOFF_MS },
+		{ "retries.max_backoff",
+		    retries && by_headers &&
+			s->retries.max_backoff_ms != ENVOY_BACKOFF_FACTOR * s->retries.backoff_ms },
+		{ "max_concurrency",
+		    s->max_concurrency != 0 &&
+			(proxy == PROXY_NGINX || proxy == PROXY_ENVOY_AUTHZ) },
 	};
 	unsigned *warned = &proxy_circuit_get(envoy, key)->warned[proxy];
 
@@ -92,16 +99,15 @@ proxy_settings_warn(struct envoy *envoy, enum proxy_kind proxy, struct str key,
 			continue;
 		*warned |= 1U << i;
 		log_warn("proxy cannot enforce a call setting (see regent help proxies): "
-		    "circuit=" STR_FMT " proxy=%s setting=%s", STR_ARG(key), names[proxy],
-		    rows[i].name);
+			 "circuit=" STR_FMT " proxy=%s setting=%s",
+		    STR_ARG(key), names[proxy], rows[i].name);
 	}
 }
 
 /* -- Envoy's router headers ------------------------------------------------- */
 
 void
-proxy_header_add(struct arena *arena, struct opa_fields *headers, const char *name,
-    uint64_t value)
+proxy_header_add(struct arena *arena, struct opa_fields *headers, const char *name, uint64_t value)
 {
 	const struct http_field header = { name,
 		arena_printf(arena, "%llu", (unsigned long long)value) };
@@ -190,7 +196,8 @@ proxy_settings_apply(struct envoy *envoy, struct arena *arena,
 	add_conditions(arena, on, headers);
 	grant.retries = value_int(n);
 	if ((on & RETRY_ON_OVERLOAD) != 0)
-		grant.retry_after_max_s = value_int(s.timeout_ms == 0 ? RETRY_AFTER_MAX_S :
-		    MIN(s.timeout_ms / ENVOY_WAIT_MS_PER_S, (uint32_t)RETRY_AFTER_MAX_S));
+		grant.retry_after_max_s = value_int(s.timeout_ms == 0 ?
+			RETRY_AFTER_MAX_S :
+			MIN(s.timeout_ms / ENVOY_WAIT_MS_PER_S, (uint32_t)RETRY_AFTER_MAX_S));
 	return grant;
 }

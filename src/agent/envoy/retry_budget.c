@@ -22,8 +22,7 @@ advance(struct retry_budget *budget, int64_t now_s)
 }
 
 uint32_t
-retry_budget_limit(struct retry_budget *budget, const struct call_settings *settings,
-    int64_t now_s)
+retry_budget_limit(struct retry_budget *budget, const struct call_settings *settings, int64_t now_s)
 {
 	double share = settings->retry_budget.ratio * (double)advance(budget, now_s).requests;
 	double limit = MAX(share, settings->retry_budget.min_per_second * RETRY_BUDGET_WINDOW_S);
@@ -47,8 +46,7 @@ retry_budget_grant(struct retry_budget *budget, const struct call_settings *sett
 }
 
 void
-retry_budget_settle(struct retry_budget *budget, uint32_t granted, uint32_t used,
-    int64_t now_s)
+retry_budget_settle(struct retry_budget *budget, uint32_t granted, uint32_t used, int64_t now_s)
 {
 	uint64_t left = granted;
 

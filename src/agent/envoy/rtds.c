@@ -56,8 +56,8 @@ struct rtds {
 /* -- Layer ------------------------------------------------------------------ */
 
 static void
-add_entry(struct layer *layer, const char *prefix, struct str cluster,
-    const char *suffix, unsigned n)
+add_entry(struct layer *layer, const char *prefix, struct str cluster, const char *suffix,
+    unsigned n)
 {
 	struct buf name = { 0 };
 	double number = n;
@@ -67,8 +67,7 @@ add_entry(struct layer *layer, const char *prefix, struct str cluster,
 	buf_printf(&name, "%s" STR_FMT "%s", prefix, STR_ARG(cluster), suffix);
 	if (layer->json.len != 0)
 		buf_add_byte(&layer->json, ',');
-	value_to_json(value_string(buf_str(&name)), JSON_COMPACT,
-	    &layer->json);
+	value_to_json(value_string(buf_str(&name)), JSON_COMPACT, &layer->json);
 	buf_printf(&layer->json, ":%u", n);
 	pair = proto_begin(&layer->proto, 1);
 	proto_add_bytes(&layer->proto, 1, buf_str(&name));
@@ -83,18 +82,16 @@ add_entry(struct layer *layer, const char *prefix, struct str cluster,
 
 /* Returns the percentage of requests that Envoy must reject. */
 static unsigned
-rejected_percent(const struct envoy *envoy,
-    const struct admission_result *admission, const struct row_circuit *row)
+rejected_percent(const struct envoy *envoy, const struct admission_result *admission,
+    const struct row_circuit *row)
 {
 	unsigned passing = 0;
 
 	if (admission->allow)
 		return 0;
 	if (admission->share != 0)
-		passing = (unsigned)MAX(admission->share * 100 / CIRCUIT_ALL,
-		    UINT64_C(1));
-	else if (admission->limited &&
-	    admission_permits(envoy->breakers, admission->key, row) != 0)
+		passing = (unsigned)MAX(admission->share * 100 / CIRCUIT_ALL, UINT64_C(1));
+	else if (admission->limited && admission_permits(envoy->breakers, admission->key, row) != 0)
 		passing = RTDS_PROBES_PERCENT;
 	return 100 - passing;
 }
@@ -133,8 +130,7 @@ find_circuit(struct envoy *envoy, struct str namespace, struct str name, struct 
 }
 
 static void
-build_limits_layer(struct envoy *envoy, struct str namespace, struct str name,
-    struct layer *layer)
+build_limits_layer(struct envoy *envoy, struct str namespace, struct str name, struct layer *layer)
 {
 	size_t skip = strlen(LIMITS_PREFIX);
 	struct str cluster = str_from(name.p + skip, name.len - skip), key;
@@ -165,8 +161,8 @@ static void
 add_cluster(struct envoy *envoy, struct layer *layer, struct str cluster, struct str key,
     const struct row_circuit *row)
 {
-	struct admission_result admission = admission_peek(envoy->breakers, key,
-	    row, clock_wall_ns());
+	struct admission_result admission = admission_peek(envoy->breakers, key, row,
+	    clock_wall_ns());
 	unsigned percent = rejected_percent(envoy, &admission, row);
 	struct call_settings settings;
 
@@ -182,23 +178,19 @@ add_cluster(struct envoy *envoy, struct layer *layer, struct str cluster, struct
 static void
 add_all_clusters(struct envoy *envoy, struct str namespace, struct layer *layer)
 {
-	const struct config_list *clusters =
-	    &envoy->runtime->config->envoy_clusters;
+	const struct config_list *clusters = &envoy->runtime->config->envoy_clusters;
 	struct str key, found, cluster, circuit;
 	const struct row_circuit *row;
 
 	for (size_t i = 0; i < clusters->n; i++) {
-		if (agent_cluster_read(clusters->items[i], &cluster, &circuit,
-			NULL) != OK ||
-		    agent_cluster_circuit(envoy->runtime->config, cluster).p !=
-			circuit.p)
+		if (agent_cluster_read(clusters->items[i], &cluster, &circuit, NULL) != OK ||
+		    agent_cluster_circuit(envoy->runtime->config, cluster).p != circuit.p)
 			continue;
 		row = find_circuit(envoy, namespace, circuit, &key);
 		if (row->known)
 			add_cluster(envoy, layer, cluster, key, row);
 	}
-	for (size_t i = 0;
-	     state_cache_next_circuit(envoy->cache, &i, &key, &row);) {
+	for (size_t i = 0; state_cache_next_circuit(envoy->cache, &i, &key, &row);) {
 		cluster = key;
 		for (size_t k = key.len; k > 0; k--)
 			if (key.p[k - 1] == '/') {
@@ -206,8 +198,7 @@ add_all_clusters(struct envoy *envoy, struct str namespace, struct layer *layer)
 				break;
 			}
 		if (str_find(key, STR("@"), 0) < 0 &&
-		    agent_cluster_circuit(envoy->runtime->config, cluster).p ==
-			cluster.p &&
+		    agent_cluster_circuit(envoy->runtime->config, cluster).p == cluster.p &&
 		    find_circuit(envoy, namespace, cluster, &found) == row)
 			add_cluster(envoy, layer, cluster, key, row);
 	}
@@ -230,8 +221,7 @@ rtds_is_shedding(const struct envoy *envoy)
 bool
 rtds_is_unused(const struct envoy *envoy)
 {
-	return envoy->rtds != NULL && !has_file(envoy) &&
-	    clock_mono_ns() >= envoy->rtds->unused_ns;
+	return envoy->rtds != NULL && !has_file(envoy) && clock_mono_ns() >= envoy->rtds->unused_ns;
 }
 
 /* Rebuilds the layer and returns true if it changed. */
@@ -265,8 +255,7 @@ begin_any(struct buf *out, unsigned field, const char *type, size_t *ret_inner)
 }
 
 static void
-encode_resource(const struct layer *entries, struct str version, struct str name,
-    struct buf *out)
+encode_resource(const struct layer *entries, struct str version, struct str name, struct buf *out)
 {
 	size_t any, inner, ttl, layer;
 
@@ -386,18 +375,17 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 	struct diag diag = { 0 };
 	struct str name, error;
 
-	if (!rtds_decode_request(message, &name, &error) || (watcher == NULL &&
-	    (name.len == 0 || name.len > RTDS_NAME_MAX))) {
+	if (!rtds_decode_request(message, &name, &error) ||
+	    (watcher == NULL && (name.len == 0 || name.len > RTDS_NAME_MAX))) {
 		rtds_handle_cancel(envoy, call);
-		grpc_end(call, GRPC_INVALID_ARGUMENT, "expected a "
-		    "DiscoveryRequest with a layer name");
+		grpc_end(call, GRPC_INVALID_ARGUMENT,
+		    "expected a DiscoveryRequest with a layer name");
 		return;
 	}
 	if (watcher != NULL) {
 		if (error.len != 0 && !watcher->nack_logged)
 			log_warn("Envoy rejected the runtime layer: error=%.*s",
-			    (int)MIN(error.len, (size_t)DIAG_TEXT_MAX / 2),
-			    error.p);
+			    (int)MIN(error.len, (size_t)DIAG_TEXT_MAX / 2), error.p);
 		watcher->nack_logged = error.len != 0;
 		return;
 	}
@@ -410,7 +398,8 @@ rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str mess
 	watcher = mem_zalloc(sizeof(*watcher));
 	*watcher = (struct watcher){ .call = call,
 		.name = str_from(mem_memdup0(name.p, name.len), name.len),
-		.next = rtds->watchers, .link = &rtds->watchers };
+		.next = rtds->watchers,
+		.link = &rtds->watchers };
 	if (watcher->next != NULL)
 		watcher->next->link = &watcher->next;
 	rtds->watchers = watcher;
@@ -462,15 +451,20 @@ write_file(struct envoy *envoy)
 
 	if (!has_file(envoy))
 		return;
-	buf_printf(&text, "{\"version_info\":\"%llu\",\"resources\":[{\"@type\":"
+	buf_printf(&text,
+	    "{\"version_info\":\"%llu\",\"resources\":[{\"@type\":"
 	    "\"" TYPE "runtime.v3.Runtime\",\"name\":\"" FILE_LAYER "\","
-	    "\"layer\":{", (unsigned long long)rtds->version);
+	    "\"layer\":{",
+	    (unsigned long long)rtds->version);
 	buf_add_str(&text, buf_str(&rtds->layer.json));
 	buf_add_c(&text, "}}]}\n");
 	if (envoy->file_writer != NULL) {
-		file_writer_submit(envoy->file_writer, (struct file_write){ .path = path,
-		    .mode = FILE_WRITE_PUBLIC, .content = text, .done = on_file_written,
-		    .owner = envoy });
+		file_writer_submit(envoy->file_writer,
+		    (struct file_write){ .path = path,
+			.mode = FILE_WRITE_PUBLIC,
+			.content = text,
+			.done = on_file_written,
+			.owner = envoy });
 		return;
 	}
 	if (file_write_public(path, text.data, text.len, &diag) != OK)

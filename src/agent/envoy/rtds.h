@@ -19,13 +19,11 @@ enum {
 
 /* Decodes a DiscoveryRequest into the layer name and, for a NACK, the error text. Both
  * may be empty and borrow from `message`. Returns false for malformed protobuf. */
-bool rtds_decode_request(struct str message, struct str *ret_name,
-    struct str *ret_error);
+bool rtds_decode_request(struct str message, struct str *ret_name, struct str *ret_error);
 
 /* Handles one message of RuntimeDiscoveryService/StreamRuntime. The first subscribes to
  * a layer; later ones acknowledge or reject an update. */
-void rtds_handle_request(struct envoy *envoy, struct grpc_call *call,
-    struct str message);
+void rtds_handle_request(struct envoy *envoy, struct grpc_call *call, struct str message);
 
 /* Removes the subscription of a call that has ended. */
 void rtds_handle_cancel(struct envoy *envoy, struct grpc_call *call);

@@ -11,8 +11,7 @@
 
 /* Records the source of each measure that a target's sample has. */
 static void
-record_sources(struct buckets *buckets, struct str key,
-    const struct metric_update *sample)
+record_sources(struct buckets *buckets, struct str key, const struct metric_update *sample)
 {
 	const struct metric_sums *sums = &sample->sums;
 	const bool has[MEASURE__COUNT] = {
@@ -30,8 +29,8 @@ record_sources(struct buckets *buckets, struct str key,
 
 /* Records how complete and exact a target's measurements are. */
 static void
-record_quality(struct buckets *buckets, struct str key,
-    const struct metric_update *sample, int64_t now_s)
+record_quality(struct buckets *buckets, struct str key, const struct metric_update *sample,
+    int64_t now_s)
 {
 	if (sample->counts_calls)
 		buckets_mark_counted(buckets, key, sample->is_sampled, now_s);
@@ -47,9 +46,11 @@ on_sample(void *arg, const struct metric_update *sample)
 	struct agent_ingest *ingest = arg;
 	struct arena *arena;
 	struct str key;
-	const struct row_circuit *circuit = sample->object != ROW_CIRCUIT ? NULL :
+	const struct row_circuit *circuit = sample->object != ROW_CIRCUIT ?
+	    NULL :
 	    state_cache_find_circuit(ingest->cache, sample->name, &key);
-	const struct row_target *target = sample->object == ROW_CIRCUIT ? NULL :
+	const struct row_target *target = sample->object == ROW_CIRCUIT ?
+	    NULL :
 	    state_cache_find_target(ingest->cache, sample->name, &key);
 	int64_t now_ns = clock_wall_ns();
 	struct metric_sums sums = sample->sums;
@@ -62,35 +63,32 @@ on_sample(void *arg, const struct metric_update *sample)
 	}
 	arena = arena_new();
 	if (sample->has_replicas)
-		accepted = actuator_record_replicas(ingest->actuator, key,
-		    ACTUATOR_READY_UNKNOWN, sample->replicas,
-		    sample->has_ready ? sample->ready : ACTUATOR_READY_UNKNOWN);
+		accepted = actuator_record_replicas(ingest->actuator, key, ACTUATOR_READY_UNKNOWN,
+		    sample->replicas, sample->has_ready ? sample->ready : ACTUATOR_READY_UNKNOWN);
 	if (sample->object == ROW_TARGET)
 		key = pipeline_metric_key(arena, key, target->spec.service);
 	if (sample->object == ROW_TARGET && sample->endpoint.len != 0)
-		key = str_from_c(arena_printf(arena, STR_FMT "\n" STR_FMT,
-		    STR_ARG(key), STR_ARG(sample->endpoint)));
+		key = str_from_c(arena_printf(arena, STR_FMT "\n" STR_FMT, STR_ARG(key),
+		    STR_ARG(sample->endpoint)));
 	else if (sums.requests + sums.errors != 0)
-		generation = admission_settle_counts(ingest->breakers, key,
-		    sums.requests, sums.errors, now_ns);
+		generation = admission_settle_counts(ingest->breakers, key, sums.requests,
+		    sums.errors, now_ns);
 	if (sample->object == ROW_CIRCUIT)
 		local_trip_add_counts(ingest->breakers, key, sums.requests, sums.errors, now_ns);
 	/* Subtract the calls that were already counted as hung. */
 	if (sample->object == ROW_CIRCUIT && sums.requests != 0)
 		sums.requests -= inflight_end_by_duration(ingest->breakers, key,
-		    &matched_generation,
-		    (uint32_t)MIN(sums.requests, METRIC_COUNT_MAX), false, -1,
+		    &matched_generation, (uint32_t)MIN(sums.requests, METRIC_COUNT_MAX), false, -1,
 		    clock_mono_ns());
 	if (sample->object == ROW_CIRCUIT && sample->neutral != 0)
-		IGNORE_RESULT(admission_release(ingest->breakers, key,
-		    circuit->generation,
+		IGNORE_RESULT(admission_release(ingest->breakers, key, circuit->generation,
 		    (uint32_t)MIN(sample->neutral, METRIC_COUNT_MAX), now_ns));
 	if (sample->object == ROW_CIRCUIT)
 		rejected_demand_add(ingest->breakers, key, sums.rejected);
 	else
 		record_quality(ingest->buckets, key, sample, now_ns / NS_PER_S);
-	accepted &= buckets_add_sums(ingest->buckets, key, &sums,
-	    sample->latency, sample->n_latency, now_ns / NS_PER_S);
+	accepted &= buckets_add_sums(ingest->buckets, key, &sums, sample->latency,
+	    sample->n_latency, now_ns / NS_PER_S);
 	if (generation != 0)
 		buckets_set_collector_generation(ingest->buckets, key, generation,
 		    now_ns / NS_PER_S);
@@ -104,8 +102,7 @@ on_sample(void *arg, const struct metric_update *sample)
 }
 
 static void
-on_sample_count(void *arg, const char *source, enum sample_outcome result,
-    uint64_t n)
+on_sample_count(void *arg, const char *source, enum sample_outcome result, uint64_t n)
 {
 	struct agent_ingest *ingest = arg;
 
@@ -133,13 +130,11 @@ on_source_polled(void *arg, const char *source, const char *error)
 enum err
 collectors_open(struct agent_ingest *ingest, struct diag *diag)
 {
-	const struct collector_sink owner = { on_sample, on_sample_count,
-		on_collector_gauge, ingest, on_source_polled,
-		input_status_share_observer(ingest->inputs) };
+	const struct collector_sink owner = { on_sample, on_sample_count, on_collector_gauge,
+		ingest, on_source_polled, input_status_share_observer(ingest->inputs) };
 	struct diag inner = { 0 };
-	enum err e = collector_set_open(ingest->runtime->loop,
-	    ingest->runtime->config->sources, ingest->runtime->config->insecure,
-	    &owner, &ingest->collectors, &inner);
+	enum err e = collector_set_open(ingest->runtime->loop, ingest->runtime->config->sources,
+	    ingest->runtime->config->insecure, &owner, &ingest->collectors, &inner);
 
 	return e == OK ? OK : err_set(diag, e, "sources: %.900s", inner.text);
 }

@@ -2,9 +2,9 @@
 #include "agent/ingest/internal.h"
 
 enum err
-agent_ingest_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct breakers *breakers,
-    struct actuator *actuator, struct agent_ingest **ret, struct diag *diag)
+agent_ingest_open(const struct agent_runtime *runtime, const struct agent_state *state,
+    struct breakers *breakers, struct actuator *actuator, struct agent_ingest **ret,
+    struct diag *diag)
 {
 	struct agent_ingest *ingest = mem_zalloc(sizeof(*ingest));
 	enum err e;

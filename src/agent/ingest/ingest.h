@@ -15,8 +15,8 @@ struct agent_ingest;
 /* Creates the component and starts the collectors configured under `sources`. Borrows
  * its dependencies. Fails if a collector is misconfigured or cannot listen. */
 MUST_CHECK enum err agent_ingest_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct breakers *breakers,
-    struct actuator *actuator, struct agent_ingest **ret, struct diag *diag);
+    const struct agent_state *state, struct breakers *breakers, struct actuator *actuator,
+    struct agent_ingest **ret, struct diag *diag);
 
 /* Stops the collectors, so that the last report is complete. */
 void agent_ingest_stop(struct agent_ingest *ingest);

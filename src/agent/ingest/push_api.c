@@ -47,8 +47,7 @@ const struct wire_spec push_api_signal_fields[] = { SIGNAL_FIELDS(WIRE_SPEC) };
 const size_t push_api_signal_n_fields = ARRAY_LEN(push_api_signal_fields);
 
 static enum err
-parse(struct arena *arena, struct str body, struct value *ret,
-    struct diag *diag)
+parse(struct arena *arena, struct str body, struct value *ret, struct diag *diag)
 {
 	const struct json_limits limits = { body.len, PUSH_API_DEPTH_MAX };
 
@@ -57,8 +56,7 @@ parse(struct arena *arena, struct str body, struct value *ret,
 
 /* Reads a number from 0 to `max`. An absent field yields -1. */
 static enum err
-get_number(struct value v, const char *name, double max, double *ret,
-    struct diag *diag)
+get_number(struct value v, const char *name, double max, double *ret, struct diag *diag)
 {
 	double d = value_to_double(v);
 
@@ -67,8 +65,8 @@ get_number(struct value v, const char *name, double max, double *ret,
 		return OK;
 	}
 	if (!value_is_number(v) || !(d >= 0) || d > max)
-		return err_set(diag, ERR_INVAL,
-		    "field \"%s\" must be a number from 0 to %.0f", name, max);
+		return err_set(diag, ERR_INVAL, "field \"%s\" must be a number from 0 to %.0f",
+		    name, max);
 	*ret = d;
 	return OK;
 }
@@ -85,8 +83,9 @@ rate_limiter_acquire(struct rate_limiter *limiter, struct str namespace, size_t 
 	if (limiter->second != second)
 		namespace_share_clear(&limiter->items);
 	limiter->second = second;
-	if (n > PUSH_API_SMALL_BATCH && !namespace_share_has_room(&limiter->items, namespace,
-	    n + namespace_share_used(&limiter->items, namespace) / 4))
+	if (n > PUSH_API_SMALL_BATCH &&
+	    !namespace_share_has_room(&limiter->items, namespace,
+		n + namespace_share_used(&limiter->items, namespace) / 4))
 		return namespace_share_refuse(&limiter->items, namespace, diag);
 	return namespace_share_acquire(&limiter->items, namespace, n, diag);
 }
@@ -94,12 +93,11 @@ rate_limiter_acquire(struct rate_limiter *limiter, struct str namespace, size_t 
 /* -- Outcomes --------------------------------------------------------------- */
 
 static enum err
-parse_flags(const struct outcome_body *decoded, struct outcome *outcome,
-    struct diag *diag)
+parse_flags(const struct outcome_body *decoded, struct outcome *outcome, struct diag *diag)
 {
 	struct value ok = decoded->ok, error = decoded->error;
-	bool has_ended = value_is_bool(ok) || value_is_bool(error) ||
-	    decoded->rejected || decoded->health || decoded->neutral;
+	bool has_ended = value_is_bool(ok) || value_is_bool(error) || decoded->rejected ||
+	    decoded->health || decoded->neutral;
 
 	outcome->slow = decoded->slow;
 	outcome->rejected = decoded->rejected;
@@ -113,19 +111,17 @@ parse_flags(const struct outcome_body *decoded, struct outcome *outcome,
 		    "field \"overload\" marks a failure and requires \"ok\": false");
 	if (decoded->attempts != UINT64_MAX) {
 		if (decoded->attempts < 1 || decoded->attempts > OUTCOME_ATTEMPTS_MAX)
-			return err_set(diag, ERR_INVAL,
-			    "field \"attempts\" must be from 1 to %d", OUTCOME_ATTEMPTS_MAX);
+			return err_set(diag, ERR_INVAL, "field \"attempts\" must be from 1 to %d",
+			    OUTCOME_ATTEMPTS_MAX);
 		outcome->attempts = (uint32_t)decoded->attempts;
 	}
 	if (value_is_bool(ok) && value_is_bool(error))
-		return err_set(diag, ERR_INVAL,
-		    "fields \"ok\" and \"error\" exclude each other");
+		return err_set(diag, ERR_INVAL, "fields \"ok\" and \"error\" exclude each other");
 	if (decoded->started && (has_ended || decoded->circuit.len == 0))
-		return err_set(diag, ERR_INVAL, "field \"started\" requires "
-		    "\"circuit\" and excludes a result");
-	if (!decoded->started && !has_ended)
 		return err_set(diag, ERR_INVAL,
-		    "field \"ok\" or \"error\" is missing");
+		    "field \"started\" requires \"circuit\" and excludes a result");
+	if (!decoded->started && !has_ended)
+		return err_set(diag, ERR_INVAL, "field \"ok\" or \"error\" is missing");
 	return OK;
 }
 
@@ -136,36 +132,33 @@ parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 	struct outcome_body decoded;
 	enum err e;
 
-	e = wire_check(v, push_api_outcome_fields, push_api_outcome_n_fields,
-	    "outcome", diag);
+	e = wire_check(v, push_api_outcome_fields, push_api_outcome_n_fields, "outcome", diag);
 	outcome_body_read(v, &decoded);
 	if (e == OK)
 		e = parse_flags(&decoded, &posted.outcome, diag);
 	if (e == OK)
-		e = get_number(decoded.duration_ms, "duration_ms",
-		    OUTCOME_DURATION_MAX_MS, &posted.outcome.duration_ms, diag);
+		e = get_number(decoded.duration_ms, "duration_ms", OUTCOME_DURATION_MAX_MS,
+		    &posted.outcome.duration_ms, diag);
 	if (e != OK)
 		return e;
 	if ((decoded.circuit.len == 0) == (decoded.target.len == 0))
 		return err_set(diag, ERR_INVAL,
 		    "exactly one of \"circuit\" and \"target\" is required");
 	posted.object = decoded.circuit.len != 0 ? ROW_CIRCUIT : ROW_TARGET;
-	posted.name = posted.object == ROW_CIRCUIT ? decoded.circuit :
-						     decoded.target;
-	e = name_check(NAME_TEXT, posted.name,
-	    row_enum_name(ROW_ENUM_object, (int)posted.object), diag);
+	posted.name = posted.object == ROW_CIRCUIT ? decoded.circuit : decoded.target;
+	e = name_check(NAME_TEXT, posted.name, row_enum_name(ROW_ENUM_object, (int)posted.object),
+	    diag);
 	if (e != OK)
 		return e;
 	posted.started = decoded.started;
 	posted.instance = decoded.instance;
 	if (posted.instance.len != 0 && posted.object == ROW_TARGET)
-		return err_set(diag, ERR_INVAL,
-		    "field \"instance\" requires \"circuit\"");
+		return err_set(diag, ERR_INVAL, "field \"instance\" requires \"circuit\"");
 	if (decoded.count == UINT64_MAX)
 		decoded.count = 1;
 	if (decoded.count < 1 || decoded.count > OUTCOME_COUNT_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "field \"count\" must be from 1 to %d", OUTCOME_COUNT_MAX);
+		return err_set(diag, ERR_INVAL, "field \"count\" must be from 1 to %d",
+		    OUTCOME_COUNT_MAX);
 	posted.outcome.count = (uint32_t)decoded.count;
 	posted.has_generation = decoded.generation != UINT64_MAX;
 	posted.generation = posted.has_generation ? decoded.generation : 0;
@@ -177,8 +170,8 @@ parse_outcome(struct value v, struct reported_outcome *ret, struct diag *diag)
 WIRE_STRUCT(outcomes_body, BODY)
 
 static enum err
-parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **ret,
-    size_t *ret_n, struct diag *diag)
+parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **ret, size_t *ret_n,
+    struct diag *diag)
 {
 	static const struct wire_spec fields[] = { BODY(WIRE_SPEC) };
 	struct outcomes_body decoded;
@@ -195,14 +188,12 @@ parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **r
 	outcomes_body_read(root, &decoded);
 	list = decoded.outcomes;
 	if (list.len > PUSH_API_OUTCOMES_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d outcomes",
-		    PUSH_API_OUTCOMES_MAX);
+		return err_set(diag, ERR_LIMIT, "more than %d outcomes", PUSH_API_OUTCOMES_MAX);
 	posted = arena_array(arena, list.len, sizeof(*posted));
 	for (i = 0; i < list.len; i++) {
 		e = parse_outcome(list.items[i], &posted[i], &inner);
 		if (e != OK)
-			return err_set(diag, e, "outcomes[%u]: %.900s", i,
-			    inner.text);
+			return err_set(diag, e, "outcomes[%u]: %.900s", i, inner.text);
 	}
 	*ret = posted;
 	*ret_n = list.len;
@@ -210,8 +201,9 @@ parse_outcomes(struct arena *arena, struct str body, struct reported_outcome **r
 }
 
 /* The reason for dropping a valid item with a known name. */
-static const char limit_reason[] = "the agent's limit or the namespace's share of circuits "
-    "and targets, of gauges or sources, or of calls in this second is reached";
+static const char limit_reason[] =
+    "the agent's limit or the namespace's share of circuits and targets, of gauges or sources, or "
+    "of calls in this second is reached";
 
 struct push_counts {
 	struct str namespace; /* The sender's; empty for all. */
@@ -233,42 +225,39 @@ count_unknown(struct push_counts *counts, struct str name)
  * generation is neutral, because the agent counted its own denials when it made
  * them. */
 static void
-settle_neutral(struct agent_ingest *ingest, struct str key,
-    const struct reported_outcome *posted, int64_t now_ns, struct outcome *outcome)
+settle_neutral(struct agent_ingest *ingest, struct str key, const struct reported_outcome *posted,
+    int64_t now_ns, struct outcome *outcome)
 {
 	uint64_t generation = posted->generation;
 
 	if (!posted->has_generation)
 		generation = state_cache_circuit(ingest->cache, key)->generation;
 	if (posted->has_generation || outcome->neutral || outcome->health)
-		IGNORE_RESULT(admission_release(ingest->breakers, key,
-		    generation, outcome->count, now_ns));
+		IGNORE_RESULT(admission_release(ingest->breakers, key, generation, outcome->count,
+		    now_ns));
 	outcome->neutral |= posted->has_generation && outcome->rejected;
 }
 
 /* Settles a circuit's probe permits and in-flight calls with an outcome. */
 static void
-settle(struct agent_ingest *ingest, struct str key,
-    const struct reported_outcome *posted, int64_t now_ns,
-    struct outcome *outcome)
+settle(struct agent_ingest *ingest, struct str key, const struct reported_outcome *posted,
+    int64_t now_ns, struct outcome *outcome)
 {
-	int64_t duration_ns = outcome->duration_ms < 0 ? -1 :
+	int64_t duration_ns = outcome->duration_ms < 0 ?
+	    -1 :
 	    (int64_t)(outcome->duration_ms * NS_PER_MS);
-	bool has_result = !outcome->rejected && !outcome->health &&
-	    !outcome->neutral;
+	bool has_result = !outcome->rejected && !outcome->health && !outcome->neutral;
 
 	outcome->generation = posted->generation;
 	concurrency_add_outcome(ingest->breakers, key, outcome);
 	if (!has_result)
 		settle_neutral(ingest, key, posted, now_ns, outcome);
 	else if (posted->has_generation)
-		IGNORE_RESULT(admission_settle(ingest->breakers, key,
-		    posted->generation, outcome->count, outcome->error, now_ns,
-		    &outcome->stale));
+		IGNORE_RESULT(admission_settle(ingest->breakers, key, posted->generation,
+		    outcome->count, outcome->error, now_ns, &outcome->stale));
 	else
-		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key,
-		    outcome->count, outcome->error, now_ns - MAX(duration_ns, 0),
-		    now_ns, &outcome->generation));
+		IGNORE_RESULT(admission_settle_inferred(ingest->breakers, key, outcome->count,
+		    outcome->error, now_ns - MAX(duration_ns, 0), now_ns, &outcome->generation));
 	if (outcome->rejected && !outcome->neutral) {
 		/* The caller rejected the call without a check. */
 		if (!outcome->health)
@@ -278,14 +267,12 @@ settle(struct agent_ingest *ingest, struct str key,
 	local_trip_add_outcome(ingest->breakers, key, outcome, now_ns);
 	inflight_end_outcome(ingest->breakers, key, outcome, has_result && !outcome->error,
 	    duration_ns, clock_mono_ns());
-	outcome->slow |= has_result &&
-	    duration_ns >= inflight_slow_ns(ingest->breakers, key);
+	outcome->slow |= has_result && duration_ns >= inflight_slow_ns(ingest->breakers, key);
 }
 
 static void
 count_outcome(struct agent_ingest *ingest, struct arena *arena,
-    const struct reported_outcome *posted, int64_t now_ns,
-    struct push_counts *counts)
+    const struct reported_outcome *posted, int64_t now_ns, struct push_counts *counts)
 {
 	struct outcome outcome = posted->outcome;
 	struct str name = scoped_name(arena, counts->namespace, posted->name), key;
@@ -294,7 +281,8 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 
 	if (posted->object == ROW_CIRCUIT) {
 		known = state_cache_find_circuit(ingest->cache,
-		    state_cache_instance_name(arena, name, posted->instance), &key)->known;
+		    state_cache_instance_name(arena, name, posted->instance), &key)
+			    ->known;
 	} else {
 		target = state_cache_find_target(ingest->cache, name, &key);
 		known = target->known;
@@ -313,14 +301,11 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 		settle(ingest, key, posted, now_ns, &outcome);
 	else
 		key = pipeline_metric_key(arena, key, target->spec.service);
-	counted = buckets_add_outcome(ingest->buckets, key, &outcome,
-	    now_ns / NS_PER_S);
+	counted = buckets_add_outcome(ingest->buckets, key, &outcome, now_ns / NS_PER_S);
 	if (target != NULL)
-		buckets_set_source(ingest->buckets, key, MEASURE_CALLS,
-		    METRIC_SOURCE_PUSH);
+		buckets_set_source(ingest->buckets, key, MEASURE_CALLS, METRIC_SOURCE_PUSH);
 	if (target != NULL && outcome.duration_ms >= 0)
-		buckets_set_source(ingest->buckets, key, MEASURE_LATENCY,
-		    METRIC_SOURCE_PUSH);
+		buckets_set_source(ingest->buckets, key, MEASURE_LATENCY, METRIC_SOURCE_PUSH);
 	counts->accepted += counted && !outcome.stale;
 	counts->stale += counted && outcome.stale;
 	counts->dropped += !counted;
@@ -329,8 +314,8 @@ count_outcome(struct agent_ingest *ingest, struct arena *arena,
 
 static enum err
 count_outcomes(struct agent_ingest *ingest, struct arena *arena,
-    const struct reported_outcome *outcomes, size_t n, int64_t now_ns,
-    struct push_counts *counts, struct diag *diag)
+    const struct reported_outcome *outcomes, size_t n, int64_t now_ns, struct push_counts *counts,
+    struct diag *diag)
 {
 	enum err e = rate_limiter_acquire(&ingest->limiter, counts->namespace, n, now_ns, diag);
 
@@ -342,8 +327,7 @@ count_outcomes(struct agent_ingest *ingest, struct arena *arena,
 	local_trip_commit(ingest->breakers, now_ns);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "accepted", NULL,
 	    (double)counts->accepted);
-	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "stale", NULL,
-	    (double)counts->stale);
+	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES, "stale", NULL, (double)counts->stale);
 	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
 	    (double)counts->dropped);
 	return OK;
@@ -351,8 +335,7 @@ count_outcomes(struct agent_ingest *ingest, struct arena *arena,
 
 enum err
 push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena, struct str namespace,
-    const struct reported_outcome *outcomes, size_t n, int64_t now_ns,
-    struct diag *diag)
+    const struct reported_outcome *outcomes, size_t n, int64_t now_ns, struct diag *diag)
 {
 	struct push_counts counts = { .namespace = namespace };
 
@@ -360,8 +343,8 @@ push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena, struct s
 }
 
 enum err
-push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
-    struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
+push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena, struct str namespace,
+    struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
 {
 	struct push_counts *counts = arena_zalloc(arena, sizeof(*counts));
 	struct reported_outcome *posted;
@@ -370,16 +353,15 @@ push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
 
 	counts->namespace = namespace;
 	if (e == OK)
-		e = count_outcomes(ingest, arena, posted, n, now_ns, counts,
-		    diag);
+		e = count_outcomes(ingest, arena, posted, n, now_ns, counts, diag);
 	if (e != OK)
 		return e;
-	*ret = OBJECT(arena,
-	    { "accepted", wire_u64(arena, counts->accepted) },
+	*ret = OBJECT(arena, { "accepted", wire_u64(arena, counts->accepted) },
 	    { "stale", wire_u64(arena, counts->stale) },
 	    { "dropped", wire_u64(arena, counts->dropped) },
-	    { "unknown", counts->n_unknown == 0 ? VALUE_UNDEF :
-		value_array(counts->unknown, counts->n_unknown) },
+	    { "unknown",
+		counts->n_unknown == 0 ? VALUE_UNDEF :
+					 value_array(counts->unknown, counts->n_unknown) },
 	    { "reason", counts->full ? value_string_c(limit_reason) : VALUE_UNDEF });
 	return OK;
 }
@@ -401,29 +383,26 @@ parse_named(struct value map, struct gauges *g, struct diag *diag)
 	if (!value_defined(map))
 		return OK;
 	if (map.len > METRIC_GAUGES_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "field \"gauges\": at most %d are allowed",
+		return err_set(diag, ERR_INVAL, "field \"gauges\": at most %d are allowed",
 		    METRIC_GAUGES_MAX);
 	for (uint32_t i = 0; i < map.len; i++) {
 		struct value name = map.pairs[i].key, v = map.pairs[i].val;
 		double d = value_to_double(v);
 
-		if (name.tag != VALUE_STRING ||
-		    !name_is_valid(NAME_TEXT, value_str(name)) ||
+		if (name.tag != VALUE_STRING || !name_is_valid(NAME_TEXT, value_str(name)) ||
 		    name.len > METRIC_GAUGE_NAME_MAX || !value_is_number(v) ||
 		    !(d >= -METRIC_NUMBER_MAX) || d > METRIC_NUMBER_MAX)
-			return err_set(diag, ERR_INVAL, "field \"gauges\" must "
-			    "map names of 1 to %d bytes to numbers of at "
-			    "most 10^15", METRIC_GAUGE_NAME_MAX);
-		g->named[g->n_named++] = (struct metric_gauge){
-			value_str(name), d };
+			return err_set(diag, ERR_INVAL,
+			    "field \"gauges\" must map names of 1 to %d bytes to numbers of at "
+			    "most 10^15",
+			    METRIC_GAUGE_NAME_MAX);
+		g->named[g->n_named++] = (struct metric_gauge){ value_str(name), d };
 	}
 	return OK;
 }
 
 static enum err
-parse_signals(struct arena *arena, struct str body, struct gauges *ret,
-    struct diag *diag)
+parse_signals(struct arena *arena, struct str body, struct gauges *ret, struct diag *diag)
 {
 	struct gauges g = { 0 };
 	struct signal_body decoded;
@@ -431,17 +410,16 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 	enum err e = parse(arena, body, &root, diag);
 
 	if (e == OK)
-		e = wire_check(root, push_api_signal_fields,
-		    push_api_signal_n_fields, "signal", diag);
+		e = wire_check(root, push_api_signal_fields, push_api_signal_n_fields, "signal",
+		    diag);
 	signal_body_read(root, &decoded);
 	if (e == OK)
 		e = get_number(decoded.cpu, "cpu", METRIC_GAUGE_MAX, &g.cpu, diag);
 	if (e == OK)
-		e = get_number(decoded.memory, "memory", METRIC_GAUGE_MAX,
-		    &g.memory, diag);
+		e = get_number(decoded.memory, "memory", METRIC_GAUGE_MAX, &g.memory, diag);
 	if (e == OK)
-		e = get_number(decoded.in_flight, "in_flight", METRIC_GAUGE_MAX,
-		    &g.in_flight, diag);
+		e = get_number(decoded.in_flight, "in_flight", METRIC_GAUGE_MAX, &g.in_flight,
+		    diag);
 	if (e == OK)
 		e = parse_named(decoded.gauges, &g, diag);
 	if (e != OK)
@@ -449,27 +427,28 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
 	g.target = decoded.target;
 	g.source = decoded.source;
 	if ((g.in_flight >= 0) != (g.source.len != 0) || g.source.len > SOURCE_SUMS_NAME_MAX)
-		return err_set(diag, ERR_INVAL, "fields \"in_flight\" and \"source\" (1 to %d "
-		    "bytes) require each other", SOURCE_SUMS_NAME_MAX);
+		return err_set(diag, ERR_INVAL,
+		    "fields \"in_flight\" and \"source\" (1 to %d bytes) require each other",
+		    SOURCE_SUMS_NAME_MAX);
 	g.has_replicas = decoded.replicas != UINT64_MAX;
 	g.replicas = g.has_replicas ? decoded.replicas : 0;
 	g.requested = decoded.requested;
 	g.ready = decoded.ready;
 	if (g.replicas > SCALE_REPLICAS_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "field \"replicas\" must be from 0 to %d",
+		return err_set(diag, ERR_INVAL, "field \"replicas\" must be from 0 to %d",
 		    SCALE_REPLICAS_MAX);
-	if (g.ready != ACTUATOR_READY_UNKNOWN && (!g.has_replicas ||
-	    g.ready > g.replicas))
-		return err_set(diag, ERR_INVAL, "field \"ready\" requires "
-		    "\"replicas\" and must not exceed it");
-	if (g.requested != ACTUATOR_READY_UNKNOWN && (!g.has_replicas ||
-	    g.requested > SCALE_REPLICAS_MAX))
-		return err_set(diag, ERR_INVAL, "field \"requested\" requires "
-		    "\"replicas\" and must be from 0 to %d", SCALE_REPLICAS_MAX);
+	if (g.ready != ACTUATOR_READY_UNKNOWN && (!g.has_replicas || g.ready > g.replicas))
+		return err_set(diag, ERR_INVAL,
+		    "field \"ready\" requires \"replicas\" and must not exceed it");
+	if (g.requested != ACTUATOR_READY_UNKNOWN &&
+	    (!g.has_replicas || g.requested > SCALE_REPLICAS_MAX))
+		return err_set(diag, ERR_INVAL,
+		    "field \"requested\" requires \"replicas\" and must be from 0 to %d",
+		    SCALE_REPLICAS_MAX);
 	if (g.cpu < 0 && g.memory < 0 && g.in_flight < 0 && !g.has_replicas && g.n_named == 0)
-		return err_set(diag, ERR_INVAL, "one of \"cpu\", \"memory\", "
-		    "\"in_flight\", \"replicas\" and \"gauges\" is required");
+		return err_set(diag, ERR_INVAL,
+		    "one of \"cpu\", \"memory\", \"in_flight\", \"replicas\" and \"gauges\" is "
+		    "required");
 	*ret = g;
 	return OK;
 }
@@ -478,20 +457,16 @@ parse_signals(struct arena *arena, struct str body, struct gauges *ret,
  * controllers therefore discard. Returns undefined for a service, because
  * another of its targets may declare them. */
 static struct value
-unknown_names(struct arena *arena, const struct row_target *row,
-    const struct gauges *gauges)
+unknown_names(struct arena *arena, const struct row_target *row, const struct gauges *gauges)
 {
-	struct value *names = arena_array(arena, gauges->n_named,
-	    sizeof(*names));
+	struct value *names = arena_array(arena, gauges->n_named, sizeof(*names));
 	struct value declared = scaling_spec_gauges(arena, &row->spec);
 	size_t n = 0;
 
 	for (size_t i = 0; i < gauges->n_named; i++)
-		if (value_object_get(declared,
-		    value_string(gauges->named[i].name)) == NULL)
+		if (value_object_get(declared, value_string(gauges->named[i].name)) == NULL)
 			names[n++] = value_string(gauges->named[i].name);
-	return n == 0 || row->spec.service.len != 0 ?
-	    VALUE_UNDEF : value_array(names, n);
+	return n == 0 || row->spec.service.len != 0 ? VALUE_UNDEF : value_array(names, n);
 }
 
 /* Records a process's heartbeat under `key`. Returns false at a limit. */
@@ -511,8 +486,9 @@ count_in_flight(struct agent_ingest *ingest, struct arena *arena, struct str key
 	    !value_defined(wire_get(scaling_spec_gauges(arena, &row->spec), "in_flight")))
 		return true;
 	buckets_set_source(ingest->buckets, key, MEASURE_GAUGE, METRIC_SOURCE_PUSH);
-	return source_sums_set(&ingest->in_flight, key, gauges->source, gauges->in_flight,
-	    now_s, &sum.value) && buckets_set_gauges(ingest->buckets, key, &sum, 1, now_s);
+	return source_sums_set(&ingest->in_flight, key, gauges->source, gauges->in_flight, now_s,
+		   &sum.value) &&
+	    buckets_set_gauges(ingest->buckets, key, &sum, 1, now_s);
 }
 
 struct ignored_parts { /* The parts of a signal that were ignored. */
@@ -523,14 +499,12 @@ struct ignored_parts { /* The parts of a signal that were ignored. */
 /* Records a signal and describes its ignored parts in `*ret`. Only the target's
  * actuator accepts a replica count. Returns false if the signal was dropped. */
 static bool
-count_signals(struct agent_ingest *ingest, struct arena *arena,
-    const struct gauges *gauges, int64_t now_ns, struct ignored_parts *ret)
+count_signals(struct agent_ingest *ingest, struct arena *arena, const struct gauges *gauges,
+    int64_t now_ns, struct ignored_parts *ret)
 {
-	bool has_utilization = gauges->cpu >= 0 || gauges->memory >= 0,
-	     counted = true;
+	bool has_utilization = gauges->cpu >= 0 || gauges->memory >= 0, counted = true;
 	struct str key;
-	const struct row_target *row = state_cache_find_target(ingest->cache,
-	    gauges->target, &key);
+	const struct row_target *row = state_cache_find_target(ingest->cache, gauges->target, &key);
 
 	*ret = (struct ignored_parts){ .unknown = VALUE_UNDEF };
 	if (!row->known) {
@@ -540,25 +514,26 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 	}
 	ret->unknown = unknown_names(arena, row, gauges);
 	if (gauges->has_replicas &&
-	    !actuator_record_replicas(ingest->actuator, key, gauges->requested,
-		gauges->replicas, gauges->ready)) {
-		ret->reason = "only the target's actuator accepts a replica count, and only if "
-		    "it does not observe the count itself";
+	    !actuator_record_replicas(ingest->actuator, key, gauges->requested, gauges->replicas,
+		gauges->ready)) {
+		ret->reason =
+		    "only the target's actuator accepts a replica count, and only if it does not "
+		    "observe the count itself";
 		if (!has_utilization && gauges->n_named == 0 && gauges->in_flight < 0)
 			return false;
 	}
 	key = pipeline_metric_key(arena, key, row->spec.service);
 	if (gauges->n_named != 0)
-		counted = buckets_set_gauges(ingest->buckets, key, gauges->named,
-		    gauges->n_named, now_ns / NS_PER_S);
+		counted = buckets_set_gauges(ingest->buckets, key, gauges->named, gauges->n_named,
+		    now_ns / NS_PER_S);
 	if (counted && has_utilization)
-		counted = buckets_set_utilization(ingest->buckets, key, gauges->cpu,
-		    gauges->memory, now_ns / NS_PER_S);
+		counted = buckets_set_utilization(ingest->buckets, key, gauges->cpu, gauges->memory,
+		    now_ns / NS_PER_S);
 	if (counted && gauges->in_flight >= 0)
 		counted = count_in_flight(ingest, arena, key, row, gauges, now_ns / NS_PER_S);
 	for (unsigned i = MEASURE_CPU; i <= MEASURE_GAUGE; i++)
 		if (i == MEASURE_GAUGE ? gauges->n_named != 0 :
-		    (i == MEASURE_CPU ? gauges->cpu : gauges->memory) >= 0)
+					 (i == MEASURE_CPU ? gauges->cpu : gauges->memory) >= 0)
 			buckets_set_source(ingest->buckets, key, i, METRIC_SOURCE_PUSH);
 	if (!counted)
 		ret->reason = limit_reason;
@@ -566,8 +541,8 @@ count_signals(struct agent_ingest *ingest, struct arena *arena,
 }
 
 enum err
-push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
-    struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
+push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena, struct str namespace,
+    struct str body, int64_t now_ns, struct value *ret, struct diag *diag)
 {
 	struct gauges gauges;
 	struct ignored_parts ignored;
@@ -580,12 +555,8 @@ push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
 		return e;
 	gauges.target = scoped_name(arena, namespace, gauges.target);
 	counted = count_signals(ingest, arena, &gauges, now_ns, &ignored);
-	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL,
-	    counted ? 0 : 1);
-	*ret = OBJECT(arena,
-	    { "accepted", value_int(counted) },
-	    { "dropped", value_int(!counted) },
-	    { "unknown", ignored.unknown },
-	    { "reason", wire_text_c(ignored.reason) });
+	metric_add(ingest->runtime->metrics, METRIC_OUTCOMES_DROPPED, NULL, NULL, counted ? 0 : 1);
+	*ret = OBJECT(arena, { "accepted", value_int(counted) }, { "dropped", value_int(!counted) },
+	    { "unknown", ignored.unknown }, { "reason", wire_text_c(ignored.reason) });
 	return OK;
 }

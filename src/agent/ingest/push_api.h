@@ -31,20 +31,18 @@ struct reported_outcome {
 
 /* Counts `n` outcomes. Returns ERR_BUSY and counts none if they would exceed the rate
  * limit, or the share of the sender's `namespace`. `arena` is scratch space. */
-MUST_CHECK enum err push_api_add_outcomes(struct agent_ingest *ingest,
-    struct arena *arena, struct str namespace, const struct reported_outcome *outcomes,
-    size_t n, int64_t now_ns, struct diag *diag);
+MUST_CHECK enum err push_api_add_outcomes(struct agent_ingest *ingest, struct arena *arena,
+    struct str namespace, const struct reported_outcome *outcomes, size_t n, int64_t now_ns,
+    struct diag *diag);
 
 /* Counts the body of POST /v1/outcomes and builds the response in `arena`. Returns
  * ERR_SYNTAX, ERR_INVAL or ERR_LIMIT for an invalid body, and ERR_BUSY above the rate
  * limit. Nothing is counted after an error. Unless `namespace` is empty, the objects of
  * all others are unknown. */
-MUST_CHECK enum err push_api_handle_outcomes(struct agent_ingest *ingest,
-    struct arena *arena, struct str namespace, struct str body, int64_t now_ns,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err push_api_handle_outcomes(struct agent_ingest *ingest, struct arena *arena,
+    struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
 
 /* Records the body of POST /v1/signals and builds the response in `arena`. Fails like
  * push_api_handle_outcomes(). */
-MUST_CHECK enum err push_api_handle_signals(struct agent_ingest *ingest,
-    struct arena *arena, struct str namespace, struct str body, int64_t now_ns,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err push_api_handle_signals(struct agent_ingest *ingest, struct arena *arena,
+    struct str namespace, struct str body, int64_t now_ns, struct value *ret, struct diag *diag);

@@ -50,8 +50,8 @@ sweep(struct source_sums *sums, int64_t now_s, bool all)
 void
 source_sums_init(struct source_sums *sums, struct share_observer observer)
 {
-	*sums = (struct source_sums){
-		.sources = { "sources of in_flight", SOURCE_SUMS_MAX, observer } };
+	*sums = (struct source_sums){ .sources = {
+					  "sources of in_flight", SOURCE_SUMS_MAX, observer } };
 }
 
 bool
@@ -71,8 +71,8 @@ source_sums_set(struct source_sums *sums, struct str key, struct str source, dou
 	}
 	entry = map_get(&group->sources, source);
 	if (entry == NULL) {
-		if (namespace_share_acquire(&sums->sources, scoped_name_namespace(key), 1,
-		    NULL) != OK)
+		if (namespace_share_acquire(&sums->sources, scoped_name_namespace(key), 1, NULL) !=
+		    OK)
 			return false;
 		entry = mem_zalloc(sizeof(*entry) + source.len);
 		memcpy(entry->name, source.p, source.len);

@@ -21,8 +21,8 @@ void source_sums_init(struct source_sums *sums, struct share_observer observer);
 
 /* Replaces the value of `source` and stores the sum for `key` in `*ret_sum`. Returns
  * false if the source is new and its namespace has too many. */
-bool source_sums_set(struct source_sums *sums, struct str key, struct str source,
-    double value, int64_t now_s, double *ret_sum);
+bool source_sums_set(struct source_sums *sums, struct str key, struct str source, double value,
+    int64_t now_s, double *ret_sum);
 
 /* Frees all sources. */
 void source_sums_fini(struct source_sums *sums);

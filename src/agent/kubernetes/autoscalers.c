@@ -126,14 +126,13 @@ is_absent(const struct autoscaler_watch *watch, enum err e)
 	/* The API server authorizes a request before it looks up the resource. */
 	if (e == ERR_DENIED)
 		e = k8s_discovery_find_kind(agent_kubernetes_discovery(kubernetes),
-		    str_from_c(watch->kind->api_version), str_from_c(watch->kind->kind),
-		    &resource, NULL);
+		    str_from_c(watch->kind->api_version), str_from_c(watch->kind->kind), &resource,
+		    NULL);
 	return e == ERR_NOTFOUND;
 }
 
 enum err
-autoscalers_status(const struct autoscalers *autoscalers, const char *namespace,
-    struct diag *diag)
+autoscalers_status(const struct autoscalers *autoscalers, const char *namespace, struct diag *diag)
 {
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
 		const struct autoscaler_watch *watch = &autoscalers->watches[i];
@@ -157,8 +156,7 @@ precedes(const struct autoscaler *a, const struct autoscaler *b)
 }
 
 const char *
-autoscalers_find(const struct autoscalers *autoscalers, const char *reference,
-    bool *ret_follows)
+autoscalers_find(const struct autoscalers *autoscalers, const char *reference, bool *ret_follows)
 {
 	const struct autoscaler *best = map_get(&autoscalers->by_workload, str_from_c(reference));
 
@@ -182,10 +180,14 @@ autoscalers_new(struct workloads *workloads)
 		watch->kind = &kinds[i];
 		watch->informer = k8s_informer_new(agent_kubernetes_client(workloads->kubernetes),
 		    &(struct k8s_informer_config){ .api_version = kinds[i].api_version,
-			.resource = kinds[i].plural, .fields = autoscaler_object_fields,
+			.resource = kinds[i].plural,
+			.fields = autoscaler_object_fields,
 			.namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
-			.upsert = on_upsert, .deleted = on_deleted, .synced = on_synced,
-			.error = on_error, .owner = watch });
+			.upsert = on_upsert,
+			.deleted = on_deleted,
+			.synced = on_synced,
+			.error = on_error,
+			.owner = watch });
 	}
 	return autoscalers;
 }

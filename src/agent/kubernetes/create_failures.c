@@ -55,13 +55,16 @@ create_failures_find(struct workloads *workloads, const char *namespace, const c
 	struct map_entry *e;
 
 	if (failures->informer == NULL)
-		failures->informer = k8s_informer_new(
-		    agent_kubernetes_client(workloads->kubernetes),
-		    &(struct k8s_informer_config){ .api_version = "v1", .resource = "events",
-			.namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
-			.field_selector = "reason=FailedCreate,involvedObject.kind=StatefulSet",
-			.fields = fields, .upsert = on_upsert, .deleted = on_deleted,
-			.owner = failures });
+		failures->informer =
+		    k8s_informer_new(agent_kubernetes_client(workloads->kubernetes),
+			&(struct k8s_informer_config){ .api_version = "v1",
+			    .resource = "events",
+			    .namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
+			    .field_selector = "reason=FailedCreate,involvedObject.kind=StatefulSet",
+			    .fields = fields,
+			    .upsert = on_upsert,
+			    .deleted = on_deleted,
+			    .owner = failures });
 	for (size_t i = 0; (e = map_next(&failures->events, &i)) != NULL;) {
 		const struct create_failure *failure = e->data;
 

@@ -118,8 +118,7 @@ void resource_watch_release(struct workload_entry *entry);
 
 /* Keeps `entry->scale` current. Returns OK if it describes the object `uid`, ERR_BUSY
  * before that, or the error of the last read. */
-MUST_CHECK enum err scale_refresh(struct workload_entry *entry, const char *uid,
-    struct diag *diag);
+MUST_CHECK enum err scale_refresh(struct workload_entry *entry, const char *uid, struct diag *diag);
 
 /* Cancels the entry's requests without callbacks, and frees their state. */
 void scale_fini(struct workload_entry *entry);
@@ -143,8 +142,8 @@ void autoscalers_free(struct autoscalers *autoscalers);
 
 /* Returns OK if all autoscalers of `namespace` are known, ERR_BUSY before that, or the
  * error of an informer. */
-MUST_CHECK enum err autoscalers_status(const struct autoscalers *autoscalers,
-    const char *namespace, struct diag *diag);
+MUST_CHECK enum err autoscalers_status(const struct autoscalers *autoscalers, const char *namespace,
+    struct diag *diag);
 
 /* Returns the kind and name of a workload's autoscaler, or "". Of several, it prefers
  * one that does not follow Regent. */

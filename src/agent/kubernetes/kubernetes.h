@@ -28,8 +28,7 @@ void agent_kubernetes_close(struct agent_kubernetes *kubernetes);
 struct k8s_client *agent_kubernetes_client(const struct agent_kubernetes *kubernetes);
 
 /* Returns the discovery cache. */
-struct k8s_discovery *agent_kubernetes_discovery(
-    const struct agent_kubernetes *kubernetes);
+struct k8s_discovery *agent_kubernetes_discovery(const struct agent_kubernetes *kubernetes);
 
 /* Returns the workload cache. */
 struct workloads *agent_kubernetes_workloads(const struct agent_kubernetes *kubernetes);

@@ -24,8 +24,13 @@ check_name(struct str name, const char *label, struct diag *diag)
 	for (size_t i = 0; valid && i < name.len; i++)
 		valid = islower((unsigned char)name.p[i]) || isdigit((unsigned char)name.p[i]) ||
 		    name.p[i] == '-' || name.p[i] == '.';
-	return valid ? OK : err_set(diag, ERR_INVAL, "\"" STR_FMT "\" is not a valid Kubernetes "
-	    "%s: the key must be REGION/NAMESPACE/KIND/NAME in lowercase", STR_ARG(name), label);
+	return valid ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		"\"" STR_FMT
+		"\" is not a valid Kubernetes %s: the key must be REGION/NAMESPACE/KIND/NAME in "
+		"lowercase",
+		STR_ARG(name), label);
 }
 
 enum err
@@ -39,7 +44,7 @@ workload_key_parse(struct str key, struct workload_key *ret, struct diag *diag)
 
 		parts[i] = slash < 0 ? key : str_from(key.p, (size_t)slash);
 		key = slash < 0 ? STR("") :
-		    str_from(key.p + slash + 1, key.len - (size_t)slash - 1);
+				  str_from(key.p + slash + 1, key.len - (size_t)slash - 1);
 		if (labels[i] != NULL && check_name(parts[i], labels[i], diag) != OK)
 			return ERR_INVAL;
 	}
@@ -48,8 +53,7 @@ workload_key_parse(struct str key, struct workload_key *ret, struct diag *diag)
 }
 
 char *
-workload_reference(struct str api_version, struct str kind, struct str namespace,
-    struct str name)
+workload_reference(struct str api_version, struct str kind, struct str namespace, struct str name)
 {
 	ptrdiff_t slash = str_find(api_version, STR("/"), 0);
 	struct str group = str_from(api_version.p, (size_t)MAX(slash, 0));
@@ -102,10 +106,9 @@ read_common(struct workload_object *object, struct value from)
 	object->existing = k8s_u64(from, "status.replicas");
 }
 
-const char *const workload_object_fields[] = { "spec.replicas", "spec.selector",
-	"status.replicas", "status.readyReplicas", "status.updatedReplicas",
-	"status.conditions.type", "status.conditions.status", "status.conditions.reason",
-	"status.conditions.message", NULL };
+const char *const workload_object_fields[] = { "spec.replicas", "spec.selector", "status.replicas",
+	"status.readyReplicas", "status.updatedReplicas", "status.conditions.type",
+	"status.conditions.status", "status.conditions.reason", "status.conditions.message", NULL };
 
 void
 workload_object_read(struct workload_object *object, struct value from)
@@ -120,8 +123,8 @@ workload_object_read(struct workload_object *object, struct value from)
 	object->ready = k8s_u64(from, "status.readyReplicas");
 	object->updated = k8s_u64(from, "status.updatedReplicas");
 	object->replica_failure = condition_message(from, "type", "ReplicaFailure", "True");
-	object->deadline_exceeded =
-	    condition_message(from, "reason", "ProgressDeadlineExceeded", "False");
+	object->deadline_exceeded = condition_message(from, "reason", "ProgressDeadlineExceeded",
+	    "False");
 }
 
 bool
@@ -176,7 +179,7 @@ static bool
 is_handed_over(struct value object)
 {
 	return value_eq(annotation_get(object, KEDA_PAUSED),
-	    value_string_c(KEDA_PAUSED_FOR_REGENT)) &&
+		   value_string_c(KEDA_PAUSED_FOR_REGENT)) &&
 	    !value_defined(annotation_get(object, KEDA_PAUSED "-replicas"));
 }
 

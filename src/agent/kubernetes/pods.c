@@ -140,12 +140,12 @@ label_set_free(struct pod_cache *cache, struct label_set *set)
 /* Parsing a pod */
 
 static const char *const pod_fields[] = { "metadata.labels", "metadata.deletionTimestamp",
-	"spec.containers.name", "spec.containers.resources.requests",
-	"spec.initContainers.name", "spec.initContainers.resources.requests",
-	"spec.initContainers.restartPolicy", "spec.resources.requests", "spec.overhead",
-	"spec.hostNetwork", "status.phase", "status.podIP", "status.startTime",
-	"status.conditions.type", "status.conditions.status", "status.conditions.reason",
-	"status.conditions.message", "status.conditions.lastTransitionTime", NULL };
+	"spec.containers.name", "spec.containers.resources.requests", "spec.initContainers.name",
+	"spec.initContainers.resources.requests", "spec.initContainers.restartPolicy",
+	"spec.resources.requests", "spec.overhead", "spec.hostNetwork", "status.phase",
+	"status.podIP", "status.startTime", "status.conditions.type", "status.conditions.status",
+	"status.conditions.reason", "status.conditions.message",
+	"status.conditions.lastTransitionTime", NULL };
 
 /* A pod whose parts are still in an arena. */
 struct pod_builder {
@@ -169,7 +169,11 @@ resource_amount(struct value object, const char *path, enum pod_resource resourc
 	double amount;
 
 	return kube_quantity_parse_milli(k8s_field(k8s_field(object, path),
-	    pod_resource_name(resource)), &amount) && amount >= 0 ? amount : -1;
+					     pod_resource_name(resource)),
+		   &amount) &&
+		amount >= 0 ?
+	    amount :
+	    -1;
 }
 
 static double
@@ -270,7 +274,8 @@ status_parse(struct pod_builder *builder, struct value status)
 
 		if (str_eq_c(type, "Ready")) {
 			pod->readiness = str_eq_c(state, "True") ? POD_READY_TRUE :
-			    str_eq_c(state, "False") ? POD_READY_FALSE : POD_READY_UNKNOWN;
+			    str_eq_c(state, "False")		 ? POD_READY_FALSE :
+								   POD_READY_UNKNOWN;
 			pod->ready_change_ms = time_ms(condition, "lastTransitionTime");
 		} else if (str_eq_c(type, "PodScheduled") && str_eq_c(state, "False")) {
 			message = k8s_string(condition, "message");
@@ -419,13 +424,18 @@ pod_cache_select(struct pod_cache *cache, struct arena *arena, const char *names
 	if (e != OK)
 		return e;
 	if (selector.requirements.n == 0)
-		return err_set(diag, ERR_INVAL, "the workload has no pod selector; "
-		    "a custom resource needs labelSelectorPath in its scale subresource");
+		return err_set(diag, ERR_INVAL,
+		    "the workload has no pod selector; a custom resource needs labelSelectorPath "
+		    "in its scale subresource");
 	if (cache->informer == NULL)
-		cache->informer = k8s_informer_new(cache->client, &(struct k8s_informer_config){
-		    .api_version = "v1", .resource = "pods", .namespaces = cache->namespaces,
-		    .fields = pod_fields, .upsert = on_upsert, .deleted = on_deleted,
-		    .owner = cache });
+		cache->informer = k8s_informer_new(cache->client,
+		    &(struct k8s_informer_config){ .api_version = "v1",
+			.resource = "pods",
+			.namespaces = cache->namespaces,
+			.fields = pod_fields,
+			.upsert = on_upsert,
+			.deleted = on_deleted,
+			.owner = cache });
 	e = k8s_informer_status(cache->informer, str_from_c(namespace), diag);
 	if (e != OK)
 		return e;
@@ -433,10 +443,10 @@ pod_cache_select(struct pod_cache *cache, struct arena *arena, const char *names
 	candidates = candidates_find(cache, arena, namespace, &selector);
 	if (candidates == NULL)
 		return OK;
-	LIST_FOREACH(posting, &candidates->postings, link) {
+	LIST_FOREACH (posting, &candidates->postings, link) {
 		if (!kube_selector_matches(&selector, posting->set->labels))
 			continue;
-		LIST_FOREACH(cached, &posting->set->pods, link)
+		LIST_FOREACH (cached, &posting->set->pods, link)
 			avec_push(arena, ret, &cached->pod);
 	}
 	return OK;

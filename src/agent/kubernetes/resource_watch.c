@@ -28,8 +28,8 @@ evict(struct resource_watch *watch, struct str key)
 	char *reference = workload_reference(str_from_c(watch->api_version),
 	    str_from_c(watch->kind), str_from(key.p, name_at - (name_at != 0)),
 	    str_from(key.p + name_at, key.len - name_at));
-	struct workload_entry *entry =
-	    map_get(&watch->workloads->by_reference, str_from_c(reference));
+	struct workload_entry *entry = map_get(&watch->workloads->by_reference,
+	    str_from_c(reference));
 
 	cached_object_free(map_delete(&watch->objects, str_from_c(reference)));
 	for (; entry != NULL; entry = entry->next_alias) {
@@ -111,10 +111,15 @@ get_watch(struct workloads *workloads, const struct k8s_resource *resource)
 	watch->built_in = strcmp(resource->group, "apps") == 0;
 	watch->informer = k8s_informer_new(agent_kubernetes_client(workloads->kubernetes),
 	    &(struct k8s_informer_config){ .api_version = watch->api_version,
-		.resource = watch->plural, .fields = workload_object_fields,
+		.resource = watch->plural,
+		.fields = workload_object_fields,
 		.namespaces = agent_kubernetes_namespaces(workloads->kubernetes),
-		.upsert = on_upsert, .deleted = on_deleted, .synced = on_synced,
-		.too_large = on_too_large, .error = on_error, .owner = watch });
+		.upsert = on_upsert,
+		.deleted = on_deleted,
+		.synced = on_synced,
+		.too_large = on_too_large,
+		.error = on_error,
+		.owner = watch });
 	IGNORE_RESULT(map_put(&workloads->watches, str_from_c(watch->id), watch));
 	return watch;
 }
@@ -170,8 +175,8 @@ resolve(struct workload_entry *entry, struct diag *diag)
 
 	if (e != OK)
 		return e;
-	e = k8s_discovery_find_scalable(agent_kubernetes_discovery(workloads->kubernetes),
-	    key.kind, &resource, diag);
+	e = k8s_discovery_find_scalable(agent_kubernetes_discovery(workloads->kubernetes), key.kind,
+	    &resource, diag);
 	if (e != OK)
 		return e;
 	watch = get_watch(workloads, resource);

@@ -62,8 +62,9 @@ scale_refresh(struct workload_entry *entry, const char *uid, struct diag *diag)
 {
 	const struct api_failure *failure = &entry->read_failure;
 
-	if (entry->read_call == NULL && (!entry->scale_current ||
-	    (failure->e != OK && clock_mono_ns() >= entry->read_retry_ns))) {
+	if (entry->read_call == NULL &&
+	    (!entry->scale_current ||
+		(failure->e != OK && clock_mono_ns() >= entry->read_retry_ns))) {
 		struct k8s_request request = { .verb = K8S_GET, .fn = on_read };
 		struct diag cause = { 0 };
 
@@ -145,8 +146,10 @@ static void
 on_patched(void *owner, const struct k8s_response *response)
 {
 	struct workload_entry *entry = owner;
-	struct k8s_request read = { .verb = K8S_GET, .priority = K8S_URGENT,
-		.timeout_ms = entry->write.timeout_ms, .fn = on_reread };
+	struct k8s_request read = { .verb = K8S_GET,
+		.priority = K8S_URGENT,
+		.timeout_ms = entry->write.timeout_ms,
+		.fn = on_reread };
 	bool retry = !entry->write_retried &&
 	    (response->status == 409 || response->status == 422 || response->status >= 500);
 
@@ -167,8 +170,8 @@ workloads_scale(struct workloads *workloads, struct str key, const struct worklo
 	assert(entry != NULL && entry->public.writable && entry->write_call == NULL);
 	workloads_check_shared_pods(workloads, SHARED_PODS_AGE_MAX_MS);
 	if (entry->shares_pods_with != NULL)
-		return err_set(diag, ERR_CONFLICT, "the workload of %s selects some of the same "
-		    "pods", entry->shares_pods_with);
+		return err_set(diag, ERR_CONFLICT,
+		    "the workload of %s selects some of the same pods", entry->shares_pods_with);
 	entry->write = *write;
 	entry->write_retried = false;
 	workload_object_fini(&entry->expected);

@@ -8,10 +8,12 @@
 #include "kubernetes/resources/keda.h"
 
 /* The fields of struct workload. */
-#define STRINGS(X) X(key) X(namespace) X(name) X(api_version) X(kind) X(uid) X(selector) \
-	X(autoscaler) X(reason) X(message)
-#define SCALARS(X) X(observed) X(requested) X(existing) X(ready) X(updated) X(follows) \
-	X(yielded) X(writable)
+#define STRINGS(X) \
+	X(key) \
+	X(namespace) \
+	X(name) X(api_version) X(kind) X(uid) X(selector) X(autoscaler) X(reason) X(message)
+#define SCALARS(X) \
+	X(observed) X(requested) X(existing) X(ready) X(updated) X(follows) X(yielded) X(writable)
 
 enum { STALL_S = 3 }; /* An Event outlives its cause, so it counts only during a stall. */
 
@@ -64,8 +66,9 @@ find_object(struct evaluation *ev)
 	}
 	entry->polled = e != OK;
 	if (e == OK && object == NULL)
-		report(ev, "WorkloadNotFound", "%s %s does not exist in namespace %s: create it, "
-		    "or delete the target", ev->state.kind, ev->state.name, ev->state.namespace);
+		report(ev, "WorkloadNotFound",
+		    "%s %s does not exist in namespace %s: create it, or delete the target",
+		    ev->state.kind, ev->state.name, ev->state.namespace);
 	else if (e == ERR_INVAL || e == ERR_CONFLICT)
 		report(ev, "InvalidTarget", "%s", diag.text);
 	else if (e != OK && e != ERR_BUSY)
@@ -91,7 +94,8 @@ read_counts(struct evaluation *ev, const struct workload_object *object)
 		return;
 	entry->polled = true;
 	if (pod_cache_summarize(agent_kubernetes_pods(entry->workloads->kubernetes),
-		state->namespace, state->selector, &ev->pods, NULL) != OK || has_ready)
+		state->namespace, state->selector, &ev->pods, NULL) != OK ||
+	    has_ready)
 		return;
 	state->ready = (uint64_t)ev->pods.ready;
 	state->existing = MAX(state->existing, state->ready);
@@ -101,8 +105,8 @@ read_counts(struct evaluation *ev, const struct workload_object *object)
 static const char *
 find_alias(const struct workload_entry *entry)
 {
-	const struct workload_entry *other =
-	    map_get(&entry->workloads->by_reference, str_from_c(entry->reference));
+	const struct workload_entry *other = map_get(&entry->workloads->by_reference,
+	    str_from_c(entry->reference));
 
 	for (; other != NULL; other = other->next_alias)
 		if (other != entry && other->enforce)
@@ -125,20 +129,27 @@ check_ownership(struct evaluation *ev)
 		entry->parked = entry->may_wake;
 	state->autoscaler = autoscalers_find(autoscalers, entry->reference, &state->follows);
 	if (entry->enforce && state->autoscaler[0] != '\0' && !state->follows)
-		report(ev, "Conflict", "%s also scales this workload, so Regent does not: %s, or "
-		    "set the target's mode to observe", state->autoscaler,
+		report(ev, "Conflict",
+		    "%s also scales this workload, so Regent does not: %s, or set the target's "
+		    "mode to observe",
+		    state->autoscaler,
 		    str_starts_with(str_from_c(state->autoscaler), STR("ScaledObject ")) ?
-		    "annotate it with " KEDA_HANDOVER " and without paused-replicas" : "delete it");
+			"annotate it with " KEDA_HANDOVER " and without paused-replicas" :
+			"delete it");
 	if (entry->enforce && alias != NULL)
-		report(ev, "Conflict", "the target %s names the same workload, so neither scales "
-		    "it: delete one of them", alias);
+		report(ev, "Conflict",
+		    "the target %s names the same workload, so neither scales it: delete one of "
+		    "them",
+		    alias);
 	if (entry->enforce && entry->shares_pods_with != NULL)
-		report(ev, "AmbiguousSelector", "the workload of %s selects some of the same pods, "
-		    "so Regent scales neither: give them distinct selectors",
+		report(ev, "AmbiguousSelector",
+		    "the workload of %s selects some of the same pods, so Regent scales neither: "
+		    "give them distinct selectors",
 		    entry->shares_pods_with);
 	if (entry->enforce && state->requested == 0 && !entry->parked)
-		report(ev, "ScalingDisabled", "the workload was scaled to 0, which disables "
-		    "autoscaling: scale it up to resume, or set the target's min to 0");
+		report(ev, "ScalingDisabled",
+		    "the workload was scaled to 0, which disables autoscaling: scale it up to "
+		    "resume, or set the target's min to 0");
 	state->yielded = state->reason[0] != '\0';
 	if (!entry->enforce || state->yielded || state->follows) {
 		entry->write_failure.e = OK;
@@ -148,8 +159,9 @@ check_ownership(struct evaluation *ev)
 	state->writable = e == OK;
 	entry->polled |= e != OK;
 	if (e != OK && e != ERR_BUSY)
-		report(ev, api_reason(e), "cannot check for other autoscalers, so the workload is "
-		    "not scaled: %s", diag.text);
+		report(ev, api_reason(e),
+		    "cannot check for other autoscalers, so the workload is not scaled: %s",
+		    diag.text);
 	if (entry->write_failure.e != OK)
 		report(ev, api_reason(entry->write_failure.e), "%s", entry->write_failure.message);
 }
@@ -169,7 +181,8 @@ replica_failure(struct evaluation *ev, const struct workload_object *object)
 	entry->polled = true;
 	if (entry->stalled_ns == 0)
 		entry->stalled_ns = clock_mono_ns();
-	return clock_mono_ns() - entry->stalled_ns < STALL_S * NS_PER_S ? NULL :
+	return clock_mono_ns() - entry->stalled_ns < STALL_S * NS_PER_S ?
+	    NULL :
 	    create_failures_find(entry->workloads, state->namespace, state->uid);
 }
 
@@ -181,9 +194,9 @@ check_progress(struct evaluation *ev, const struct workload_object *object)
 	if (failure != NULL)
 		report(ev, "ReplicaFailure", "cannot create or delete pods: %s", failure);
 	if (ev->pods.unschedulable != 0)
-		report(ev, "Unschedulable", "cannot schedule %" PRId64 " of %" PRId64
-		    " pods: %.600s", ev->pods.unschedulable, ev->pods.total,
-		    ev->pods.unschedulable_cause);
+		report(ev, "Unschedulable",
+		    "cannot schedule %" PRId64 " of %" PRId64 " pods: %.600s",
+		    ev->pods.unschedulable, ev->pods.total, ev->pods.unschedulable_cause);
 	if (object->deadline_exceeded != NULL)
 		report(ev, "ProgressDeadlineExceeded", "the rollout has stalled: %s",
 		    object->deadline_exceeded);
@@ -198,9 +211,9 @@ check_unmanaged(struct evaluation *ev)
 	if (!entry->enforce && state->autoscaler[0] == '\0' && state->requested != 0 &&
 	    find_alias(entry) == NULL &&
 	    autoscalers_status(entry->workloads->autoscalers, state->namespace, NULL) == OK)
-		report(ev, "NoAutoscaler", "Regent only observes this workload, and no HPA or "
-		    "ScaledObject scales it: set the target's mode to enforce, or create or "
-		    "unpause one");
+		report(ev, "NoAutoscaler",
+		    "Regent only observes this workload, and no HPA or ScaledObject scales it: set "
+		    "the target's mode to enforce, or create or unpause one");
 }
 
 /* Replaces an owned string, or NULL, with a copy of `text`. Returns true if it differs. */
@@ -235,7 +248,9 @@ workload_state_update(struct workload_entry *entry)
 #define X(field) changed |= assign(&state->field, str_from_c(ev.state.field));
 	STRINGS(X)
 #undef X
-#define X(field) changed |= state->field != ev.state.field; state->field = ev.state.field;
+#define X(field) \
+	changed |= state->field != ev.state.field; \
+	state->field = ev.state.field;
 	SCALARS(X)
 #undef X
 	buf_fini(&ev.message);

@@ -43,7 +43,8 @@ claim_pods(struct workload_entry *entry, struct arena *arena, struct map *owners
 		state->namespace, state->selector, &pods, NULL) != OK)
 		return;
 	for (size_t i = 0; i < pods.n; i++) {
-		struct workload_entry *other = pods.items[i]->uid[0] == '\0' ? NULL :
+		struct workload_entry *other = pods.items[i]->uid[0] == '\0' ?
+		    NULL :
 		    map_put(owners, str_from_c(pods.items[i]->uid), entry);
 
 		if (other == NULL || strcmp(other->reference, entry->reference) == 0)
@@ -117,7 +118,7 @@ workloads_invalidate(struct workloads *workloads, const char *reference)
 		return;
 	}
 	for (entry = map_get(&workloads->by_reference, str_from_c(reference)); entry != NULL;
-	    entry = entry->next_alias)
+	     entry = entry->next_alias)
 		workload_invalidate(entry);
 }
 

@@ -61,8 +61,8 @@ void workloads_unsubscribe(struct workloads *workloads, void *owner);
 /* Starts tracking a key, or updates its target's properties. Unless `may_wake` is
  * true, or was true while the workload went to zero, zero replicas disable scaling.
  * The result is valid until workloads_untrack(). */
-const struct workload *workloads_track(struct workloads *workloads, struct str key,
-    bool enforce, bool may_wake);
+const struct workload *workloads_track(struct workloads *workloads, struct str key, bool enforce,
+    bool may_wake);
 
 /* Stops tracking a key, and cancels its write without a callback. */
 void workloads_untrack(struct workloads *workloads, struct str key);

@@ -45,7 +45,8 @@ claim_manager(const struct resource_type *type, struct str key)
 bool
 resource_owns_row(const struct resource *r)
 {
-	const struct row_manager *manager = r->key == NULL ? NULL :
+	const struct row_manager *manager = r->key == NULL ?
+	    NULL :
 	    claim_manager(r->type, str_from_c(r->key));
 
 	return manager != NULL && str_eq_c(manager->uid, r->uid);
@@ -65,7 +66,9 @@ find_author(const struct kube_operator *op, const struct row_manager *manager, s
 	const struct resource *r = map_get(&op->resources, manager->resource);
 
 	return r != NULL && str_eq_c(manager->uid, r->uid) && r->excluded.reason == NULL &&
-	    (r->key == NULL || str_eq_c(key, r->key)) ? r : NULL;
+		(r->key == NULL || str_eq_c(key, r->key)) ?
+	    r :
+	    NULL;
 }
 
 bool
@@ -84,8 +87,7 @@ claims_allow_scaling(struct kube_operator *op, struct str key)
 	r = find_author(op, manager, key);
 	if (r != NULL)
 		return !r->passive || resource_is_synced(r) || r->invalid.reason != NULL ||
-		    (r->rejected.reason != NULL &&
-		    strcmp(r->rejected.reason, "SyncFailed") != 0);
+		    (r->rejected.reason != NULL && strcmp(r->rejected.reason, "SyncFailed") != 0);
 	/* A list that fails does not show that the resource is gone. */
 	return list != OK && list != ERR_BUSY && (claim == NULL || !claim->deleted);
 }
@@ -96,7 +98,7 @@ is_settled(const struct claim *claim)
 {
 	return !claim->busy && retry_is_due(&claim->retry) &&
 	    (state_cache_revision(claim->type->op->cache) >= claim->revision ||
-	    clock_mono_ns() > claim->retry.due_ns + FEED_WAIT_S * NS_PER_S);
+		clock_mono_ns() > claim->retry.due_ns + FEED_WAIT_S * NS_PER_S);
 }
 
 static enum action
@@ -116,8 +118,9 @@ next_action(const struct claim *claim)
 	if (r != NULL && r->invalid.reason == NULL && r->rejected.reason == NULL)
 		return ACTION_NONE;
 	return claim->deleted ||
-	    k8s_informer_status(claim->type->informer, region_key_namespace(key), NULL) == OK ?
-	    ACTION_DELETE : ACTION_NONE;
+		k8s_informer_status(claim->type->informer, region_key_namespace(key), NULL) == OK ?
+	    ACTION_DELETE :
+	    ACTION_NONE;
 }
 
 static void send_commands(struct kube_operator *op);
@@ -161,19 +164,23 @@ send_command(struct claim *claim, bool is_put)
 	if (is_put)
 		args = OBJECT(arena, { "key", key }, { "spec", stored_json_get(arena, r->spec) },
 		    { "create_region", value_bool(true) },
-	    { "approve", resource_approval(r, arena) },
-		    { "managed_by", ROW_WRITE(arena, manager, .resource = value_string_c(r->id),
-			.uid = value_string_c(r->uid), .generation = wire_u64(arena, r->generation),
-			.agent = value_string_c(op->manager)) });
+		    { "approve", resource_approval(r, arena) },
+		    { "managed_by",
+			ROW_WRITE(arena, manager, .resource = value_string_c(r->id),
+			    .uid = value_string_c(r->uid),
+			    .generation = wire_u64(arena, r->generation),
+			    .agent = value_string_c(op->manager)) });
 	else
 		args = OBJECT(arena, { "key", key },
 		    { "managed_by", claim_manager(claim->type, value_str(key))->raw });
 	claim->busy = true;
 	claim->is_put = is_put;
 	op->n_commands++;
-	if (agent_sync_command(op->sync, arena_printf(arena, "%s %s",
-	    claim->type->kind == KIND_TARGET ? "target" : "circuit", is_put ? "put" : "delete"),
-	    args, STR(""), on_result, claim, &diag) != OK)
+	if (agent_sync_command(op->sync,
+		arena_printf(arena, "%s %s",
+		    claim->type->kind == KIND_TARGET ? "target" : "circuit",
+		    is_put ? "put" : "delete"),
+		args, STR(""), on_result, claim, &diag) != OK)
 		finish_command(claim, diag.code, diag.text);
 	arena_free(arena);
 }

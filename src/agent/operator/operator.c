@@ -19,7 +19,8 @@ was_paused(const struct kube_operator *op)
 bool
 operator_owns_statuses(const struct kube_operator *op)
 {
-	return op->group == NULL ? !connectivity_id_is_taken(op->connectivity) :
+	return op->group == NULL ?
+	    !connectivity_id_is_taken(op->connectivity) :
 	    !op->on_standby && connectivity_is_active(op->connectivity) && !was_paused(op);
 }
 
@@ -72,7 +73,7 @@ store_health(struct kube_operator *op, struct value item)
 	wire_target_health_read(item, &health);
 	r = health.key.len == 0 ? NULL : find_target(op, health.key);
 	error = r == NULL ? NULL :
-	    polled_metrics_error(op->polled_metrics, health.key, &hpa_reason);
+			    polled_metrics_error(op->polled_metrics, health.key, &hpa_reason);
 	if (error != NULL && !str_eq_c(health.signals, "PolicyFailed")) {
 		health.signals = STR("MissingMetrics");
 		health.detail = str_from_c(error);
@@ -96,14 +97,13 @@ on_polled(void *arg, enum err e, const char *text, struct value result)
 	struct wire_resource_status state;
 
 	op->polling = false;
-	op->poll_due_ns = clock_mono_ns() +
-	    (int64_t)op->claims.n * NS_PER_S / POLL_TARGETS_PER_S;
+	op->poll_due_ns = clock_mono_ns() + (int64_t)op->claims.n * NS_PER_S / POLL_TARGETS_PER_S;
 	if (e == ERR_DENIED) { /* Other errors are transient. */
 		op->authorized = false;
 		op->poll_due_ns += POLL_REFUSED_S * NS_PER_S;
 		cause_set(&op->refusal, "Forbidden", "%s", text);
-		log_warn_ratelimited(&op->command_warning,
-		    "cannot sync custom resources: error=%s", op->refusal.message);
+		log_warn_ratelimited(&op->command_warning, "cannot sync custom resources: error=%s",
+		    op->refusal.message);
 	}
 	if (e != OK)
 		return;
@@ -123,9 +123,10 @@ poll_leader(struct kube_operator *op, struct str cursor)
 	struct arena *arena = arena_new();
 
 	op->bundle.poll_is_stale = false;
-	op->polling = agent_sync_command(op->sync, "resource status", OBJECT(arena,
-	    { "region", value_string_c(op->config->region) }, { "cursor", row_text(cursor) }),
-	    STR(""), on_polled, op, NULL) == OK;
+	op->polling = agent_sync_command(op->sync, "resource status",
+			  OBJECT(arena, { "region", value_string_c(op->config->region) },
+			      { "cursor", row_text(cursor) }),
+			  STR(""), on_polled, op, NULL) == OK;
 	arena_free(arena);
 }
 
@@ -155,8 +156,9 @@ on_scaled(void *arg, struct str key, uint64_t from, uint64_t to, const char *err
 	r->scaled_ns = clock_wall_ns();
 	buf_printf(&message, "scaled from %llu to %llu: %s" STR_FMT, (unsigned long long)from,
 	    (unsigned long long)to, row->override.known ? "set by " : "",
-	    STR_ARG(row->override.known ? row->override.user :
-	    row->changed.revision > row->decided.revision ? STR("the spec changed") : row->reason));
+	    STR_ARG(row->override.known				  ? row->override.user :
+		    row->changed.revision > row->decided.revision ? STR("the spec changed") :
+								    row->reason));
 	status_writer_add_event(r, false, to > from ? STR("ScaledUp") : STR("ScaledDown"),
 	    buf_str(&message));
 	buf_fini(&message);
@@ -204,12 +206,18 @@ operator_new(const struct agent_runtime *runtime, const struct agent_state *stat
 	if (!runtime->config->kubernetes_resources)
 		return NULL;
 	op = mem_alloc(sizeof(*op));
-	*op = (struct kube_operator){ .config = runtime->config, .cache = agent_state_cache(state),
-		.group = group, .manager = group != NULL ? group : runtime->config->id,
-		.on_standby = group != NULL, .connectivity = agent_state_connectivity(state),
+	*op = (struct kube_operator){ .config = runtime->config,
+		.cache = agent_state_cache(state),
+		.group = group,
+		.manager = group != NULL ? group : runtime->config->id,
+		.on_standby = group != NULL,
+		.connectivity = agent_state_connectivity(state),
 		.client = agent_kubernetes_client(kubernetes),
-		.workloads = agent_kubernetes_workloads(kubernetes), .actuator = actuator,
-		.polled_metrics = polled_metrics, .sync = sync, .next_event = runtime->epoch,
+		.workloads = agent_kubernetes_workloads(kubernetes),
+		.actuator = actuator,
+		.polled_metrics = polled_metrics,
+		.sync = sync,
+		.next_event = runtime->epoch,
 		.command_warning.log = daemon_log_warning,
 		.write_warning.log = daemon_log_warning };
 	fair_queue_init(&op->commands);

@@ -44,8 +44,8 @@ pack_config_map(struct arena *arena, struct value object, struct buf *out, struc
 
 		for (uint32_t i = 0; data.tag == VALUE_OBJECT && i < data.len; i++) {
 			struct value name = data.pairs[i].key, text = data.pairs[i].val;
-			struct rego_source file = {
-				.file = arena_strndup(arena, name.text, name.len),
+			struct rego_source file = { .file = arena_strndup(arena, name.text,
+							name.len),
 				.text = text.tag == VALUE_STRING ? value_str(text) : STR("") };
 
 			if (binary && decode_binary(arena, &file, diag) != OK)
@@ -63,7 +63,7 @@ pack_config_map(struct arena *arena, struct value object, struct buf *out, struc
 		return OK;
 	}
 	return files.n == 0 ? err_set(diag, ERR_INVAL, "it has no keys") :
-	    bundle_pack_files(files.items, files.n, out, diag);
+			      bundle_pack_files(files.items, files.n, out, diag);
 }
 
 /* Discards the content, and all results for it. */
@@ -124,12 +124,17 @@ policy_bundle_set_owner(struct kube_operator *op, struct resource *owner)
 	namespace = k8s_string(spec, "configMap.namespace");
 	name = k8s_string(spec, "configMap.name");
 	if (namespace.len != 0 && name.len != 0)
-		b->config_map = k8s_informer_new(op->client, &(struct k8s_informer_config){
-		    .api_version = "v1", .resource = "configmaps",
-		    .namespaces = arena_strndup(arena, namespace.p, namespace.len),
-		    .field_selector = arena_printf(arena, "metadata.name=" STR_FMT, STR_ARG(name)),
-		    .fields = fields, .fields_max = K8S_OBJECT_MAX,
-		    .upsert = on_config_map, .deleted = on_config_map_deleted, .owner = b });
+		b->config_map = k8s_informer_new(op->client,
+		    &(struct k8s_informer_config){ .api_version = "v1",
+			.resource = "configmaps",
+			.namespaces = arena_strndup(arena, namespace.p, namespace.len),
+			.field_selector = arena_printf(arena, "metadata.name=" STR_FMT,
+			    STR_ARG(name)),
+			.fields = fields,
+			.fields_max = K8S_OBJECT_MAX,
+			.upsert = on_config_map,
+			.deleted = on_config_map_deleted,
+			.owner = b });
 	arena_free(arena);
 }
 
@@ -171,9 +176,10 @@ send_command(const struct bundle_ctx *c, const char *cmd, struct value args, str
 		return;
 	b->busy = true;
 	b->is_current = b->owner != NULL;
-	args = value_merge(c->arena, args, OBJECT(c->arena, { "note", value_string_c(c->note) },
-	    { "region", value_string_c(c->op->config->region) },
-	    { "create_region", value_bool(true) }));
+	args = value_merge(c->arena, args,
+	    OBJECT(c->arena, { "note", value_string_c(c->note) },
+		{ "region", value_string_c(c->op->config->region) },
+		{ "create_region", value_bool(true) }));
 	if (agent_sync_command(c->op->sync, cmd, args, body, on_result, c->op, &diag) != OK)
 		on_result(c->op, diag.code, diag.text, VALUE_UNDEF);
 }
@@ -196,26 +202,31 @@ describe_progress(const struct bundle_ctx *c, struct str sha256)
 		    (unsigned long long)c->active.version);
 	} else if (k8s_u64(c->source.held, "revision") > c->active.activation &&
 	    k8s_u64(c->source.held, "version") > rollout->version) {
-		cause_set(&b->state, "Held", "the change needs approval: run `regent bundle "
-		    "activate --region %s --version %llu --approve REASON`; " STR_FMT,
+		cause_set(&b->state, "Held",
+		    "the change needs approval: run `regent bundle activate --region %s --version "
+		    "%llu --approve REASON`; " STR_FMT,
 		    c->op->config->region, (unsigned long long)k8s_u64(c->source.held, "version"),
 		    STR_ARG(k8s_string(c->source.held, "reason")));
 	} else if (!str_eq(rollout->sha256, sha256) || rollout->phase == ROW_DONE) {
-		cause_set(&b->state, "Superseded", "a user has replaced or rolled back this "
-		    "bundle: change its source, or run `regent bundle activate`");
+		cause_set(&b->state, "Superseded",
+		    "a user has replaced or rolled back this bundle: change its source, or run "
+		    "`regent bundle activate`");
 	} else if (rollout->phase == ROW_STOPPED) {
-		cause_set(&b->state, state == ROLLOUT_STATE_ROLLED_BACK ? "RolledBack" :
-		    "RolloutStopped", STR_FMT, STR_ARG(reason));
+		cause_set(&b->state,
+		    state == ROLLOUT_STATE_ROLLED_BACK ? "RolledBack" : "RolloutStopped", STR_FMT,
+		    STR_ARG(reason));
 	} else if (state == ROLLOUT_STATE_INCONCLUSIVE) {
 		b->ready = "Unknown";
 		b->step = row_enum_name(ROW_ENUM_step, (int)rollout->step);
-		cause_set(&b->state, "RolloutInconclusive", STR_FMT ": run `regent rollout "
-		    "approve` or `regent rollout abort`", STR_ARG(reason));
+		cause_set(&b->state, "RolloutInconclusive",
+		    STR_FMT ": run `regent rollout approve` or `regent rollout abort`",
+		    STR_ARG(reason));
 	} else {
 		b->ready = "Unknown";
 		b->step = row_enum_name(ROW_ENUM_step, (int)rollout->step);
-		cause_set(&b->state, "RollingOut", "version %llu is %s the step %s: see `regent "
-		    "rollout status`", (unsigned long long)rollout->version,
+		cause_set(&b->state, "RollingOut",
+		    "version %llu is %s the step %s: see `regent rollout status`",
+		    (unsigned long long)rollout->version,
 		    rollout->phase == ROW_WAITING ? "waiting after" : "in", b->step);
 	}
 }
@@ -244,8 +255,10 @@ reconcile_config_map(const struct bundle_ctx *c)
 	    (str_eq_c(c->pushed.note, c->note) || str_eq_c(c->active.sha256, b->sha256)))
 		describe_progress(c, c->pushed.sha256);
 	else
-		send_command(c, "bundle push", OBJECT(c->arena, { "from", value_string_c(from) },
-		    { "approve", resource_approval(b->owner, c->arena) }), buf_str(&b->archive));
+		send_command(c, "bundle push",
+		    OBJECT(c->arena, { "from", value_string_c(from) },
+			{ "approve", resource_approval(b->owner, c->arena) }),
+		    buf_str(&b->archive));
 }
 
 static void
@@ -259,12 +272,15 @@ reconcile_url(const struct bundle_ctx *c)
 	    !clock_parse_duration(arena_strndup(c->arena, interval.p, interval.len), &every_ns))
 		cause_set(&b->state, "InvalidSpec", "interval: expected a duration, such as 60s");
 	else if (!str_eq_c(c->source.source.note, c->note))
-		send_command(c, "bundle source set", OBJECT(c->arena, { "url", value_string(url) },
-		    { "every_ns", value_int(every_ns) }), STR(""));
+		send_command(c, "bundle source set",
+		    OBJECT(c->arena, { "url", value_string(url) },
+			{ "every_ns", value_int(every_ns) }),
+		    STR(""));
 	else if (c->source.error.known)
 		cause_set(&b->state, "SourceFailed", STR_FMT, STR_ARG(c->source.error.text));
-	else if (c->source.revision != c->source.source.revision || (c->source.sha256.len != 0 &&
-	    clock_wall_ns() - FIRST_FETCH_S * NS_PER_S > c->source.source.time))
+	else if (c->source.revision != c->source.source.revision ||
+	    (c->source.sha256.len != 0 &&
+		clock_wall_ns() - FIRST_FETCH_S * NS_PER_S > c->source.source.time))
 		describe_progress(c, c->source.sha256);
 }
 
@@ -276,9 +292,9 @@ is_own_user(const struct bundle_ctx *c, struct str user)
 	struct str id = region_key_name(user);
 
 	return str_eq_c(region_key_region(user),
-	    arena_printf(c->arena, "agent:%s", op->config->region)) &&
+		   arena_printf(c->arena, "agent:%s", op->config->region)) &&
 	    (op->group == NULL ? str_eq_c(id, op->config->id) :
-	    row_agent_fits_group(id, str_from_c(op->group)));
+				 row_agent_fits_group(id, str_from_c(op->group)));
 }
 
 void
@@ -305,8 +321,9 @@ policy_bundle_reconcile(struct kube_operator *op, const struct wire_resource_sta
 		c.note = arena_printf(c.arena, "%s, uid %s, generation %llu", b->owner->id,
 		    b->owner->uid, (unsigned long long)b->owner->generation);
 		(b->config_map != NULL ? reconcile_config_map : reconcile_url)(&c);
-	} else if (is_own_user(&c, c.source.source.user) && (b->deleted ||
-	    k8s_informer_status(op->types[KIND_BUNDLE].informer, STR(""), NULL) == OK)) {
+	} else if (is_own_user(&c, c.source.source.user) &&
+	    (b->deleted ||
+		k8s_informer_status(op->types[KIND_BUNDLE].informer, STR(""), NULL) == OK)) {
 		send_command(&c, "bundle source delete", value_object_from(NULL, 0), STR(""));
 	}
 	arena_free(c.arena);

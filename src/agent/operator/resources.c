@@ -62,8 +62,11 @@ stored_json_get(struct arena *arena, const char *json)
 {
 	struct value v;
 
-	return json != NULL && value_from_json(arena, str_from_c(arena_strdup(arena, json)), NULL,
-	    &v, NULL) == OK ? v : VALUE_UNDEF;
+	return json != NULL &&
+		value_from_json(arena, str_from_c(arena_strdup(arena, json)), NULL, &v, NULL) ==
+		    OK ?
+	    v :
+	    VALUE_UNDEF;
 }
 
 /* An approval names the content, so that an annotation that stays approves no later change. */
@@ -83,8 +86,9 @@ resource_approval(const struct resource *r, struct arena *arena)
 	char digest[SHA256_HEX_SIZE];
 
 	content_digest(r, digest);
-	return strcmp(digest, r->approval) != 0 ? VALUE_UNDEF : value_string_c(
-	    arena_printf(arena, "annotation " APPROVE_ANNOTATION " of %s", r->id));
+	return strcmp(digest, r->approval) != 0 ?
+	    VALUE_UNDEF :
+	    value_string_c(arena_printf(arena, "annotation " APPROVE_ANNOTATION " of %s", r->id));
 }
 
 /* Replaces the first line of the controller's message, which is the remedy for `regent`. The
@@ -96,8 +100,9 @@ set_held(struct resource *r, const char *message)
 	char digest[SHA256_HEX_SIZE];
 
 	content_digest(r, digest);
-	cause_set(&r->rejected, "Held", "the change needs approval: run `kubectl annotate "
-	    "--overwrite %s." CUSTOM_RESOURCE_GROUP " %s%s%s " APPROVE_ANNOTATION "=%s`; %s",
+	cause_set(&r->rejected, "Held",
+	    "the change needs approval: run `kubectl annotate --overwrite %s." CUSTOM_RESOURCE_GROUP
+	    " %s%s%s " APPROVE_ANNOTATION "=%s`; %s",
 	    r->type->plural, r->name, r->namespace[0] == '\0' ? "" : " -n ", r->namespace, digest,
 	    newline == NULL ? message : newline + 1);
 }
@@ -112,7 +117,10 @@ resource_set_result(struct resource *r, enum err e, const char *text, const char
 	case OK:
 		cause_clear(&r->rejected);
 		return;
-	case ERR_INVAL: case ERR_SYNTAX: case ERR_CORRUPT: case ERR_EVAL:
+	case ERR_INVAL:
+	case ERR_SYNTAX:
+	case ERR_CORRUPT:
+	case ERR_EVAL:
 		break;
 	case ERR_HELD:
 		set_held(r, text);
@@ -175,8 +183,8 @@ resource_release(struct resource *r, bool deleted)
 static void
 resource_free(struct resource *r)
 {
-	struct cause *causes[] = { &r->invalid, &r->excluded, &r->rejected, &r->signals,
-		&r->limit, &r->scale_failure };
+	struct cause *causes[] = { &r->invalid, &r->excluded, &r->rejected, &r->signals, &r->limit,
+		&r->scale_failure };
 	char *strings[] = { r->id, r->namespace, r->name, r->uid, r->key, r->spec, r->status };
 
 	resource_release(r, true);
@@ -192,8 +200,9 @@ resource_free(struct resource *r)
 static struct value
 actuator_spec(const struct kube_operator *op, struct arena *arena)
 {
-	return value_nest(arena, op->group == NULL ? STR("agent") :
-	    STR("labels/" ROW_LABEL_FAILOVER), value_string_c(op->manager));
+	return value_nest(arena,
+	    op->group == NULL ? STR("agent") : STR("labels/" ROW_LABEL_FAILOVER),
+	    value_string_c(op->manager));
 }
 
 static void
@@ -209,9 +218,10 @@ resource_set_spec(struct resource *r, struct value object, struct arena *arena)
 	cause_clear(&r->invalid);
 	cause_clear(&r->rejected);
 	r->sync_retry = (struct retry){ 0 };
-	if (r->type->kind != KIND_BUNDLE && custom_resource_to_spec(arena,
-	    r->type->kind == KIND_TARGET ? CUSTOM_RESOURCE_TARGET : CUSTOM_RESOURCE_CIRCUIT,
-	    object, key, actuator_spec(r->type->op, arena), &key, &spec, &diag) != OK) {
+	if (r->type->kind != KIND_BUNDLE &&
+	    custom_resource_to_spec(arena,
+		r->type->kind == KIND_TARGET ? CUSTOM_RESOURCE_TARGET : CUSTOM_RESOURCE_CIRCUIT,
+		object, key, actuator_spec(r->type->op, arena), &key, &spec, &diag) != OK) {
 		cause_set(&r->invalid, "InvalidSpec", "%s", diag.text);
 		return;
 	}
@@ -258,7 +268,7 @@ resource_set_approval(struct resource *r, struct value object)
 	struct value v = value_get(k8s_field(object, "metadata.annotations"),
 	    value_string_c(APPROVE_ANNOTATION));
 	struct str text = v.tag == VALUE_STRING && v.len == APPROVAL_DIGITS ? value_str(v) :
-	    STR("");
+									      STR("");
 
 	if (str_eq_c(text, r->approval))
 		return;
@@ -331,8 +341,10 @@ on_error(void *owner, const char *namespace, enum err e, const char *message)
 
 	UNUSED(namespace);
 	log_warn_ratelimited(&type->warning, "cannot watch custom resources: kind=%s error=%s",
-	    type->name, e != ERR_NOTFOUND ? message :
-	    "the CRD is missing; install it with `regent cluster crds | kubectl apply -f -`");
+	    type->name,
+	    e != ERR_NOTFOUND ?
+		message :
+		"the CRD is missing; install it with `regent cluster crds | kubectl apply -f -`");
 }
 
 void
@@ -349,13 +361,22 @@ resources_open(struct kube_operator *op, const char *namespaces)
 	for (enum resource_kind kind = 0; kind < KIND__COUNT; kind++) {
 		struct resource_type *type = &op->types[kind];
 
-		*type = (struct resource_type){ .op = op, .kind = kind, .name = names[kind][0],
-			.plural = names[kind][1], .warning.log = daemon_log_warning };
-		type->informer = k8s_informer_new(op->client, &(struct k8s_informer_config){
-		    .api_version = CUSTOM_RESOURCE_API_VERSION, .resource = type->plural,
-		    .namespaces = kind == KIND_BUNDLE ? NULL : namespaces, .upsert = on_upsert,
-		    .fields = fields, .too_large = on_too_large,
-		    .deleted = on_deleted, .synced = on_synced, .error = on_error, .owner = type });
+		*type = (struct resource_type){ .op = op,
+			.kind = kind,
+			.name = names[kind][0],
+			.plural = names[kind][1],
+			.warning.log = daemon_log_warning };
+		type->informer = k8s_informer_new(op->client,
+		    &(struct k8s_informer_config){ .api_version = CUSTOM_RESOURCE_API_VERSION,
+			.resource = type->plural,
+			.namespaces = kind == KIND_BUNDLE ? NULL : namespaces,
+			.upsert = on_upsert,
+			.fields = fields,
+			.too_large = on_too_large,
+			.deleted = on_deleted,
+			.synced = on_synced,
+			.error = on_error,
+			.owner = type });
 	}
 }
 
@@ -405,7 +426,7 @@ static int
 compare_scopes(const struct resource *x, const struct resource *y)
 {
 	return x->type != y->type ? (int)x->type->kind - (int)y->type->kind :
-	    strcmp(x->namespace, y->namespace);
+				    strcmp(x->namespace, y->namespace);
 }
 
 /* Creation times have whole seconds, so the incumbent wins a tie. */
@@ -427,8 +448,9 @@ compare_candidates(const void *a, const void *b)
 static bool
 is_incumbent(const struct resource *r, struct arena *arena)
 {
-	return r->elected || resource_owns_row(r) || (r->type->kind == KIND_BUNDLE &&
-	    k8s_u64(stored_json_get(arena, r->status), "version") != 0);
+	return r->elected || resource_owns_row(r) ||
+	    (r->type->kind == KIND_BUNDLE &&
+		k8s_u64(stored_json_get(arena, r->status), "version") != 0);
 }
 
 /* Elects `r` unless `winners`, which are those of its kind and namespace, exclude it. */
@@ -441,13 +463,14 @@ elect(struct resource *r, struct map *winners)
 
 	cause_clear(&r->excluded);
 	if (older != NULL)
-		cause_set(&r->excluded, "Conflict", "%s is older and manages the same %s: delete "
-		    "one of the two", older->id,
+		cause_set(&r->excluded, "Conflict",
+		    "%s is older and manages the same %s: delete one of the two", older->id,
 		    r->type->kind == KIND_BUNDLE ? "region's bundle" : "workload");
 	else if (winners->n >= op->config->resources_per_namespace)
-		cause_set(&r->excluded, "LimitExceeded", "namespace %s already has %zu %s: delete "
-		    "some, or raise the agent's --kubernetes-resource-limit", r->namespace,
-		    winners->n, r->type->plural);
+		cause_set(&r->excluded, "LimitExceeded",
+		    "namespace %s already has %zu %s: delete some, or raise the agent's "
+		    "--kubernetes-resource-limit",
+		    r->namespace, winners->n, r->type->plural);
 	r->elected = r->excluded.reason == NULL;
 	if (!r->elected) {
 		resource_release(r, false);
@@ -477,8 +500,10 @@ resources_elect(struct kube_operator *op)
 		struct resource *r = entry->data;
 
 		/* An incomplete list may lack the older of two resources. */
-		if (r->key != NULL && (r->elected || resource_owns_row(r) ||
-		    k8s_informer_status(r->type->informer, str_from_c(r->namespace), NULL) == OK))
+		if (r->key != NULL &&
+		    (r->elected || resource_owns_row(r) ||
+			k8s_informer_status(r->type->informer, str_from_c(r->namespace), NULL) ==
+			    OK))
 			all[n++] = (struct candidate){ r, is_incumbent(r, arena), i };
 	}
 	qsort(all, n, sizeof(*all), compare_candidates);

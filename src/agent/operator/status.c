@@ -37,11 +37,10 @@ status_inputs(const struct resource *r)
 		&r->scale_failure, &op->refusal };
 	uint64_t numbers[] = { state_cache_timeline(op->cache),
 		r->type->kind == KIND_TARGET ? state_cache_target(op->cache, key)->revision :
-		state_cache_circuit(op->cache, key)->revision,
+					       state_cache_circuit(op->cache, key)->revision,
 		/* An emergency stop changes no circuit's revision. */
 		r->type->kind == KIND_CIRCUIT && state_cache_circuit(op->cache, key)->stop.known,
-		r->elected,
-		(uint64_t)r->scaled_ns, connectivity_is_disconnected(op->connectivity),
+		r->elected, (uint64_t)r->scaled_ns, connectivity_is_disconnected(op->connectivity),
 		operator_may_write(op), w != NULL && w->observed, w == NULL ? 0 : w->requested,
 		w == NULL ? 0 : w->ready };
 	uint64_t hash = hash_bytes(numbers, sizeof(numbers));
@@ -102,8 +101,10 @@ add_condition(struct status_ctx *c, const char *type, const char *status, const 
 	    { "status", value_string_c(status) }, { "reason", value_string_c(reason) },
 	    { "message", message_value(c->arena, str_from_c(message)) },
 	    { "observedGeneration", wire_u64(c->arena, c->r->generation) },
-	    { "lastTransitionTime", str_eq_c(k8s_string(old, "status"), status) ?
-		k8s_field(old, "lastTransitionTime") : status_time(c->arena, clock_wall_ns()) });
+	    { "lastTransitionTime",
+		str_eq_c(k8s_string(old, "status"), status) ?
+		    k8s_field(old, "lastTransitionTime") :
+		    status_time(c->arena, clock_wall_ns()) });
 }
 
 /* Adds a condition that needs attention. The first one explains the whole status. */
@@ -136,15 +137,18 @@ add_sync_failure(struct status_ctx *c)
 	for (size_t i = 0; i < ARRAY_LEN(causes); i++) {
 		if (causes[i]->reason == NULL)
 			continue;
-		add_notable(c, "Ready", "False", causes[i]->reason, arena_printf(c->arena, "%s%s",
-		    causes[i]->message, c->r->elected && resource_owns_row(c->r) ?
-		    "; the last accepted spec stays in effect" : ""));
+		add_notable(c, "Ready", "False", causes[i]->reason,
+		    arena_printf(c->arena, "%s%s", causes[i]->message,
+			c->r->elected && resource_owns_row(c->r) ?
+			    "; the last accepted spec stays in effect" :
+			    ""));
 		return true;
 	}
 	if (!connectivity_is_disconnected(c->op->connectivity))
 		return false;
-	add_notable(c, "Ready", "Unknown", REASON_OUTAGE, "the agent cannot reach a "
-	    "controller that has a leader, so no decisions are made and changes wait");
+	add_notable(c, "Ready", "Unknown", REASON_OUTAGE,
+	    "the agent cannot reach a controller that has a leader, so no decisions are made and "
+	    "changes wait");
 	return true;
 }
 
@@ -152,18 +156,19 @@ static void
 add_override(struct status_ctx *c, const struct row_override *override, const char *action,
     const char *undo)
 {
-	add_notable(c, "Paused", "True", "Override", arena_printf(c->arena, "%s by " STR_FMT "%s"
-	    STR_FMT "; `regent %s %s` ends this", action, STR_ARG(override->user),
-	    override->note.len == 0 ? "" : ": ", STR_ARG(override->note), undo, c->r->key));
+	add_notable(c, "Paused", "True", "Override",
+	    arena_printf(c->arena, "%s by " STR_FMT "%s" STR_FMT "; `regent %s %s` ends this",
+		action, STR_ARG(override->user), override->note.len == 0 ? "" : ": ",
+		STR_ARG(override->note), undo, c->r->key));
 }
 
 static void
 add_stop(struct status_ctx *c, const struct row_override *stop)
 {
-	add_notable(c, "Paused", "True", "Override", arena_printf(c->arena, "emergency stop by "
-	    STR_FMT "%s" STR_FMT "; `%s` ends this", STR_ARG(stop->user),
-	    stop->note.len == 0 ? "" : ": ", STR_ARG(stop->note),
-	    stop_end_command(c->arena, stop->key)));
+	add_notable(c, "Paused", "True", "Override",
+	    arena_printf(c->arena, "emergency stop by " STR_FMT "%s" STR_FMT "; `%s` ends this",
+		STR_ARG(stop->user), stop->note.len == 0 ? "" : ": ", STR_ARG(stop->note),
+		stop_end_command(c->arena, stop->key)));
 }
 
 /* -- Kinds ------------------------------------------------------------------ */
@@ -196,8 +201,7 @@ add_target_ready(struct status_ctx *c, const struct row_target *row, const struc
 }
 
 static void
-add_target_conditions(struct status_ctx *c, const struct row_target *row,
-    const struct workload *w)
+add_target_conditions(struct status_ctx *c, const struct row_target *row, const struct workload *w)
 {
 	const struct resource *r = c->r;
 
@@ -310,9 +314,10 @@ significant_parts(struct arena *arena, struct value status)
 			items[i] = value_object_with(arena, items[i], value_string_c("message"),
 			    value_string(str_from(words, n)));
 	}
-	return value_merge(arena, OBJECT(arena,
-	    { "conditions", value_set_from(items, conditions.len) },
-	    { "reason", value_bool(k8s_string(status, "reason").len != 0) }), status);
+	return value_merge(arena,
+	    OBJECT(arena, { "conditions", value_set_from(items, conditions.len) },
+		{ "reason", value_bool(k8s_string(status, "reason").len != 0) }),
+	    status);
 }
 
 struct value
@@ -334,14 +339,18 @@ status_build(const struct resource *r, struct value old, struct arena *arena)
 	if (!value_defined(status) || c.n_conditions == 0)
 		return VALUE_UNDEF;
 	reason = c.headline != NULL ? str_from_c(c.headline) : k8s_string(status, "reason");
-	status = value_merge(arena, OBJECT(arena,
-	    { "observedGeneration", wire_u64(arena, r->generation) },
-	    { "reason", reason.len == 0 ? VALUE_UNDEF : message_value(arena, reason) },
-	    { "lastScaleTime", r->scaled_ns == 0 ? k8s_field(old, "lastScaleTime") :
-		status_time(arena, r->scaled_ns) },
-	    { "conditions", value_array(arena_memdup(arena, c.conditions, sizeof(c.conditions)),
-		c.n_conditions) }), status);
+	status = value_merge(arena,
+	    OBJECT(arena, { "observedGeneration", wire_u64(arena, r->generation) },
+		{ "reason", reason.len == 0 ? VALUE_UNDEF : message_value(arena, reason) },
+		{ "lastScaleTime",
+		    r->scaled_ns == 0 ? k8s_field(old, "lastScaleTime") :
+					status_time(arena, r->scaled_ns) },
+		{ "conditions",
+		    value_array(arena_memdup(arena, c.conditions, sizeof(c.conditions)),
+			c.n_conditions) }),
+	    status);
 	return old.tag == VALUE_OBJECT &&
-	    value_eq(significant_parts(arena, status), significant_parts(arena, old)) ?
-	    VALUE_UNDEF : status;
+		value_eq(significant_parts(arena, status), significant_parts(arena, old)) ?
+	    VALUE_UNDEF :
+	    status;
 }

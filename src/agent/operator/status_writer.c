@@ -51,8 +51,10 @@ status_writer_add_event(struct resource *r, bool warning, struct str reason, str
 	if (event == NULL) {
 		event = mem_alloc(sizeof(*event));
 		*event = (struct resource_event){ .reason = mem_memdup0(reason.p, reason.len),
-			.message = mem_memdup0(message.p, message.len), .warning = warning,
-			.first_ns = clock_wall_ns(), .suffix = r->type->op->next_event++ };
+			.message = mem_memdup0(message.p, message.len),
+			.warning = warning,
+			.first_ns = clock_wall_ns(),
+			.suffix = r->type->op->next_event++ };
 		utf8_sanitize(event->message);
 	}
 	event->count++;
@@ -86,10 +88,12 @@ add_transitions(struct resource *r, struct value old, struct value status, struc
 
 		if (reason.len == 0 || (i != 0 && is_normal && !value_defined(before)) ||
 		    (str_eq(reason, k8s_string(before, "reason")) &&
-		    k8s_u64(status, "version") == k8s_u64(old, "version")))
+			k8s_u64(status, "version") == k8s_u64(old, "version")))
 			continue;
-		status_writer_add_event(r, !is_normal && strcmp(normal[i][0], "Paused") != 0 &&
-		    !str_eq_c(reason, "RollingOut"), reason, k8s_string(now, "message"));
+		status_writer_add_event(r,
+		    !is_normal && strcmp(normal[i][0], "Paused") != 0 &&
+			!str_eq_c(reason, "RollingOut"),
+		    reason, k8s_string(now, "message"));
 	}
 	if (state.len != 0 && old_state.len != 0 && !str_eq(state, old_state))
 		status_writer_add_event(r, str_eq_c(state, "open"), STR("StateChanged"),
@@ -109,8 +113,8 @@ on_written(void *owner, const struct k8s_response *response)
 	r->call = NULL;
 	op->n_writes--;
 	if (response->e != OK && response->e != ERR_NOTFOUND)
-		log_warn_ratelimited(&op->write_warning, "cannot write to Kubernetes: resource=%s "
-		    "error=%s", r->id, response->error);
+		log_warn_ratelimited(&op->write_warning,
+		    "cannot write to Kubernetes: resource=%s error=%s", r->id, response->error);
 	if (next_event(r) != NULL)
 		fair_queue_push(&op->writes, str_from_c(r->namespace), &r->item);
 	send_writes(op);
@@ -154,8 +158,8 @@ apply(struct resource *r, struct k8s_request request, struct value object)
 	} else {
 		r->compared = 0;
 		retry_schedule(&r->status_retry, true);
-		log_warn_ratelimited(&op->write_warning, "cannot write to Kubernetes: resource=%s "
-		    "error=%s", r->id, diag.text);
+		log_warn_ratelimited(&op->write_warning,
+		    "cannot write to Kubernetes: resource=%s error=%s", r->id, diag.text);
 	}
 	buf_fini(&body);
 }
@@ -171,8 +175,9 @@ identity(const struct resource *r, struct arena *arena)
 static struct value
 with_type(const struct resource *r, struct arena *arena, struct value object)
 {
-	return value_merge(arena, object, OBJECT(arena, { "kind", value_string_c(r->type->name) },
-	    { "apiVersion", value_string_c(CUSTOM_RESOURCE_API_VERSION) }));
+	return value_merge(arena, object,
+	    OBJECT(arena, { "kind", value_string_c(r->type->name) },
+		{ "apiVersion", value_string_c(CUSTOM_RESOURCE_API_VERSION) }));
 }
 
 static void
@@ -183,8 +188,12 @@ send_event(struct resource *r, struct resource_event *event, struct arena *arena
 
 	event->unsent = false;
 	/* Kubernetes keeps the Events of cluster-scoped objects in "default". */
-	apply(r, (struct k8s_request){ .api_version = "v1", .resource = "events", .name = name,
-	    .namespace = r->namespace[0] == '\0' ? "default" : r->namespace, .fn = on_written },
+	apply(r,
+	    (struct k8s_request){ .api_version = "v1",
+		.resource = "events",
+		.name = name,
+		.namespace = r->namespace[0] == '\0' ? "default" : r->namespace,
+		.fn = on_written },
 	    OBJECT(arena, { "apiVersion", value_string_c("v1") },
 		{ "kind", value_string_c("Event") },
 		{ "metadata", OBJECT(arena, { "name", value_string_c(name) }) },
@@ -207,10 +216,15 @@ send_status(struct resource *r, struct arena *arena)
 	if (!value_defined(status))
 		return;
 	stored_json_set(&r->replaced, old, RESOURCE_STATUS_MAX);
-	apply(r, (struct k8s_request){ .api_version = CUSTOM_RESOURCE_API_VERSION,
-	    .resource = r->type->plural, .namespace = r->namespace, .name = r->name,
-	    .subresource = "status", .fn = on_status_written }, with_type(r, arena,
-	    OBJECT(arena, { "metadata", identity(r, arena) }, { "status", status })));
+	apply(r,
+	    (struct k8s_request){ .api_version = CUSTOM_RESOURCE_API_VERSION,
+		.resource = r->type->plural,
+		.namespace = r->namespace,
+		.name = r->name,
+		.subresource = "status",
+		.fn = on_status_written },
+	    with_type(r, arena,
+		OBJECT(arena, { "metadata", identity(r, arena) }, { "status", status })));
 }
 
 static bool

@@ -135,7 +135,9 @@ plugin_call(struct plugin *plugin, const struct plugin_request *request)
 	struct arena *arena = arena_new();
 	struct plugin_call *call = arena_alloc(arena, sizeof(*call));
 
-	*call = (struct plugin_call){ .plugin = plugin, .id = ++plugin->last_id, .arena = arena,
+	*call = (struct plugin_call){ .plugin = plugin,
+		.id = ++plugin->last_id,
+		.arena = arena,
 		.request = *request,
 		.timer = net_timer_new(plugin->runtime->loop, on_call_timer, call) };
 	call->request.members = value_copy(arena, request->members);
@@ -166,11 +168,14 @@ send_call(struct plugin_call *call)
 	int64_t left_ns = request->until_ns - clock_boot_ns();
 	struct buf line = { 0 };
 
-	value_to_json(value_merge(call->arena, request->members, OBJECT(call->arena,
-	    { "id", wire_u64(call->arena, call->id) },
-		{ "method", value_string_c(request->method) },
-		{ "deadline", request->until_ns == 0 ? VALUE_UNDEF :
-		    value_decimal((wall_ns + left_ns) / NS_PER_MS, 3) })), JSON_COMPACT, &line);
+	value_to_json(value_merge(call->arena, request->members,
+			  OBJECT(call->arena, { "id", wire_u64(call->arena, call->id) },
+			      { "method", value_string_c(request->method) },
+			      { "deadline",
+				  request->until_ns == 0 ?
+				      VALUE_UNDEF :
+				      value_decimal((wall_ns + left_ns) / NS_PER_MS, 3) })),
+	    JSON_COMPACT, &line);
 	buf_add_byte(&line, '\n');
 	if (request->until_ns != 0 && left_ns <= 0)
 		fail_call(call, ERR_CANCELLED, "the request expired before it was sent");
@@ -216,8 +221,9 @@ on_hello(void *owner, const struct plugin_response *response)
 	struct diag diag = { 0 };
 
 	plugin->hello = NULL;
-	if ((response->e == OK ? plugin_parse_hello(response->body, &hello, &diag) :
-	    err_set(&diag, response->e, "refused to start: %s", response->text)) != OK) {
+	if ((response->e == OK ?
+		    plugin_parse_hello(response->body, &hello, &diag) :
+		    err_set(&diag, response->e, "refused to start: %s", response->text)) != OK) {
 		on_failure(plugin, diag.text);
 		return;
 	}
@@ -235,14 +241,21 @@ start(struct plugin *plugin)
 	struct value_pair version = { value_string_c("version"), value_int(PLUGIN_PROTOCOL) };
 	struct diag diag = { 0 };
 
-	if (plugin_process_start(plugin->runtime->loop, &(struct plugin_process_config){
-	    .name = plugin->name, .argv = plugin->config->command.items, .on_line = on_line,
-	    .on_end = on_failure, .owner = plugin }, &plugin->process, &diag) != OK) {
+	if (plugin_process_start(plugin->runtime->loop,
+		&(struct plugin_process_config){ .name = plugin->name,
+		    .argv = plugin->config->command.items,
+		    .on_line = on_line,
+		    .on_end = on_failure,
+		    .owner = plugin },
+		&plugin->process, &diag) != OK) {
 		on_failure(plugin, diag.text);
 		return;
 	}
-	plugin->hello = plugin_call(plugin, &(struct plugin_request){ .method = "hello",
-	    .members = value_object_from(&version, 1), .done = on_hello, .owner = plugin });
+	plugin->hello = plugin_call(plugin,
+	    &(struct plugin_request){ .method = "hello",
+		.members = value_object_from(&version, 1),
+		.done = on_hello,
+		.owner = plugin });
 	send_call(plugin->hello);
 }
 
@@ -253,8 +266,8 @@ dispatch(void *data)
 	struct plugin *plugin = data;
 	struct map_entry *entry;
 
-	for (size_t i = 0; plugin->hello == NULL &&
-	    (entry = map_next(&plugin->calls, &i)) != NULL;) {
+	for (size_t i = 0;
+	     plugin->hello == NULL && (entry = map_next(&plugin->calls, &i)) != NULL;) {
 		struct plugin_call *call = entry->data;
 
 		if (call->sent || call->failure.e != OK)
@@ -265,8 +278,9 @@ dispatch(void *data)
 		else if (plugin->process == NULL)
 			fail_call(call, ERR_IO, plugin->error);
 		else if (!plugin_hello_has_method(&plugin->offered, call->request.method))
-			fail_call(call, ERR_REFUSED, arena_printf(call->arena,
-			    "the plugin has no method %s", call->request.method));
+			fail_call(call, ERR_REFUSED,
+			    arena_printf(call->arena, "the plugin has no method %s",
+				call->request.method));
 		else
 			send_call(call);
 	}
@@ -380,11 +394,15 @@ plugins_find(const struct plugins *plugins, struct str name, struct str key,
 	struct plugin *plugin = plugins == NULL ? NULL : map_get(&plugins->by_name, name);
 
 	if (plugin == NULL || plugin->config == NULL)
-		return err_set(diag, ERR_NOTFOUND, "the agent has no plugin " STR_FMT ": add it to "
-		    "the agent's plugins, or correct the name", STR_ARG(name));
+		return err_set(diag, ERR_NOTFOUND,
+		    "the agent has no plugin " STR_FMT
+		    ": add it to the agent's plugins, or correct the name",
+		    STR_ARG(name));
 	if (!is_allowed(&plugin->config->namespaces, key, row))
-		return err_set(diag, ERR_DENIED, "the target's namespace may not use the plugin "
-		    "%s: have the agent's owner add it to the plugin's namespaces", plugin->name);
+		return err_set(diag, ERR_DENIED,
+		    "the target's namespace may not use the plugin %s: have the agent's owner add "
+		    "it to the plugin's namespaces",
+		    plugin->name);
 	*ret = plugin;
 	return OK;
 }
@@ -401,7 +419,8 @@ check_plugin(struct plugin *plugin, struct diag *diag)
 	start(plugin);
 	while (plugin->hello != NULL)
 		IGNORE_RESULT(uv_run(plugin->runtime->loop, UV_RUN_ONCE));
-	return plugin->process != NULL ? OK :
+	return plugin->process != NULL ?
+	    OK :
 	    err_set(diag, ERR_INVAL, "plugins: %s: %s", plugin->name, plugin->error);
 }
 

@@ -82,8 +82,9 @@ log_error_line(struct plugin_process *process)
 		log_info("plugin wrote to standard error: plugin=%s output=%s", process->name,
 		    buf_cstr(&process->last_error));
 	else
-		log_warn("plugin logs too much, so lines are dropped: plugin=%s "
-		    "lines_per_minute=%d", process->name, LOG_LINES_MAX);
+		log_warn(
+		    "plugin logs too much, so lines are dropped: plugin=%s lines_per_minute=%d",
+		    process->name, LOG_LINES_MAX);
 }
 
 static void
@@ -109,7 +110,7 @@ static void
 schedule_end(struct plugin_process *process)
 {
 	MUST(uv_timer_start(&process->linger, on_linger,
-	    process->exited && process->open_pipes == 0 ? 0 : LINGER_MS, 0) == 0);
+		 process->exited && process->open_pipes == 0 ? 0 : LINGER_MS, 0) == 0);
 }
 
 static void
@@ -226,9 +227,13 @@ plugin_process_start(uv_loop_t *loop, const struct plugin_process_config *config
 	MUST(uv_timer_init(loop, &process->linger) == 0);
 	process->linger.data = process->child.data = process;
 	process->handles = ARRAY_LEN(pipes) + 2;
-	rv = uv_spawn(loop, &process->child, &(uv_process_options_t){ .file = config->argv[0],
-	    .args = (char **)(uintptr_t)config->argv, .exit_cb = on_child_exit, .stdio = stdio,
-	    .stdio_count = ARRAY_LEN(stdio), .flags = UV_PROCESS_DETACHED });
+	rv = uv_spawn(loop, &process->child,
+	    &(uv_process_options_t){ .file = config->argv[0],
+		.args = (char **)(uintptr_t)config->argv,
+		.exit_cb = on_child_exit,
+		.stdio = stdio,
+		.stdio_count = ARRAY_LEN(stdio),
+		.flags = UV_PROCESS_DETACHED });
 	if (rv != 0) {
 		process->exited = true;
 		plugin_process_kill(process);

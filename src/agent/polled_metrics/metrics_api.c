@@ -44,9 +44,11 @@ resources_update(struct polled_target *target, enum err e, struct diag *diag)
 		struct wire_sample sample = { 0 };
 
 		if (source->poll.from == METRIC_FROM_RESOURCE)
-			source_set(source, e != OK ? e : pod_sample_build(&pods, &poll->readings,
-			    &source->query, clock_wall_ns() / NS_PER_MS, &sample, diag), &sample,
-			    diag);
+			source_set(source,
+			    e != OK ? e :
+				      pod_sample_build(&pods, &poll->readings, &source->query,
+					  clock_wall_ns() / NS_PER_MS, &sample, diag),
+			    &sample, diag);
 	}
 	return e;
 }
@@ -57,7 +59,7 @@ resources_finish(struct poll *poll, enum err e, struct diag *diag)
 	struct polled_target *target;
 	bool loading = false;
 
-	LIST_FOREACH(target, &CONTAINER_OF(poll, struct polled_namespace, poll)->targets, link)
+	LIST_FOREACH (target, &CONTAINER_OF(poll, struct polled_namespace, poll)->targets, link)
 		loading |= resources_update(target, e, diag) == ERR_BUSY;
 	poll_finish(poll, loading ? ERR_BUSY : e, LIST_COST + poll->readings.n);
 }
@@ -90,10 +92,15 @@ resource_poll_start(struct poll *poll)
 {
 	static const char *const fields[] = { "timestamp", "window", "containers", NULL };
 	struct diag diag = { 0 };
-	enum err e = poll_send(poll, &(struct k8s_request){ .verb = K8S_LIST,
-	    .api_version = "metrics.k8s.io/v1beta1", .resource = "pods",
-	    .namespace = CONTAINER_OF(poll, struct polled_namespace, poll)->name,
-	    .fields = fields, .item = on_usage, .fn = on_usage_listed }, &diag);
+	enum err e = poll_send(poll,
+	    &(struct k8s_request){ .verb = K8S_LIST,
+		.api_version = "metrics.k8s.io/v1beta1",
+		.resource = "pods",
+		.namespace = CONTAINER_OF(poll, struct polled_namespace, poll)->name,
+		.fields = fields,
+		.item = on_usage,
+		.fn = on_usage_listed },
+	    &diag);
 
 	if (e != OK)
 		resources_finish(poll, e, &diag);
@@ -117,23 +124,27 @@ adapter_sample(struct source *source, struct value items, struct wire_sample *sa
 	struct poll *poll = &source->poll;
 	struct pod_list pods = { 0 };
 	enum err e = source->needs_pods ?
-	    polled_target_pods(source->target, poll->arena, &pods, diag) : OK;
+	    polled_target_pods(source->target, poll->arena, &pods, diag) :
+	    OK;
 
 	if (e != OK)
 		return e;
 	if (poll->from == METRIC_FROM_PODS) {
 		for (uint32_t i = 0; i < items.len; i++)
-			pod_readings_add_value(&poll->readings, poll->arena, k8s_string(
-			    items.items[i], "describedObject.name"), item_value(items.items[i]));
+			pod_readings_add_value(&poll->readings, poll->arena,
+			    k8s_string(items.items[i], "describedObject.name"),
+			    item_value(items.items[i]));
 		return pod_sample_build(&pods, &poll->readings, NULL, 0, sample, diag);
 	}
 	if (items.len == 0)
-		return err_set(diag, ERR_NOTFOUND, "the metrics adapter has no value of %s; "
-		    "check the name and the selector", source->metric);
+		return err_set(diag, ERR_NOTFOUND,
+		    "the metrics adapter has no value of %s; check the name and the selector",
+		    source->metric);
 	for (uint32_t i = 0; i < items.len; i++) {
 		if (item_value(items.items[i]) < 0)
-			return err_set(diag, ERR_INVAL, "the metrics adapter returned a negative "
-			    "or invalid value of %s", source->metric);
+			return err_set(diag, ERR_INVAL,
+			    "the metrics adapter returned a negative or invalid value of %s",
+			    source->metric);
 		sample_amount_add(&sample->sum, item_value(items.items[i]));
 	}
 	for (size_t i = 0; i < pods.n; i++)
@@ -198,9 +209,12 @@ adapter_poll_start(struct poll *poll)
 {
 	struct source *source = CONTAINER_OF(poll, struct source, poll);
 	const char *const query[] = { poll->from == METRIC_FROM_EXTERNAL ? "labelSelector" :
-		"metricLabelSelector", source->selector, NULL };
-	struct k8s_request request = { .verb = K8S_GET, .query = query,
-		.namespace = source->target->namespace->name, .fn = on_adapter_response };
+									   "metricLabelSelector",
+		source->selector, NULL };
+	struct k8s_request request = { .verb = K8S_GET,
+		.query = query,
+		.namespace = source->target->namespace->name,
+		.fn = on_adapter_response };
 	struct diag diag = { 0 };
 	enum err e = OK;
 

@@ -21,7 +21,7 @@ batch_get(struct polled_metrics *metrics, struct plugin *plugin, size_t text_byt
 {
 	struct plugin_batch *batch;
 
-	LIST_FOREACH(batch, &metrics->plugin_batches, link)
+	LIST_FOREACH (batch, &metrics->plugin_batches, link)
 		if (batch->plugin == plugin && batch->call == NULL && batch->n < PLUGIN_BATCH_MAX &&
 		    batch->text_bytes + text_bytes <= BATCH_TEXT_BYTES)
 			return batch;
@@ -86,8 +86,8 @@ result_store(struct source *source, const struct plugin_response *result)
 	struct diag diag = { 0 };
 
 	/* A busy plugin is not a failure until the last sample has become stale. */
-	if (result->e != ERR_BUSY || source->error != NULL || clock_mono_ns() -
-	    MAX(source->read_ns, source->added_ns) > SAMPLE_STALE_S * NS_PER_S)
+	if (result->e != ERR_BUSY || source->error != NULL ||
+	    clock_mono_ns() - MAX(source->read_ns, source->added_ns) > SAMPLE_STALE_S * NS_PER_S)
 		source_set(source, result_read(source, result, &sample, &diag), &sample, &diag);
 }
 
@@ -120,14 +120,14 @@ batch_send(struct plugin_batch *batch)
 	for (size_t i = 0; i < batch->n; i++) {
 		const struct source *source = CONTAINER_OF(batch->polls[i], struct source, poll);
 
-		queries[i] = OBJECT(arena,
-		    { "metric", value_string_c(source->metric) },
+		queries[i] = OBJECT(arena, { "metric", value_string_c(source->metric) },
 		    { "selector", row_text(str_from_c(source->selector)) });
 	}
-	batch->call = plugin_call(batch->plugin, &(struct plugin_request){ .method = "metrics",
-	    .members = OBJECT(arena,
-		{ "queries", value_array(queries, batch->n) }),
-	    .done = on_response, .owner = batch });
+	batch->call = plugin_call(batch->plugin,
+	    &(struct plugin_request){ .method = "metrics",
+		.members = OBJECT(arena, { "queries", value_array(queries, batch->n) }),
+		.done = on_response,
+		.owner = batch });
 	arena_free(arena);
 }
 
@@ -136,7 +136,7 @@ plugin_batches_send(struct polled_metrics *metrics)
 {
 	struct plugin_batch *batch;
 
-	LIST_FOREACH(batch, &metrics->plugin_batches, link)
+	LIST_FOREACH (batch, &metrics->plugin_batches, link)
 		if (batch->call == NULL)
 			batch_send(batch);
 }

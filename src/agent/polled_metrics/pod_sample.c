@@ -50,12 +50,12 @@ pod_readings_add_usage(struct map *readings, struct arena *arena, struct value o
 		reading->window_start_ms -= ns / NS_PER_MS;
 	for (uint32_t i = 0; i < containers.len; i++) {
 		struct value amounts = k8s_field(containers.items[i], "usage");
-		struct container_usage usage = {
-			text_copy(arena, k8s_string(containers.items[i], "name")) };
+		struct container_usage usage = { text_copy(arena,
+		    k8s_string(containers.items[i], "name")) };
 
 		for (unsigned k = 0; k < POD_RESOURCES; k++)
 			if (!kube_quantity_parse_milli(k8s_field(amounts, pod_resource_name(k)),
-			    &usage.amounts[k]))
+				&usage.amounts[k]))
 				usage.amounts[k] = -1;
 		avec_push(arena, &reading->containers, usage);
 	}
@@ -105,8 +105,9 @@ request_get(const struct pod *pod, const struct resource_query *query, double *r
 		const struct pod_container *container = &pod->containers[i];
 
 		if (is_selected(query, container->name) && container->requests[query->resource] < 0)
-			return err_set(diag, ERR_NOTFOUND, "missing request for %s in container %s "
-			    "of pod %s; set resources.requests.%s, or use an `average` target",
+			return err_set(diag, ERR_NOTFOUND,
+			    "missing request for %s in container %s of pod %s; set "
+			    "resources.requests.%s, or use an `average` target",
 			    resource, container->name, pod->name, resource);
 		if (strcmp(query->container, container->name) == 0) {
 			*ret = container->requests[query->resource];
@@ -144,8 +145,9 @@ pod_add(struct wire_sample *sample, const struct pod *pod, const struct pod_read
 		e = request_get(pod, query, &request, diag);
 	if (e != OK || pod->terminating || pod->phase == POD_FAILED)
 		return e;
-	if (pod->phase == POD_PENDING || (value >= 0 && query != NULL &&
-	    query->resource == POD_CPU && is_starting(pod, reading, now_ms))) {
+	if (pod->phase == POD_PENDING ||
+	    (value >= 0 && query != NULL && query->resource == POD_CPU &&
+		is_starting(pod, reading, now_ms))) {
 		sample->unready++;
 		sample_amount_add(&sample->unready_requests, request);
 	} else if (value >= 0) {
@@ -161,8 +163,7 @@ pod_add(struct wire_sample *sample, const struct pod *pod, const struct pod_read
 
 enum err
 pod_sample_build(const struct pod_list *pods, const struct map *readings,
-    const struct resource_query *query, int64_t now_ms, struct wire_sample *ret,
-    struct diag *diag)
+    const struct resource_query *query, int64_t now_ms, struct wire_sample *ret, struct diag *diag)
 {
 	struct wire_sample sample = { 0 };
 
@@ -175,12 +176,13 @@ pod_sample_build(const struct pod_list *pods, const struct map *readings,
 	}
 	if (sample.pods == 0)
 		return err_set(diag, ERR_NOTFOUND, "%s",
-		    sample.missing != 0 ? "no value was returned for any running pod" :
-		    sample.unready != 0 ? "all pods are Pending or still starting" :
-		    "the workload has no running pods");
+		    sample.missing != 0	    ? "no value was returned for any running pod" :
+			sample.unready != 0 ? "all pods are Pending or still starting" :
+					      "the workload has no running pods");
 	if (query != NULL && query->needs_requests && sample.requests == 0)
-		return err_set(diag, ERR_NOTFOUND, "the pods request no %s; raise the request, "
-		    "or use an `average` target", pod_resource_name(query->resource));
+		return err_set(diag, ERR_NOTFOUND,
+		    "the pods request no %s; raise the request, or use an `average` target",
+		    pod_resource_name(query->resource));
 	*ret = sample;
 	return OK;
 }

@@ -78,9 +78,12 @@ update_emit(struct pod_scraper *scraper, const struct metric_update *update)
 	if (update->overflow_index != 0)
 		buckets_mark_overflow(buckets, key, update->overflow_index, now_s);
 	if (!buckets_add_sums(buckets, key, &update->sums, update->latency, update->n_latency,
-	    now_s))
-		source_set(scraper->source, err_set(&diag, ERR_LIMIT, "an agent counts calls for "
-		    "at most %d targets and circuits", BUCKETS_KEYS_MAX), NULL, &diag);
+		now_s))
+		source_set(scraper->source,
+		    err_set(&diag, ERR_LIMIT,
+			"an agent counts calls for at most %d targets and circuits",
+			BUCKETS_KEYS_MAX),
+		    NULL, &diag);
 	buckets_set_source(buckets, key, update->counts_calls ? MEASURE_CALLS : MEASURE_LATENCY,
 	    METRIC_SOURCE_SCRAPE);
 	arena_free(arena);
@@ -206,12 +209,14 @@ on_reply(void *owner, const struct http_reply *reply)
 static const char *
 address_problem(const struct pod *pod, bool local_cluster)
 {
-	static const struct egress_allowlist policies[] = { [false] = { .fallback = EGRESS_REMOTE },
-		[true] = { .fallback = EGRESS_WITH_HOST } };
+	static const struct egress_allowlist policies[] = {
+		[false] = { .fallback = EGRESS_REMOTE }, [true] = { .fallback = EGRESS_WITH_HOST }
+	};
 
 	if (pod->host_network)
 		return "it uses the host network, where the port may belong to the node";
-	return egress_allowlist_check(&policies[local_cluster], pod->ip, NULL) == OK ? NULL :
+	return egress_allowlist_check(&policies[local_cluster], pod->ip, NULL) == OK ?
+	    NULL :
 	    "its address is missing, link-local, reserved or the agent's own";
 }
 
@@ -306,12 +311,17 @@ round_continue(struct pod_scraper *scraper)
 		struct scraped_pod *pod = vec_pop(&round->waiting);
 
 		if (clock_mono_ns() - poll->started_ns > POLL_TIMEOUT_MS * NS_PER_MS)
-			pod_fail(pod, ERR_TIMEOUT, "the workload's pods respond too slowly or not "
-			    "at all; check the network policies");
-		else if (http_call(poll->metrics->http, &(struct http_call_options){
-		    .url = pod->url, .headers = headers, .reply_max = SCRAPE_BYTES_MAX,
-		    .timeout_ms = SCRAPE_TIMEOUT_MS, .fn = on_reply, .owner = pod }, &pod->call,
-		    &diag) != OK)
+			pod_fail(pod, ERR_TIMEOUT,
+			    "the workload's pods respond too slowly or not at all; check the "
+			    "network policies");
+		else if (http_call(poll->metrics->http,
+			     &(struct http_call_options){ .url = pod->url,
+				 .headers = headers,
+				 .reply_max = SCRAPE_BYTES_MAX,
+				 .timeout_ms = SCRAPE_TIMEOUT_MS,
+				 .fn = on_reply,
+				 .owner = pod },
+			     &pod->call, &diag) != OK)
 			pod_fail(pod, diag.code, diag.text);
 		else
 			round->running++;
@@ -340,8 +350,9 @@ scrape_poll_start(struct poll *poll)
 	if (e == OK)
 		e = polled_target_pods(source->target, poll->arena, &pods, &diag);
 	if (e == OK && pods.n > SCRAPE_PODS_MAX)
-		e = err_set(&diag, ERR_LIMIT, "cannot scrape more than %d pods of a workload; "
-		    "use a Prometheus query", SCRAPE_PODS_MAX);
+		e = err_set(&diag, ERR_LIMIT,
+		    "cannot scrape more than %d pods of a workload; use a Prometheus query",
+		    SCRAPE_PODS_MAX);
 	if (e != OK) {
 		round_finish(scraper, e, &diag);
 		return;

@@ -89,15 +89,16 @@ poll_finish(struct poll *poll, enum err e, size_t cost)
 {
 	int64_t now_ns = clock_mono_ns(), period_ns = poll->min_interval_ns;
 	/* A source that fails slowly must leave its slot to the others most of the time. */
-	int64_t pause_ns = e == OK ? 0 : 3 * MIN(now_ns - poll->started_ns,
-	    POLL_TIMEOUT_MS * NS_PER_MS);
+	int64_t pause_ns = e == OK ?
+	    0 :
+	    3 * MIN(now_ns - poll->started_ns, POLL_TIMEOUT_MS * NS_PER_MS);
 
 	poll->call = NULL;
 	poll_reset(poll);
 	poll->cost = cost;
 	poll->metrics->queues[poll->from].cost += cost;
 	period_ns = e == ERR_BUSY ? NS_PER_S :
-	    MAX(period_ns, interval_ns(poll->metrics, poll->from));
+				    MAX(period_ns, interval_ns(poll->metrics, poll->from));
 	poll->due_ns = now_ns + pause_ns + period_ns - (clock_wall_ns() + pause_ns) % period_ns;
 	queue_run(poll->metrics, poll->from);
 }
@@ -125,7 +126,9 @@ source_add(struct polled_target *target, struct arena *arena, const struct metri
 	if (target->namespace->n_sources[entry->from]++ == 0)
 		target->namespace->poll.metrics->queues[entry->from].n_namespaces++;
 	*source = (struct source){ .poll = { target->namespace->poll.metrics, entry->from },
-		.target = target, .name = text_copy(name), .in_spec = in_spec,
+		.target = target,
+		.name = text_copy(name),
+		.in_spec = in_spec,
 		.added_ns = clock_mono_ns(),
 		.only_counts_calls = metric_entry_only_counts_calls(entry),
 		.needs_pods = per_pod || value_defined(entry->value),
@@ -137,9 +140,9 @@ source_add(struct polled_target *target, struct arena *arena, const struct metri
 		.object = text_copy(k8s_string(entry->source, "name")),
 		.path = text_copy(wire_str_or(entry->source, "path", STR("/metrics"))),
 		.port = (unsigned)k8s_u64(entry->source, "port") };
-	source->query = (struct resource_query){
-		str_eq_c(entry->resource, "cpu") ? POD_CPU : POD_MEMORY, source->container,
-		.needs_requests = !value_defined(entry->average) };
+	source->query = (struct resource_query){ str_eq_c(entry->resource, "cpu") ? POD_CPU :
+										    POD_MEMORY,
+		source->container, .needs_requests = !value_defined(entry->average) };
 }
 
 static void
@@ -183,15 +186,16 @@ source_set(struct source *source, enum err e, const struct wire_sample *sample,
 static const struct workload *
 workload_get(const struct polled_metrics *metrics, struct str key)
 {
-	const struct workload *workload = metrics->kubernetes == NULL ? NULL :
+	const struct workload *workload = metrics->kubernetes == NULL ?
+	    NULL :
 	    workloads_get(agent_kubernetes_workloads(metrics->kubernetes), key);
 
 	return workload != NULL && workload->observed ? workload : NULL;
 }
 
 enum err
-polled_target_pods(const struct polled_target *target, struct arena *arena,
-    struct pod_list *ret, struct diag *diag)
+polled_target_pods(const struct polled_target *target, struct arena *arena, struct pod_list *ret,
+    struct diag *diag)
 {
 	const struct polled_metrics *metrics = target->namespace->poll.metrics;
 	const struct workload *workload = workload_get(metrics, str_from_c(target->key));
@@ -244,13 +248,16 @@ target_add(struct polled_metrics *metrics, struct str key)
 	map_put(&metrics->targets, str_from_c(target->key), target);
 	for (uint32_t i = 0; i < list.len; i++) {
 		metric_entry_read(list.items[i], &entry);
-		if (target->has_workload ? metric_is_sampled(entry.from) :
-		    metric_traits[entry.from].reader == METRIC_READER_ACTUATOR)
+		if (target->has_workload ?
+			metric_is_sampled(entry.from) :
+			metric_traits[entry.from].reader == METRIC_READER_ACTUATOR)
 			source_add(target, arena, &entry, true);
 	}
 	for (unsigned i = 0; target->has_workload && i < POD_RESOURCES; i++)
-		source_add(target, arena, &(struct metric_entry){ .from = METRIC_FROM_RESOURCE,
-		    .resource = str_from_c(pod_resource_name(i)) }, false);
+		source_add(target, arena,
+		    &(struct metric_entry){ .from = METRIC_FROM_RESOURCE,
+			.resource = str_from_c(pod_resource_name(i)) },
+		    false);
 	arena_free(arena);
 }
 
@@ -389,15 +396,15 @@ const char *
 polled_metrics_error(const struct polled_metrics *metrics, struct str key, const char **ret_reason)
 {
 	const struct polled_target *target = metrics == NULL ? NULL :
-	    map_get(&metrics->targets, key);
+							       map_get(&metrics->targets, key);
 	const struct workload *workload = target == NULL ? NULL : workload_get(metrics, key);
 
 	for (size_t i = 0; workload != NULL && i < target->n_sources; i++) {
 		const struct source *source = &target->sources[i];
 		const struct metric_traits *traits = &metric_traits[source->poll.from];
 
-		if (source->in_spec && source->error != NULL && (workload->requested != 0 ||
-		    traits->shape == METRIC_SHAPE_TOTAL)) {
+		if (source->in_spec && source->error != NULL &&
+		    (workload->requested != 0 || traits->shape == METRIC_SHAPE_TOTAL)) {
 			*ret_reason = traits->hpa_reason;
 			return source->error;
 		}
@@ -410,8 +417,7 @@ sample_encode(const struct source *source, struct arena *arena)
 {
 #define AMOUNT(name, ...) \
 	{ #name, source->sample.name == 0 ? VALUE_UNDEF : wire_u64(arena, source->sample.name) },
-	return OBJECT(arena, SAMPLE_AMOUNTS(AMOUNT)
-	    { "source", value_int(source->poll.from) },
+	return OBJECT(arena, SAMPLE_AMOUNTS(AMOUNT){ "source", value_int(source->poll.from) },
 	    { "age_s", value_int((clock_mono_ns() - source->read_ns) / NS_PER_S) },
 	    { "error", wire_text_c(source->error) });
 #undef AMOUNT
@@ -424,8 +430,7 @@ polled_metrics_collect(struct polled_metrics *metrics, struct arena *arena)
 	struct polled_target *target;
 	struct buf bytes = { 0 };
 
-	while (bytes.len < REPORT_BYTES &&
-	    (target = TAILQ_FIRST(&metrics->unsent)) != NULL) {
+	while (bytes.len < REPORT_BYTES && (target = TAILQ_FIRST(&metrics->unsent)) != NULL) {
 		struct value_pair pair = { value_string_c(target->key),
 			value_object_from(NULL, 0) };
 

@@ -3,9 +3,11 @@
 
 #include <math.h>
 
+/* clang-format off */
 #define LATENCY_RULE \
 	{ .object = ROW_TARGET, .signal = MAPPING_SIGNAL_LATENCY, .kind = METRIC_KIND_TIME, \
 	    .scale = 1e6 }
+/* clang-format on */
 
 /* The labels with which client libraries, OpenTelemetry and proxies give the result. */
 static const char *const status_labels[] = { "code", "status", "status_code", "response_code",
@@ -69,7 +71,7 @@ sample_add(struct series_totals *totals, const struct exposition_sample *s, stru
 	if (distribution && str_eq_c(suffix, "_sum"))
 		totals->sum += s->value;
 	if (suffix.len == 0 ? distribution && str_eq(s->sample.name, s->family) :
-	    !distribution || !str_eq_c(suffix, "_count"))
+			      !distribution || !str_eq_c(suffix, "_count"))
 		return ERR_NOTFOUND;
 	totals->cumulative = distribution || s->type == EXPOSE_COUNTER ||
 	    (s->type == EXPOSE_UNTYPED && str_ends_with(s->sample.name, STR("_total")));
@@ -103,8 +105,8 @@ series_totals_parse(struct str text, const char *metric, const struct kube_selec
 		labels = value_object_from(pairs, s.sample.n_labels);
 		if (!kube_selector_matches(selector, labels))
 			continue;
-		e = sample_add(&totals, &s, str_from(s.sample.name.p + prefix.len,
-		    s.sample.name.len - prefix.len), labels);
+		e = sample_add(&totals, &s,
+		    str_from(s.sample.name.p + prefix.len, s.sample.name.len - prefix.len), labels);
 		found |= e == OK;
 	}
 	exposition_free(parser);

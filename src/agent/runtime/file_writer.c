@@ -38,8 +38,8 @@ job_free(struct job *job)
 static enum err
 write_in_place(const char *path, struct str content, bool append, struct diag *diag)
 {
-	int fd = open(path, O_WRONLY | (append ? O_APPEND : O_CREAT) | O_NOFOLLOW | O_NONBLOCK |
-	    O_CLOEXEC, 0600);
+	int fd = open(path,
+	    O_WRONLY | (append ? O_APPEND : O_CREAT) | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
 	enum err e;
 
 	if (fd < 0)

@@ -16,16 +16,17 @@ add_controller(struct agent_runtime *runtime, struct str text, struct diag *diag
 	if (sp_address_parse(text, address, &local, &cause) != OK)
 		return err_set(diag, ERR_INVAL, "controllers: %s", cause.text);
 	if (!local && !runtime->config->insecure && runtime->pki == NULL)
-		return err_set(diag, ERR_DENIED, "controllers: %s is remote: set "
-		    "--pki-dir, or --insecure to connect without encryption", address);
+		return err_set(diag, ERR_DENIED,
+		    "controllers: %s is remote: set --pki-dir, or --insecure to connect without "
+		    "encryption",
+		    address);
 	for (size_t i = 0; i < runtime->n_controllers; i++)
 		if (strcmp(runtime->controllers[i], address) == 0)
 			return OK;
 	if (runtime->n_controllers == AGENT_CONTROLLERS_MAX)
-		return err_set(diag, ERR_INVAL, "controllers: expected at most %d "
-		    "addresses", AGENT_CONTROLLERS_MAX);
-	memcpy(runtime->controllers[runtime->n_controllers++], address,
-	    sizeof(address));
+		return err_set(diag, ERR_INVAL, "controllers: expected at most %d addresses",
+		    AGENT_CONTROLLERS_MAX);
+	memcpy(runtime->controllers[runtime->n_controllers++], address, sizeof(address));
 	return OK;
 }
 
@@ -47,8 +48,9 @@ parse_controllers(struct agent_runtime *runtime, struct diag *diag)
 		}
 	}
 	if (e == OK && runtime->n_controllers == 0)
-		e = err_set(diag, ERR_INVAL, "controllers: expected at least one "
-		    "HOST[:PORT], such as --controllers 127.0.0.1");
+		e = err_set(diag, ERR_INVAL,
+		    "controllers: expected at least one HOST[:PORT], such as --controllers "
+		    "127.0.0.1");
 	return e;
 }
 
@@ -69,16 +71,16 @@ open_credentials(struct agent_runtime *runtime, struct diag *diag)
 	if (self->kind != PKI_AGENT || strcmp(self->name, config->id) != 0 ||
 	    strcmp(self->region, config->region) != 0) {
 		pki_identity_write(self, uri);
-		return err_at(diag, ERR_INVAL, config->pki_dir, 0, 0, "the "
-		    "certificate belongs to %s, but this agent is agent/%s/%s", uri,
+		return err_at(diag, ERR_INVAL, config->pki_dir, 0, 0,
+		    "the certificate belongs to %s, but this agent is agent/%s/%s", uri,
 		    config->region, config->id);
 	}
 	return OK;
 }
 
 enum err
-agent_runtime_open(uv_loop_t *loop, const struct agent_config *config,
-    struct agent_runtime **ret, struct diag *diag)
+agent_runtime_open(uv_loop_t *loop, const struct agent_config *config, struct agent_runtime **ret,
+    struct diag *diag)
 {
 	struct agent_runtime *runtime = mem_zalloc(sizeof(*runtime));
 	enum err e;

@@ -20,19 +20,16 @@
 
 /* Handles POST /v1/circuits/NAME/check. */
 static void
-serve_check(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_check(void *owner, const struct http_request *request, struct http_response *response)
 {
 	static const char suffix[] = "/check";
 	struct agent_listeners *listeners = owner;
 	struct str name = str_from_c(request->rest);
 
 	if (!str_ends_with(name, str_from_c(suffix)))
-		http_fail(response, 405, "POST is only allowed for "
-		    "/v1/circuits/NAME/check");
+		http_fail(response, 405, "POST is only allowed for /v1/circuits/NAME/check");
 	else if (request_policy_handle_check(listeners->api,
-		     str_from(name.p, name.len - strlen(suffix)), request,
-		     response))
+		     str_from(name.p, name.len - strlen(suffix)), request, response))
 		return; /* The response is sent and counted later. */
 	if (response->status != 200)
 		agent_response_count(listeners->runtime->metrics, response);
@@ -48,12 +45,10 @@ query_or_none(const struct http_request *request, const char *name)
 
 /* Reads a circuit's status without acquiring a permit or counting a call. */
 static bool
-peek_circuit(struct agent_listeners *listeners, struct str name,
-    struct admission_result *ret)
+peek_circuit(struct agent_listeners *listeners, struct str name, struct admission_result *ret)
 {
 	struct str key;
-	const struct row_circuit *row =
-	    state_cache_find_circuit(listeners->cache, name, &key);
+	const struct row_circuit *row = state_cache_find_circuit(listeners->cache, name, &key);
 
 	if (!row->known)
 		return false;
@@ -63,8 +58,7 @@ peek_circuit(struct agent_listeners *listeners, struct str name,
 }
 
 static void
-serve_circuit(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_circuit(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
@@ -75,10 +69,10 @@ serve_circuit(void *owner, const struct http_request *request,
 
 	if (http_query(request, "peek") != NULL ?
 		peek_circuit(listeners, name, &admission) :
-		admission_check(listeners->breakers, name,
-		    query_or_none(request, "key"), clock_wall_ns(), &admission)) {
-		agent_response_write_admission(listeners->runtime->metrics,
-		    listeners->breakers, arena, &admission, response);
+		admission_check(listeners->breakers, name, query_or_none(request, "key"),
+		    clock_wall_ns(), &admission)) {
+		agent_response_write_admission(listeners->runtime->metrics, listeners->breakers,
+		    arena, &admission, response);
 	} else {
 		agent_response_fail_unknown(request, str_from_c(request->rest), response);
 		agent_response_count(listeners->runtime->metrics, response);
@@ -87,8 +81,7 @@ serve_circuit(void *owner, const struct http_request *request,
 }
 
 static void
-serve_circuits(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_circuits(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct arena *arena = arena_new();
@@ -105,19 +98,16 @@ serve_circuits(void *owner, const struct http_request *request,
 			continue;
 		admission = admission_peek(listeners->breakers, key, row, now_ns);
 		avec_push(arena, &list,
-		    agent_response_admission_value(listeners->breakers, arena,
-			&admission));
+		    agent_response_admission_value(listeners->breakers, arena, &admission));
 	}
 	agent_response_write_json(response,
-	    OBJECT(arena,
-		    { "circuits", value_array(list.items, list.n) }));
+	    OBJECT(arena, { "circuits", value_array(list.items, list.n) }));
 	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }
 
 static void
-serve_watch(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_watch(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -131,8 +121,8 @@ typedef enum err push_fn(struct agent_ingest *ingest, struct arena *arena, struc
     struct str body, int64_t now_ns, struct value *ret, struct diag *diag);
 
 static void
-serve_push(struct agent_listeners *listeners, push_fn *fn,
-    const struct http_request *request, struct http_response *response)
+serve_push(struct agent_listeners *listeners, push_fn *fn, const struct http_request *request,
+    struct http_response *response)
 {
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
@@ -151,8 +141,7 @@ serve_push(struct agent_listeners *listeners, push_fn *fn,
 	default:
 		diag_format(&diag, text, sizeof(text));
 		http_fail(response, 400, "%s", text);
-		metric_add(listeners->runtime->metrics, METRIC_OUTCOMES,
-		    "refused", NULL, 1);
+		metric_add(listeners->runtime->metrics, METRIC_OUTCOMES, "refused", NULL, 1);
 		break;
 	}
 	agent_response_count(listeners->runtime->metrics, response);
@@ -160,15 +149,13 @@ serve_push(struct agent_listeners *listeners, push_fn *fn,
 }
 
 static void
-serve_outcomes(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_outcomes(void *owner, const struct http_request *request, struct http_response *response)
 {
 	serve_push(owner, push_api_handle_outcomes, request, response);
 }
 
 static void
-serve_signals(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_signals(void *owner, const struct http_request *request, struct http_response *response)
 {
 	serve_push(owner, push_api_handle_signals, request, response);
 }
@@ -176,46 +163,43 @@ serve_signals(void *owner, const struct http_request *request,
 /* Maps a collector error to a status. Prometheus drops data after 400 or 429
  * and retries after 503. */
 static void
-set_collector_status(enum err e, const struct diag *diag,
-    struct http_response *response)
+set_collector_status(enum err e, const struct diag *diag, struct http_response *response)
 {
 	if (e == OK)
 		return;
-	http_fail(response, e == ERR_BUSY ? 503 : e == ERR_NOTFOUND ? 404 :
-	    400, "%s", diag->text);
+	http_fail(response, e == ERR_BUSY ? 503 : e == ERR_NOTFOUND ? 404 : 400, "%s", diag->text);
 	response->retry_after_s = e == ERR_BUSY;
 }
 
 static void
-serve_remote_write(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_remote_write(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 	struct diag diag = { 0 };
 
 	if (strstr(http_header(request, "Content-Type"), "write.v2") != NULL) {
-		http_fail(response, 415, "only remote write 1.0 is supported: "
-		    "set protobuf_message to prometheus.WriteRequest");
+		http_fail(response, 415,
+		    "only remote write 1.0 is supported: set protobuf_message to "
+		    "prometheus.WriteRequest");
 	} else {
 		response->status = 204;
-		set_collector_status(collector_set_remote_write(
-		    agent_ingest_collectors(listeners->ingest), request->body,
-		    request->namespace, &diag), &diag, response);
+		set_collector_status(
+		    collector_set_remote_write(agent_ingest_collectors(listeners->ingest),
+			request->body, request->namespace, &diag),
+		    &diag, response);
 	}
 	agent_response_count(listeners->runtime->metrics, response);
 }
 
 static void
-serve_otlp(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_otlp(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
-	const struct push_body body = { request->body,
-		http_header(request, "Content-Encoding"),
+	const struct push_body body = { request->body, http_header(request, "Content-Encoding"),
 		strstr(http_header(request, "Content-Type"), "json") != NULL, request->namespace };
 	struct diag diag = { 0 };
-	enum err e = collector_set_otlp(agent_ingest_collectors(listeners->ingest),
-	    &body, &response->body, &diag);
+	enum err e = collector_set_otlp(agent_ingest_collectors(listeners->ingest), &body,
+	    &response->body, &diag);
 
 	if (e == OK && !body.is_json)
 		response->content_type = "application/x-protobuf";
@@ -226,8 +210,7 @@ serve_otlp(void *owner, const struct http_request *request,
 /* -- Metrics and health ----------------------------------------------------- */
 
 static void
-serve_metrics(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_metrics(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -238,8 +221,7 @@ serve_metrics(void *owner, const struct http_request *request,
 }
 
 static void
-serve_openapi(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_openapi(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -251,8 +233,7 @@ serve_openapi(void *owner, const struct http_request *request,
 /* Handles /health. With ?live the status is always 200, because a restart would
  * not supply a missing state. */
 static void
-serve_health(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_health(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 	bool healthy = agent_state_is_ready(listeners->state);
@@ -261,8 +242,8 @@ serve_health(void *owner, const struct http_request *request,
 
 	/* OPA clients use these parameters to wait for a bundle. */
 	if (opa_is_health_query(request)) {
-		opa_serve_health(request,
-		    bundle_cache_current(listeners->bundles) != NULL, response);
+		opa_serve_health(request, bundle_cache_current(listeners->bundles) != NULL,
+		    response);
 		agent_response_count(listeners->runtime->metrics, response);
 		return;
 	}
@@ -270,24 +251,19 @@ serve_health(void *owner, const struct http_request *request,
 	if (!healthy && http_query(request, "live") == NULL)
 		response->status = 503;
 	agent_response_write_json(response,
-	    OBJECT(arena,
-		{ "healthy", value_bool(healthy) },
-		    /* Anonymous clients get no further fields. */
-		    { anonymous ? NULL : "agent",
-			value_string_c(listeners->runtime->config->id) },
-		    { "region",
-			value_string_c(listeners->runtime->config->region) },
-		    { "feed", agent_sync_status(listeners->sync, arena) },
-		    { "node", agent_sync_node_status(listeners->sync, arena) },
-		    { "policy",
-			bundle_cache_status(listeners->bundles, arena) }));
+	    OBJECT(arena, { "healthy", value_bool(healthy) },
+		/* Anonymous clients get no further fields. */
+		{ anonymous ? NULL : "agent", value_string_c(listeners->runtime->config->id) },
+		{ "region", value_string_c(listeners->runtime->config->region) },
+		{ "feed", agent_sync_status(listeners->sync, arena) },
+		{ "node", agent_sync_node_status(listeners->sync, arena) },
+		{ "policy", bundle_cache_status(listeners->bundles, arena) }));
 	agent_response_count(listeners->runtime->metrics, response);
 	arena_free(arena);
 }
 
 static void
-serve_ext_authz(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_ext_authz(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -295,8 +271,7 @@ serve_ext_authz(void *owner, const struct http_request *request,
 }
 
 static void
-serve_nginx(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_nginx(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -304,8 +279,7 @@ serve_nginx(void *owner, const struct http_request *request,
 }
 
 static void
-serve_haproxy(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_haproxy(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -313,8 +287,7 @@ serve_haproxy(void *owner, const struct http_request *request,
 }
 
 static void
-serve_opa(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_opa(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct agent_listeners *listeners = owner;
 
@@ -325,16 +298,13 @@ serve_opa(void *owner, const struct http_request *request,
 	"Authorize a request for a proxy: 200 or 429. The header " \
 	"x-regent-circuit or authz-routes selects the circuit."
 static const struct http_route serve_routes[] = {
-	{ "GET", "/v1/circuits", HTTP_READ_IN_NAMESPACE, serve_circuits,
-	    "List all "
-	    "circuits." },
+	{ "GET", "/v1/circuits", HTTP_READ_IN_NAMESPACE, serve_circuits, "List all circuits." },
 	{ "POST", "/v1/circuits/*", HTTP_CALL_IN_NAMESPACE, serve_check,
-	    "Check one request against circuit and policy: .../NAME/check with "
-	    "{\"request\": ..., \"key\": ...}." },
+	    "Check one request against circuit and policy: .../NAME/check with {\"request\": ..., "
+	    "\"key\": ...}." },
 	{ "GET", "/v1/circuits/*", HTTP_CALL_IN_NAMESPACE, serve_circuit,
-	    "Check whether a call may proceed, acquiring a permit if needed. "
-	    "?key= names the caller, ?instance= the instance; ?peek only "
-	    "reads the state." },
+	    "Check whether a call may proceed, acquiring a permit if needed. ?key= names the "
+	    "caller, ?instance= the instance; ?peek only reads the state." },
 	{ "GET", "/v1/watch", HTTP_READ_IN_NAMESPACE, serve_watch,
 	    "Stream the state of ?circuits=NAME,NAME as lines of JSON." },
 	{ "POST", "/v1/outcomes", HTTP_CALL_IN_NAMESPACE, serve_outcomes,
@@ -394,8 +364,8 @@ agent_auth_config(struct agent_listeners *listeners, const char *address)
 }
 
 static enum err
-listen_at(struct agent_listeners *listeners, const char *address,
-    struct http_server **ret, struct diag *diag)
+listen_at(struct agent_listeners *listeners, const char *address, struct http_server **ret,
+    struct diag *diag)
 {
 	const struct http_config config = {
 		.listener = agent_auth_config(listeners, address),
@@ -420,8 +390,8 @@ listen_for_proxy_logs(struct agent_listeners *listeners)
 	if (net_address_parse(text, &address, NULL) != OK || net_address_is_unix(&address) ||
 	    !net_address_is_local(&address))
 		return;
-	if (datagram_open(listeners->runtime->loop, text, false, proxy_log_handle,
-	    listeners->envoy, &listeners->proxy_log, &diag) != OK)
+	if (datagram_open(listeners->runtime->loop, text, false, proxy_log_handle, listeners->envoy,
+		&listeners->proxy_log, &diag) != OK)
 		log_warn("cannot receive outcomes from nginx and HAProxy: error=%s", diag.text);
 }
 
@@ -431,16 +401,14 @@ agent_http_listen(struct agent_listeners *listeners, struct diag *diag)
 	enum err e = OK;
 
 	if (listeners->runtime->config->http_address[0] != '\0')
-		e = listen_at(listeners,
-		    listeners->runtime->config->http_address, &listeners->http,
+		e = listen_at(listeners, listeners->runtime->config->http_address, &listeners->http,
 		    diag);
 	if (e == OK)
 		listen_for_proxy_logs(listeners);
 	if (e == OK && listeners->runtime->config->socket[0] != '\0') {
-		buf_printf(&listeners->unix_address, "unix:%s",
-		    listeners->runtime->config->socket);
-		e = listen_at(listeners, buf_cstr(&listeners->unix_address),
-		    &listeners->http_unix, diag);
+		buf_printf(&listeners->unix_address, "unix:%s", listeners->runtime->config->socket);
+		e = listen_at(listeners, buf_cstr(&listeners->unix_address), &listeners->http_unix,
+		    diag);
 	}
 	return e;
 }

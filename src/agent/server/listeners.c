@@ -13,10 +13,9 @@ on_token_reviewed(void *owner)
 }
 
 enum err
-agent_listeners_open(const struct agent_runtime *runtime,
-    const struct agent_state *state, struct breakers *breakers,
-    struct agent_ingest *ingest, struct agent_api *api, struct envoy *envoy,
-    const struct agent_sync *sync, struct agent_listeners **ret,
+agent_listeners_open(const struct agent_runtime *runtime, const struct agent_state *state,
+    struct breakers *breakers, struct agent_ingest *ingest, struct agent_api *api,
+    struct envoy *envoy, const struct agent_sync *sync, struct agent_listeners **ret,
     struct diag *diag)
 {
 	struct agent_listeners *listeners = mem_zalloc(sizeof(*listeners));

@@ -66,7 +66,8 @@ read_status(struct review *review, struct value object)
 {
 	struct str user = k8s_string(object, "status.user.username"), namespace;
 	ptrdiff_t end = str_starts_with(user, STR(ACCOUNT_PREFIX)) ?
-	    str_find(user, STR(":"), strlen(ACCOUNT_PREFIX)) : -1;
+	    str_find(user, STR(":"), strlen(ACCOUNT_PREFIX)) :
+	    -1;
 
 	if (k8s_field(object, "status.authenticated").tag != VALUE_TRUE || end < 0 ||
 	    !has_audience(k8s_field(object, "status.audiences"), review->reviewer->audience))
@@ -150,12 +151,16 @@ static void
 review_start(struct review *review, struct str token, int64_t now_ns)
 {
 	struct token_reviewer *reviewer = review->reviewer;
-	struct k8s_request request = { .verb = K8S_CREATE, .resource = "tokenreviews",
-		.api_version = "authentication.k8s.io/v1", .fn = on_response, .owner = review };
+	struct k8s_request request = { .verb = K8S_CREATE,
+		.resource = "tokenreviews",
+		.api_version = "authentication.k8s.io/v1",
+		.fn = on_response,
+		.owner = review };
 	struct diag diag = { 0 };
 	struct buf body = { 0 };
 
-	buf_add_c(&body, "{\"apiVersion\":\"authentication.k8s.io/v1\",\"kind\":\"TokenReview\","
+	buf_add_c(&body,
+	    "{\"apiVersion\":\"authentication.k8s.io/v1\",\"kind\":\"TokenReview\","
 	    "\"spec\":{\"audiences\":[");
 	value_to_json(value_string_c(reviewer->audience), JSON_COMPACT, &body);
 	buf_add_c(&body, "],\"token\":");
@@ -220,8 +225,9 @@ make_room(struct token_reviewer *reviewer, const char *host, int64_t now_ns)
 	for (size_t i = 0; (e = map_next(&reviewer->reviews, &i)) != NULL;) {
 		struct review *review = e->data;
 
-		if (review->call == NULL && (review->result == OK ? has_expired(review->expires_s) :
-		    is_older(review, now_ns, REVIEW_FAILED_S))) {
+		if (review->call == NULL &&
+		    (review->result == OK ? has_expired(review->expires_s) :
+					    is_older(review, now_ns, REVIEW_FAILED_S))) {
 			review_free(review);
 			continue;
 		}
@@ -250,13 +256,14 @@ review_get(struct token_reviewer *reviewer, struct str token, const char *host, 
 	if (review == NULL && !read_expiry(token, reviewer->audience, &fresh.expires_s))
 		return ERR_NOTFOUND;
 	if (has_expired(review != NULL ? review->expires_s : fresh.expires_s))
-		return err_set(diag, ERR_DENIED, "the service account token has expired: read its "
-		    "file again");
+		return err_set(diag, ERR_DENIED,
+		    "the service account token has expired: read its file again");
 	if (review == NULL && !make_room(reviewer, host, now_ns)) {
 		log_warn_ratelimited(&reviewer->limit_warning,
 		    "too many unproven service account tokens: client=%s", host);
-		return err_set(diag, ERR_IO, "too many tokens await a review or have failed one: "
-		    "retry in %d s", REVIEW_FAILED_S);
+		return err_set(diag, ERR_IO,
+		    "too many tokens await a review or have failed one: retry in %d s",
+		    REVIEW_FAILED_S);
 	}
 	if (review == NULL) {
 		review = memcpy(mem_alloc(sizeof(fresh)), &fresh, sizeof(fresh));
@@ -274,23 +281,28 @@ token_reviewer_authenticate(struct token_reviewer *reviewer, struct str token, i
     struct http_principal *principal, struct diag *diag)
 {
 	struct review *review = NULL;
-	enum err e = token.len > REVIEW_TOKEN_MAX ? ERR_NOTFOUND :
+	enum err e = token.len > REVIEW_TOKEN_MAX ?
+	    ERR_NOTFOUND :
 	    review_get(reviewer, token, principal->remote_host, now_ns, &review, diag);
 
 	if (e != OK)
 		return e;
-	if (review->call == NULL && (review->result == ERR_BUSY ||
-	    is_older(review, now_ns, review->result == OK ? REVIEW_REFRESH_S : REVIEW_FAILED_S)))
+	if (review->call == NULL &&
+	    (review->result == ERR_BUSY ||
+		is_older(review, now_ns,
+		    review->result == OK ? REVIEW_REFRESH_S : REVIEW_FAILED_S)))
 		review_start(review, token, now_ns);
 	if (review->call != NULL && review->result != ERR_DENIED &&
 	    (review->result != OK || is_older(review, now_ns, REVIEW_STALE_S)))
 		return ERR_BUSY;
 	if (review->result == ERR_IO)
-		return err_set(diag, ERR_IO, "the agent cannot review the token: retry, or see "
-		    "the agent's log");
+		return err_set(diag, ERR_IO,
+		    "the agent cannot review the token: retry, or see the agent's log");
 	if (review->result != OK)
-		return err_set(diag, ERR_DENIED, "Kubernetes does not accept the token as a "
-		    "service account's for the audience %s", reviewer->audience);
+		return err_set(diag, ERR_DENIED,
+		    "Kubernetes does not accept the token as a service account's for the audience "
+		    "%s",
+		    reviewer->audience);
 	principal->role = HTTP_CALLER;
 	memcpy(principal->namespace, review->namespace, sizeof(review->namespace));
 	return OK;
@@ -300,8 +312,10 @@ enum err
 token_reviewer_new(uv_loop_t *loop, const struct k8s_client_config *config, const char *audience,
     void (*on_result)(void *owner), void *owner, struct token_reviewer **ret, struct diag *diag)
 {
-	struct token_reviewer reviewer = { .audience = audience, .on_result = on_result,
-		.owner = owner, .failure_warning.log = daemon_log_warning,
+	struct token_reviewer reviewer = { .audience = audience,
+		.on_result = on_result,
+		.owner = owner,
+		.failure_warning.log = daemon_log_warning,
 		.limit_warning.log = daemon_log_warning };
 	enum err e = k8s_client_new(loop, config, &reviewer.client, diag);
 

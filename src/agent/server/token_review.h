@@ -23,8 +23,8 @@ struct token_reviewer;
 /* Creates a reviewer of tokens for `audience`, which it borrows. Calls `on_result` whenever a
  * review has ended. Fails like k8s_client_new(). */
 MUST_CHECK enum err token_reviewer_new(uv_loop_t *loop, const struct k8s_client_config *config,
-    const char *audience, void (*on_result)(void *owner), void *owner,
-    struct token_reviewer **ret, struct diag *diag);
+    const char *audience, void (*on_result)(void *owner), void *owner, struct token_reviewer **ret,
+    struct diag *diag);
 
 /* Cancels all reviews and frees the reviewer. Accepts NULL. */
 void token_reviewer_free(struct token_reviewer *reviewer);

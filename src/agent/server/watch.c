@@ -61,15 +61,15 @@ status_value(struct arena *arena, const struct row_circuit *row,
 	/* Each watch is one process, which gets an equal part of the agent's limit. */
 	uint32_t limit = limiter_divide(result->limit, circuit->n_watches);
 
-	return OBJECT(arena,
-	    { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
+	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state, (int)result->state) },
 	    { "generation", wire_u64(arena, result->generation) },
-	    { "admit", result->allow ? value_int(100) :
-		metric_round(arena, (double)result->share * 100 / (double)CIRCUIT_ALL) },
+	    { "admit",
+		result->allow ?
+		    value_int(100) :
+		    metric_round(arena, (double)result->share * 100 / (double)CIRCUIT_ALL) },
 	    { "probe", value_bool(probe) },
 	    { "limit", limit == 0 ? VALUE_UNDEF : value_int(limit) },
-	    { "reason", value_string_c(result->reason) },
-	    { "settings", result->settings },
+	    { "reason", value_string_c(result->reason) }, { "settings", result->settings },
 	    { "passive", result->passive ? value_bool(true) : VALUE_UNDEF },
 	    { "slow_ms", circuit->slow_ms != 0 ? value_int(circuit->slow_ms) : VALUE_UNDEF },
 	    { "instances", str_eq_c(row->spec.each, "instance") ? value_bool(true) : VALUE_UNDEF });
@@ -82,19 +82,19 @@ circuit_refresh(struct circuit_watches *watches, struct arena *arena,
 {
 	int64_t now_ns = clock_wall_ns();
 	struct str key;
-	const struct row_circuit *row =
-	    state_cache_find_circuit(watches->cache, str_from_c(circuit->name), &key);
+	const struct row_circuit *row = state_cache_find_circuit(watches->cache,
+	    str_from_c(circuit->name), &key);
 
 	buf_clear(&watches->scratch);
 	if (row->known) {
-		struct admission_result result =
-		    admission_peek(watches->breakers, key, row, now_ns);
+		struct admission_result result = admission_peek(watches->breakers, key, row,
+		    now_ns);
 		bool probe = result.limited &&
 		    admission_has_permit(watches->breakers, key, row, now_ns);
 
 		circuit->slow_ms = local_slow_ms(watches->breakers, key);
-		value_to_json(status_value(arena, row, &result, probe, circuit),
-		    JSON_COMPACT, &watches->scratch);
+		value_to_json(status_value(arena, row, &result, probe, circuit), JSON_COMPACT,
+		    &watches->scratch);
 		circuit->retry_after_ms = result.retry_after_ms;
 	}
 	if (str_eq(buf_str(&watches->scratch), buf_str(&circuit->status)))
@@ -219,8 +219,9 @@ on_before_sleep(uv_prepare_t *handle)
 	cpu_ns = clock_thread_ns();
 	scan(watches, now_ns);
 	cpu_ns = clock_thread_ns() - cpu_ns;
-	watches->next_scan_ns = clock_mono_ns() + MIN(SCAN_IDLE_MS * NS_PER_MS,
-	    SCAN_PAUSE_MIN_MS * NS_PER_MS + SCAN_PAUSE_FACTOR * cpu_ns);
+	watches->next_scan_ns = clock_mono_ns() +
+	    MIN(SCAN_IDLE_MS * NS_PER_MS,
+		SCAN_PAUSE_MIN_MS * NS_PER_MS + SCAN_PAUSE_FACTOR * cpu_ns);
 	if (watches->streams.n == 0)
 		IGNORE_RESULT(uv_prepare_stop(handle));
 	else
@@ -247,11 +248,13 @@ circuit_watch_parse(struct str list, struct str names[WATCH_NAMES_MAX], size_t *
 		size_t i = 0;
 
 		if (count == WATCH_NAMES_MAX)
-			return err_set(diag, ERR_LIMIT, "parameter \"circuits\" has more than "
-			    "%d names", WATCH_NAMES_MAX);
+			return err_set(diag, ERR_LIMIT,
+			    "parameter \"circuits\" has more than %d names", WATCH_NAMES_MAX);
 		if (!name_is_valid(NAME_TEXT, name))
-			return err_set(diag, ERR_INVAL, "name %zu in parameter \"circuits\" is "
-			    "empty, too long or not printable: use ?circuits=NAME,NAME", count + 1);
+			return err_set(diag, ERR_INVAL,
+			    "name %zu in parameter \"circuits\" is empty, too long or not "
+			    "printable: use ?circuits=NAME,NAME",
+			    count + 1);
 		while (i < n && !str_eq(names[i], name))
 			i++;
 		if (i == n)
@@ -263,8 +266,8 @@ circuit_watch_parse(struct str list, struct str names[WATCH_NAMES_MAX], size_t *
 }
 
 static void
-watch_start(struct circuit_watches *watches, struct arena *arena, const struct str *names,
-    size_t n, const struct http_request *request, struct http_response *response)
+watch_start(struct circuit_watches *watches, struct arena *arena, const struct str *names, size_t n,
+    const struct http_request *request, struct http_response *response)
 {
 	struct watch watch = { .sent_ns = clock_mono_ns() };
 	struct str scoped[WATCH_NAMES_MAX];
@@ -286,8 +289,8 @@ watch_start(struct circuit_watches *watches, struct arena *arena, const struct s
 	for (size_t i = 0; i < n; i++) {
 		struct watch_entry entry = {
 			circuit_acquire(watches, request->namespace, scoped[i]),
-			str_eq(scoped[i], names[i]) ? NULL :
-			    mem_memdup0(names[i].p, names[i].len) };
+			str_eq(scoped[i], names[i]) ? NULL : mem_memdup0(names[i].p, names[i].len)
+		};
 
 		circuit_refresh(watches, arena, entry.circuit);
 		vec_push(&watch.circuits, entry);

@@ -26,5 +26,5 @@ MUST_CHECK enum err circuit_watch_parse(struct str list, struct str names[WATCH_
     size_t *ret_n, struct diag *diag);
 
 /* Starts a stream, or responds with 400 for invalid names and 503 at a limit. */
-void circuit_watches_serve(struct circuit_watches *watches,
-    const struct http_request *request, struct http_response *response);
+void circuit_watches_serve(struct circuit_watches *watches, const struct http_request *request,
+    struct http_response *response);

@@ -46,15 +46,13 @@ on_disk_probed(void *data)
 }
 
 enum err
-agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
-    struct diag *diag)
+agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret, struct diag *diag)
 {
 	const struct agent_config *config = runtime->config;
 	struct diag load = { 0 };
 	struct state_cache *cache;
 	struct agent_state *state;
-	enum err e =
-	    state_cache_open(config->data_dir, config->region, &cache, &load);
+	enum err e = state_cache_open(config->data_dir, config->region, &cache, &load);
 
 	if (e != OK) {
 		*diag = load;
@@ -64,8 +62,7 @@ agent_state_open(const struct agent_runtime *runtime, struct agent_state **ret,
 	state_cache_set_zone(cache, agent_zone(config));
 	state_cache_set_namespace(cache, config->default_namespace);
 	if (load.code != OK)
-		log_warn("starting without saved state: path=%s error=%s",
-		    load.file, load.text);
+		log_warn("starting without saved state: path=%s error=%s", load.file, load.text);
 	else if (state_cache_revision(cache) != 0)
 		log_info("starting from saved state: revision=%llu",
 		    (unsigned long long)state_cache_revision(cache));
@@ -179,8 +176,7 @@ agent_state_poll(struct agent_state *state)
 {
 	bundle_cache_poll(state->bundles);
 	input_status_poll(state->inputs);
-	state_cache_expire_instances(state->cache, has_recent_calls,
-	    state->buckets);
+	state_cache_expire_instances(state->cache, has_recent_calls, state->buckets);
 	if (state->probe != NULL && !net_task_is_running(state->probe)) {
 		state->probe_started_ns = clock_mono_ns();
 		net_task_start(state->probe);
@@ -191,8 +187,8 @@ void
 agent_state_checkpoint(struct agent_state *state)
 {
 	if (++state->unsaved_s < MIN(state_cache_size(state->cache) / SAVE_ROWS_PER_S,
-	    (size_t)SAVE_INTERVAL_MAX_S) || state->writer == NULL ||
-	    !state_cache_is_dirty(state->cache) ||
+				     (size_t)SAVE_INTERVAL_MAX_S) ||
+	    state->writer == NULL || !state_cache_is_dirty(state->cache) ||
 	    file_writer_is_pending(state->writer, state_cache_path(state->cache)))
 		return;
 	state->unsaved_s = 0;
@@ -211,10 +207,10 @@ on_saved(void *owner, const struct diag *error)
 		if (logged_ns != 0)
 			log_info("saving the state succeeds again");
 		state->save_error_logged_ns = 0;
-	} else if (logged_ns == 0 ||
-	    now_ns - logged_ns > SAVE_ERROR_LOG_INTERVAL_S * NS_PER_S) {
-		log_error("cannot save the state, so a restart would use an older "
-		    "one: path=%s error=%s", error->file, error->text);
+	} else if (logged_ns == 0 || now_ns - logged_ns > SAVE_ERROR_LOG_INTERVAL_S * NS_PER_S) {
+		log_error(
+		    "cannot save the state, so a restart would use an older one: path=%s error=%s",
+		    error->file, error->text);
 		state->save_error_logged_ns = now_ns;
 	}
 }
@@ -222,8 +218,9 @@ on_saved(void *owner, const struct diag *error)
 void
 agent_state_save(struct agent_state *state)
 {
-	struct file_write request = { .path = state_cache_path(state->cache),
-		.done = on_saved, .owner = state };
+	struct file_write request = {
+		.path = state_cache_path(state->cache), .done = on_saved, .owner = state
+	};
 	enum state_cache_write how;
 
 	if (state->writer == NULL)

@@ -83,8 +83,7 @@ file_set_free(struct file_set *set)
 static int
 compare_paths(const void *a, const void *b)
 {
-	return strcmp(((const struct file *)a)->path,
-	    ((const struct file *)b)->path);
+	return strcmp(((const struct file *)a)->path, ((const struct file *)b)->path);
 }
 
 static void
@@ -106,8 +105,7 @@ file_set_add(struct file_set *set, struct str path, struct value row)
 	if (path.len != 0) {
 		file->path = mem_memdup0(path.p, path.len);
 		file->size = document.size;
-		set->external += MIN(file->size,
-		    UINT64_MAX - set->external);
+		set->external += MIN(file->size, UINT64_MAX - set->external);
 	}
 	set->n++;
 }
@@ -182,8 +180,8 @@ stored_path(const char *directory, const struct file *file, struct buf *path)
 {
 	if (directory[0] == '\0')
 		return false;
-	buf_printf(path, "%s/%s-%s", directory,
-	    file->path == NULL ? "bundle" : "data", file->sha256);
+	buf_printf(path, "%s/%s-%s", directory, file->path == NULL ? "bundle" : "data",
+	    file->sha256);
 	return true;
 }
 
@@ -212,9 +210,9 @@ compiled_bundle_unref(struct compiled_bundle *compiled)
 }
 
 enum err
-compiled_bundle_eval(const struct compiled_bundle *compiled,
-    enum policy_query query, const struct policy_eval_options *options,
-    struct arena *arena, struct value *ret, struct diag *diag)
+compiled_bundle_eval(const struct compiled_bundle *compiled, enum policy_query query,
+    const struct policy_eval_options *options, struct arena *arena, struct value *ret,
+    struct diag *diag)
 {
 	const struct rego_eval eval = { .input = options->input,
 		.data = pipeline_policy_data(compiled->policy),
@@ -225,8 +223,7 @@ compiled_bundle_eval(const struct compiled_bundle *compiled,
 		    .memory = options->quick ? OPA_FAST_MEMORY : EVAL_MEMORY_MAX },
 		.cancel = options->cancel };
 	struct rego_errors errors = { .arena = arena };
-	enum err e = rego_eval_value(compiled->queries[query], &eval, arena,
-	    ret, &errors);
+	enum err e = rego_eval_value(compiled->queries[query], &eval, arena, ret, &errors);
 	struct buf text = { 0 };
 
 	if (e != OK && diag != NULL) {
@@ -252,34 +249,31 @@ path_to_query(const char *path, struct buf *out)
 		size_t len = strcspn(path, "/");
 
 		buf_add_byte(out, '[');
-		value_to_json(value_string(str_from(path, len)), JSON_COMPACT,
-		    out);
+		value_to_json(value_string(str_from(path, len)), JSON_COMPACT, out);
 		buf_add_byte(out, ']');
 		path += len + (path[len] == '/');
 	}
 }
 
 static enum err
-prepare(struct compiled_bundle *compiled, const struct bundle *bundle,
-    const char *decision, struct rego_errors *errors, struct diag *diag)
+prepare(struct compiled_bundle *compiled, const struct bundle *bundle, const char *decision,
+    struct rego_errors *errors, struct diag *diag)
 {
 	const struct rego_options options = { 0 };
 	size_t i;
-	enum err e = pipeline_policy_new(bundle, &compiled->policy, errors,
-	    diag);
+	enum err e = pipeline_policy_new(bundle, &compiled->policy, errors, diag);
 
 	for (i = 0; e == OK && i < POLICY_QUERY__COUNT; i++) {
 		struct buf text = { 0 };
 
 		if (i != POLICY_AUTHZ)
-			buf_printf(&text, "%s.%s", bundle->request,
-			    query_names[i]);
+			buf_printf(&text, "%s.%s", bundle->request, query_names[i]);
 		else if (decision != NULL && decision[0] != '\0')
 			path_to_query(decision, &text);
 		else
 			continue;
-		e = rego_prepare(pipeline_policy_rego(compiled->policy),
-		    buf_str(&text), &options, &compiled->queries[i], errors);
+		e = rego_prepare(pipeline_policy_rego(compiled->policy), buf_str(&text), &options,
+		    &compiled->queries[i], errors);
 		buf_fini(&text);
 	}
 	return e;
@@ -287,8 +281,8 @@ prepare(struct compiled_bundle *compiled, const struct bundle *bundle,
 
 /* Adds the documents to the bundle as data.external. */
 static enum err
-add_external_documents(struct arena *arena, const struct file_set *set,
-    struct bundle *bundle, struct diag *diag)
+add_external_documents(struct arena *arena, const struct file_set *set, struct bundle *bundle,
+    struct diag *diag)
 {
 	struct value all = value_object_from(NULL, 0), value;
 	enum err e = OK;
@@ -297,8 +291,7 @@ add_external_documents(struct arena *arena, const struct file_set *set,
 	for (i = 1; e == OK && i < set->n; i++) {
 		const struct file *file = &set->files[i];
 
-		e = value_from_json(arena, buf_str(&file->bytes), NULL, &value,
-		    diag);
+		e = value_from_json(arena, buf_str(&file->bytes), NULL, &value, diag);
 		if (e == OK)
 			all = value_merge(arena, all,
 			    value_nest(arena, str_from_c(file->path), value));
@@ -311,35 +304,30 @@ add_external_documents(struct arena *arena, const struct file_set *set,
 }
 
 static enum err
-compile(const struct agent_config *config, const struct file_set *set,
-    struct compiled_bundle **ret, struct diag *diag)
+compile(const struct agent_config *config, const struct file_set *set, struct compiled_bundle **ret,
+    struct diag *diag)
 {
 	struct compiled_bundle *compiled = mem_zalloc(sizeof(*compiled));
 	struct arena *arena = arena_new(); /* Backs the parsed bundle. */
 	struct rego_errors errors = { .arena = arena };
 	struct bundle bundle = { 0 };
 	struct buf text = { 0 };
-	enum err e = bundle_read_archive(arena, buf_str(&set->files[0].bytes),
-	    &bundle, diag);
+	enum err e = bundle_read_archive(arena, buf_str(&set->files[0].bytes), &bundle, diag);
 
 	atomic_init(&compiled->refs, 1);
 	compiled->arena = arena_new();
 	if (e == OK)
 		e = add_external_documents(arena, set, &bundle, diag);
 	if (e == OK)
-		e = prepare(compiled, &bundle, config->authz_decision, &errors,
-		    diag);
+		e = prepare(compiled, &bundle, config->authz_decision, &errors, diag);
 	if (errors.list.n != 0) {
 		rego_errors_format(&errors, &text);
 		IGNORE_RESULT(err_set(diag, e, "%.900s", buf_cstr(&text)));
 	}
 	if (e == OK) {
-		compiled->opa_parts = opa_bundle_parts(compiled->arena,
-		    config->region,
-		    &bundle);
+		compiled->opa_parts = opa_bundle_parts(compiled->arena, config->region, &bundle);
 		compiled->opa_parts.policy = pipeline_policy_rego(compiled->policy);
-		compiled->opa_parts.precomputed =
-		    pipeline_policy_precomputed(compiled->policy);
+		compiled->opa_parts.precomputed = pipeline_policy_precomputed(compiled->policy);
 		compiled->opa_parts.data = pipeline_policy_data(compiled->policy);
 		*ret = compiled;
 	} else {
@@ -378,12 +366,11 @@ load_file(const char *directory, struct file *file, struct diag *diag)
 	struct buf path = { 0 };
 
 	if (file->fetched)
-		return digest_matches(file->sha256, buf_str(&file->bytes)) ? OK :
-		    err_set(diag, ERR_CORRUPT,
-		    "a downloaded file does not match its digest");
+		return digest_matches(file->sha256, buf_str(&file->bytes)) ?
+		    OK :
+		    err_set(diag, ERR_CORRUPT, "a downloaded file does not match its digest");
 	file->missing = !file->stored || !stored_path(directory, file, &path) ||
-	    file_read(buf_cstr(&path), BUNDLE_ARCHIVE_BYTES_MAX, &file->bytes,
-	    diag) != OK ||
+	    file_read(buf_cstr(&path), BUNDLE_ARCHIVE_BYTES_MAX, &file->bytes, diag) != OK ||
 	    !digest_matches(file->sha256, buf_str(&file->bytes));
 	if (file->missing)
 		buf_clear(&file->bytes);
@@ -400,13 +387,11 @@ job_run(void *data)
 
 	for (i = 0; job->e == OK && i < set->n; i++)
 		if (set->files[i].fetched || set->files[i].bytes.len == 0)
-			job->e = load_file(job->directory, &set->files[i],
-			    &job->diag);
+			job->e = load_file(job->directory, &set->files[i], &job->diag);
 	if (job->e == OK && file_set_next_missing(set) != NULL)
 		job->e = ERR_NOTFOUND;
 	if (job->e == OK)
-		job->e = compile(job->cache->runtime->config, set,
-		    &job->compiled, &job->diag);
+		job->e = compile(job->cache->runtime->config, set, &job->compiled, &job->diag);
 }
 
 /* Adds the path to the set, which takes it. */
@@ -448,8 +433,7 @@ on_stored(void *owner, const struct diag *error)
 {
 	UNUSED(owner);
 	if (error != NULL)
-		log_warn("cannot store a policy file: path=%s error=%s", error->file,
-		    error->text);
+		log_warn("cannot store a policy file: path=%s error=%s", error->file, error->text);
 }
 
 /* Stores the downloaded files of `set`, and deletes the stored files that are not in it. */
@@ -505,10 +489,8 @@ update_metrics(struct bundle_cache *cache)
 	struct metrics *metrics = cache->runtime->metrics;
 	bool none = cache->current == NULL;
 
-	metric_set(metrics, METRIC_POLICY_UNSUPPORTED, NULL, NULL,
-	    cache->error[0] != '\0');
-	metric_set(metrics, METRIC_EXTERNAL, NULL, NULL,
-	    none ? 0 : (double)cache->external);
+	metric_set(metrics, METRIC_POLICY_UNSUPPORTED, NULL, NULL, cache->error[0] != '\0');
+	metric_set(metrics, METRIC_EXTERNAL, NULL, NULL, none ? 0 : (double)cache->external);
 }
 
 /* Records the result of loading a file set. `error` is "" on success. */
@@ -528,8 +510,7 @@ job_done(void *data)
 	struct file_set *set = job->files;
 	const char *sha256 = set->files[0].sha256;
 
-	bool withdrawn = cache->wanted[0] == '\0' ||
-	    strcmp(cache->wanted, cache->tried) == 0;
+	bool withdrawn = cache->wanted[0] == '\0' || strcmp(cache->wanted, cache->tried) == 0;
 
 	cache->busy = false;
 	if (job->e == OK && withdrawn) {
@@ -542,13 +523,12 @@ job_done(void *data)
 		cache->external = set->external;
 		cache->documents = set->n - 1;
 		record_attempt(cache, set->id, "");
-		log_info("loaded policy: bundle=%.12s documents=%zu", sha256,
-		    set->n - 1);
+		log_info("loaded policy: bundle=%.12s documents=%zu", sha256, set->n - 1);
 		store_files(cache, set);
 	} else if (job->e != ERR_NOTFOUND) {
 		record_attempt(cache, set->id, job->diag.text);
-		log_warn("cannot load policy, keeping the last good one: "
-		    "bundle=%.12s error=%s", sha256, job->diag.text);
+		log_warn("cannot load policy, keeping the last good one: bundle=%.12s error=%s",
+		    sha256, job->diag.text);
 	} else if (strcmp(cache->wanted, set->id) == 0) {
 		file_set_free(cache->files);
 		cache->files = set; /* Continue with the download. */
@@ -579,10 +559,10 @@ job_start(struct bundle_cache *cache)
 /* -- Downloads -------------------------------------------------------------- */
 
 void
-bundle_cache_on_chunk(struct bundle_cache *cache,
-    const struct wire_message *message)
+bundle_cache_on_chunk(struct bundle_cache *cache, const struct wire_message *message)
 {
-	struct file *file = cache->busy || cache->files == NULL ? NULL :
+	struct file *file = cache->busy || cache->files == NULL ?
+	    NULL :
 	    file_set_next_missing(cache->files);
 	struct wire_fetched chunk;
 
@@ -610,8 +590,7 @@ advance(struct bundle_cache *cache)
 {
 	const struct file *file;
 
-	if (cache->busy || cache->files == NULL ||
-	    strcmp(cache->wanted, cache->tried) == 0)
+	if (cache->busy || cache->files == NULL || strcmp(cache->wanted, cache->tried) == 0)
 		return;
 	file = file_set_next_missing(cache->files);
 	if (file == NULL)
@@ -646,11 +625,10 @@ bundle_cache_refresh(struct bundle_cache *cache)
 	if (set == NULL) {
 		disable_policy(cache, "", "");
 	} else if (set->external > POLICY_EXTERNAL_MAX) {
-		IGNORE_RESULT(snprintf(error, sizeof(error), "data.external has "
-		    "%llu bytes, more than %d: the policy is disabled",
+		IGNORE_RESULT(snprintf(error, sizeof(error),
+		    "data.external has %llu bytes, more than %d: the policy is disabled",
 		    (unsigned long long)set->external, POLICY_EXTERNAL_MAX));
-		log_warn("cannot load policy: bundle=%.12s error=%s",
-		    set->files[0].sha256, error);
+		log_warn("cannot load policy: bundle=%.12s error=%s", set->files[0].sha256, error);
 		disable_policy(cache, id, error);
 	}
 	advance(cache);
@@ -667,16 +645,13 @@ bundle_cache_status(const struct bundle_cache *cache, struct arena *arena)
 {
 	bool ready = cache->current != NULL;
 
-	return OBJECT(arena,
-	    { "ready", value_bool(ready) },
-	    { "current", value_bool(ready && cache->error[0] == '\0' &&
-		strcmp(cache->wanted, cache->tried) == 0) },
-	    { "bundle", ready ? value_string_c(cache->bundle) :
-		VALUE_UNDEF },
-	    { "documents", ready ? value_int((int64_t)cache->documents) :
-		VALUE_UNDEF },
-	    { "external_bytes", ready ? wire_u64(arena, cache->external) :
-		VALUE_UNDEF },
+	return OBJECT(arena, { "ready", value_bool(ready) },
+	    { "current",
+		value_bool(ready && cache->error[0] == '\0' &&
+		    strcmp(cache->wanted, cache->tried) == 0) },
+	    { "bundle", ready ? value_string_c(cache->bundle) : VALUE_UNDEF },
+	    { "documents", ready ? value_int((int64_t)cache->documents) : VALUE_UNDEF },
+	    { "external_bytes", ready ? wire_u64(arena, cache->external) : VALUE_UNDEF },
 	    { "reason", row_text(str_from_c(cache->error)) });
 }
 
@@ -693,8 +668,8 @@ bundle_cache_current(const struct bundle_cache *cache)
 }
 
 struct bundle_cache *
-bundle_cache_new(const struct agent_runtime *runtime,
-    const struct state_cache *state_cache, struct file_writer *writer)
+bundle_cache_new(const struct agent_runtime *runtime, const struct state_cache *state_cache,
+    struct file_writer *writer)
 {
 	struct bundle_cache *cache = mem_zalloc(sizeof(*cache));
 
@@ -708,8 +683,7 @@ bundle_cache_new(const struct agent_runtime *runtime,
 }
 
 void
-bundle_cache_set_fetcher(struct bundle_cache *cache, bundle_fetch_fn *fetch,
-    void *arg)
+bundle_cache_set_fetcher(struct bundle_cache *cache, bundle_fetch_fn *fetch, void *arg)
 {
 	cache->fetch = fetch;
 	cache->fetch_arg = arg;

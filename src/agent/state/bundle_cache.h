@@ -43,8 +43,8 @@ struct policy_eval_options {
 /* Evaluates a prepared query within fixed fuel and memory limits. The result may be
  * undefined, and borrows from both `arena` and `compiled`. `diag` may be NULL. */
 MUST_CHECK enum err compiled_bundle_eval(const struct compiled_bundle *compiled,
-    enum policy_query query, const struct policy_eval_options *options,
-    struct arena *arena, struct value *ret, struct diag *diag);
+    enum policy_query query, const struct policy_eval_options *options, struct arena *arena,
+    struct value *ret, struct diag *diag);
 
 /* Adds a reference and returns `compiled`. Accepts NULL. */
 struct compiled_bundle *compiled_bundle_ref(struct compiled_bundle *compiled);
@@ -67,8 +67,7 @@ struct bundle_cache *bundle_cache_new(const struct agent_runtime *runtime,
 void bundle_cache_free(struct bundle_cache *cache);
 
 /* Registers the callback that downloads missing files. NULL suspends downloads. */
-void bundle_cache_set_fetcher(struct bundle_cache *cache, bundle_fetch_fn *fetch,
-    void *arg);
+void bundle_cache_set_fetcher(struct bundle_cache *cache, bundle_fetch_fn *fetch, void *arg);
 
 /* Starts loading the bundle and documents that the state cache names, if they differ
  * from the last call. Call after each change of the state cache. */
@@ -78,8 +77,7 @@ void bundle_cache_refresh(struct bundle_cache *cache);
 void bundle_cache_poll(struct bundle_cache *cache);
 
 /* Appends a downloaded chunk. A chunk that does not continue the file restarts it. */
-void bundle_cache_on_chunk(struct bundle_cache *cache,
-    const struct wire_message *message);
+void bundle_cache_on_chunk(struct bundle_cache *cache, const struct wire_message *message);
 
 /* Returns the last bundle that compiled, or NULL. The caller must add a reference to
  * keep it beyond the current event loop callback. */
@@ -89,5 +87,4 @@ struct compiled_bundle *bundle_cache_current(const struct bundle_cache *cache);
 bool bundle_cache_is_expected(const struct bundle_cache *cache);
 
 /* Returns the "policy" object of /health. It borrows from `arena` and `cache`. */
-struct value bundle_cache_status(const struct bundle_cache *cache,
-    struct arena *arena);
+struct value bundle_cache_status(const struct bundle_cache *cache, struct arena *arena);

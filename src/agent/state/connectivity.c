@@ -51,10 +51,10 @@ log_outage(struct connectivity *connectivity, int64_t silent_s)
 
 	for (size_t i = 0; i < connectivity->runtime->n_controllers; i++)
 		buf_printf(&text, "%s%s (%s)", i == 0 ? "" : ", ",
-		    connectivity->runtime->controllers[i],
-		    describe_controller(connectivity, i));
-	log_error("no controller is responding, so the cached state is aging: "
-	    "silence=%llds controllers=%s", (long long)silent_s, buf_cstr(&text));
+		    connectivity->runtime->controllers[i], describe_controller(connectivity, i));
+	log_error("no controller is responding, so the cached state is aging: silence=%llds "
+		  "controllers=%s",
+	    (long long)silent_s, buf_cstr(&text));
 	buf_fini(&text);
 }
 
@@ -77,8 +77,8 @@ connectivity_has_leader(const struct connectivity *connectivity)
 bool
 connectivity_is_disconnected(const struct connectivity *connectivity)
 {
-	return leader_age_ms(connectivity) > DISCONNECT_FACTOR *
-	    (int64_t)connectivity->runtime->config->controller_timeout_ms;
+	return leader_age_ms(connectivity) >
+	    DISCONNECT_FACTOR * (int64_t)connectivity->runtime->config->controller_timeout_ms;
 }
 
 int64_t
@@ -94,8 +94,7 @@ connectivity_on_dial(struct connectivity *connectivity)
 }
 
 bool
-connectivity_is_reachable(const struct connectivity *connectivity,
-    size_t controller)
+connectivity_is_reachable(const struct connectivity *connectivity, size_t controller)
 {
 	return silence_s(connectivity) >= DIAGNOSE_AFTER_S &&
 	    connectivity->controllers[controller].reachable;
@@ -111,12 +110,11 @@ connectivity_set_status(struct connectivity *connectivity, size_t controller,
 /* -- Lease on the agent ID -------------------------------------------------- */
 
 void
-connectivity_on_id_lease(struct connectivity *connectivity, bool taken,
-    int64_t requested_ns)
+connectivity_on_id_lease(struct connectivity *connectivity, bool taken, int64_t requested_ns)
 {
 	connectivity->id_taken = taken;
-	connectivity->id_lease_until_ns = taken ? 0 : requested_ns +
-	    WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
+	connectivity->id_lease_until_ns = taken ? 0 :
+						  requested_ns + WIRE_LEASE_GIVE_UP_MS * NS_PER_MS;
 }
 
 bool
@@ -155,8 +153,7 @@ connectivity_on_heartbeat(struct connectivity *connectivity, int64_t leader_ms)
 
 	if (connectivity->logged_ns != 0)
 		log_info("a controller is responding again: silence=%llds",
-		    (long long)((now_ns - connectivity->heartbeat_ns) /
-			NS_PER_S));
+		    (long long)((now_ns - connectivity->heartbeat_ns) / NS_PER_S));
 	connectivity->logged_ns = 0;
 	connectivity->heartbeat_ns = now_ns;
 	connectivity->leader_ms = leader_ms;
@@ -171,8 +168,9 @@ connectivity_poll(struct connectivity *connectivity)
 	int64_t now_ns = clock_mono_ns();
 	int64_t silent_s = silence_s(connectivity);
 
-	if (silent_s < LOG_AFTER_S || (connectivity->logged_ns != 0 &&
-	    now_ns - connectivity->logged_ns < LOG_REPEAT_S * NS_PER_S))
+	if (silent_s < LOG_AFTER_S ||
+	    (connectivity->logged_ns != 0 &&
+		now_ns - connectivity->logged_ns < LOG_REPEAT_S * NS_PER_S))
 		return;
 	log_outage(connectivity, silent_s);
 	connectivity->logged_ns = now_ns;
@@ -188,11 +186,10 @@ connectivity_status(const struct connectivity *connectivity, struct arena *arena
 		return VALUE_UNDEF;
 	for (size_t i = 0; i < connectivity->runtime->n_controllers; i++)
 		rows[i] = OBJECT(arena,
-			{ "controller",
-			    value_string_c(connectivity->runtime->controllers[i]) },
-			{ "reason",
-			    value_string_c(arena_strdup(arena,
-				describe_controller(connectivity, i))) });
+		    { "controller", value_string_c(connectivity->runtime->controllers[i]) },
+		    { "reason",
+			value_string_c(arena_strdup(arena,
+			    describe_controller(connectivity, i))) });
 	return value_array(rows, (uint32_t)connectivity->runtime->n_controllers);
 }
 

@@ -41,8 +41,7 @@ int64_t connectivity_leader_ms(const struct connectivity *connectivity);
 
 /* Returns true if heartbeats have stopped, although the controller with this index
  * accepts connections. */
-bool connectivity_is_reachable(const struct connectivity *connectivity,
-    size_t controller);
+bool connectivity_is_reachable(const struct connectivity *connectivity, size_t controller);
 
 /* Records the outcome of the latest connection to the controller with this index. */
 void connectivity_set_status(struct connectivity *connectivity, size_t controller,
@@ -52,18 +51,15 @@ void connectivity_set_status(struct connectivity *connectivity, size_t controlle
 void connectivity_on_dial(struct connectivity *connectivity);
 
 /* Records a heartbeat from a controller that reached the leader `leader_ms` ago. */
-void connectivity_on_heartbeat(struct connectivity *connectivity,
-    int64_t leader_ms);
+void connectivity_on_heartbeat(struct connectivity *connectivity, int64_t leader_ms);
 
 /* Records the leader's response to a lease request that was sent at `requested_ns`
  * (clock_boot_ns). `taken` means that another process holds the ID. */
-void connectivity_on_id_lease(struct connectivity *connectivity, bool taken,
-    int64_t requested_ns);
+void connectivity_on_id_lease(struct connectivity *connectivity, bool taken, int64_t requested_ns);
 
 /* Logs an outage. Call once per second. */
 void connectivity_poll(struct connectivity *connectivity);
 
 /* Returns each controller's last connection error for /health, allocated in `arena`,
  * or undefined while heartbeats arrive. */
-struct value connectivity_status(const struct connectivity *connectivity,
-    struct arena *arena);
+struct value connectivity_status(const struct connectivity *connectivity, struct arena *arena);

@@ -10,7 +10,9 @@ enum { DIGEST_LOG_MAX = 1024 }; /* Two seconds at the highest rate of publicatio
 struct digest_log {
 	uint64_t sum; /* Of the current rows' digests. */
 	uint64_t n; /* Entries ever recorded. */
-	struct { uint64_t first, last, sum; } entries[DIGEST_LOG_MAX];
+	struct {
+		uint64_t first, last, sum;
+	} entries[DIGEST_LOG_MAX];
 };
 
 /* Records the current sum as the digest at `revision`. Unless a row has `changed`, it also

@@ -150,8 +150,8 @@ input_status_poll(struct input_status *inputs)
 		struct input *input = entry->data;
 
 		if (input->kind == ROW_CIRCUIT ?
-		    state_cache_find_circuit(inputs->cache, entry->key, &key)->known :
-		    state_cache_find_target(inputs->cache, entry->key, &key)->known)
+			state_cache_find_circuit(inputs->cache, entry->key, &key)->known :
+			state_cache_find_target(inputs->cache, entry->key, &key)->known)
 			input->age_s = ENTRY_TTL_S;
 	}
 	expire(&inputs->sources, 1);
@@ -178,15 +178,16 @@ static void
 list_input(struct listing *out, struct str name_text, const char *error_text)
 {
 	struct value name = input_status_text(out->arena, name_text);
-	struct value error = error_text == NULL ? VALUE_UNDEF :
+	struct value error = error_text == NULL ?
+	    VALUE_UNDEF :
 	    input_status_text(out->arena, str_from_c(error_text));
 
 	out->bytes += name.len + error.len + ENTRY_OVERHEAD;
 	if (out->bytes > NODE_STATUS_BYTES_MAX)
 		out->n_omitted++;
 	else
-		avec_push(out->arena, &out->items, OBJECT(out->arena,
-		    { "name", name }, { "error", error }));
+		avec_push(out->arena, &out->items,
+		    OBJECT(out->arena, { "name", name }, { "error", error }));
 }
 
 static void
@@ -227,8 +228,7 @@ list_refusals(struct listing *out, const struct map *refusals)
 }
 
 struct value
-input_status_describe(const struct input_status *inputs, struct value status,
-    struct arena *arena)
+input_status_describe(const struct input_status *inputs, struct value status, struct arena *arena)
 {
 	struct listing unknown = { .arena = arena }, limited, sources;
 	struct buf encoded = { 0 };
@@ -237,16 +237,18 @@ input_status_describe(const struct input_status *inputs, struct value status,
 	unknown.bytes = encoded.len + LISTS_OVERHEAD;
 	buf_fini(&encoded);
 	list_inputs(&unknown, &inputs->unknown, false);
-	limited = (struct listing){ .arena = arena, .bytes = unknown.bytes,
-		.n_omitted = unknown.n_omitted };
+	limited = (struct listing){
+		.arena = arena, .bytes = unknown.bytes, .n_omitted = unknown.n_omitted
+	};
 	list_refusals(&limited, &inputs->limited);
-	sources = (struct listing){ .arena = arena, .bytes = limited.bytes,
-		.n_omitted = limited.n_omitted };
+	sources = (struct listing){
+		.arena = arena, .bytes = limited.bytes, .n_omitted = limited.n_omitted
+	};
 	list_inputs(&sources, &inputs->sources, true);
 	list_inputs(&sources, &inputs->sources, false);
-	return value_merge(arena, status, OBJECT(arena,
-	    { "sources", value_array(sources.items.items, sources.items.n) },
-	    { "unknown", value_array(unknown.items.items, unknown.items.n) },
-	    { "limited", value_array(limited.items.items, limited.items.n) },
-	    { "omitted", wire_u64(arena, sources.n_omitted) }));
+	return value_merge(arena, status,
+	    OBJECT(arena, { "sources", value_array(sources.items.items, sources.items.n) },
+		{ "unknown", value_array(unknown.items.items, unknown.items.n) },
+		{ "limited", value_array(limited.items.items, limited.items.n) },
+		{ "omitted", wire_u64(arena, sources.n_omitted) }));
 }

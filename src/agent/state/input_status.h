@@ -20,8 +20,7 @@ void input_status_clear(struct input_status *inputs);
 void input_status_set_source(struct input_status *inputs, const char *name, const char *error);
 
 /* Records that metrics were dropped, because the cache has no object with this name. */
-void input_status_add_unknown(struct input_status *inputs, enum row_object kind,
-    struct str name);
+void input_status_add_unknown(struct input_status *inputs, enum row_object kind, struct str name);
 
 /* Records and logs a refusal at a limit. `namespace` may be empty, and `text` says why. */
 void input_status_add_refusal(struct input_status *inputs, struct str namespace, const char *text);

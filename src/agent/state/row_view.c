@@ -18,8 +18,7 @@ with_state(struct value row, struct value part, struct arena *arena)
 	row_breaker_state_read(part, &breaker);
 	return ROW_REWRITE(arena, row, breaker_state,
 	    .state = row_enum_value(ROW_ENUM_state, (int)breaker.state),
-	    .since = value_int(breaker.since),
-	    .opens = wire_u64(arena, breaker.opens),
+	    .since = value_int(breaker.since), .opens = wire_u64(arena, breaker.opens),
 	    .open_until = value_int(breaker.open_until),
 	    .generation = wire_u64(arena, breaker.generation),
 	    .permits = breaker.permits.known ? breaker.permits.raw : none,
@@ -34,16 +33,18 @@ row_view_zone(struct value row, const char *zone, struct arena *arena)
 	if (zone == NULL)
 		return row;
 	row_circuit_read(row, &circuit);
-	return circuit.spec.scope != ROW_ZONE ? row : with_state(row,
-	    value_get(circuit.zones, value_string_c(zone)), arena);
+	return circuit.spec.scope != ROW_ZONE ?
+	    row :
+	    with_state(row, value_get(circuit.zones, value_string_c(zone)), arena);
 }
 
 struct value
 row_view_stopped(struct value row, enum row_object kind, struct value stop, struct arena *arena)
 {
 	row = ROW_REWRITE(arena, row, object_common, .stop = stop);
-	return kind == ROW_TARGET ? row : ROW_REWRITE(arena, row, circuit, .override = stop,
-	    .mode = row_enum_value(ROW_ENUM_mode, ROW_FORCED_CLOSED));
+	return kind == ROW_TARGET ? row :
+				    ROW_REWRITE(arena, row, circuit, .override = stop,
+					.mode = row_enum_value(ROW_ENUM_mode, ROW_FORCED_CLOSED));
 }
 
 struct value
@@ -51,7 +52,8 @@ row_view_unlimited(struct value settings, struct arena *arena)
 {
 	const struct value name = value_string_c("max_concurrency");
 
-	return !value_defined(value_get(settings, name)) ? settings :
+	return !value_defined(value_get(settings, name)) ?
+	    settings :
 	    value_object_with(arena, settings, name, value_int(CONCURRENCY_UNLIMITED));
 }
 
@@ -65,11 +67,8 @@ row_view_instance(struct value row, struct str key, struct str name, struct aren
 	row_circuit_read(row, &parent);
 	part = value_get(parent.instances, value_string(name));
 	row_breaker_state_read(part, &instance);
-	if (parent.mode != ROW_AUTO ||
-	    (parent.state != ROW_CLOSED && instance.state == ROW_CLOSED))
-		return value_object_with(arena, row, value_string_c("owner"),
-		    value_string(key));
-	return value_object_with(arena, with_state(row, part, arena),
-	    value_string_c("generation"),
+	if (parent.mode != ROW_AUTO || (parent.state != ROW_CLOSED && instance.state == ROW_CLOSED))
+		return value_object_with(arena, row, value_string_c("owner"), value_string(key));
+	return value_object_with(arena, with_state(row, part, arena), value_string_c("generation"),
 	    value_int((int64_t)(METRIC_INSTANCE_GEN_MIN + instance.generation)));
 }

@@ -57,8 +57,7 @@ clear_rows(struct state_cache *cache)
 	map_fini(&cache->rows);
 	/* Keep the instance rows, because their callers will use them again. */
 	for (i = 0; i < cache->instances.n; i++)
-		IGNORE_RESULT(map_put(&cache->rows, str_from_c(
-		    cache->instances.items[i]->id),
+		IGNORE_RESULT(map_put(&cache->rows, str_from_c(cache->instances.items[i]->id),
 		    cache->instances.items[i]));
 	cache->index_stale = cache->instances.n != 0;
 }
@@ -196,8 +195,7 @@ views_refresh(struct state_cache *cache)
 static bool
 instance_refresh(struct state_cache *cache, struct row *row)
 {
-	const struct row *parent = map_get(&cache->rows,
-	    str_from(row->id, row->parent_id_len));
+	const struct row *parent = map_get(&cache->rows, str_from(row->id, row->parent_id_len));
 	struct str key;
 
 	if (parent == NULL || parent->circuit == NULL ||
@@ -207,9 +205,10 @@ instance_refresh(struct state_cache *cache, struct row *row)
 		row->arena = arena_new();
 	arena_reset(row->arena);
 	key = str_from_c(row->id + strlen("circuit "));
-	row_set_view(row, row_view_instance(value_copy(row->arena, parent->view),
-	    str_from(key.p, row->parent_id_len - strlen("circuit ")),
-	    str_from_c(row->id + row->parent_id_len + 1), row->arena));
+	row_set_view(row,
+	    row_view_instance(value_copy(row->arena, parent->view),
+		str_from(key.p, row->parent_id_len - strlen("circuit ")),
+		str_from_c(row->id + row->parent_id_len + 1), row->arena));
 	return true;
 }
 
@@ -227,24 +226,21 @@ kind_index(struct str kind)
 /* Logs once that a short name has become ambiguous, because applications that
  * use it stop working. */
 static void
-log_ambiguous_name(struct state_cache *cache, const struct row *row,
-    const struct row *other, struct str name)
+log_ambiguous_name(struct state_cache *cache, const struct row *row, const struct row *other,
+    struct str name)
 {
 	struct buf logged = { 0 };
 	char *owned;
 
 	if (other == &ambiguous || str_find(name, STR("/"), 0) >= 0)
 		return;
-	buf_printf(&logged, "%.*s " STR_FMT, (int)strcspn(row->id, " "), row->id,
-	    STR_ARG(name));
+	buf_printf(&logged, "%.*s " STR_FMT, (int)strcspn(row->id, " "), row->id, STR_ARG(name));
 	if (cache->logged_names.n < LOGGED_NAMES_MAX &&
 	    !map_has(&cache->logged_names, buf_str(&logged))) {
 		owned = buf_take(&logged);
-		IGNORE_RESULT(map_put(&cache->logged_names, str_from_c(owned),
-		    owned));
-		log_info("short name is ambiguous, so applications must use a "
-		    "longer key suffix: first=%s second=%s name="
-		    STR_FMT,
+		IGNORE_RESULT(map_put(&cache->logged_names, str_from_c(owned), owned));
+		log_info("short name is ambiguous, so applications must use a longer key suffix: "
+			 "first=%s second=%s name=" STR_FMT,
 		    row->id, other->id, STR_ARG(name));
 	}
 	buf_fini(&logged);
@@ -254,7 +250,7 @@ static bool
 is_qualified(const struct row *row)
 {
 	return row->circuit != NULL ? row->circuit->qualified :
-	    row->target != NULL && row->target->qualified;
+				      row->target != NULL && row->target->qualified;
 }
 
 /* Returns true if only names that include the namespace refer to the row. */
@@ -263,7 +259,8 @@ needs_namespace(const struct state_cache *cache, const struct row *row)
 {
 	const char *slash = strchr(row->id, '/');
 
-	return cache->default_namespace.len == 0 || slash == NULL ? is_qualified(row) :
+	return cache->default_namespace.len == 0 || slash == NULL ?
+	    is_qualified(row) :
 	    !str_is_below(str_from_c(slash + 1), cache->default_namespace);
 }
 
@@ -282,8 +279,9 @@ index_add(struct state_cache *cache, const struct row *row)
 
 	if (k == N_INDEXED_KINDS || cache->index_stale || slash == NULL)
 		return;
-	index_put(&cache->suffixes[k], scoped_name(cache->index_arena,
-	    str_from(slash + 1, strcspn(slash + 1, "/")), str_from_c(strrchr(slash, '/') + 1)),
+	index_put(&cache->suffixes[k],
+	    scoped_name(cache->index_arena, str_from(slash + 1, strcspn(slash + 1, "/")),
+		str_from_c(strrchr(slash, '/') + 1)),
 	    row);
 	for (; slash != NULL; slash = needs_namespace(cache, row) ? NULL : strchr(slash + 1, '/')) {
 		struct str name = str_from_c(slash + 1);
@@ -339,8 +337,9 @@ uses_target(const struct state_cache *cache, struct value value)
 static bool
 differ_only_in_count(struct arena *arena, struct value a, struct value b)
 {
-	return row_is_summary(a) && row_is_summary(b) && value_eq(b,
-	    value_object_with(arena, a, value_string_c("desired"), wire_get(b, "desired")));
+	return row_is_summary(a) && row_is_summary(b) &&
+	    value_eq(b,
+		value_object_with(arena, a, value_string_c("desired"), wire_get(b, "desired")));
 }
 
 /* Stores as much of a published value as the agent uses. */
@@ -365,8 +364,7 @@ row_update(struct state_cache *cache, struct row *row, struct str kind, struct v
 /* Inserts, replaces or deletes a row. A replaced row keeps its ID, which the
  * maps borrow. */
 static void
-put_row(struct state_cache *cache, struct str kind, struct str key,
-    struct value value)
+put_row(struct state_cache *cache, struct str kind, struct str key, struct value value)
 {
 	struct buf id = { 0 };
 	struct row *row;
@@ -408,10 +406,8 @@ is_new(const struct state_cache *cache, struct value item)
 	bool result;
 
 	wire_change_read(item, &change);
-	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(change.kind),
-	    STR_ARG(change.key));
-	result = change.value.tag != VALUE_NULL &&
-	    !map_has(&cache->rows, buf_str(&id));
+	buf_printf(&id, STR_FMT " " STR_FMT, STR_ARG(change.kind), STR_ARG(change.key));
+	result = change.value.tag != VALUE_NULL && !map_has(&cache->rows, buf_str(&id));
 	buf_fini(&id);
 	return result;
 }
@@ -423,22 +419,22 @@ exceeds_row_limit(const struct state_cache *cache, struct value changes, bool sn
 {
 	size_t n = snapshot ? changes.len : cache->rows.n;
 
-	for (uint32_t i = 0; !snapshot && i < changes.len &&
-	    changes.len + cache->rows.n > STATE_CACHE_ROWS_MAX; i++)
+	for (uint32_t i = 0;
+	     !snapshot && i < changes.len && changes.len + cache->rows.n > STATE_CACHE_ROWS_MAX;
+	     i++)
 		n += is_new(cache, changes.items[i]);
 	return n > STATE_CACHE_ROWS_MAX;
 }
 
 static bool
-validate_changes(const struct state_cache *cache, struct value changes,
-    bool snapshot, struct diag *diag)
+validate_changes(const struct state_cache *cache, struct value changes, bool snapshot,
+    struct diag *diag)
 {
 	uint32_t i;
 
-	if (changes.tag != VALUE_ARRAY ||
-	    exceeds_row_limit(cache, changes, snapshot)) {
-		err_set(diag, ERR_LIMIT, "expected a list of changes for at "
-		    "most %d rows", STATE_CACHE_ROWS_MAX);
+	if (changes.tag != VALUE_ARRAY || exceeds_row_limit(cache, changes, snapshot)) {
+		err_set(diag, ERR_LIMIT, "expected a list of changes for at most %d rows",
+		    STATE_CACHE_ROWS_MAX);
 		return false;
 	}
 	for (i = 0; i < changes.len; i++) {
@@ -447,13 +443,14 @@ validate_changes(const struct state_cache *cache, struct value changes,
 
 		wire_change_read(changes.items[i], &change);
 		error = change.kind.len == 0 || change.key.len == 0 ||
-		    !value_defined(change.value) ? "expected {kind, key, value}" :
+			!value_defined(change.value) ?
+		    "expected {kind, key, value}" :
 		    row_check(change.kind, change.value);
 		if (error == NULL)
 			continue;
-		err_set(diag, ERR_INVAL, "changes[%u]: " STR_FMT " " STR_FMT
-		    ": %s", i, (int)MIN(change.kind.len, 64u), change.kind.p,
-		    (int)MIN(change.key.len, 256u), change.key.p, error);
+		err_set(diag, ERR_INVAL, "changes[%u]: " STR_FMT " " STR_FMT ": %s", i,
+		    (int)MIN(change.kind.len, 64u), change.kind.p, (int)MIN(change.key.len, 256u),
+		    change.key.p, error);
 		return false;
 	}
 	return true;
@@ -498,9 +495,8 @@ apply_changes(struct state_cache *cache, struct value changes, uint64_t revision
 }
 
 enum state_cache_result
-state_cache_apply_changes(struct state_cache *cache, uint64_t timeline,
-    uint64_t previous, uint64_t revision, struct value changes,
-    struct diag *diag)
+state_cache_apply_changes(struct state_cache *cache, uint64_t timeline, uint64_t previous,
+    uint64_t revision, struct value changes, struct diag *diag)
 {
 	if (timeline < cache->timeline ||
 	    (timeline == cache->timeline && revision <= cache->revision))
@@ -517,9 +513,8 @@ state_cache_apply_changes(struct state_cache *cache, uint64_t timeline,
 }
 
 enum state_cache_result
-state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
-    uint64_t timeline, uint64_t revision, bool snapshot, struct value changes,
-    struct diag *diag)
+state_cache_apply_catch_up(struct state_cache *cache, struct str cluster, uint64_t timeline,
+    uint64_t revision, bool snapshot, struct value changes, struct diag *diag)
 {
 	if (cluster.len == 0 || cluster.len > STATE_CACHE_CLUSTER_MAX ||
 	    state_cache_is_foreign(cache, cluster)) {
@@ -529,11 +524,10 @@ state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
 	if (timeline < cache->timeline ||
 	    (timeline == cache->timeline && revision < cache->revision))
 		return STATE_CACHE_STALE;
-	if ((timeline != cache->timeline || cache->cluster[0] == '\0' ||
-	    cache->needs_snapshot) && !snapshot) {
+	if ((timeline != cache->timeline || cache->cluster[0] == '\0' || cache->needs_snapshot) &&
+	    !snapshot) {
 		err_set(diag, ERR_INVAL,
-		    "the response is a delta against a timeline that is not "
-		    "cached");
+		    "the response is a delta against a timeline that is not cached");
 		return STATE_CACHE_REJECTED;
 	}
 	if (!validate_changes(cache, changes, snapshot, diag))
@@ -569,8 +563,7 @@ state_cache_accept_successor(struct state_cache *cache, struct str cluster,
 {
 	bool is_successor = false;
 
-	for (uint32_t i = 0;
-	     predecessors.tag == VALUE_ARRAY && i < predecessors.len; i++)
+	for (uint32_t i = 0; predecessors.tag == VALUE_ARRAY && i < predecessors.len; i++)
 		is_successor |= predecessors.items[i].tag == VALUE_STRING &&
 		    str_eq_c(value_str(predecessors.items[i]), cache->cluster);
 	if (!is_successor || cluster.len > STATE_CACHE_CLUSTER_MAX)
@@ -687,15 +680,13 @@ state_cache_target(const struct state_cache *cache, struct str key)
 
 /* Returns the next row of this kind, or NULL. */
 static const struct row *
-row_next(const struct state_cache *cache, const char *kind, size_t *i,
-    struct str *ret_key)
+row_next(const struct state_cache *cache, const char *kind, size_t *i, struct str *ret_key)
 {
 	size_t len = strlen(kind);
 	struct map_entry *e;
 
 	while ((e = map_next(&cache->rows, i)) != NULL) {
-		if (e->key.len <= len || e->key.p[len] != ' ' ||
-		    memcmp(e->key.p, kind, len) != 0)
+		if (e->key.len <= len || e->key.p[len] != ' ' || memcmp(e->key.p, kind, len) != 0)
 			continue;
 		*ret_key = str_from(e->key.p + len + 1, e->key.len - len - 1);
 		return e->data;
@@ -704,8 +695,8 @@ row_next(const struct state_cache *cache, const char *kind, size_t *i,
 }
 
 bool
-state_cache_next(const struct state_cache *cache, const char *kind, size_t *i,
-    struct str *ret_key, struct value *ret_row)
+state_cache_next(const struct state_cache *cache, const char *kind, size_t *i, struct str *ret_key,
+    struct value *ret_row)
 {
 	const struct row *row = row_next(cache, kind, i, ret_key);
 
@@ -714,8 +705,8 @@ state_cache_next(const struct state_cache *cache, const char *kind, size_t *i,
 }
 
 bool
-state_cache_next_circuit(const struct state_cache *cache, size_t *i,
-    struct str *ret_key, const struct row_circuit **ret_row)
+state_cache_next_circuit(const struct state_cache *cache, size_t *i, struct str *ret_key,
+    const struct row_circuit **ret_row)
 {
 	const struct row *row = row_next(cache, "circuit", i, ret_key);
 
@@ -724,8 +715,8 @@ state_cache_next_circuit(const struct state_cache *cache, size_t *i,
 }
 
 bool
-state_cache_next_target(const struct state_cache *cache, size_t *i,
-    struct str *ret_key, const struct row_target **ret_row)
+state_cache_next_target(const struct state_cache *cache, size_t *i, struct str *ret_key,
+    const struct row_target **ret_row)
 {
 	const struct row *row = row_next(cache, "target", i, ret_key);
 
@@ -751,8 +742,7 @@ state_cache_needs_namespace(const struct state_cache *cache, struct str key)
 
 /* Returns the row with this key or unique key suffix, or NULL. */
 static const struct row *
-row_find(struct state_cache *cache, const char *kind, struct str name,
-    struct str *ret_key)
+row_find(struct state_cache *cache, const char *kind, struct str name, struct str *ret_key)
 {
 	const struct row *row = row_get(cache, kind, name);
 
@@ -770,30 +760,26 @@ row_find(struct state_cache *cache, const char *kind, struct str name,
 /* Returns the row for "NAME@INSTANCE", creating it if necessary. Falls back to
  * the circuit NAME if that has no instances or the limit is reached. */
 static const struct row *
-instance_find(struct state_cache *cache, struct str name, ptrdiff_t at,
-    struct str *ret_key)
+instance_find(struct state_cache *cache, struct str name, ptrdiff_t at, struct str *ret_key)
 {
-	struct str instance = str_from(name.p + at + 1,
-	    name.len - (size_t)at - 1), key;
-	const struct row *parent = row_find(cache, "circuit", str_from(name.p,
-	    (size_t)at), &key);
+	struct str instance = str_from(name.p + at + 1, name.len - (size_t)at - 1), key;
+	const struct row *parent = row_find(cache, "circuit", str_from(name.p, (size_t)at), &key);
 	struct buf id = { 0 };
 	struct row *row;
 
 	*ret_key = key;
 	if (parent == NULL || !name_is_valid(NAME_INSTANCE, instance))
 		return parent;
-	buf_printf(&id, "circuit " STR_FMT "@" STR_FMT, STR_ARG(key),
-	    STR_ARG(instance));
+	buf_printf(&id, "circuit " STR_FMT "@" STR_FMT, STR_ARG(key), STR_ARG(instance));
 	row = map_get(&cache->rows, buf_str(&id));
 	if (row == NULL) {
 		row = mem_zalloc(sizeof(*row));
 		row->parent_id_len = strlen("circuit ") + key.len;
 		row->id = buf_take(&id);
-		if (instance_refresh(cache, row) && namespace_share_acquire(&cache->instance_share,
-		    scoped_name_namespace(key), 1, NULL) == OK) {
-			IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id),
-			    row));
+		if (instance_refresh(cache, row) &&
+		    namespace_share_acquire(&cache->instance_share, scoped_name_namespace(key), 1,
+			NULL) == OK) {
+			IGNORE_RESULT(map_put(&cache->rows, str_from_c(row->id), row));
 			vec_push(&cache->instances, row);
 		} else {
 			row_free(row);
@@ -815,33 +801,32 @@ state_cache_observe_share(struct state_cache *cache, struct share_observer obser
 }
 
 void
-state_cache_expire_instances(struct state_cache *cache,
-    bool (*used)(void *arg, struct str key), void *arg)
+state_cache_expire_instances(struct state_cache *cache, bool (*used)(void *arg, struct str key),
+    void *arg)
 {
 	index_rebuild(cache); /* It also logs ambiguous names. */
 	for (size_t i = 0; i < cache->instances.n; i++) {
 		struct row *row = cache->instances.items[i];
 
-		row->idle_s = used(arg, str_from_c(row->id +
-		    strlen("circuit "))) ? 0 : row->idle_s + 1;
+		row->idle_s = used(arg, str_from_c(row->id + strlen("circuit "))) ? 0 :
+										    row->idle_s + 1;
 		if (row->idle_s > STATE_CACHE_INSTANCE_IDLE_S)
 			instance_remove(cache, i--);
 	}
 }
 
 const struct row_circuit *
-state_cache_find_circuit(struct state_cache *cache, struct str name,
-    struct str *ret_key)
+state_cache_find_circuit(struct state_cache *cache, struct str name, struct str *ret_key)
 {
 	ptrdiff_t at = str_find(name, STR("@"), 0);
 
-	return circuit_from_row(cache, at < 0 ? row_find(cache, "circuit", name,
-	    ret_key) : instance_find(cache, name, at, ret_key));
+	return circuit_from_row(cache,
+	    at < 0 ? row_find(cache, "circuit", name, ret_key) :
+		     instance_find(cache, name, at, ret_key));
 }
 
 const struct row_target *
-state_cache_find_target(struct state_cache *cache, struct str name,
-    struct str *ret_key)
+state_cache_find_target(struct state_cache *cache, struct str name, struct str *ret_key)
 {
 	return target_from_row(cache, row_find(cache, "target", name, ret_key));
 }
@@ -849,6 +834,7 @@ state_cache_find_target(struct state_cache *cache, struct str name,
 struct str
 state_cache_instance_name(struct arena *arena, struct str name, struct str instance)
 {
-	return instance.len == 0 ? name : str_from_c(arena_printf(arena,
-	    STR_FMT "@" STR_FMT, STR_ARG(name), STR_ARG(instance)));
+	return instance.len == 0 ?
+	    name :
+	    str_from_c(arena_printf(arena, STR_FMT "@" STR_FMT, STR_ARG(name), STR_ARG(instance)));
 }

@@ -35,8 +35,8 @@ enum state_cache_result {
  * directory is locked. A corrupt file yields OK and an empty cache, with
  * ERR_CORRUPT in `diag`, which must not be NULL. A damaged end of the file, which a
  * crash can leave, yields the state of the last complete save. */
-MUST_CHECK enum err state_cache_open(const char *dir, const char *region,
-    struct state_cache **ret, struct diag *diag);
+MUST_CHECK enum err state_cache_open(const char *dir, const char *region, struct state_cache **ret,
+    struct diag *diag);
 
 /* Frees the cache without saving it. Accepts NULL. */
 void state_cache_close(struct state_cache *cache);
@@ -98,28 +98,23 @@ void state_cache_rewind(struct state_cache *cache);
 
 /* Applies one publication, entirely or not at all. `changes` is an array of
  * {kind, key, value}; a null value deletes the row. */
-enum state_cache_result state_cache_apply_changes(struct state_cache *cache,
-    uint64_t timeline, uint64_t previous, uint64_t revision,
-    struct value changes, struct diag *diag);
+enum state_cache_result state_cache_apply_changes(struct state_cache *cache, uint64_t timeline,
+    uint64_t previous, uint64_t revision, struct value changes, struct diag *diag);
 /* Applies a catch-up response: a delta, or a full snapshot if `snapshot` is set.
  * An empty cache adopts `cluster`. */
-enum state_cache_result state_cache_apply_catch_up(struct state_cache *cache,
-    struct str cluster, uint64_t timeline, uint64_t revision, bool snapshot,
-    struct value changes, struct diag *diag);
+enum state_cache_result state_cache_apply_catch_up(struct state_cache *cache, struct str cluster,
+    uint64_t timeline, uint64_t revision, bool snapshot, struct value changes, struct diag *diag);
 
 /* Returns the circuit with this key. The result is never NULL; its `known`
  * field is false if there is no such circuit. */
-const struct row_circuit *state_cache_circuit(const struct state_cache *cache,
-    struct str key);
+const struct row_circuit *state_cache_circuit(const struct state_cache *cache, struct str key);
 
 /* Returns the target with this key. Its `known` field is false if there is no
  * such target. */
-const struct row_target *state_cache_target(const struct state_cache *cache,
-    struct str key);
+const struct row_target *state_cache_target(const struct state_cache *cache, struct str key);
 /* Returns a raw row, or undefined. `kind` is "target", "circuit", "bundle" or
  * "data"; the key of a document is its path. */
-struct value state_cache_get(const struct state_cache *cache, const char *kind,
-    struct str key);
+struct value state_cache_get(const struct state_cache *cache, const char *kind, struct str key);
 /* Finds a circuit by its key or by a unique suffix after a slash, in constant
  * time, and stores its full key. The `known` field of the result is false if
  * there is no unique match. The results of scoped_name() are accepted too.
@@ -128,29 +123,28 @@ struct value state_cache_get(const struct state_cache *cache, const char *kind,
  * creates a row for that instance. While the service's own circuit limits
  * calls, the row shows that circuit's state, with its key in `owner`. For other
  * circuits the instance is ignored. */
-const struct row_circuit *state_cache_find_circuit(struct state_cache *cache,
-    struct str name, struct str *ret_key);
+const struct row_circuit *state_cache_find_circuit(struct state_cache *cache, struct str name,
+    struct str *ret_key);
 
 /* Finds a target by its key or by a unique suffix after a slash, and stores its
  * full key. */
-const struct row_target *state_cache_find_target(struct state_cache *cache,
-    struct str name, struct str *ret_key);
+const struct row_target *state_cache_find_target(struct state_cache *cache, struct str name,
+    struct str *ret_key);
 
 /* Returns "NAME@INSTANCE" in `arena`, or `name` itself if `instance` is empty. */
-struct str state_cache_instance_name(struct arena *arena, struct str name,
-    struct str instance);
+struct str state_cache_instance_name(struct arena *arena, struct str name, struct str instance);
 /* Evicts instance rows that have been neither looked up nor `used` for
  * STATE_CACHE_INSTANCE_IDLE_S. Call once per second. */
 void state_cache_expire_instances(struct state_cache *cache,
     bool (*used)(void *arg, struct str key), void *arg);
 /* Iterates over the circuits in no particular order. Start with `*i` at 0.
  * Returns false at the end. */
-bool state_cache_next_circuit(const struct state_cache *cache, size_t *i,
-    struct str *ret_key, const struct row_circuit **ret_row);
+bool state_cache_next_circuit(const struct state_cache *cache, size_t *i, struct str *ret_key,
+    const struct row_circuit **ret_row);
 
 /* Iterates over the targets, like state_cache_next_circuit(). */
-bool state_cache_next_target(const struct state_cache *cache, size_t *i,
-    struct str *ret_key, const struct row_target **ret_row);
+bool state_cache_next_target(const struct state_cache *cache, size_t *i, struct str *ret_key,
+    const struct row_target **ret_row);
 /* Iterates over the raw rows of one kind, like state_cache_next_circuit(). */
 bool state_cache_next(const struct state_cache *cache, const char *kind, size_t *i,
     struct str *ret_key, struct value *ret_row);

@@ -36,8 +36,8 @@ struct state_cache {
 	char *path; /* NULL without persistence. */
 	int lock; /* Descriptor of the directory lock, or -1. */
 	char cluster[STATE_CACHE_CLUSTER_MAX + 1]; /* "" while the cache is empty. */
-	char successor[STATE_CACHE_CLUSTER_MAX +
-	    1]; /* The cluster restored from this one, or "". */
+	char
+	    successor[STATE_CACHE_CLUSTER_MAX + 1]; /* The cluster restored from this one, or "". */
 	char *zone; /* NULL if the agent has no zone. */
 	struct str default_namespace; /* Borrowed; empty if there is none. */
 	const char *agent; /* Borrowed. NULL keeps all targets whole. */

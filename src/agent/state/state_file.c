@@ -34,14 +34,13 @@ state_file_encode(const struct state_record *record, struct buf *file)
 	struct buf body = { 0 };
 	char header[HEADER_MAX];
 
-	value_to_msgpack(OBJECT(arena,
-	    { "cluster", value_string(record->cluster) },
-	    { "timeline", wire_u64(arena, record->timeline) },
-	    { "revision", wire_u64(arena, record->revision) },
-	    { "previous", wire_u64(arena, record->previous) },
-	    { "summary", value_bool(record->summary) },
-	    { "lossy", value_bool(record->lossy) },
-	    { "rows", record->rows }), &body);
+	value_to_msgpack(OBJECT(arena, { "cluster", value_string(record->cluster) },
+			     { "timeline", wire_u64(arena, record->timeline) },
+			     { "revision", wire_u64(arena, record->revision) },
+			     { "previous", wire_u64(arena, record->previous) },
+			     { "summary", value_bool(record->summary) },
+			     { "lossy", value_bool(record->lossy) }, { "rows", record->rows }),
+	    &body);
 	buf_add(file, header, format_header(buf_str(&body), header));
 	buf_add_str(file, buf_str(&body));
 	buf_fini(&body);
@@ -85,9 +84,11 @@ state_file_lock(const char *dir, int *ret_fd, struct diag *diag)
 	if (fd < 0)
 		e = err_errno(diag, buf_cstr(&path));
 	else if (flock(fd, LOCK_EX | LOCK_NB) != 0)
-		e = errno != EWOULDBLOCK ? err_errno(diag, buf_cstr(&path)) :
-		    err_set(diag, ERR_BUSY, "cannot lock %s: another agent uses it; "
-			"give each agent its own --data-dir", dir);
+		e = errno != EWOULDBLOCK ?
+		    err_errno(diag, buf_cstr(&path)) :
+		    err_set(diag, ERR_BUSY,
+			"cannot lock %s: another agent uses it; give each agent its own --data-dir",
+			dir);
 	if (e == OK)
 		*ret_fd = fd;
 	else if (fd >= 0)

@@ -70,8 +70,7 @@ list_rows(const struct state_cache *cache, const struct map *ids, struct arena *
 
 		if (row != NULL && row->parent_id_len != 0)
 			continue;
-		rows[n++] = OBJECT(arena,
-		    { "kind", value_string(str_from(e->key.p, space)) },
+		rows[n++] = OBJECT(arena, { "kind", value_string(str_from(e->key.p, space)) },
 		    { "key", value_string(str_from(e->key.p + space + 1, e->key.len - space - 1)) },
 		    { "value", row == NULL ? VALUE_NIL : row->value });
 	}
@@ -84,10 +83,13 @@ encode_record(const struct state_cache *cache, bool whole, struct buf *content)
 	struct arena *arena = arena_new();
 
 	state_file_encode(&(struct state_record){ .cluster = str_from_c(cache->cluster),
-	    .timeline = cache->timeline, .revision = cache->revision,
-	    .previous = whole ? 0 : cache->store.revision, .summary = cache->summary,
-	    .lossy = cache->store.lossy || cache->needs_snapshot,
-	    .rows = list_rows(cache, whole ? &cache->rows : &cache->store.unsaved, arena) },
+			      .timeline = cache->timeline,
+			      .revision = cache->revision,
+			      .previous = whole ? 0 : cache->store.revision,
+			      .summary = cache->summary,
+			      .lossy = cache->store.lossy || cache->needs_snapshot,
+			      .rows = list_rows(cache, whole ? &cache->rows : &cache->store.unsaved,
+				  arena) },
 	    content);
 	arena_free(arena);
 }
@@ -151,8 +153,9 @@ load_records(struct state_cache *cache, struct str file)
 	while (intact && file.len != 0)
 		intact = load_record(cache, &file);
 	if (!intact)
-		log_warn("saved state is damaged or incomplete, using an older revision: "
-		    "path=%s revision=%llu", cache->path, (unsigned long long)cache->revision);
+		log_warn("saved state is damaged or incomplete, using an older revision: path=%s "
+			 "revision=%llu",
+		    cache->path, (unsigned long long)cache->revision);
 	store->rewrite = !intact; /* Nothing can be appended to a damaged record. */
 	store->revision = cache->revision;
 	cache->needs_snapshot = store->lossy;
@@ -178,8 +181,7 @@ load_file(struct state_cache *cache, struct diag *diag)
 }
 
 enum err
-state_cache_open(const char *dir, const char *region, struct state_cache **ret,
-    struct diag *diag)
+state_cache_open(const char *dir, const char *region, struct state_cache **ret, struct diag *diag)
 {
 	struct state_cache *cache = state_cache_new();
 	struct buf path = { 0 };

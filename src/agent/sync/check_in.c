@@ -64,8 +64,7 @@ set_members(struct agent_sync *sync, struct value members)
 	self->unsaved = true;
 	self->n_members = 0;
 	for (uint32_t i = 0; i < members.len && i < MEMBERS_MAX; i++)
-		if (value_is_number(members.items[i]) &&
-		    value_to_int64(members.items[i], &id))
+		if (value_is_number(members.items[i]) && value_to_int64(members.items[i], &id))
 			self->members[self->n_members++] = value_int(id);
 }
 
@@ -82,8 +81,7 @@ is_outsider(const struct check_in *self, uint64_t id)
 static void
 set_suspect(struct check_in *self, struct str subject)
 {
-	IGNORE_RESULT(snprintf(self->suspect, sizeof(self->suspect), STR_FMT,
-	    STR_ARG(subject)));
+	IGNORE_RESULT(snprintf(self->suspect, sizeof(self->suspect), STR_FMT, STR_ARG(subject)));
 	self->suspected_ns = clock_mono_ns();
 	self->unsaved = true;
 	for (size_t i = 0; i < AGENT_CONTROLLERS_MAX; i++)
@@ -135,8 +133,8 @@ on_saved(void *owner, const struct diag *error)
 	if (error == NULL)
 		return;
 	self->unsaved = true;
-	log_warn_ratelimited(&self->save_warning, "cannot save the deny list: "
-	    "path=%s error=%s", buf_cstr(&self->path), error->text);
+	log_warn_ratelimited(&self->save_warning, "cannot save the deny list: path=%s error=%s",
+	    buf_cstr(&self->path), error->text);
 }
 
 static void
@@ -147,14 +145,17 @@ save(struct agent_sync *sync, struct arena *arena)
 
 	if (!self->unsaved || self->path.len == 0)
 		return;
-	value_to_json(OBJECT(arena,
-	    { "members", check_in_members(sync) },
-	    { "suspect", value_string_c(self->suspect) },
-	    { "revoked", pki_deny_list_get(sync->runtime->pki) }), JSON_COMPACT, &text);
+	value_to_json(OBJECT(arena, { "members", check_in_members(sync) },
+			  { "suspect", value_string_c(self->suspect) },
+			  { "revoked", pki_deny_list_get(sync->runtime->pki) }),
+	    JSON_COMPACT, &text);
 	self->unsaved = false;
-	file_writer_submit(agent_state_writer(sync->state), (struct file_write){
-	    .path = buf_cstr(&self->path), .mode = FILE_WRITE_ATOMIC, .content = text,
-	    .done = on_saved, .owner = self });
+	file_writer_submit(agent_state_writer(sync->state),
+	    (struct file_write){ .path = buf_cstr(&self->path),
+		.mode = FILE_WRITE_ATOMIC,
+		.content = text,
+		.done = on_saved,
+		.owner = self });
 }
 
 /* A damaged file does not stop the agent, because applications depend on it. */
@@ -180,9 +181,9 @@ load(struct agent_sync *sync)
 		if (file.suspect.len != 0)
 			set_suspect(sync->check_in, file.suspect);
 	} else if (e != ERR_NOTFOUND) {
-		log_error("cannot load the deny list, so revoked certificates are "
-		    "accepted until a controller sends it: path=%s error=%s", path,
-		    diag.text);
+		log_error("cannot load the deny list, so revoked certificates are accepted until a "
+			  "controller sends it: path=%s error=%s",
+		    path, diag.text);
 	}
 	buf_fini(&text);
 	arena_free(arena);
@@ -226,8 +227,7 @@ lists_suspect(const struct agent_sync *sync, struct value received)
 }
 
 static void
-handle_response(struct check_in_peer *peer, struct arena *arena,
-    const struct wire_checked_in *msg)
+handle_response(struct check_in_peer *peer, struct arena *arena, const struct wire_checked_in *msg)
 {
 	struct agent_sync *sync = peer->sync;
 
@@ -239,8 +239,7 @@ handle_response(struct check_in_peer *peer, struct arena *arena,
 	if (!is_foreign(peer))
 		set_members(sync, msg->members);
 	if (sync->runtime->pki != NULL && value_defined(msg->revoked)) {
-		if (msg->revoked.len <= REVOKED_MAX / 2 &&
-		    pki_deny_list_is_valid(msg->revoked))
+		if (msg->revoked.len <= REVOKED_MAX / 2 && pki_deny_list_is_valid(msg->revoked))
 			merge_revoked(sync, arena, msg->revoked);
 		else
 			log_warn("ignoring an invalid deny list: member=%llu",
@@ -270,11 +269,9 @@ on_response(void *arg, struct str bytes)
 /* Describes a rejected update or controller certificate, or returns undefined. It is
  * normal to refuse a controller that has left the member list. */
 static struct value
-describe_refusal(const struct agent_sync *sync, struct arena *arena,
-    const char *rejection)
+describe_refusal(const struct agent_sync *sync, struct arena *arena, const char *rejection)
 {
-	char *text = rejection == NULL ? NULL :
-	    arena_printf(arena, "an update: %s", rejection);
+	char *text = rejection == NULL ? NULL : arena_printf(arena, "an update: %s", rejection);
 	size_t len;
 
 	for (size_t i = 0; text == NULL && i < sync->runtime->n_controllers; i++) {
@@ -306,18 +303,19 @@ check_in_poll(struct agent_sync *sync, size_t followed, const char *rejection)
 		if (peers[i].pending || now_ns < peers[i].due_ns)
 			continue;
 		peers[i].due_ns = now_ns + CHECK_IN_INTERVAL_MS * NS_PER_MS;
-		peers[i].pending = wire_encode_fields(WIRE_CHECK_IN,
-		    WIRE_FIELDS(check_in,
-		    .agent = value_string_c(sync->runtime->config->id),
-		    .region = value_string_c(sync->runtime->config->region),
-		    .version = wire_u64(arena, peers[i].version),
-		    .member = !connectivity_has_leader(sync->connectivity) ?
-			VALUE_UNDEF : wire_u64(arena, peers[followed].member),
-		    .foreign = value_bool(is_foreign(&peers[i])),
-		    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
-		    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
-		    .refusal = describe_refusal(sync, arena, rejection)),
-		    STR(""), &bytes, NULL) == OK;
+		peers[i].pending =
+		    wire_encode_fields(WIRE_CHECK_IN,
+			WIRE_FIELDS(check_in, .agent = value_string_c(sync->runtime->config->id),
+			    .region = value_string_c(sync->runtime->config->region),
+			    .version = wire_u64(arena, peers[i].version),
+			    .member = !connectivity_has_leader(sync->connectivity) ?
+				VALUE_UNDEF :
+				wire_u64(arena, peers[followed].member),
+			    .foreign = value_bool(is_foreign(&peers[i])),
+			    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
+			    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
+			    .refusal = describe_refusal(sync, arena, rejection)),
+			STR(""), &bytes, NULL) == OK;
 		if (peers[i].pending)
 			reporter_check_in(sync, i, buf_str(&bytes), on_response, &peers[i]);
 		buf_fini(&bytes);

@@ -24,10 +24,13 @@ on_response(void *arg, struct str bytes)
 
 	slot->fn = NULL;
 	wire_command_result_read(e == OK ? message.fields : VALUE_UNDEF, &response);
-	e = response.code.len == 0 ? ERR_IO :
+	e = response.code.len == 0 ?
+	    ERR_IO :
 	    err_from_name(arena_strndup(arena, response.code.p, response.code.len));
-	call.fn(call.arg, e, response.text.len == 0 ? err_text(e) :
-	    arena_strndup(arena, response.text.p, response.text.len), response.result);
+	call.fn(call.arg, e,
+	    response.text.len == 0 ? err_text(e) :
+				     arena_strndup(arena, response.text.p, response.text.len),
+	    response.result);
 	arena_free(arena);
 }
 
@@ -38,10 +41,11 @@ encode(struct agent_sync *sync, const char *cmd, struct value args, struct str b
 	char client[2 * sizeof(sync->runtime->epoch) + 1];
 
 	hex_encode(&sync->runtime->epoch, sizeof(sync->runtime->epoch), client);
-	return wire_encode_fields(WIRE_COMMAND, WIRE_FIELDS(command,
-	    .agent = value_string_c(sync->runtime->config->id),
-	    .region = value_string_c(sync->runtime->config->region), .cmd = value_string_c(cmd),
-	    .args = args, .client = value_string_c(client), .seq = value_int(++sync->command_seq)),
+	return wire_encode_fields(WIRE_COMMAND,
+	    WIRE_FIELDS(command, .agent = value_string_c(sync->runtime->config->id),
+		.region = value_string_c(sync->runtime->config->region), .cmd = value_string_c(cmd),
+		.args = args, .client = value_string_c(client),
+		.seq = value_int(++sync->command_seq)),
 	    body, out, diag);
 }
 
@@ -55,8 +59,8 @@ agent_sync_command(struct agent_sync *sync, const char *cmd, struct value args, 
 
 	if (sync->commands == NULL) {
 		sync->commands = mem_zalloc(sizeof(*sync->commands));
-		sync->commands->client = sp_requester_new(sync->runtime->loop,
-		    sync->runtime->pki, SP_RPC);
+		sync->commands->client = sp_requester_new(sync->runtime->loop, sync->runtime->pki,
+		    SP_RPC);
 		commands_dial(sync, sync->followed);
 	}
 	for (size_t i = 0; i < SP_REQUESTS_MAX; i++)

@@ -45,8 +45,9 @@ check_ahead(struct divergence *self, struct feed_position own, struct feed_posit
 	if (self->ahead || now_ns - self->ahead_ns < wait_ms * NS_PER_MS)
 		return;
 	self->ahead = true;
-	log_warn("the cached state is ahead of the cluster's, reloading it: timeline=%llu "
-	    "revision=%llu cluster_timeline=%llu cluster_revision=%llu",
+	log_warn(
+	    "the cached state is ahead of the cluster's, reloading it: timeline=%llu revision=%llu "
+	    "cluster_timeline=%llu cluster_revision=%llu",
 	    (unsigned long long)own.timeline, (unsigned long long)own.revision,
 	    (unsigned long long)theirs.timeline, (unsigned long long)theirs.revision);
 }
@@ -72,9 +73,9 @@ divergence_on_heartbeat(struct divergence *self, const struct state_cache *cache
 	    digest == tick->digest || now_ns < self->next_compare_ns)
 		return;
 	self->differs = true;
-	log_warn("the cached state differs from the cluster's, reloading it: revision=%llu "
-	    "member=%llu", (unsigned long long)tick->digest_revision,
-	    (unsigned long long)tick->member);
+	log_warn(
+	    "the cached state differs from the cluster's, reloading it: revision=%llu member=%llu",
+	    (unsigned long long)tick->digest_revision, (unsigned long long)tick->member);
 }
 
 bool

@@ -42,8 +42,7 @@ static enum err
 handle_response(const struct agent_config *config, struct arena *arena,
     const struct pki_token *token, const struct http_reply *reply, struct diag *diag)
 {
-	const struct json_limits limits = { .bytes = HTTP_REPLY_MAX,
-		.depth = 8 };
+	const struct json_limits limits = { .bytes = HTTP_REPLY_MAX, .depth = 8 };
 	struct value value = VALUE_UNDEF;
 	struct enroll_response response;
 
@@ -51,18 +50,14 @@ handle_response(const struct agent_config *config, struct arena *arena,
 		err_set(diag, reply->e, "%s", reply->text);
 		return reply->e == ERR_INVAL ? reply->e : ERR_BUSY;
 	}
-	if (value_from_json(arena, reply->body, &limits, &value,
-	    NULL) != OK)
+	if (value_from_json(arena, reply->body, &limits, &value, NULL) != OK)
 		value = VALUE_UNDEF;
 	enroll_response_read(value, &response);
 	if (reply->status == 200)
-		return pki_install_certificate(config->pki_dir, config->region,
-		    config->id, token, response.certificate,
-		    response.authorities, diag);
-	err_set(diag, ERR_DENIED, STR_FMT " (status %u)", STR_ARG(response.error),
-	    reply->status);
-	return reply->status >= 500 && reply->status != 501 ? ERR_BUSY :
-								  ERR_DENIED;
+		return pki_install_certificate(config->pki_dir, config->region, config->id, token,
+		    response.certificate, response.authorities, diag);
+	err_set(diag, ERR_DENIED, STR_FMT " (status %u)", STR_ARG(response.error), reply->status);
+	return reply->status >= 500 && reply->status != 501 ? ERR_BUSY : ERR_DENIED;
 }
 
 static enum err
@@ -77,28 +72,26 @@ enroll_with_retries(const struct agent_config *config, struct arena *arena,
 
 	if (e != OK)
 		return e;
-	pki_token_sign(token, config->region, config->id, buf_str(&request),
-	    proof);
-	value_to_json(OBJECT(arena,
-	    { "agent", value_string_c(config->id) },
-	    { "region", value_string_c(config->region) },
-	    { "request", value_string(buf_str(&request)) },
-	    { "proof", value_string_c(proof) }),
+	pki_token_sign(token, config->region, config->id, buf_str(&request), proof);
+	value_to_json(OBJECT(arena, { "agent", value_string_c(config->id) },
+			  { "region", value_string_c(config->region) },
+			  { "request", value_string(buf_str(&request)) },
+			  { "proof", value_string_c(proof) }),
 	    JSON_COMPACT, &body);
 	for (unsigned retries = 0;; retries++) {
 		unsigned delay_s = (unsigned)backoff_delay(RETRY_MIN_S, RETRY_MAX_S, retries);
 		struct arena *scratch = arena_new();
 		const struct http_reply reply = http_call_blocking(NULL,
-		    &(struct http_call_options){ .url = url, .body = buf_str(&body),
-			.skip_verify = true }, scratch);
+		    &(struct http_call_options){
+			.url = url, .body = buf_str(&body), .skip_verify = true },
+		    scratch);
 
 		e = handle_response(config, scratch, token, &reply, diag);
 		arena_free(scratch);
 		if (e != ERR_BUSY || plan->has_certificate)
 			break;
-		log_warn(
-		    "cannot enroll yet, retrying: delay=%us url=%s error=%s",
-		    delay_s, url, diag->text);
+		log_warn("cannot enroll yet, retrying: delay=%us url=%s error=%s", delay_s, url,
+		    diag->text);
 		sleep(delay_s);
 	}
 	buf_fini(&request);
@@ -113,8 +106,7 @@ read_token_file(struct arena *arena, struct agent_config *config, struct diag *d
 	enum err e;
 
 	if (config->join_token[0] != '\0')
-		return err_set(diag, ERR_INVAL,
-		    "set only one of join-token and join-token-file");
+		return err_set(diag, ERR_INVAL, "set only one of join-token and join-token-file");
 	e = file_read(config->join_token_file, CONFIG_FILE_MAX, &text, diag);
 	if (e == OK) {
 		const char *line = buf_cstr(&text);
@@ -192,13 +184,14 @@ plan_token(struct arena *arena, struct agent_config *config, struct enrollment_p
 		return ERR_INVAL;
 	secret = strchr(config->join_token, '#');
 	if (secret == NULL || pki_token_read(str_from_c(secret + 1), &plan->token, NULL) != OK)
-		return err_set(diag, ERR_INVAL, "join-token: invalid token: "
-		    "expected URL#SECRET, as printed by regent cluster agent token");
+		return err_set(diag, ERR_INVAL,
+		    "join-token: invalid token: expected URL#SECRET, as printed by regent cluster "
+		    "agent token");
 	if (plan->has_certificate &&
 	    is_token_used(used_token(arena, config->pki_dir, &plan->token)))
 		return OK;
-	plan->url = arena_printf(arena, "%.*s/v1/enroll",
-	    (int)(secret - config->join_token), config->join_token);
+	plan->url = arena_printf(arena, "%.*s/v1/enroll", (int)(secret - config->join_token),
+	    config->join_token);
 	return OK;
 }
 
@@ -208,21 +201,21 @@ agent_plan_enrollment(struct arena *arena, struct agent_config *config,
 {
 	bool from_file = config->join_token_file[0] != '\0';
 	bool has_token = from_file || config->join_token[0] != '\0';
-	const char *default_dir = config->data_dir[0] == '\0' ? "" :
+	const char *default_dir = config->data_dir[0] == '\0' ?
+	    "" :
 	    arena_printf(arena, "%s/pki", config->data_dir);
 
 	if (config->pki_dir[0] == '\0' &&
-	    (has_token ||
-		(default_dir[0] != '\0' && pki_has_certificate(default_dir))))
+	    (has_token || (default_dir[0] != '\0' && pki_has_certificate(default_dir))))
 		config->pki_dir = default_dir;
 	*plan = (struct enrollment_plan){ .has_certificate = config->pki_dir[0] != '\0' &&
-	    pki_has_certificate(config->pki_dir) };
+		    pki_has_certificate(config->pki_dir) };
 	if (!has_token ||
 	    (plan->has_certificate && from_file && access(config->join_token_file, F_OK) != 0))
 		return OK;
 	if (config->pki_dir[0] == '\0')
-		return err_set(diag, ERR_INVAL, "join-token: no directory for "
-		    "the certificate: set --pki-dir or --data-dir");
+		return err_set(diag, ERR_INVAL,
+		    "join-token: no directory for the certificate: set --pki-dir or --data-dir");
 	if (!plan->has_certificate)
 		return plan_token(arena, config, plan, diag);
 	plan->token_error.code = plan_token(arena, config, plan, &plan->token_error);
@@ -244,7 +237,7 @@ agent_enroll(struct arena *arena, struct agent_config *config, struct diag *diag
 		return OK;
 	if (e == OK)
 		e = plan.has_certificate ? replace_certificate(*config, arena, &plan, &error) :
-		    enroll_with_retries(config, arena, &plan, &error);
+					   enroll_with_retries(config, arena, &plan, &error);
 	if (e == OK)
 		e = mark_token_used(used_token(arena, config->pki_dir, &plan.token), &error);
 	if (e == OK)
@@ -321,21 +314,19 @@ certificate_renewal_is_due(struct agent_sync *sync)
 		return false;
 	left_ns = pki_until_ns(sync->runtime->pki) - clock_wall_ns();
 	age_ns = clock_wall_ns() - pki_from_ns(sync->runtime->pki);
-	sync->next_renewal_check_ns = now_ns + MAX(RENEWAL_CHECK_MIN_S * NS_PER_S,
-	    MIN(left_ns / 8, RENEWAL_CHECK_MAX_S * NS_PER_S));
+	sync->next_renewal_check_ns = now_ns +
+	    MAX(RENEWAL_CHECK_MIN_S * NS_PER_S, MIN(left_ns / 8, RENEWAL_CHECK_MAX_S * NS_PER_S));
 	return (left_ns < age_ns / 2 || age_ns > RENEWAL_AGE_S * NS_PER_S) &&
 	    pki_is_enrolled(sync->runtime->pki);
 }
 
 void
-certificate_renewal_finish(struct agent_sync *sync,
-    const struct wire_certified *response)
+certificate_renewal_finish(struct agent_sync *sync, const struct wire_certified *response)
 {
 	struct renewal *renewal = sync->renewal;
 
 	if (!str_eq_c(response->code, "OK")) {
-		log_warn("cannot renew the certificate: error=" STR_FMT,
-		    STR_ARG(response->text));
+		log_warn("cannot renew the certificate: error=" STR_FMT, STR_ARG(response->text));
 	} else if (!net_task_is_running(renewal->task)) {
 		buf_clear(&renewal->certificate);
 		buf_add_str(&renewal->certificate, response->certificate);

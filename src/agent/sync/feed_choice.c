@@ -14,7 +14,8 @@ agent_labels(const struct agent_config *config, struct arena *arena)
 
 		pairs[i] = (struct value_pair){
 			value_string(str_from(text, (size_t)(equals - text))),
-			value_string_c(equals + 1) };
+			value_string_c(equals + 1)
+		};
 	}
 	return labels->n == 0 ? VALUE_UNDEF : value_object_from(pairs, labels->n);
 }

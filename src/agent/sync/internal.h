@@ -94,8 +94,7 @@ void certificate_renewal_close(struct agent_sync *sync);
 bool certificate_renewal_is_due(struct agent_sync *sync);
 
 /* Starts storing the certificate from a controller's response. A failure is logged. */
-void certificate_renewal_finish(struct agent_sync *sync,
-    const struct wire_certified *response);
+void certificate_renewal_finish(struct agent_sync *sync, const struct wire_certified *response);
 
 /* -- feed_choice.c -------------------------------------------------------- */
 
@@ -123,8 +122,7 @@ void reporter_check_in(struct agent_sync *sync, size_t controller, struct str by
     sp_message_fn *on_response, void *arg);
 
 /* Returns the status of the report connection to the controller with this index. */
-const struct sp_client_status *reporter_status(const struct agent_sync *sync,
-    size_t controller);
+const struct sp_client_status *reporter_status(const struct agent_sync *sync, size_t controller);
 
 /* Sends a report that asks the leader to wake the targets in `keys`, and has the buckets of
  * `trips`. Either array may be empty. */

@@ -80,7 +80,7 @@ flush_check_in(struct report_queue *queue)
 {
 	if (queue->check_in.len != 0 && !queue->carries_check_in &&
 	    sp_client_request(queue->client, buf_str(&queue->check_in), queue->on_checked_in,
-	    queue->check_in_arg) == OK)
+		queue->check_in_arg) == OK)
 		buf_fini(&queue->check_in);
 }
 
@@ -128,7 +128,7 @@ queue_flush(struct report_queue *queue)
 		buf_add_str(report, buf_str(&queue->check_in));
 	queue->in_flight_seq = queue->first;
 	queue->in_flight = sp_client_request(queue->client, buf_str(report), on_acknowledged,
-	    queue) == OK;
+			       queue) == OK;
 	queue->carries_check_in = queue->in_flight && report->len > len;
 	report->len = len;
 }
@@ -136,15 +136,13 @@ queue_flush(struct report_queue *queue)
 /* Queues a report for all controllers. A heartbeat must not displace queued
  * reports, so an `optional` one is skipped where reports are waiting. */
 static void
-enqueue_fields(struct agent_sync *sync, const struct wire_field *fields,
-    bool optional)
+enqueue_fields(struct agent_sync *sync, const struct wire_field *fields, bool optional)
 {
 	struct reporter *reporter = sync->reporter;
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
-	if (wire_encode_fields(WIRE_REPORT, fields, str_from("", 0), &bytes,
-	    &diag) != OK)
+	if (wire_encode_fields(WIRE_REPORT, fields, str_from("", 0), &bytes, &diag) != OK)
 		log_error("cannot encode a report: error=%s", diag.text);
 	for (size_t i = 0; bytes.len != 0 && i < sync->runtime->n_controllers; i++)
 		if (!optional || reporter->queues[i].n == 0)
@@ -158,16 +156,16 @@ send_extra(struct agent_sync *sync, const struct wire_report_values *extra)
 {
 	struct arena *arena = arena_new();
 
-	enqueue_fields(sync, WIRE_FIELDS(report,
-	    .agent = value_string_c(sync->runtime->config->id),
-	    .region = value_string_c(sync->runtime->config->region),
-	    .epoch = wire_u64(arena, sync->runtime->epoch),
-	    .seq = wire_u64(arena, sync->reporter->seq++),
-	    .time = value_int(clock_wall_ns()),
-	    .zone = wire_text_c(agent_zone(sync->runtime->config)),
-	    .buckets = value_defined(extra->buckets) ? extra->buckets : value_array(NULL, 0),
-	    .wake = extra->wake, .samples = extra->samples,
-	    .limits = extra->limits, .status = extra->status), value_defined(extra->status));
+	enqueue_fields(sync,
+	    WIRE_FIELDS(report, .agent = value_string_c(sync->runtime->config->id),
+		.region = value_string_c(sync->runtime->config->region),
+		.epoch = wire_u64(arena, sync->runtime->epoch),
+		.seq = wire_u64(arena, sync->reporter->seq++), .time = value_int(clock_wall_ns()),
+		.zone = wire_text_c(agent_zone(sync->runtime->config)),
+		.buckets = value_defined(extra->buckets) ? extra->buckets : value_array(NULL, 0),
+		.wake = extra->wake, .samples = extra->samples, .limits = extra->limits,
+		.status = extra->status),
+	    value_defined(extra->status));
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
 		queue_flush(&sync->reporter->queues[i]);
 	arena_free(arena);
@@ -197,7 +195,8 @@ poll_overflow(struct agent_sync *sync)
 		struct report_queue *queue = &sync->reporter->queues[i];
 
 		queue->dropping_s = queue->dropped && queue->silent_s < NODE_UNREACHED_S ?
-		    queue->dropping_s + 1 : 0;
+		    queue->dropping_s + 1 :
+		    0;
 		queue->dropped = false;
 		overflows |= queue->dropping_s > NODE_UNREACHED_S;
 	}
@@ -212,8 +211,7 @@ report_limits(struct agent_sync *sync, struct arena *arena)
 		const char *name;
 		bool exceeded;
 	} limits[] = {
-		{ limit_infos[LIMIT_ID_SCALE_RUNS].name,
-		    actuator_scaling_is_late(sync->actuator) },
+		{ limit_infos[LIMIT_ID_SCALE_RUNS].name, actuator_scaling_is_late(sync->actuator) },
 		{ limit_infos[LIMIT_ID_OBSERVERS].name,
 		    actuator_observing_is_late(sync->actuator) },
 		{ limit_infos[LIMIT_ID_METRIC_KEYS].name, buckets_check_overflow(sync->buckets) },
@@ -231,8 +229,8 @@ report_limits(struct agent_sync *sync, struct arena *arena)
 		log_warn("agent exceeds a limit, see regent status: limit=%s", limits[i].name);
 	}
 	if (names.n != 0)
-		send_extra(sync, &(struct wire_report_values){
-		    .limits = value_array(names.items, names.n) });
+		send_extra(sync,
+		    &(struct wire_report_values){ .limits = value_array(names.items, names.n) });
 }
 
 static bool
@@ -266,8 +264,9 @@ agent_sync_node_status(const struct agent_sync *sync, struct arena *arena)
 		    { "error", error.len == 0 ? VALUE_UNDEF : input_status_text(arena, error) },
 		    { "last_seen_s", value_int(silent_s) });
 	}
-	return input_status_describe(sync->inputs, value_object_with(arena, status,
-	    value_string_c("controllers"), value_array(controllers, runtime->n_controllers)),
+	return input_status_describe(sync->inputs,
+	    value_object_with(arena, status, value_string_c("controllers"),
+		value_array(controllers, runtime->n_controllers)),
 	    arena);
 }
 
@@ -293,23 +292,20 @@ report_status(struct agent_sync *sync, struct arena *arena, bool has_report)
 
 /* Encodes one report and queues it for all controllers. */
 static void
-enqueue_report(struct agent_sync *sync, struct arena *arena,
-    struct value buckets, struct value observed, struct value hooks,
-    struct value local_breakers, struct value status, bool last)
+enqueue_report(struct agent_sync *sync, struct arena *arena, struct value buckets,
+    struct value observed, struct value hooks, struct value local_breakers, struct value status,
+    bool last)
 {
 	struct reporter *reporter = sync->reporter;
 	const char *zone = agent_zone(sync->runtime->config);
 	const struct wire_field *fields = WIRE_FIELDS(report,
 	    .agent = value_string_c(sync->runtime->config->id),
 	    .region = value_string_c(sync->runtime->config->region),
-	    .epoch = wire_u64(arena, sync->runtime->epoch),
-	    .seq = wire_u64(arena, reporter->seq++),
-	    .time = value_int(clock_wall_ns()), .zone = wire_text_c(zone),
-	    .buckets = buckets,
+	    .epoch = wire_u64(arena, sync->runtime->epoch), .seq = wire_u64(arena, reporter->seq++),
+	    .time = value_int(clock_wall_ns()), .zone = wire_text_c(zone), .buckets = buckets,
 	    .observed = observed.len == 0 ? VALUE_UNDEF : observed,
-	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks,
-	    .local_breakers = local_breakers, .status = status,
-	    .bye = last ? value_bool(true) : VALUE_UNDEF);
+	    .hooks = hooks.len == 0 ? VALUE_UNDEF : hooks, .local_breakers = local_breakers,
+	    .status = status, .bye = last ? value_bool(true) : VALUE_UNDEF);
 	bool empty = buckets.len + observed.len + hooks.len == 0 &&
 	    !value_defined(local_breakers) && !last;
 
@@ -353,18 +349,16 @@ agent_sync_report(struct agent_sync *sync, bool last)
 	status = report_status(sync, arena, buckets.len + observed.len != 0);
 	report_limits(sync, arena);
 	if (hooks.len != 0) /* Run results can be large, so they get their own report. */
-		enqueue_report(sync, arena, none, none, hooks, VALUE_UNDEF, VALUE_UNDEF,
-		    false);
+		enqueue_report(sync, arena, none, none, hooks, VALUE_UNDEF, VALUE_UNDEF, false);
 	/* The final report is sent even if it is empty, because it announces
 	 * the shutdown. */
-	while (buckets.len != 0 || observed.len != 0 ||
-	    value_defined(local_breakers) || last) {
+	while (buckets.len != 0 || observed.len != 0 || value_defined(local_breakers) || last) {
 		struct value some_buckets = take_fitting(&buckets, REPORT_BYTES_MAX);
 		struct value some_observed = take_fitting(&observed, OBSERVED_BYTES_MAX);
 		bool more = buckets.len != 0 || observed.len != 0;
 
-		enqueue_report(sync, arena, some_buckets, some_observed, none,
-		    local_breakers, status, last && !more);
+		enqueue_report(sync, arena, some_buckets, some_observed, none, local_breakers,
+		    status, last && !more);
 		local_breakers = status = VALUE_UNDEF;
 		last = last && more;
 	}
@@ -390,8 +384,7 @@ void
 reporter_dial(struct agent_sync *sync)
 {
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
-		sp_client_dial(sync->reporter->queues[i].client,
-		    sync->runtime->controllers[i]);
+		sp_client_dial(sync->reporter->queues[i].client, sync->runtime->controllers[i]);
 }
 
 const struct sp_client_status *
@@ -419,13 +412,13 @@ reporter_open(struct agent_sync *sync)
 	sync->reporter->serves_tls = runtime->pki != NULL && !runtime->config->insecure &&
 	    (is_remote(runtime->config->http_address) || is_remote(runtime->config->grpc_address));
 	if (is_unverifiable(sync))
-		log_warn("applications cannot verify this agent, because its certificate has no "
-		    "host name: path=%s advice=replace it with one from "
-		    "regent auth cert issue --host",
+		log_warn(
+		    "applications cannot verify this agent, because its certificate has no host "
+		    "name: path=%s advice=replace it with one from regent auth cert issue --host",
 		    runtime->config->pki_dir);
 	for (size_t i = 0; i < runtime->n_controllers; i++)
-		sync->reporter->queues[i].client = sp_requester_new(runtime->loop,
-		    runtime->pki, SP_REPORT);
+		sync->reporter->queues[i].client = sp_requester_new(runtime->loop, runtime->pki,
+		    SP_REPORT);
 	reporter_dial(sync);
 }
 

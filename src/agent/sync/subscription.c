@@ -126,25 +126,21 @@ send_request(struct subscription *sub, enum request_kind kind, enum wire_type ty
 		return;
 	slot->subscription = sub;
 	slot->on_response = on_response;
-	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) !=
-	    OK)
+	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) != OK)
 		log_error("cannot encode a request: error=%s", diag.text);
 	else
-		slot->pending = sp_client_request(sub->rpc, buf_str(&bytes),
-		    dispatch_response, slot) == OK;
+		slot->pending = sp_client_request(sub->rpc, buf_str(&bytes), dispatch_response,
+				    slot) == OK;
 	buf_fini(&bytes);
 }
 
 static void
-reject_revision(struct subscription *sub, uint64_t revision,
-    const struct diag *diag)
+reject_revision(struct subscription *sub, uint64_t revision, const struct diag *diag)
 {
 	sub->rejected_revision = revision;
-	IGNORE_RESULT(snprintf(sub->rejection, sizeof(sub->rejection), "%s",
-	    diag->text));
+	IGNORE_RESULT(snprintf(sub->rejection, sizeof(sub->rejection), "%s", diag->text));
 	sub->acked_ns = 0; /* Report the rejection at the next poll. */
-	log_warn("rejected an update, keeping the last good state: "
-	    "revision=%llu error=%s",
+	log_warn("rejected an update, keeping the last good state: revision=%llu error=%s",
 	    (unsigned long long)revision, diag->text);
 }
 
@@ -208,15 +204,16 @@ apply_catch_up(struct subscription *sub, const struct wire_caught_up *decoded)
 	bool revoked = sub->reloading && decoded->snapshot &&
 	    check_in_needs_snapshot(sync, sub->controller) &&
 	    (revision == sub->reload_revision || revision <= decoded->revision);
-	bool rewind = revoked || (decoded->snapshot &&
-	    divergence_accepts(&sub->divergence, sync->cache,
-		(struct feed_position){ decoded->timeline, decoded->revision }));
+	bool rewind = revoked ||
+	    (decoded->snapshot &&
+		divergence_accepts(&sub->divergence, sync->cache,
+		    (struct feed_position){ decoded->timeline, decoded->revision }));
 
 	if (rewind)
 		state_cache_rewind(sync->cache);
-	switch (state_cache_apply_catch_up(sync->cache, decoded->cluster,
-	    decoded->timeline, decoded->revision, decoded->snapshot,
-	    value_array(sub->changes.items, sub->changes.n), &diag)) {
+	switch (state_cache_apply_catch_up(sync->cache, decoded->cluster, decoded->timeline,
+	    decoded->revision, decoded->snapshot, value_array(sub->changes.items, sub->changes.n),
+	    &diag)) {
 	case STATE_CACHE_APPLIED:
 		sub->rejected_revision = 0;
 		mark_ready(sub);
@@ -247,8 +244,7 @@ reason_or_default(struct str text)
 
 /* Collects one page of a catch-up response. Returns false if it is unusable. */
 static bool
-collect_page(struct subscription *sub, struct str bytes,
-    struct wire_caught_up *decoded)
+collect_page(struct subscription *sub, struct str bytes, struct wire_caught_up *decoded)
 {
 	struct wire_message message;
 	struct diag diag = { 0 };
@@ -257,10 +253,9 @@ collect_page(struct subscription *sub, struct str bytes,
 
 	if (sub->pages_arena == NULL)
 		sub->pages_arena = arena_new();
-	copy = str_from(arena_memdup(sub->pages_arena, bytes.p, bytes.len),
-	    bytes.len);
-	if (wire_decode(sub->pages_arena, copy, WIRE_CHANNEL_AGENT, &message,
-	    &diag) != OK || message.type != WIRE_CAUGHT_UP) {
+	copy = str_from(arena_memdup(sub->pages_arena, bytes.p, bytes.len), bytes.len);
+	if (wire_decode(sub->pages_arena, copy, WIRE_CHANNEL_AGENT, &message, &diag) != OK ||
+	    message.type != WIRE_CAUGHT_UP) {
 		log_warn("invalid catch-up response: error=%s", diag.text);
 		return false;
 	}
@@ -280,8 +275,7 @@ collect_page(struct subscription *sub, struct str bytes,
 		return false;
 	}
 	for (i = 0; i < decoded->changes.len; i++)
-		avec_push(sub->pages_arena, &sub->changes,
-		    decoded->changes.items[i]);
+		avec_push(sub->pages_arena, &sub->changes, decoded->changes.items[i]);
 	sub->cursor = decoded->cursor;
 	return true;
 }
@@ -333,7 +327,7 @@ poll_reload(struct subscription *sub)
 {
 	if (sub->requests[REQUEST_CATCH_UP].pending || sub->rejected_revision != 0 ||
 	    (!check_in_needs_snapshot(sub->sync, sub->controller) &&
-	    !divergence_needs_snapshot(&sub->divergence, sub->sync->cache)))
+		!divergence_needs_snapshot(&sub->divergence, sub->sync->cache)))
 		return;
 	if (!sub->reloading) {
 		discard_pages(sub);
@@ -353,8 +347,8 @@ on_registered(struct subscription *sub, struct str bytes)
 	struct wire_enrolled decoded;
 	struct diag diag = { 0 };
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message,
-	    &diag) == OK && message.type == WIRE_ENROLLED) {
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) == OK &&
+	    message.type == WIRE_ENROLLED) {
 		wire_enrolled_read(message.fields, &decoded);
 		sub->registered = str_eq_c(decoded.code, "OK");
 		if (!sub->registered)
@@ -376,8 +370,8 @@ request_registration(struct subscription *sub)
 	    .epoch = wire_u64(arena, sync->runtime->epoch),
 	    .program = value_string_c("regent-agent " REGENT_VERSION),
 	    .labels = agent_labels(sync->runtime->config, arena),
-	    .actuates = actuator_can_scale(sync->actuator) ?
-		actuator_scope(sync->actuator, arena) : VALUE_UNDEF);
+	    .actuates = actuator_can_scale(sync->actuator) ? actuator_scope(sync->actuator, arena) :
+							     VALUE_UNDEF);
 
 	sub->registered_ns = clock_mono_ns();
 	send_request(sub, REQUEST_REGISTER, WIRE_ENROLL, fields, on_registered);
@@ -392,15 +386,12 @@ set_duplicate_id(struct subscription *sub, bool duplicate)
 	sub->duplicate_id = duplicate;
 	if (!duplicate ||
 	    (sub->duplicate_logged_ns != 0 &&
-		now_ns - sub->duplicate_logged_ns <
-		    DUPLICATE_LOG_INTERVAL_S * NS_PER_S))
+		now_ns - sub->duplicate_logged_ns < DUPLICATE_LOG_INTERVAL_S * NS_PER_S))
 		return;
 	sub->duplicate_logged_ns = now_ns;
-	log_error("another agent has the same ID; give each its own --id: "
-		  "agent=%s scaling=%s",
+	log_error("another agent has the same ID; give each its own --id: agent=%s scaling=%s",
 	    sub->sync->runtime->config->id,
-	    !connectivity_id_is_taken(sub->sync->connectivity) ? "enabled" :
-								 "disabled");
+	    !connectivity_id_is_taken(sub->sync->connectivity) ? "enabled" : "disabled");
 }
 
 static void
@@ -410,14 +401,13 @@ on_acked(struct subscription *sub, struct str bytes)
 	struct wire_message message;
 	struct wire_acked decoded;
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) ==
-	    OK && message.type == WIRE_ACKED) {
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) == OK &&
+	    message.type == WIRE_ACKED) {
 		wire_acked_read(message.fields, &decoded);
 		set_duplicate_id(sub, decoded.duplicate_id);
 		/* The agent was deleted while running. A response from before its
 		 * registration proves nothing. */
-		if (sub->registered &&
-		    str_eq_c(decoded.code, err_name(ERR_NOTFOUND)))
+		if (sub->registered && str_eq_c(decoded.code, err_name(ERR_NOTFOUND)))
 			request_registration(sub);
 	}
 	arena_free(arena);
@@ -440,10 +430,10 @@ send_ack(struct subscription *sub)
 	    .region = value_string_c(sync->runtime->config->region),
 	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
 	    .revision = wire_u64(arena, state_cache_revision(sync->cache)),
-	    .rejected_revision = sub->rejected_revision == 0 ? VALUE_UNDEF :
+	    .rejected_revision = sub->rejected_revision == 0 ?
+		VALUE_UNDEF :
 		wire_u64(arena, sub->rejected_revision),
-	    .reason = sub->rejected_revision == 0 ? VALUE_UNDEF :
-		value_string_c(sub->rejection));
+	    .reason = sub->rejected_revision == 0 ? VALUE_UNDEF : value_string_c(sub->rejection));
 
 	send_request(sub, REQUEST_ACK, WIRE_ACK, fields, on_acked);
 	sub->acked_ns = clock_mono_ns();
@@ -461,8 +451,7 @@ agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg)
 
 	sync->subscription->on_goodbye = on_ack;
 	sync->subscription->goodbye_arg = arg;
-	send_request(sync->subscription, REQUEST_GOODBYE, WIRE_BYE, fields,
-	    on_goodbye_response);
+	send_request(sync->subscription, REQUEST_GOODBYE, WIRE_BYE, fields, on_goodbye_response);
 	arena_free(arena);
 }
 
@@ -473,11 +462,10 @@ agent_sync_goodbye(struct agent_sync *sync, agent_sync_fn *on_ack, void *arg)
 static void
 handle_id_lease(struct subscription *sub, bool taken, bool awaits_old_lease)
 {
-	connectivity_on_id_lease(sub->sync->connectivity, taken,
-	    sub->lease_requested_ns);
+	connectivity_on_id_lease(sub->sync->connectivity, taken, sub->lease_requested_ns);
 	if (awaits_old_lease && !sub->awaits_old_lease)
-		log_info("scaling resumes in a few seconds, when the lease of "
-		    "the agent's previous process has expired");
+		log_info("scaling resumes in a few seconds, when the lease of the agent's previous "
+			 "process has expired");
 	sub->awaits_old_lease = awaits_old_lease;
 	if (taken && !awaits_old_lease)
 		set_duplicate_id(sub, true);
@@ -491,15 +479,13 @@ on_leased(struct subscription *sub, struct str bytes)
 	struct wire_leased decoded = { .held_by_duplicate = false };
 	struct diag diag = { 0 };
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message,
-	    &diag) != OK || message.type != WIRE_LEASED)
-		log_warn("invalid lease response: error=%s",
-		    diag.text);
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) != OK ||
+	    message.type != WIRE_LEASED)
+		log_warn("invalid lease response: error=%s", diag.text);
 	else
 		wire_leased_read(message.fields, &decoded);
 	if (str_eq_c(decoded.code, "OK")) {
-		handle_id_lease(sub, decoded.held_by_duplicate,
-		    decoded.holder_is_stale);
+		handle_id_lease(sub, decoded.held_by_duplicate, decoded.holder_is_stale);
 		connectivity_set_active(sub->sync->connectivity, decoded.active);
 		actuator_confirm_leases(sub->sync->actuator, decoded.leases,
 		    sub->lease_requested_ns);
@@ -531,15 +517,17 @@ agent_sync_claim_leases(struct agent_sync *sync)
 		return;
 	arena = arena_new();
 	sub->lease_requested_ns = clock_boot_ns();
-	send_request(sub, REQUEST_LEASE, WIRE_LEASE, WIRE_FIELDS(lease,
-	    .agent = value_string_c(sync->runtime->config->id),
-	    .timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
-	    .hook_ms = wire_u64(arena, sync->runtime->config->hook_ms),
-	    .leases = actuator_lease_claims(sync->actuator, !sub->renewal_is_due, arena),
-	    .settled = wire_u64(arena, actuator_settled_revision(sync->actuator)),
-	    .epoch = wire_u64(arena, sync->runtime->epoch),
-	    .active = connectivity_is_active(sync->connectivity) ? value_bool(true) : VALUE_UNDEF,
-	    .exclusive = value_bool(connectivity_owns_id(sync->connectivity))), on_leased);
+	send_request(sub, REQUEST_LEASE, WIRE_LEASE,
+	    WIRE_FIELDS(lease, .agent = value_string_c(sync->runtime->config->id),
+		.timeline = wire_u64(arena, state_cache_timeline(sync->cache)),
+		.hook_ms = wire_u64(arena, sync->runtime->config->hook_ms),
+		.leases = actuator_lease_claims(sync->actuator, !sub->renewal_is_due, arena),
+		.settled = wire_u64(arena, actuator_settled_revision(sync->actuator)),
+		.epoch = wire_u64(arena, sync->runtime->epoch),
+		.active = connectivity_is_active(sync->connectivity) ? value_bool(true) :
+								       VALUE_UNDEF,
+		.exclusive = value_bool(connectivity_owns_id(sync->connectivity))),
+	    on_leased);
 	sub->renewal_is_due = false;
 	arena_free(arena);
 }
@@ -553,8 +541,8 @@ on_certified(struct subscription *sub, struct str bytes)
 	struct wire_message message;
 	struct wire_certified decoded;
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) ==
-	    OK && message.type == WIRE_CERTIFIED) {
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, NULL) == OK &&
+	    message.type == WIRE_CERTIFIED) {
 		wire_certified_read(message.fields, &decoded);
 		certificate_renewal_finish(sub->sync, &decoded);
 	}
@@ -570,7 +558,8 @@ request_certificate(struct subscription *sub)
 	pki_renewal_request(sub->sync->runtime->pki, &request);
 	send_request(sub, REQUEST_CERTIFICATE, WIRE_CERTIFY,
 	    WIRE_FIELDS(certify, .agent = value_string_c(config->id),
-	    .request = value_string(buf_str(&request))), on_certified);
+		.request = value_string(buf_str(&request))),
+	    on_certified);
 	buf_fini(&request);
 }
 
@@ -583,8 +572,8 @@ on_fetched(struct subscription *sub, struct str bytes)
 	struct wire_message message;
 	struct diag diag = { 0 };
 
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message,
-	    &diag) == OK && message.type == WIRE_FETCHED)
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) == OK &&
+	    message.type == WIRE_FETCHED)
 		bundle_cache_on_chunk(sub->sync->bundles, &message);
 	else
 		log_warn("invalid download chunk: error=%s", diag.text);
@@ -597,12 +586,10 @@ subscription_fetch_chunk(void *arg, const char *sha256, uint64_t offset)
 	struct agent_sync *sync = arg;
 	struct arena *arena = arena_new();
 	const struct wire_field *fields = WIRE_FIELDS(fetch,
-	    .agent = value_string_c(sync->runtime->config->id),
-	    .sha256 = value_string_c(sha256),
+	    .agent = value_string_c(sync->runtime->config->id), .sha256 = value_string_c(sha256),
 	    .offset = wire_u64(arena, offset));
 
-	send_request(sync->subscription, REQUEST_FETCH, WIRE_FETCH, fields,
-	    on_fetched);
+	send_request(sync->subscription, REQUEST_FETCH, WIRE_FETCH, fields, on_fetched);
 	arena_free(arena);
 }
 
@@ -620,8 +607,7 @@ handle_revision(struct subscription *sub, uint64_t timeline, uint64_t revision)
 	if (!newer && sub->state != STATE_READY)
 		mark_ready(sub);
 	/* Do not request a rejected revision again; wait for a newer one. */
-	if (newer &&
-	    (sub->rejected_revision == 0 || revision != sub->rejected_revision))
+	if (newer && (sub->rejected_revision == 0 || revision != sub->rejected_revision))
 		request_catch_up(sub);
 }
 
@@ -632,8 +618,8 @@ handle_changes(struct subscription *sub, const struct wire_publish *decoded)
 	struct agent_sync *sync = sub->sync;
 	struct diag diag = { 0 };
 
-	switch (state_cache_apply_changes(sync->cache, decoded->timeline,
-	    decoded->previous, decoded->revision, decoded->changes, &diag)) {
+	switch (state_cache_apply_changes(sync->cache, decoded->timeline, decoded->previous,
+	    decoded->revision, decoded->changes, &diag)) {
 	case STATE_CACHE_APPLIED:
 		sub->rejected_revision = 0;
 		metric_set(sync->runtime->metrics, METRIC_FEED_REVISION, NULL, NULL,
@@ -666,8 +652,7 @@ is_relevant(struct subscription *sub, const struct wire_tick *decoded)
 		return false;
 	if (!state_cache_is_foreign(sub->sync->cache, decoded->cluster))
 		return true;
-	state_cache_accept_successor(sub->sync->cache, decoded->cluster,
-	    decoded->ancestors);
+	state_cache_accept_successor(sub->sync->cache, decoded->cluster, decoded->ancestors);
 	if (!state_cache_is_foreign(sub->sync->cache, decoded->cluster))
 		return true;
 	if (decoded->member == 0)
@@ -675,11 +660,9 @@ is_relevant(struct subscription *sub, const struct wire_tick *decoded)
 		return false;
 	if (!sub->foreign_logged)
 		log_error(
-		    "the saved state is from another cluster; empty the "
-		    "data directory to follow this controller: cluster=" STR_FMT
-		    " path=%s",
-		    STR_ARG(decoded->cluster),
-		    sub->sync->runtime->config->data_dir);
+		    "the saved state is from another cluster; empty the data directory to follow "
+		    "this controller: cluster=" STR_FMT " path=%s",
+		    STR_ARG(decoded->cluster), sub->sync->runtime->config->data_dir);
 	sub->foreign_logged = true;
 	return false;
 }
@@ -775,9 +758,9 @@ agent_sync_register_again(struct agent_sync *sync)
 uint64_t
 subscription_timeout_factor(uint64_t rounds, bool reachable)
 {
-	return reachable ? (uint64_t)TIMEOUT_FACTOR_MAX
-		<< MIN(rounds, (uint64_t)BACKOFF_ROUNDS_MAX) :
-		       MIN(rounds, (uint64_t)TIMEOUT_FACTOR_MAX - 1) + 1;
+	return reachable ?
+	    (uint64_t)TIMEOUT_FACTOR_MAX << MIN(rounds, (uint64_t)BACKOFF_ROUNDS_MAX) :
+	    MIN(rounds, (uint64_t)TIMEOUT_FACTOR_MAX - 1) + 1;
 }
 
 /* Returns the failover timeout, with jitter so that agents do not all move at
@@ -787,14 +770,15 @@ failover_timeout_ns(const struct subscription *sub)
 {
 	const struct agent_sync *sync = sub->sync;
 	uint64_t mixed = rng_mix(sync->runtime->epoch + sub->failovers);
-	uint64_t factor = subscription_timeout_factor(sub->failovers /
-		sync->runtime->n_controllers,
+	uint64_t factor = subscription_timeout_factor(sub->failovers / sync->runtime->n_controllers,
 	    connectivity_is_reachable(sync->connectivity, sub->controller));
 
 	if (sync->runtime->n_controllers == 1)
 		return INT64_MAX;
 	return (int64_t)(MAX(sync->runtime->config->controller_timeout_ms * factor,
-	    (uint64_t)FAILOVER_MIN_MS) + mixed % FAILOVER_JITTER_MS) * NS_PER_MS;
+			     (uint64_t)FAILOVER_MIN_MS) +
+		   mixed % FAILOVER_JITTER_MS) *
+	    NS_PER_MS;
 }
 
 static void
@@ -818,11 +802,10 @@ agent_sync_poll(struct agent_sync *sync)
 
 	/* The reporter dials every controller, so it knows about the others. */
 	for (size_t i = 0; i < sync->runtime->n_controllers; i++)
-		connectivity_set_status(sync->connectivity, i, i == sub->controller ?
-		    sp_client_status(sub->feed) : reporter_status(sync, i));
+		connectivity_set_status(sync->connectivity, i,
+		    i == sub->controller ? sp_client_status(sub->feed) : reporter_status(sync, i));
 	connectivity_poll(sync->connectivity);
-	check_in_poll(sync, sub->controller,
-	    sub->rejected_revision == 0 ? NULL : sub->rejection);
+	check_in_poll(sync, sub->controller, sub->rejected_revision == 0 ? NULL : sub->rejection);
 	metric_set(sync->runtime->metrics, METRIC_LEASES, NULL, NULL,
 	    (double)actuator_count_leases(sync->actuator));
 	sub->renewal_is_due = true;
@@ -836,8 +819,7 @@ agent_sync_poll(struct agent_sync *sync)
 	 * stay away. */
 	if (!sub->registered ||
 	    now - sub->registered_ns > NS_PER_S *
-		    (int64_t)(REGISTER_INTERVAL_S +
-			sync->runtime->epoch % REGISTER_INTERVAL_S))
+		    (int64_t)(REGISTER_INTERVAL_S + sync->runtime->epoch % REGISTER_INTERVAL_S))
 		request_registration(sub);
 	agent_sync_claim_leases(sync);
 	if (certificate_renewal_is_due(sync))
@@ -859,19 +841,19 @@ agent_sync_status(const struct agent_sync *sync, struct arena *arena)
 	const struct subscription *sub = sync->subscription;
 
 	return OBJECT(arena,
-	    { "controller", value_string_c(
-		sync->runtime->controllers[sub->controller]) },
+	    { "controller", value_string_c(sync->runtime->controllers[sub->controller]) },
 	    { "fresh", value_bool(connectivity_has_leader(sync->connectivity)) },
 	    { "in_sync", value_bool(sub->state == STATE_READY) },
 	    { "enrolled", value_bool(sub->registered) },
-	    { "last_seen_ms", value_int((clock_mono_ns() - sub->heartbeat_ns) /
-		NS_PER_MS) },
+	    { "last_seen_ms", value_int((clock_mono_ns() - sub->heartbeat_ns) / NS_PER_MS) },
 	    { "leader_ms", value_int(connectivity_leader_ms(sync->connectivity)) },
 	    { "timeline", wire_u64(arena, state_cache_timeline(sync->cache)) },
 	    { "revision", wire_u64(arena, state_cache_revision(sync->cache)) },
-	    { "duplicate_id", sub->duplicate_id ||
-		(connectivity_id_is_taken(sync->connectivity) &&
-		!sub->awaits_old_lease) ? value_bool(true) : VALUE_UNDEF },
+	    { "duplicate_id",
+		sub->duplicate_id ||
+			(connectivity_id_is_taken(sync->connectivity) && !sub->awaits_old_lease) ?
+		    value_bool(true) :
+		    VALUE_UNDEF },
 	    { "members", value_copy(arena, check_in_members(sync)) },
 	    { "connection_errors", connectivity_status(sync->connectivity, arena) });
 }
@@ -885,8 +867,8 @@ subscription_open(struct agent_sync *sync)
 	sync->subscription = sub;
 	sub->sync = sync;
 	sub->controller = (size_t)(runtime->epoch % runtime->n_controllers);
-	sub->feed = sp_subscriber_new(runtime->loop, runtime->pki,
-	    runtime->config->region, on_publication, sub);
+	sub->feed = sp_subscriber_new(runtime->loop, runtime->pki, runtime->config->region,
+	    on_publication, sub);
 	select_feed(sub, !feed_needs_decisions(runtime->config, sync->cache));
 	sub->rpc = sp_requester_new(runtime->loop, runtime->pki, SP_RPC);
 	dial_controller(sub);

@@ -2,9 +2,8 @@
 #include "agent/sync/internal.h"
 
 struct agent_sync *
-agent_sync_open(const struct agent_runtime *runtime,
-    struct agent_state *state, struct breakers *breakers,
-    struct actuator *actuator, agent_sync_fn *on_change, void *arg)
+agent_sync_open(const struct agent_runtime *runtime, struct agent_state *state,
+    struct breakers *breakers, struct actuator *actuator, agent_sync_fn *on_change, void *arg)
 {
 	struct agent_sync *sync = mem_zalloc(sizeof(*sync));
 

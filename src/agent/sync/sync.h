@@ -15,9 +15,8 @@ typedef void agent_sync_fn(void *arg);
 
 /* Opens the sockets, starts dialing, and registers as the bundle cache's fetcher.
  * `on_change` runs after each change of the state cache. Borrows its dependencies. */
-struct agent_sync *agent_sync_open(const struct agent_runtime *runtime,
-    struct agent_state *state, struct breakers *breakers,
-    struct actuator *actuator, agent_sync_fn *on_change, void *arg);
+struct agent_sync *agent_sync_open(const struct agent_runtime *runtime, struct agent_state *state,
+    struct breakers *breakers, struct actuator *actuator, agent_sync_fn *on_change, void *arg);
 
 /* Closes the sockets and discards unsent reports. Accepts NULL. */
 void agent_sync_close(struct agent_sync *sync);
@@ -59,8 +58,8 @@ typedef void agent_command_fn(void *arg, enum err e, const char *text, struct va
 /* Sends an admin command, which is repeated until a controller responds and is applied at
  * most once. Returns ERR_BUSY if SP_REQUESTS_MAX are pending, or ERR_LIMIT if it is too
  * large; `fn` is then not called. */
-MUST_CHECK enum err agent_sync_command(struct agent_sync *sync, const char *cmd,
-    struct value args, struct str body, agent_command_fn *fn, void *arg, struct diag *diag);
+MUST_CHECK enum err agent_sync_command(struct agent_sync *sync, const char *cmd, struct value args,
+    struct str body, agent_command_fn *fn, void *arg, struct diag *diag);
 
 /* Drops the pending commands without their callbacks. Their sender must call this before
  * agent_sync_close(). */

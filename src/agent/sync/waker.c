@@ -48,8 +48,9 @@ static void
 schedule_report(struct waker *waker)
 {
 	if (waker->pending.n + waker->trips.n == 0)
-		net_timer_start(waker->timer, (uint64_t)MAX(WAKE_GAP_MS -
-		    (clock_mono_ns() - waker->sent_ns) / NS_PER_MS, 0), 0);
+		net_timer_start(waker->timer,
+		    (uint64_t)MAX(WAKE_GAP_MS - (clock_mono_ns() - waker->sent_ns) / NS_PER_MS, 0),
+		    0);
 }
 
 /* A trip that does not fit is part of the next regular report. */
@@ -78,15 +79,13 @@ on_request(void *data, struct str metric_key)
 	if (sleeper == NULL)
 		return;
 	now_ns = clock_mono_ns();
-	if (sleeper->reported_ns != 0 &&
-	    now_ns - sleeper->reported_ns < WAKE_REPEAT_MS * NS_PER_MS)
+	if (sleeper->reported_ns != 0 && now_ns - sleeper->reported_ns < WAKE_REPEAT_MS * NS_PER_MS)
 		return;
 	sleeper->reported_ns = now_ns;
 	schedule_report(waker);
-	for (size_t i = 0; i < sleeper->keys.n &&
-	    waker->pending.n < WIRE_WAKE_MAX; i++)
-		avec_push(waker->pending_arena, &waker->pending, value_string(
-		    copy_key(waker->pending_arena, sleeper->keys.items[i])));
+	for (size_t i = 0; i < sleeper->keys.n && waker->pending.n < WIRE_WAKE_MAX; i++)
+		avec_push(waker->pending_arena, &waker->pending,
+		    value_string(copy_key(waker->pending_arena, sleeper->keys.items[i])));
 }
 
 void
@@ -114,8 +113,7 @@ waker_refresh(struct agent_sync *sync)
 		}
 		avec_push(waker->arena, &sleeper->keys, key);
 	}
-	buckets_watch_requests(sync->buckets,
-	    waker->sleepers.n == 0 ? NULL : on_request, waker);
+	buckets_watch_requests(sync->buckets, waker->sleepers.n == 0 ? NULL : on_request, waker);
 }
 
 void

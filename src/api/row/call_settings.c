@@ -40,8 +40,7 @@ const struct call_field call_fields[] = {
 	{ .group = "" },
 };
 
-#define MEMBER(type, settings, field) \
-	(*(type *)((uintptr_t)(settings) + (field)->offset))
+#define MEMBER(type, settings, field) (*(type *)((uintptr_t)(settings) + (field)->offset))
 
 static bool
 is_option(const struct call_field *f)
@@ -89,8 +88,8 @@ find_field(const char *group, struct value key, enum call_form form, struct diag
 		if (strcmp(f->group, group) == 0 && str_eq_c(name, name_in(f, form)))
 			return f;
 	if (key.tag != VALUE_STRING || str_eq_c(name, "true")) {
-		err_set(diag, ERR_INVAL, "the name of a call setting must be a string; "
-		    "in YAML, write \"on\" in quotes");
+		err_set(diag, ERR_INVAL,
+		    "the name of a call setting must be a string; in YAML, write \"on\" in quotes");
 		return NULL;
 	}
 	name = shown(name);
@@ -103,16 +102,16 @@ find_field(const char *group, struct value key, enum call_form form, struct diag
 		}
 	}
 	err_set(diag, ERR_INVAL, "unknown call setting \"%s%s" STR_FMT "\": %s%s%s", group,
-	    group[0] == '\0' ? "" : ".", STR_ARG(name),
-	    near == NULL ? "" : "did you mean \"", near == NULL ? "" : near,
-	    near != NULL ? "\"?" : group[0] != '\0' ? "see `regent help retries`" :
-	    "application-defined values belong under \"custom\"");
+	    group[0] == '\0' ? "" : ".", STR_ARG(name), near == NULL ? "" : "did you mean \"",
+	    near == NULL ? "" : near,
+	    near != NULL	 ? "\"?" :
+		group[0] != '\0' ? "see `regent help retries`" :
+				   "application-defined values belong under \"custom\"");
 	return NULL;
 }
 
 static enum err
-wrong_type(const struct call_field *f, const char *expected, struct value v,
-    struct diag *diag)
+wrong_type(const struct call_field *f, const char *expected, struct value v, struct diag *diag)
 {
 	return err_set(diag, ERR_INVAL, "%s: expected %s, got %s (%s)", f->path, expected,
 	    value_type_name(v), f->description);
@@ -130,8 +129,7 @@ store_scalar(struct call_settings *s, const struct call_field *f, double number)
 }
 
 static enum err
-set_number(struct call_settings *s, const struct call_field *f, struct value v,
-    struct diag *diag)
+set_number(struct call_settings *s, const struct call_field *f, struct value v, struct diag *diag)
 {
 	double scale = f->type == CALL_FIELD_NUMBER ? NUMBER_SCALE : 1;
 	double exact = value_to_double(v), number = round(fabs(exact) * scale) / scale;
@@ -139,23 +137,23 @@ set_number(struct call_settings *s, const struct call_field *f, struct value v,
 	if (!value_is_number(v))
 		return wrong_type(f, "a number", v, diag);
 	if (exact < 0 || number < f->min || number > f->max)
-		return err_set(diag, ERR_INVAL, "%s: %.10g is not between %.0f and %.0f",
-		    f->path, exact, f->min, f->max);
+		return err_set(diag, ERR_INVAL, "%s: %.10g is not between %.0f and %.0f", f->path,
+		    exact, f->min, f->max);
 	store_scalar(s, f, number);
 	return OK;
 }
 
 static enum err
-set_duration(struct call_settings *s, const struct call_field *f, struct value v,
-    struct diag *diag)
+set_duration(struct call_settings *s, const struct call_field *f, struct value v, struct diag *diag)
 {
 	int64_t ns;
 	enum err e;
 
 	/* A policy may have computed the text, so the message shows it. */
 	if (v.tag == VALUE_STRING && duration_read_ns(v, "", 1, 0, INT64_MAX, &ns, NULL) != OK)
-		return err_set(diag, ERR_INVAL, "%s: expected a duration such as 500ms or 2s, got "
-		    "\"" STR_FMT "\"", f->path, STR_ARG(shown(value_str(v))));
+		return err_set(diag, ERR_INVAL,
+		    "%s: expected a duration such as 500ms or 2s, got \"" STR_FMT "\"", f->path,
+		    STR_ARG(shown(value_str(v))));
 	e = duration_read_ns(v, f->path, NS_PER_MS, (int64_t)f->min * NS_PER_MS,
 	    (int64_t)f->max * NS_PER_MS, &ns, diag);
 	if (e == OK)
@@ -189,13 +187,11 @@ set_conditions(struct call_settings *s, const struct call_field *f, struct value
 }
 
 static enum err
-set_map(struct call_settings *s, const struct call_field *f, struct value v,
-    struct diag *diag)
+set_map(struct call_settings *s, const struct call_field *f, struct value v, struct diag *diag)
 {
 	struct buf json = { 0 };
 	/* Shared children can make a small value too large to print. */
-	bool fits = (double)value_total_size(v) <= 2 * f->max &&
-	    value_depth(v) <= CUSTOM_DEPTH_MAX;
+	bool fits = (double)value_total_size(v) <= 2 * f->max && value_depth(v) <= CUSTOM_DEPTH_MAX;
 
 	if (v.tag != VALUE_OBJECT)
 		return wrong_type(f, "a map", v, diag);
@@ -205,8 +201,9 @@ set_map(struct call_settings *s, const struct call_field *f, struct value v,
 		buf_fini(&json);
 	}
 	if (!fits)
-		return err_set(diag, ERR_INVAL, "%s: too large to deliver; the limit is "
-		    "%.0f bytes of JSON and %d levels", f->path, f->max, CUSTOM_DEPTH_MAX);
+		return err_set(diag, ERR_INVAL,
+		    "%s: too large to deliver; the limit is %.0f bytes of JSON and %d levels",
+		    f->path, f->max, CUSTOM_DEPTH_MAX);
 	MEMBER(struct value, s, f) = v;
 	return OK;
 }
@@ -261,15 +258,15 @@ set_group(struct call_settings *s, const struct call_field *group, struct value 
 }
 
 static enum err
-set_field(struct call_settings *s, const struct call_field *f, struct value v,
-    enum call_form form, struct diag *diag)
+set_field(struct call_settings *s, const struct call_field *f, struct value v, enum call_form form,
+    struct diag *diag)
 {
 	switch (f->type) {
 	case CALL_FIELD_GROUP:
 		return set_group(s, f, v, form, diag);
 	case CALL_FIELD_DURATION:
 		return form == CALL_WRITTEN ? set_duration(s, f, v, diag) :
-		    set_number(s, f, v, diag);
+					      set_number(s, f, v, diag);
 	case CALL_FIELD_CONDITIONS:
 		return set_conditions(s, f, v, diag);
 	case CALL_FIELD_MAP:
@@ -354,8 +351,7 @@ call_settings_check_field(const char *group, struct value name, struct value v,
 static struct value
 conditions_value(struct arena *arena, uint32_t bits)
 {
-	struct value *names = arena_array(arena, ARRAY_LEN(retry_condition_names),
-	    sizeof(*names));
+	struct value *names = arena_array(arena, ARRAY_LEN(retry_condition_names), sizeof(*names));
 	size_t n = 0;
 
 	for (unsigned i = 0; retry_condition_names[i] != NULL; i++)
@@ -408,8 +404,7 @@ group_value(struct arena *arena, const struct call_settings *s, const char *grou
 }
 
 struct value
-call_settings_value(struct arena *arena, const struct call_settings *settings,
-    enum call_form form)
+call_settings_value(struct arena *arena, const struct call_settings *settings, enum call_form form)
 {
 	return group_value(arena, settings, "", form);
 }

@@ -84,8 +84,8 @@ const struct call_field *call_field_find(const char *path);
 
 /* Validates one written field of `group`, or of the top level if that is "". If `v` is
  * undefined, validates only the name. Sets *ret_field unless `ret_field` is NULL. */
-MUST_CHECK enum err call_settings_check_field(const char *group, struct value name,
-    struct value v, const struct call_field **ret_field, struct diag *diag);
+MUST_CHECK enum err call_settings_check_field(const char *group, struct value name, struct value v,
+    const struct call_field **ret_field, struct diag *diag);
 
 /* Returns the settings with all defaults in `arena`, or undefined if everything is off. */
 struct value call_settings_value(struct arena *arena, const struct call_settings *settings,
@@ -94,5 +94,5 @@ struct value call_settings_value(struct arena *arena, const struct call_settings
 /* Merges a circuit's spec and its policy's settings into the normalized form, which
  * borrows from both. An invalid setting, which only another version of Regent can have
  * stored, is skipped and described in `diag`, which may be NULL. */
-struct value call_settings_merge(struct arena *arena, struct value spec,
-    struct value from_policy, struct diag *diag);
+struct value call_settings_merge(struct arena *arena, struct value spec, struct value from_policy,
+    struct diag *diag);

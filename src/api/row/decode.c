@@ -11,8 +11,7 @@ struct row_head {
 	struct value raw;
 };
 
-static void read_row(const struct row_table *table, struct value row,
-    void *ret);
+static void read_row(const struct row_table *table, struct value row, void *ret);
 
 /* Converts a value to a count. Counts never approach 2^63, so larger numbers
  * are rejected. */
@@ -33,8 +32,7 @@ enum_read(const struct row_field *f, struct value v, void *at)
 	int index = 0;
 
 	if (v.tag == VALUE_STRING)
-		IGNORE_RESULT(row_enum_parse((enum row_enum_id)f->enum_id,
-		    value_str(v), &index));
+		IGNORE_RESULT(row_enum_parse((enum row_enum_id)f->enum_id, value_str(v), &index));
 	*(int *)at = index;
 }
 
@@ -44,8 +42,7 @@ field_read(const struct row_field *f, struct value v, void *at)
 {
 	switch (f->type) {
 	case ROW_TEXT:
-		*(struct str *)at = v.tag == VALUE_STRING ? value_str(v) :
-		    STR("");
+		*(struct str *)at = v.tag == VALUE_STRING ? value_str(v) : STR("");
 		break;
 	case ROW_COUNT:
 		if (!parse_count(v, at))
@@ -94,16 +91,14 @@ index_build(const struct row_table *table)
 
 		index_table->next[i] = *first;
 		*first = (uint8_t)(i + 1);
-		field_read(f, VALUE_UNDEF,
-		    (char *)index_table->defaults + f->offset);
+		field_read(f, VALUE_UNDEF, (char *)index_table->defaults + f->offset);
 	}
 }
 
 static void
 index_build_all(void)
 {
-	for (const struct row_table *const *table = row_tables; *table != NULL;
-	     table++)
+	for (const struct row_table *const *table = row_tables; *table != NULL; table++)
 		index_build(*table);
 }
 
@@ -127,10 +122,8 @@ read_row(const struct row_table *table, struct value row, void *ret)
 		for (; at != 0; at = index_table->next[at - 1]) {
 			const struct row_field *f = &table->fields[at - 1];
 
-			if (f->len == key.len &&
-			    memcmp(f->name, key.text, key.len) == 0)
-				field_read(f, row.pairs[i].val,
-				    (char *)ret + f->offset);
+			if (f->len == key.len && memcmp(f->name, key.text, key.len) == 0)
+				field_read(f, row.pairs[i].val, (char *)ret + f->offset);
 		}
 	}
 }

@@ -38,11 +38,15 @@ row_enum_parse(enum row_enum_id list, struct str text, int *ret)
 
 /* Field descriptors */
 
+/* clang-format off */
 #define ROW_FIELD(name, key, help, c_type, ...) \
 	{ key, help, sizeof(key) - 1, .offset = offsetof(struct ROW, name), \
 	    __VA_ARGS__ },
+/* clang-format on */
 #define ROW_BEGIN(kind) static const struct row_field row_##kind##_fields[] = {
-#define ROW_END };
+#define ROW_END \
+	} \
+	;
 #include "api/row/all_kinds.def"
 #undef ROW_FIELD
 #undef ROW_BEGIN
@@ -51,11 +55,10 @@ row_enum_parse(enum row_enum_id list, struct str text, int *ret)
 #define K(kind, help) \
 	static struct row_##kind row_##kind##_defaults; \
 	static uint8_t row_##kind##_next[ARRAY_LEN(row_##kind##_fields)]; \
-	static struct row_field_index row_##kind##_index = { &row_##kind##_defaults, \
-		{ 0 }, row_##kind##_next }; \
-	const struct row_table row_##kind##_table = { #kind, help, \
-		sizeof(struct row_##kind), row_##kind##_fields, \
-		ARRAY_LEN(row_##kind##_fields), &row_##kind##_index };
+	static struct row_field_index row_##kind##_index = { &row_##kind##_defaults, { 0 }, \
+		row_##kind##_next }; \
+	const struct row_table row_##kind##_table = { #kind, help, sizeof(struct row_##kind), \
+		row_##kind##_fields, ARRAY_LEN(row_##kind##_fields), &row_##kind##_index };
 ROW_KINDS(K)
 #undef K
 

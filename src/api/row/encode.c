@@ -29,17 +29,14 @@ static struct value_pair
 field_pair(const struct row_field *f, struct value v)
 {
 	assert(v.tag == VALUE_NULL || has_field_type(f, v));
-	return (struct value_pair){ value_string(str_from(f->name, f->len)),
-		v };
+	return (struct value_pair){ value_string(str_from(f->name, f->len)), v };
 }
 
 /* `values` points to a struct with one struct value per field. */
 struct value
-row_write(const struct row_table *table, struct arena *arena,
-    const void *values)
+row_write(const struct row_table *table, struct arena *arena, const void *values)
 {
-	struct value_pair *pairs = arena_array(arena, table->n_fields,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, table->n_fields, sizeof(*pairs));
 	const struct value *v = values;
 	size_t n = 0;
 
@@ -51,11 +48,10 @@ row_write(const struct row_table *table, struct arena *arena,
 
 /* Existing fields keep their positions, so the result is usually sorted already. */
 struct value
-row_rewrite(const struct row_table *table, struct arena *arena,
-    struct value row, const void *values)
+row_rewrite(const struct row_table *table, struct arena *arena, struct value row,
+    const void *values)
 {
-	struct value_pair *pairs = arena_array(arena, row.len + table->n_fields,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, row.len + table->n_fields, sizeof(*pairs));
 	const struct value *v = values;
 	size_t n = row.len, kept = 0;
 
@@ -70,8 +66,9 @@ row_rewrite(const struct row_table *table, struct arena *arena,
 			continue;
 		pair = field_pair(&table->fields[i], v[i]);
 		existing = value_object_get(row, pair.key);
-		at = existing == NULL ? n++ : (size_t)(CONTAINER_OF(existing,
-		    const struct value_pair, val) - row.pairs);
+		at = existing == NULL ?
+		    n++ :
+		    (size_t)(CONTAINER_OF(existing, const struct value_pair, val) - row.pairs);
 		pairs[at] = pair;
 	}
 	for (size_t i = 0; i < n; i++)

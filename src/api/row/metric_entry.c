@@ -78,7 +78,7 @@ metric_entry_name(struct arena *arena, const struct metric_entry *entry)
 
 	if (entry->from != METRIC_FROM_RESOURCE)
 		return entry->name;
-	return str_from_c(arena_printf(arena, STR_FMT "_%s%s" STR_FMT,
-	    STR_ARG(entry->resource), value_defined(entry->average) ? "usage" : "avg",
-	    container.len == 0 ? "" : ".", STR_ARG(container)));
+	return str_from_c(arena_printf(arena, STR_FMT "_%s%s" STR_FMT, STR_ARG(entry->resource),
+	    value_defined(entry->average) ? "usage" : "avg", container.len == 0 ? "" : ".",
+	    STR_ARG(container)));
 }

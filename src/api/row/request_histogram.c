@@ -42,8 +42,8 @@ parse(struct str text, struct request_histogram *h)
 		h->range = str_from(bracket + 1, (size_t)(text.p + text.len - bracket) - 1);
 		text.len = (size_t)(bracket - text.p);
 	}
-	while (n < text.len && (isalnum((unsigned char)text.p[n]) || text.p[n] == '_' ||
-	    text.p[n] == ':'))
+	while (n < text.len &&
+	    (isalnum((unsigned char)text.p[n]) || text.p[n] == '_' || text.p[n] == ':'))
 		n++;
 	h->name = str_from(text.p, n);
 	if (!cut_suffix(&h->name, STR("_bucket")))
@@ -61,9 +61,10 @@ request_histogram_parse(struct str selector, struct request_histogram *ret, stru
 {
 	if (selector.len != 0 && selector.len <= REQUEST_HISTOGRAM_MAX && parse(selector, ret))
 		return OK;
-	return err_set(diag, ERR_INVAL, "expected a selector of up to %d bytes, such "
-	    "as http_request_duration_seconds{job=\"checkout\"}, with an optional range such "
-	    "as [2m]", REQUEST_HISTOGRAM_MAX);
+	return err_set(diag, ERR_INVAL,
+	    "expected a selector of up to %d bytes, such as "
+	    "http_request_duration_seconds{job=\"checkout\"}, with an optional range such as [2m]",
+	    REQUEST_HISTOGRAM_MAX);
 }
 
 /* `matcher` comes first, because PromQL allows a trailing comma but no leading one. */
@@ -93,16 +94,17 @@ error_ratio(struct arena *arena, const char *errors, const char *all)
 }
 
 const char *
-request_histogram_errors(struct arena *arena, const struct request_histogram *h,
-    const char *suffix, const struct status_label *only)
+request_histogram_errors(struct arena *arena, const struct request_histogram *h, const char *suffix,
+    const struct status_label *only)
 {
 	struct buf errors = { 0 };
 	const char *query;
 
 	for (const struct status_label *l = only != NULL ? only : request_status_labels;
-	    only != NULL ? l == only : l->name != NULL; l++)
-		buf_printf(&errors, "%s%s", errors.len == 0 ? "" : " or ", rate_of(arena, h, suffix,
-		    arena_printf(arena, "%s=~\"%s\",", l->name, l->errors)));
+	     only != NULL ? l == only : l->name != NULL; l++)
+		buf_printf(&errors, "%s%s", errors.len == 0 ? "" : " or ",
+		    rate_of(arena, h, suffix,
+			arena_printf(arena, "%s=~\"%s\",", l->name, l->errors)));
 	query = error_ratio(arena, buf_cstr(&errors), rate_of(arena, h, suffix, ""));
 	buf_fini(&errors);
 	return query;
@@ -115,11 +117,10 @@ to_milliseconds(struct str name)
 	static const struct {
 		const char *suffix, *conversion;
 	} units[] = {
-		{ "_seconds", " * 1000" },
-		{ "_milliseconds", "" }, { "_millis", "" }, { "_ms", "" },
-		{ "_microseconds", " / 1e3" }, { "_micros", " / 1e3" }, { "_us", " / 1e3" },
-		{ "_nanoseconds", " / 1e6" }, { "_nanos", " / 1e6" }, { "_ns", " / 1e6" },
-		{ "_rq_time", "" }, /* Envoy */
+		{ "_seconds", " * 1000" }, { "_milliseconds", "" }, { "_millis", "" },
+		{ "_ms", "" }, { "_microseconds", " / 1e3" }, { "_micros", " / 1e3" },
+		{ "_us", " / 1e3" }, { "_nanoseconds", " / 1e6" }, { "_nanos", " / 1e6" },
+		{ "_ns", " / 1e6" }, { "_rq_time", "" }, /* Envoy */
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(units); i++)
@@ -147,9 +148,10 @@ request_histogram_mean(struct arena *arena, const struct request_histogram *h)
 const char *
 request_histogram_scrape_duration(struct arena *arena, const struct request_histogram *h)
 {
-	return arena_printf(arena, "avg((scrape_duration_seconds > 0.5 or scrape_duration_seconds "
-	    "and up == 1) and on (job, instance) last_over_time(" STR_FMT "_count{" STR_FMT
-	    "}[30m])) * 1000", STR_ARG(h->name), STR_ARG(h->matchers));
+	return arena_printf(arena,
+	    "avg((scrape_duration_seconds > 0.5 or scrape_duration_seconds and up == 1) and on "
+	    "(job, instance) last_over_time(" STR_FMT "_count{" STR_FMT "}[30m])) * 1000",
+	    STR_ARG(h->name), STR_ARG(h->matchers));
 }
 
 bool

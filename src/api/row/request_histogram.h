@@ -22,8 +22,8 @@ extern const struct status_label {
 
 /* Parses NAME, followed by optional {MATCHERS} and [RANGE]. Returns ERR_INVAL. The
  * matchers are left for Prometheus to check. */
-MUST_CHECK enum err request_histogram_parse(struct str selector,
-    struct request_histogram *ret, struct diag *diag);
+MUST_CHECK enum err request_histogram_parse(struct str selector, struct request_histogram *ret,
+    struct diag *diag);
 
 /* Returns PromQL for the requests per second in the counter NAME + `suffix`, in `arena`. */
 const char *request_histogram_rate(struct arena *arena, const struct request_histogram *h,

@@ -35,19 +35,17 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 /* Enumerations */
 
 /* Each list calls X(ident, text) for the values of one enum, in order. */
-#define ROW_OBJECTS(X) /* object kinds */ \
-	X(TARGET, "target") X(CIRCUIT, "circuit")
+#define ROW_OBJECTS(X) /* object kinds */ X(TARGET, "target") X(CIRCUIT, "circuit")
 #define ROW_STATES(X) /* breaker states */ \
 	X(CLOSED, "closed") X(OPEN, "open") X(HALF_OPEN, "half_open")
+/* clang-format off */
 #define ROW_MODES(X) /* override modes */ \
 	X(AUTO, "auto") X(FORCED_OPEN, "forced_open") \
 	X(FORCED_CLOSED, "forced_closed")
-#define ROW_SCOPES(X) /* breaker scopes */ \
-	X(FLEET, "fleet") X(ZONE, "zone") X(AGENT, "agent")
-#define ROW_ENFORCEMENTS(X) /* enforcement modes */ \
-	X(ENFORCE, "enforce") X(OBSERVE, "observe")
-#define ROW_STRATEGIES(X) /* breaker strategies */ \
-	X(ADAPTIVE, "adaptive") X(THRESHOLD, "threshold")
+/* clang-format on */
+#define ROW_SCOPES(X) /* breaker scopes */ X(FLEET, "fleet") X(ZONE, "zone") X(AGENT, "agent")
+#define ROW_ENFORCEMENTS(X) /* enforcement modes */ X(ENFORCE, "enforce") X(OBSERVE, "observe")
+#define ROW_STRATEGIES(X) /* breaker strategies */ X(ADAPTIVE, "adaptive") X(THRESHOLD, "threshold")
 #define ROW_OVERRIDE_KINDS(X) /* kinds of target override */ \
 	X(OVERRIDE_PAUSE, "pause") X(OVERRIDE_SET, "set")
 #define ROW_SIZES(X) /* what a target's desired count is based on */ \
@@ -55,24 +53,29 @@ enum { SCALE_REPLICAS_MAX = 100000 }; /* the largest count in a spec, decision o
 	X(SIZE_PROVISIONAL, "provisional") /* applies while nothing is observed */ \
 	X(SIZE_OUTDATED, "outdated") /* a backup, or an override that has ended */ \
 	X(SIZE_UNKNOWN, "unknown") /* nothing: the count is a placeholder */
+/* clang-format off */
 #define ROW_ROLES(X) /* RBAC roles; each includes the earlier ones */ \
 	X(VIEWER, "viewer") X(OPERATOR, "operator") X(AUTHOR, "author") \
 	X(ADMIN, "admin")
+/* clang-format on */
 #define ROW_STEPS(X) /* rollout steps */ \
 	X(STEP_REPLAY, "replay") \
 	X(STEP_SHADOW, "shadow") X(STEP_CANARY, "canary") X(STEP_ALL, "all")
 #define ROW_PHASES(X) /* rollout phases */ \
 	X(IN_PROGRESS, "in_progress") X(WAITING, "waiting") X(STOPPED, "stopped") X(DONE, "done")
 #define ROW_VERDICTS(X) /* of a rollout step, in order of severity */ \
-	X(VERDICT_PENDING, "pending") X(VERDICT_PASSED, "passed") \
-	X(VERDICT_INCONCLUSIVE, "inconclusive") X(VERDICT_FAILED, "failed")
+	X(VERDICT_PENDING, "pending") \
+	X(VERDICT_PASSED, "passed") X(VERDICT_INCONCLUSIVE, "inconclusive") \
+	    X(VERDICT_FAILED, "failed")
 
+/* clang-format off */
 /* Calls W(name, LIST) for every enumeration. */
 #define ROW_ENUMS(W) \
 	W(object, ROW_OBJECTS) W(state, ROW_STATES) W(mode, ROW_MODES) W(scope, ROW_SCOPES) \
 	W(enforcement, ROW_ENFORCEMENTS) W(override_kind, ROW_OVERRIDE_KINDS) \
 	W(role, ROW_ROLES) W(step, ROW_STEPS) W(phase, ROW_PHASES) W(size, ROW_SIZES) \
 	W(verdict, ROW_VERDICTS) W(strategy, ROW_STRATEGIES)
+/* clang-format on */
 
 #define ROW_IDENT(ident, text) ROW_##ident,
 #define ROW_DEFINE_ENUM(list, LIST) enum row_##list{ LIST(ROW_IDENT) };
@@ -174,7 +177,9 @@ bool row_enum_parse(enum row_enum_id list, struct str text, int *ret);
 	struct row_##kind { \
 		bool known; \
 		struct value raw;
-#define ROW_END };
+#define ROW_END \
+	} \
+	;
 #include "api/row/all_kinds.def"
 #undef ROW_FIELD
 #undef ROW_BEGIN
@@ -183,7 +188,9 @@ bool row_enum_parse(enum row_enum_id list, struct str text, int *ret);
 /* Defines struct row_KIND_values, the input of row_write(). */
 #define ROW_FIELD(name, ...) struct value name;
 #define ROW_BEGIN(kind) struct row_##kind##_values {
-#define ROW_END };
+#define ROW_END \
+	} \
+	;
 #include "api/row/all_kinds.def"
 #undef ROW_FIELD
 #undef ROW_BEGIN
@@ -231,8 +238,7 @@ void row_read(const struct row_table *table, struct value row, void *ret);
 
 /* Defines a typed decoder for each kind, such as row_target_read(row, &target). */
 #define K(kind, description) \
-	static inline void \
-	row_##kind##_read(struct value row, struct row_##kind *ret) \
+	static inline void row_##kind##_read(struct value row, struct row_##kind *ret) \
 	{ \
 		row_read(&row_##kind##_table, row, ret); \
 	}
@@ -276,26 +282,23 @@ row_size_is_usable(enum row_size size)
 static inline struct value
 row_size_value(enum row_size size)
 {
-	return size == ROW_SIZE_CONFIRMED ? VALUE_UNDEF :
-	    row_enum_value(ROW_ENUM_size, (int)size);
+	return size == ROW_SIZE_CONFIRMED ? VALUE_UNDEF : row_enum_value(ROW_ENUM_size, (int)size);
 }
 
 /* Encoding */
 
 /* Builds a row in `arena` from a struct row_KIND_values. Undefined members are
  * omitted. */
-struct value row_write(const struct row_table *table, struct arena *arena,
-    const void *values);
+struct value row_write(const struct row_table *table, struct arena *arena, const void *values);
 /* Returns a copy of `row` in `arena`, updated with the defined members of
  * `values`. Null removes a field. */
-struct value row_rewrite(const struct row_table *table, struct arena *arena,
-    struct value row, const void *values);
+struct value row_rewrite(const struct row_table *table, struct arena *arena, struct value row,
+    const void *values);
 
 /* Builds a row from named members: ROW_WRITE(arena, target, .desired =
  * value_int(3)). */
 #define ROW_WRITE(arena, kind, ...) \
-	row_write(&row_##kind##_table, arena, \
-	    &(const struct row_##kind##_values){ __VA_ARGS__ })
+	row_write(&row_##kind##_table, arena, &(const struct row_##kind##_values){ __VA_ARGS__ })
 #define ROW_REWRITE(arena, row, kind, ...) \
 	row_rewrite(&row_##kind##_table, arena, row, \
 	    &(const struct row_##kind##_values){ __VA_ARGS__ })

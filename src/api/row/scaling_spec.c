@@ -22,8 +22,8 @@ metric_name_is_builtin(struct str name)
 static struct value
 with_name(struct arena *arena, struct value map, struct str name, struct str text)
 {
-	return value_object_with(arena, map.tag == VALUE_OBJECT ? map :
-	    value_object_from(NULL, 0), value_string(name), value_string(text));
+	return value_object_with(arena, map.tag == VALUE_OBJECT ? map : value_object_from(NULL, 0),
+	    value_string(name), value_string(text));
 }
 
 struct metric_entry
@@ -106,8 +106,9 @@ scaling_spec_gauges(struct arena *arena, const struct row_target_spec *spec)
 		    !metric_name_is_builtin(m.name))
 			gauges = with_name(arena, gauges, m.name,
 			    m.aggregate.len != 0 ? m.aggregate :
-			    value_defined(m.per_replica) || value_defined(m.drain) ? STR("sum") :
-			    STR("max"));
+				value_defined(m.per_replica) || value_defined(m.drain) ?
+						   STR("sum") :
+						   STR("max"));
 	return gauges;
 }
 
@@ -142,8 +143,7 @@ scaling_spec_inverse(struct arena *arena, const struct row_target_spec *spec)
 }
 
 bool
-scaling_spec_slo(const struct row_target_spec *spec, double *ret_latency_ms,
-    double *ret_budget)
+scaling_spec_slo(const struct row_target_spec *spec, double *ret_latency_ms, double *ret_budget)
 {
 	int64_t us = spec_duration(wire_get(spec->slo, "p99_latency"), NS_PER_US);
 	struct value stated = wire_get(spec->slo, "budget");

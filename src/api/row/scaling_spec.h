@@ -45,8 +45,7 @@ bool metric_name_is_builtin(struct str name);
 
 /* Returns {name: PromQL} from `metrics` and `histogram`, or undefined without
  * queries. The result is allocated in `arena` and borrows from the spec. */
-struct value scaling_spec_queries(struct arena *arena,
-    const struct row_target_spec *spec);
+struct value scaling_spec_queries(struct arena *arena, const struct row_target_spec *spec);
 
 /* Returns the entry of `metrics` with this name. Without one, all fields are absent. */
 struct metric_entry scaling_spec_entry(const struct row_target_spec *spec, struct str name);

@@ -42,8 +42,12 @@ check_parameters(struct value v, struct diag *diag)
 	value_to_json(v, JSON_COMPACT, &json);
 	len = json.len;
 	buf_fini(&json);
-	return len <= PARAMETERS_MAX ? OK : err_set(diag, ERR_INVAL, "%zu bytes as JSON exceed "
-	    "the limit of %d; store larger documents with `regent data put`", len, PARAMETERS_MAX);
+	return len <= PARAMETERS_MAX ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		"%zu bytes as JSON exceed the limit of %d; store larger documents with `regent "
+		"data put`",
+		len, PARAMETERS_MAX);
 }
 
 static enum err
@@ -56,7 +60,8 @@ check_actuator(struct value v, struct diag *diag)
 		return err_set(diag, ERR_INVAL, "specify either agent or labels");
 	if ((actuator.plugin.len != 0) != (actuator.resource.len != 0))
 		return err_set(diag, ERR_INVAL, "specify both plugin and resource, or neither");
-	return actuator.resource.len == 0 ? OK :
+	return actuator.resource.len == 0 ?
+	    OK :
 	    name_check(NAME_TEXT, actuator.resource, "resource", diag);
 }
 
@@ -74,8 +79,8 @@ check_source(struct value v, enum metric_from from, struct diag *diag)
 		if (f->sources == 0 || !value_defined(wire_get(v, f->name)))
 			continue;
 		if ((f->sources & 1u << from) == 0 || (f->role == SPEC_GOAL && goal != NULL))
-			return err_set(diag, ERR_INVAL, "%s cannot be used with %s; see `regent "
-			    "help target`", f->name,
+			return err_set(diag, ERR_INVAL,
+			    "%s cannot be used with %s; see `regent help target`", f->name,
 			    (f->sources & 1u << from) == 0 ? source : goal);
 		if (f->role == SPEC_GOAL)
 			goal = f->name;
@@ -135,21 +140,25 @@ check_metrics(struct arena *arena, const struct row_target_spec *spec, struct di
 				    "metrics[%u]: metrics[%u] has the same metric", i, k);
 			if ((m.forecast && earlier.forecast) ||
 			    (value_defined(m.drain) && value_defined(earlier.drain)))
-				return err_set(diag, ERR_INVAL, "metrics[%u]: only one entry may "
-				    "have %s, and metrics[%u] has it", i,
-				    m.forecast ? "forecast" : "drain", k);
+				return err_set(diag, ERR_INVAL,
+				    "metrics[%u]: only one entry may have %s, and metrics[%u] has "
+				    "it",
+				    i, m.forecast ? "forecast" : "drain", k);
 		}
 	}
 	if (spec->service.len != 0 && scaling_spec_scrapes_calls(spec))
-		return err_set(diag, ERR_INVAL, "metrics: request_rate is scraped, but service "
-		    "takes it from the callers' reports: remove one of them");
+		return err_set(diag, ERR_INVAL,
+		    "metrics: request_rate is scraped, but service takes it from the callers' "
+		    "reports: remove one of them");
 	if (n_tracked > SPEC_METRICS_MAX)
-		return err_set(diag, ERR_INVAL, "metrics: at most %d entries may have a goal, or a "
-		    "source other than a query", SPEC_METRICS_MAX);
+		return err_set(diag, ERR_INVAL,
+		    "metrics: at most %d entries may have a goal, or a source other than a query",
+		    SPEC_METRICS_MAX);
 	if (scaling_spec_queries(arena, spec).len > SPEC_SOURCES_MAX ||
 	    scaling_spec_gauges(arena, spec).len > SPEC_GAUGES_MAX)
-		return err_set(diag, ERR_INVAL, "metrics: a target has at most %d queries and %d "
-		    "gauges in total", SPEC_SOURCES_MAX, SPEC_GAUGES_MAX);
+		return err_set(diag, ERR_INVAL,
+		    "metrics: a target has at most %d queries and %d gauges in total",
+		    SPEC_SOURCES_MAX, SPEC_GAUGES_MAX);
 	return OK;
 }
 
@@ -184,7 +193,8 @@ check_circuit(struct value v, struct diag *diag)
 	struct row_circuit_spec spec;
 
 	row_circuit_spec_read(v, &spec);
-	return spec.each.len == 0 || spec.scope == ROW_FLEET ? OK :
+	return spec.each.len == 0 || spec.scope == ROW_FLEET ?
+	    OK :
 	    err_set(diag, ERR_INVAL, "each: per-instance breakers require scope fleet");
 }
 
@@ -198,9 +208,17 @@ check_circuit(struct value v, struct diag *diag)
 	.type = SPEC_DURATION, .unit_ns = (unit), .min = (low), .max = (high)
 #define IS_TEXT(bytes) .type = SPEC_TEXT, .max = (bytes)
 #define IS_STRING IS_TEXT(0)
-#define IS_CHOICE(...) .type = SPEC_CHOICE, .choices = (const char *const[]){ __VA_ARGS__, NULL }
+#define IS_CHOICE(...) \
+	.type = SPEC_CHOICE, .choices = (const char *const[]) \
+	{ \
+		__VA_ARGS__, NULL \
+	}
 #define ENUM_TEXT(ident, text) text,
-#define IS_ENUM(LIST) .type = SPEC_CHOICE, .choices = (const char *const[]){ LIST(ENUM_TEXT) NULL }
+#define IS_ENUM(LIST) \
+	.type = SPEC_CHOICE, .choices = (const char *const[]) \
+	{ \
+		LIST(ENUM_TEXT) NULL \
+	}
 #define IS_LABELS(low, high) .type = SPEC_LABELS, .min = (low), .max = (high)
 #define IS_MAP(table) .type = SPEC_MAP, .fields = (table)
 #define REQUIRED .role = SPEC_REQUIRED
@@ -209,7 +227,9 @@ check_circuit(struct value v, struct diag *diag)
 #define SOURCE(source) .role = SPEC_SOURCE, .sources = 1u << METRIC_FROM_##source
 #define GOAL(set) .role = SPEC_GOAL, .sources = (set)
 #define DESCRIBE(name, storage, help, ...) { #name, help, __VA_ARGS__ },
+/* clang-format off */
 #define TABLE(LIST) { LIST(DESCRIBE) { NULL } }
+/* clang-format on */
 
 static const struct spec_field series_fields[] = TABLE(SPEC_SERIES_FIELDS);
 static const struct spec_field object_fields[] = TABLE(SPEC_OBJECT_FIELDS);
@@ -225,7 +245,7 @@ static const struct spec_field circuit_fields[] = {
 	SPEC_CIRCUIT_FIELDS(DESCRIBE)
 #define CALL_SETTING(name, type, min, max, help) { #name, help, IS(CALL) },
 #include "api/row/call_settings.def"
-	{ NULL },
+	    { NULL },
 };
 
 const struct spec_field *
@@ -280,7 +300,9 @@ spec_duration(struct value v, int64_t unit_ns)
 	int64_t n;
 
 	return v.tag == VALUE_STRING &&
-	    duration_read(v, "", unit_ns, 0, INT64_MAX / unit_ns, &n, NULL) == OK ? n : 0;
+		duration_read(v, "", unit_ns, 0, INT64_MAX / unit_ns, &n, NULL) == OK ?
+	    n :
+	    0;
 }
 
 static bool
@@ -312,7 +334,8 @@ check_number(const struct spec_field *f, const char *at, struct value v, struct 
 	if (f->type == SPEC_INT ? v.tag != VALUE_INT : !value_is_number(v))
 		return wrong_type(at, f->type == SPEC_INT ? "an integer" : "a number", v, diag);
 	if (f->type == SPEC_POSITIVE)
-		return n > 0 && isfinite(n) ? OK :
+		return n > 0 && isfinite(n) ?
+		    OK :
 		    err_set(diag, ERR_INVAL, "%s: expected a number above 0", at);
 	if (n >= f->min && n <= f->max && isfinite(n))
 		return OK;
@@ -331,8 +354,11 @@ check_choice(const struct spec_field *f, const char *at, struct value v, struct 
 		if (value_eq(v, value_string_c(*choice)))
 			return OK;
 	for (const char *const *choice = f->choices; *choice != NULL; choice++)
-		buf_printf(&expected, "%s\"%s\"", choice == f->choices ? "" :
-		    choice[1] == NULL ? " or " : ", ", *choice);
+		buf_printf(&expected, "%s\"%s\"",
+		    choice == f->choices  ? "" :
+			choice[1] == NULL ? " or " :
+					    ", ",
+		    *choice);
 	err_set(diag, ERR_INVAL, "%s: expected %s", at, buf_cstr(&expected));
 	buf_fini(&expected);
 	return ERR_INVAL;
@@ -348,7 +374,8 @@ check_string(const struct spec_field *f, const char *at, struct value v, struct 
 	if (f->type == SPEC_CIRCUIT_KEY && !is_circuit_key(value_str(v)))
 		return err_set(diag, ERR_INVAL,
 		    "%s: the key of a circuit is REGION/NAMESPACE/circuit/NAME", at);
-	return f->max == 0 || (v.len != 0 && v.len <= f->max) ? OK :
+	return f->max == 0 || (v.len != 0 && v.len <= f->max) ?
+	    OK :
 	    err_set(diag, ERR_INVAL, "%s: expected a string of 1 to %.0f bytes", at, f->max);
 }
 
@@ -378,9 +405,11 @@ check_type(const struct spec_field *f, const char *at, struct value v, struct di
 	case SPEC_POSITIVE:
 		return check_number(f, at, v, diag);
 	case SPEC_SHARE:
-		return spec_share(v) >= f->min && spec_share(v) <= f->max ? OK :
-		    err_set(diag, ERR_INVAL, "%s: expected a percentage from %g%% to %g%%, such as "
-		    "1%%", at, f->min * 100, f->max * 100);
+		return spec_share(v) >= f->min && spec_share(v) <= f->max ?
+		    OK :
+		    err_set(diag, ERR_INVAL,
+			"%s: expected a percentage from %g%% to %g%%, such as 1%%", at,
+			f->min * 100, f->max * 100);
 	case SPEC_DURATION:
 		/* The error for a bare number shows a unit, and nobody means microseconds. */
 		if (f->unit_ns < NS_PER_MS && value_to_double(v) != 0)
@@ -395,7 +424,8 @@ check_type(const struct spec_field *f, const char *at, struct value v, struct di
 	case SPEC_LABELS:
 		return check_labels(f, at, v, diag);
 	case SPEC_BOOL_OR_MAP:
-		return value_is_bool(v) || v.tag == VALUE_OBJECT ? OK :
+		return value_is_bool(v) || v.tag == VALUE_OBJECT ?
+		    OK :
 		    wrong_type(at, "true, false or a map", v, diag);
 	case SPEC_CALL:
 		return call_settings_check_field("", value_string_c(f->name), v, NULL, diag);
@@ -469,9 +499,9 @@ check_fields(const struct spec_field *map, struct value v, struct diag *diag)
 		if (key.tag != VALUE_STRING)
 			return wrong_type("name of a field", "a string", key, diag);
 		f = spec_field_find(map, value_str(key));
-		e = f == NULL ? unknown_field(map, value_str(key), diag) :
+		e = f == NULL	      ? unknown_field(map, value_str(key), diag) :
 		    f->max_items != 0 ? check_list(f, v.pairs[i].val, diag) :
-		    check_value(f, f->name, v.pairs[i].val, diag);
+					check_value(f, f->name, v.pairs[i].val, diag);
 	}
 	for (f = map->fields; e == OK && f->name != NULL; f++)
 		if (f->role == SPEC_REQUIRED && !value_defined(wire_get(v, f->name)))
@@ -490,7 +520,8 @@ check_contents(const struct spec_field *f, struct value v, struct diag *diag)
 enum err
 spec_check(enum row_object kind, struct value spec, struct diag *diag)
 {
-	return spec.tag == VALUE_OBJECT ? check_contents(spec_root(kind), spec, diag) :
+	return spec.tag == VALUE_OBJECT ?
+	    check_contents(spec_root(kind), spec, diag) :
 	    err_set(diag, ERR_INVAL, "expected a map of fields, got %s", value_type_name(spec));
 }
 

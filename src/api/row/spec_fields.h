@@ -38,16 +38,22 @@
 	FIELD(min, COUNT(0), "minimum replicas, regardless of the policy", IS_REPLICAS, REQUIRED) \
 	FIELD(max, COUNT(UINT32_MAX), "maximum replicas, regardless of the policy", IS_REPLICAS, \
 	    REQUIRED) \
-	FIELD(replicas, COUNT(UINT64_MAX), "replicas to start with while there is nothing to " \
-	    "observe; an observed size takes precedence", IS_REPLICAS) \
-	FIELD(paused, ANY, "stops scaling: true leaves the size as it is, and {replicas: N} " \
-	    "holds that size", IS(BOOL_OR_MAP), .fields = paused_fields) \
-	FIELD(metrics, ANY, "metrics of the target; each has a resource or a name, at most one " \
+	FIELD(replicas, COUNT(UINT64_MAX), \
+	    "replicas to start with while there is nothing to " \
+	    "observe; an observed size takes precedence", \
+	    IS_REPLICAS) \
+	FIELD(paused, ANY, \
+	    "stops scaling: true leaves the size as it is, and {replicas: N} " \
+	    "holds that size", \
+	    IS(BOOL_OR_MAP), .fields = paused_fields) \
+	FIELD(metrics, ANY, \
+	    "metrics of the target; each has a resource or a name, at most one " \
 	    "source, and at most one goal; without a goal it is only input for the policy", \
 	    IS_MAP(spec_metric_fields), .max_items = SPEC_ENTRIES_MAX, .check = check_metric) \
-	FIELD(histogram, STR, "Prometheus histogram of request durations, as NAME{LABELS}; it " \
-	    "supplies request_rate, error_rate and p99_latency_ms", IS_STRING, \
-	    .check = check_histogram) \
+	FIELD(histogram, STR, \
+	    "Prometheus histogram of request durations, as NAME{LABELS}; it " \
+	    "supplies request_rate, error_rate and p99_latency_ms", \
+	    IS_STRING, .check = check_histogram) \
 	FIELD(slo, ANY, "latency objective", IS_MAP(slo_fields)) \
 	FIELD(parameters, ANY, "free-form map passed to the policy as input.spec.parameters", \
 	    IS(OBJECT), .check = check_parameters) \
@@ -58,8 +64,8 @@
 	    IS_MAP(group_fields)) \
 	FIELD(hook_timeout, ANY, "timeout of the scale hook (default: 30s)", \
 	    IS_DURATION(NS_PER_MS, 100, 600000)) \
-	FIELD(depends_on, ANY, "keys of the circuits that the target depends on", \
-	    IS(CIRCUIT_KEY), .max_items = 32)
+	FIELD(depends_on, ANY, "keys of the circuits that the target depends on", IS(CIRCUIT_KEY), \
+	    .max_items = 32)
 
 #define SPEC_CIRCUIT_FIELDS(FIELD) \
 	SPEC_COMMON_FIELDS(FIELD) \
@@ -69,10 +75,14 @@
 	FIELD(each, STR, "also keep one breaker per called instance (outlier detection)", \
 	    IS_CHOICE("instance")) \
 	FIELD(zone, STR, "zone of the circuit", IS_STRING) \
-	FIELD(strategy, ENUM(strategy), "adaptive rejects calls only as far as that helps; " \
-	    "threshold opens, waits, probes and closes", IS_ENUM(ROW_STRATEGIES)) \
-	FIELD(error_percent, NUMBER(0), "error rate above which the circuit trips, instead of " \
-	    "the policy's rule", IS_INT(1, 99))
+	FIELD(strategy, ENUM(strategy), \
+	    "adaptive rejects calls only as far as that helps; " \
+	    "threshold opens, waits, probes and closes", \
+	    IS_ENUM(ROW_STRATEGIES)) \
+	FIELD(error_percent, NUMBER(0), \
+	    "error rate above which the circuit trips, instead of " \
+	    "the policy's rule", \
+	    IS_INT(1, 99))
 
 #define SPEC_PAUSED_FIELDS(FIELD) \
 	FIELD(replicas, ANY, "size to hold, which may be outside min and max", IS_REPLICAS, \
@@ -108,18 +118,23 @@
 	    IS_CHOICE("cpu", "memory"), SOURCE(RESOURCE)) \
 	FIELD(container, STR, "container whose resource is tracked (default: the whole pod)", \
 	    IS(NAME), ONLY(FROM(RESOURCE))) \
-	FIELD(aggregate, STR, "how the values of several agents are combined (default: sum with " \
-	    "per_replica or drain, otherwise max)", IS_CHOICE("sum", "max", "last"), \
-	    ONLY(FROM(AGENTS))) \
+	FIELD(aggregate, STR, \
+	    "how the values of several agents are combined (default: sum with " \
+	    "per_replica or drain, otherwise max)", \
+	    IS_CHOICE("sum", "max", "last"), ONLY(FROM(AGENTS))) \
 	FIELD(query, STR, "PromQL query that returns one value", IS_TEXT(4096), SOURCE(QUERY)) \
 	FIELD(server, STR, "Prometheus server to query (default: the one named `default`)", \
 	    IS(NAME), ONLY(FROM(QUERY))) \
-	FIELD(if_empty, ANY, "value of a query that succeeds without a number (default: the " \
-	    "metric is missing)", IS_NUMBER(0, INFINITY), ONLY(FROM(QUERY))) \
+	FIELD(if_empty, ANY, \
+	    "value of a query that succeeds without a number (default: the " \
+	    "metric is missing)", \
+	    IS_NUMBER(0, INFINITY), ONLY(FROM(QUERY))) \
 	FIELD(pods, ANY, "metric of each pod, from the Kubernetes custom metrics API", \
 	    IS_MAP(series_fields), SOURCE(PODS)) \
-	FIELD(object, ANY, "metric of an object in the namespace, from the Kubernetes custom " \
-	    "metrics API", IS_MAP(object_fields), SOURCE(OBJECT)) \
+	FIELD(object, ANY, \
+	    "metric of an object in the namespace, from the Kubernetes custom " \
+	    "metrics API", \
+	    IS_MAP(object_fields), SOURCE(OBJECT)) \
 	FIELD(external, ANY, "metric from the Kubernetes external metrics API", \
 	    IS_MAP(series_fields), SOURCE(EXTERNAL)) \
 	FIELD(scrape, ANY, "metric that the workload's pods serve in the Prometheus text format", \
@@ -134,17 +149,26 @@
 	FIELD(per_replica, ANY, "goal for the metric divided by the replicas", IS(POSITIVE), \
 	    GOAL(TOTALS | FROM(SCRAPE))) \
 	FIELD(value, ANY, "goal for the metric itself", IS(POSITIVE), GOAL(TOTALS)) \
-	FIELD(drain, ANY, "goal for the time in which to work off the metric, a backlog of " \
-	    "calls, beside the forecast load", IS_DURATION(NS_PER_S, 1, 86400), \
-	    GOAL(FROM(AGENTS) | FROM(QUERY) | FROM(PLUGIN))) \
-	FIELD(forecast, BOOL, "forecast this metric instead of the calls; needs per_replica or " \
-	    "utilization", IS(BOOL), ONLY(TOTALS | FROM(SCRAPE) | FROM(RESOURCE))) \
-	FIELD(running, BOOL, "the metric counts running jobs, which keep replicas but add none; " \
-	    "needs per_replica", IS(BOOL), ONLY(TOTALS)) \
-	FIELD(activation, ANY, "with min 0, the metric needs replicas only while it is above " \
-	    "this value", IS_NUMBER(0, INFINITY), ONLY(~FROM(RESOURCE))) \
-	FIELD(inverse, ANY, "the value doubles when the replicas are halved, which " \
-	    "scale_in_check and backtests use (default: only for cpu_avg)", IS(BOOL))
+	FIELD(drain, ANY, \
+	    "goal for the time in which to work off the metric, a backlog of " \
+	    "calls, beside the forecast load", \
+	    IS_DURATION(NS_PER_S, 1, 86400), GOAL(FROM(AGENTS) | FROM(QUERY) | FROM(PLUGIN))) \
+	FIELD(forecast, BOOL, \
+	    "forecast this metric instead of the calls; needs per_replica or " \
+	    "utilization", \
+	    IS(BOOL), ONLY(TOTALS | FROM(SCRAPE) | FROM(RESOURCE))) \
+	FIELD(running, BOOL, \
+	    "the metric counts running jobs, which keep replicas but add none; " \
+	    "needs per_replica", \
+	    IS(BOOL), ONLY(TOTALS)) \
+	FIELD(activation, ANY, \
+	    "with min 0, the metric needs replicas only while it is above " \
+	    "this value", \
+	    IS_NUMBER(0, INFINITY), ONLY(~FROM(RESOURCE))) \
+	FIELD(inverse, ANY, \
+	    "the value doubles when the replicas are halved, which " \
+	    "scale_in_check and backtests use (default: only for cpu_avg)", \
+	    IS(BOOL))
 
 #define SPEC_SERIES_FIELDS(FIELD) \
 	FIELD(metric, STR, "name of the metric", IS_TEXT(SPEC_TEXT_MAX), REQUIRED) \

@@ -43,8 +43,8 @@ part_text(struct arena *arena, const char *prefix, struct str part)
 const char *
 stop_scope_text(struct arena *arena, struct str key)
 {
-	return arena_printf(arena, "all %ss%s%s", row_enum_name(ROW_ENUM_object,
-	    (int)stop_kind(key)),
+	return arena_printf(arena, "all %ss%s%s",
+	    row_enum_name(ROW_ENUM_object, (int)stop_kind(key)),
 	    part_text(arena, " of namespace ", region_key_namespace(key)),
 	    part_text(arena, " in region ", region_key_region(key)));
 }

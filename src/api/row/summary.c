@@ -12,9 +12,10 @@ row_target_summary(struct arena *arena, struct value row)
 	if (row.tag != VALUE_OBJECT)
 		return row;
 	row_target_read(row, &target);
-	return value_object_with(arena, ROW_WRITE(arena, target, .spec = target.spec.raw,
-	    .qualified = target.qualified ? value_bool(true) : VALUE_UNDEF,
-	    .desired = value_int(target.desired != 0 || target.override.known)),
+	return value_object_with(arena,
+	    ROW_WRITE(arena, target, .spec = target.spec.raw,
+		.qualified = target.qualified ? value_bool(true) : VALUE_UNDEF,
+		.desired = value_int(target.desired != 0 || target.override.known)),
 	    value_string_c("summary"), value_bool(true));
 }
 
@@ -36,6 +37,8 @@ row_change_summary(struct arena *arena, struct value change)
 	struct wire_change event;
 
 	wire_change_read(change, &event);
-	return !str_eq_c(event.kind, "target") ? change : value_object_with(arena, change,
-	    value_string_c("value"), row_target_summary(arena, event.value));
+	return !str_eq_c(event.kind, "target") ?
+	    change :
+	    value_object_with(arena, change, value_string_c("value"),
+		row_target_summary(arena, event.value));
 }

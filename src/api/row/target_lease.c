@@ -19,7 +19,9 @@ row_target_lease(const struct row_target *target)
 	if (value_defined(spec->actuator.labels))
 		return target->lease;
 	return (struct row_lease){ .known = spec->actuator.agent.len != 0,
-		.raw = VALUE_UNDEF, .agent = spec->actuator.agent, .token = target->fence,
+		.raw = VALUE_UNDEF,
+		.agent = spec->actuator.agent,
+		.token = target->fence,
 		.hold_ms = WIRE_LEASE_GIVE_UP_MS + row_target_hook_ms(spec, WIRE_LEASE_HOOK_MS) };
 }
 
@@ -49,10 +51,11 @@ row_agent_actuates(struct value actuates, struct str key, bool namespace_assigne
 {
 	for (uint32_t i = 0; actuates.tag == VALUE_ARRAY && i < actuates.len; i++) {
 		struct str entry = actuates.items[i].tag == VALUE_STRING ?
-		    value_str(actuates.items[i]) : STR("");
+		    value_str(actuates.items[i]) :
+		    STR("");
 
 		if (str_eq_c(entry, "*") ? !namespace_assigned :
-		    str_eq(key, entry) || str_is_below(key, entry))
+					   str_eq(key, entry) || str_is_below(key, entry))
 			return true;
 	}
 	return false;

@@ -29,11 +29,12 @@ row_target_size(const struct row_target *target)
 	row_status_read(target->status, &status);
 	if (override->kind == ROW_OVERRIDE_SET)
 		return is_recreated(target) && target->changed.revision < target->fence ?
-		    ROW_SIZE_OUTDATED : ROW_SIZE_CONFIRMED;
+		    ROW_SIZE_OUTDATED :
+		    ROW_SIZE_CONFIRMED;
 	/* A simulated target has no author, and starts at its real size. */
 	if (!target->decided.known && target->changed.known)
-		return target->spec.replicas != UINT64_MAX ?
-		    ROW_SIZE_PROVISIONAL : ROW_SIZE_UNKNOWN;
+		return target->spec.replicas != UINT64_MAX ? ROW_SIZE_PROVISIONAL :
+							     ROW_SIZE_UNKNOWN;
 	if (status.size == ROW_SIZE_UNKNOWN)
 		return ROW_SIZE_UNKNOWN;
 	/* A pause must not revive the count of a recreated target. */

@@ -74,8 +74,7 @@ slot_assign(struct circuit_table *table, struct entry *entry, struct str name)
 	entry->status.version++;
 	store_word(table, entry);
 	words_store(slot->name, CIRCUIT_NAME_SIZE / 8, bytes);
-	IGNORE_RESULT(map_put(&table->by_name, str_from(entry->name, name.len),
-	    entry));
+	IGNORE_RESULT(map_put(&table->by_name, str_from(entry->name, name.len), entry));
 }
 
 static void
@@ -91,8 +90,7 @@ slot_release(struct circuit_table *table, struct entry *entry)
 }
 
 static void
-slot_publish(struct circuit_table *table, struct entry *entry,
-    const struct circuit_entry *e)
+slot_publish(struct circuit_table *table, struct entry *entry, const struct circuit_entry *e)
 {
 	struct circuit_slot *slot = &table->map->slots[entry->slot];
 	const uint64_t numbers[CIRCUIT__NUMBERS] = {
@@ -108,10 +106,8 @@ slot_publish(struct circuit_table *table, struct entry *entry,
 
 	if (!entry->status.used || entry->published.generation != e->generation) {
 		entry->status.stamp++;
-		entry->generations[entry->status.stamp % GENERATIONS_KEPT] =
-		    e->generation;
-		entry->n_generations = MIN(entry->n_generations + 1,
-		    (unsigned)GENERATIONS_KEPT);
+		entry->generations[entry->status.stamp % GENERATIONS_KEPT] = e->generation;
+		entry->n_generations = MIN(entry->n_generations + 1, (unsigned)GENERATIONS_KEPT);
 	}
 	entry->published = *e;
 	memset(entry->settings, 0, sizeof(entry->settings));
@@ -143,17 +139,13 @@ static bool
 is_published(const struct entry *entry, const struct circuit_entry *e)
 {
 	const struct circuit_entry *published = &entry->published;
-	struct str settings = e->settings.len < CIRCUIT_SETTINGS_SIZE ?
-	    e->settings : STR("");
+	struct str settings = e->settings.len < CIRCUIT_SETTINGS_SIZE ? e->settings : STR("");
 
-	return entry->status.used && published->state == e->state &&
-	    published->mode == e->mode &&
+	return entry->status.used && published->state == e->state && published->mode == e->mode &&
 	    published->observe == e->observe && published->generation == e->generation &&
-	    published->limit == e->limit &&
-	    published->permits == e->permits && published->share == e->share &&
-	    is_near(published->until_ns, e->until_ns) &&
-	    is_near(published->retry_ns, e->retry_ns) &&
-	    str_eq(published->settings, settings);
+	    published->limit == e->limit && published->permits == e->permits &&
+	    published->share == e->share && is_near(published->until_ns, e->until_ns) &&
+	    is_near(published->retry_ns, e->retry_ns) && str_eq(published->settings, settings);
 }
 
 /* Table updates */
@@ -162,8 +154,7 @@ is_published(const struct entry *entry, const struct circuit_entry *e)
 static size_t
 table_bytes(unsigned n_slots)
 {
-	return offsetof(struct circuit_table_map, slots) +
-	    n_slots * sizeof(struct circuit_slot);
+	return offsetof(struct circuit_table_map, slots) + n_slots * sizeof(struct circuit_slot);
 }
 
 static struct entry *
@@ -187,8 +178,8 @@ find_free_entry(struct circuit_table *table)
 	if (table->n_slots == CIRCUIT_SLOTS)
 		return NULL;
 	if (table->n_slots % RESERVE_SLOTS == 0 &&
-	    circuit_file_reserve(&table->file, table_bytes(table->n_slots +
-	    RESERVE_SLOTS), NULL) != OK)
+	    circuit_file_reserve(&table->file, table_bytes(table->n_slots + RESERVE_SLOTS), NULL) !=
+		OK)
 		return NULL;
 	return append_entry(table);
 }
@@ -203,8 +194,7 @@ circuit_table_begin(struct circuit_table *table)
 }
 
 bool
-circuit_table_put(struct circuit_table *table, struct str name,
-    const struct circuit_entry *e)
+circuit_table_put(struct circuit_table *table, struct str name, const struct circuit_entry *e)
 {
 	struct entry *entry = map_get(&table->by_name, name);
 
@@ -225,8 +215,7 @@ circuit_table_put(struct circuit_table *table, struct str name,
 	entry->seen = true;
 	if (!is_published(entry, e))
 		slot_publish(table, entry, e);
-	atomic_store_explicit(&table->map->head.n_slots, table->n_slots,
-	    memory_order_release);
+	atomic_store_explicit(&table->map->head.n_slots, table->n_slots, memory_order_release);
 	return true;
 }
 
@@ -253,8 +242,7 @@ get_slot_info(const struct entry *entry, struct circuit_slot_info *ret)
 }
 
 bool
-circuit_table_at(const struct circuit_table *table, unsigned slot,
-    struct circuit_slot_info *ret)
+circuit_table_at(const struct circuit_table *table, unsigned slot, struct circuit_slot_info *ret)
 {
 	if (slot >= table->n_slots || !table->entries[slot]->status.used)
 		return false;
@@ -263,13 +251,13 @@ circuit_table_at(const struct circuit_table *table, unsigned slot,
 }
 
 bool
-circuit_table_generation_at(const struct circuit_table *table, unsigned slot,
-    unsigned stamp, uint64_t *ret_generation)
+circuit_table_generation_at(const struct circuit_table *table, unsigned slot, unsigned stamp,
+    uint64_t *ret_generation)
 {
 	const struct entry *entry = slot < table->n_slots ? table->entries[slot] : NULL;
 
-	if (entry == NULL || ((entry->status.stamp - stamp) &
-	    (CIRCUIT_STAMPS - 1)) >= entry->n_generations)
+	if (entry == NULL ||
+	    ((entry->status.stamp - stamp) & (CIRCUIT_STAMPS - 1)) >= entry->n_generations)
 		return false;
 	*ret_generation = entry->generations[stamp % GENERATIONS_KEPT];
 	return true;
@@ -291,8 +279,7 @@ void
 circuit_table_heartbeat(struct circuit_table *table, int64_t mono_ns)
 {
 	atomic_store_explicit(&table->map->head.alive_ns,
-	    (uint64_t)(mono_ns + CIRCUIT_LEASE_MS * NS_PER_MS),
-	    memory_order_release);
+	    (uint64_t)(mono_ns + CIRCUIT_LEASE_MS * NS_PER_MS), memory_order_release);
 }
 
 unsigned
@@ -326,8 +313,7 @@ adopt(struct circuit_table *table)
 			continue;
 		}
 		entry->name = mem_strdup(name);
-		IGNORE_RESULT(map_put(&table->by_name, str_from_c(entry->name),
-		    entry));
+		IGNORE_RESULT(map_put(&table->by_name, str_from_c(entry->name), entry));
 		entry->published.generation = UINT64_MAX; /* differs from every real generation */
 	}
 }
@@ -336,8 +322,7 @@ adopt(struct circuit_table *table)
 static bool
 is_compatible(const struct circuit_table_header *head)
 {
-	return head->magic == CIRCUIT_TABLE_MAGIC &&
-	    head->version == REGENT_FORMAT_CIRCUIT;
+	return head->magic == CIRCUIT_TABLE_MAGIC && head->version == REGENT_FORMAT_CIRCUIT;
 }
 
 static void
@@ -350,8 +335,7 @@ header_init(struct circuit_table *table)
 	/* An application that reads the path concurrently fails one request at
 	 * worst. */
 	if (strncmp(head->socket, socket, sizeof(head->socket)) != 0)
-		IGNORE_RESULT(snprintf(head->socket, sizeof(head->socket), "%s",
-		    socket));
+		IGNORE_RESULT(snprintf(head->socket, sizeof(head->socket), "%s", socket));
 	atomic_store(&head->lanes, table->lanes);
 	if (!table->file.fresh)
 		return;
@@ -371,8 +355,7 @@ acquire_lock(struct circuit_table *table, struct diag *diag)
 
 	if (!circuit_path(path, dir, "lock", 0))
 		return err_set(diag, ERR_LIMIT, "%s: path is too long", dir);
-	table->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
-	    0600);
+	table->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
 	if (table->lock < 0)
 		return err_errno(diag, path);
 	if (flock(table->lock, LOCK_EX | LOCK_NB) == 0)
@@ -395,9 +378,8 @@ open_file(const char *dir, struct circuit_file *ret, struct diag *diag)
 	if (!circuit_path(path, dir, CIRCUIT_TABLE_FILE, 0))
 		return err_set(diag, ERR_LIMIT, "%s: path is too long", dir);
 	for (tries = 0; tries < 2; tries++) {
-		e = circuit_file_open(path, geteuid(), TABLE_MODE,
-		    sizeof(struct circuit_table_map), table_bytes(0), &file,
-		    diag);
+		e = circuit_file_open(path, geteuid(), TABLE_MODE, sizeof(struct circuit_table_map),
+		    table_bytes(0), &file, diag);
 		if (e != OK)
 			return e;
 		if (file.fresh || is_compatible(file.map)) {
@@ -408,8 +390,7 @@ open_file(const char *dir, struct circuit_file *ret, struct diag *diag)
 		if (unlink(path) != 0)
 			return err_errno(diag, path);
 	}
-	return err_set(diag, ERR_BUSY, "%s: another process keeps recreating "
-	    "the file", path);
+	return err_set(diag, ERR_BUSY, "%s: another process keeps recreating the file", path);
 }
 
 static void
@@ -455,23 +436,20 @@ table_remap(struct circuit_table *table, struct diag *diag)
 bool
 circuit_table_repair(struct circuit_table *table, struct diag *diag)
 {
-	return (sigbus_guard_triggered(table->guard) ||
-	    !circuit_file_is_intact(&table->file)) &&
-	    circuit_dir_create(table->dir, diag) == OK &&
-	    table_remap(table, diag) == OK;
+	return (sigbus_guard_triggered(table->guard) || !circuit_file_is_intact(&table->file)) &&
+	    circuit_dir_create(table->dir, diag) == OK && table_remap(table, diag) == OK;
 }
 
 enum err
-circuit_table_open(const char *dir, const char *socket,
-    struct circuit_table **ret, struct diag *diag)
+circuit_table_open(const char *dir, const char *socket, struct circuit_table **ret,
+    struct diag *diag)
 {
 	struct circuit_table *table = mem_zalloc(sizeof(*table));
 	long processors = sysconf(_SC_NPROCESSORS_CONF);
 	enum err e;
 
 	table->lock = table->file.fd = -1;
-	table->lanes = (unsigned)MIN(MAX(processors, 1),
-	    (long)CIRCUIT_LANES_MAX);
+	table->lanes = (unsigned)MIN(MAX(processors, 1), (long)CIRCUIT_LANES_MAX);
 	if (strlen(socket) >= CIRCUIT_SOCKET_SIZE)
 		e = err_set(diag, ERR_LIMIT, "%s: path is too long", socket);
 	else

@@ -7,8 +7,7 @@
 
 /* Formats "DIR/NAME", replacing `%u` in `name` (a constant from layout.h) with
  * `number`. Returns false if the path exceeds CIRCUIT_PATH_MAX. */
-bool circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name,
-    unsigned number);
+bool circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name, unsigned number);
 
 /* Creates `dir` and its parents with mode 0755 if they are missing. Returns
  * ERR_DENIED if a user other than the current one or root can write to it. */
@@ -23,13 +22,12 @@ struct circuit_file {
 /* Maps the file at `path` if it is a regular file with this owner, mode and
  * size, and otherwise replaces it with a new one. Preallocates the first
  * `reserved` bytes. */
-MUST_CHECK enum err circuit_file_open(const char *path, unsigned uid,
-    unsigned mode, size_t size, size_t reserved, struct circuit_file *ret,
-    struct diag *diag);
+MUST_CHECK enum err circuit_file_open(const char *path, unsigned uid, unsigned mode, size_t size,
+    size_t reserved, struct circuit_file *ret, struct diag *diag);
 /* Preallocates the first `size` bytes. Touching an unallocated page on a full
  * file system would raise SIGBUS. */
-MUST_CHECK enum err circuit_file_reserve(const struct circuit_file *file,
-    size_t size, struct diag *diag);
+MUST_CHECK enum err circuit_file_reserve(const struct circuit_file *file, size_t size,
+    struct diag *diag);
 /* Returns false if the file has been unlinked or resized. */
 bool circuit_file_is_intact(const struct circuit_file *file);
 

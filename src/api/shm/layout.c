@@ -7,21 +7,19 @@
 
 /* The layout is an ABI between processes. */
 static_assert(sizeof(struct circuit_table_header) == 256, "head");
-static_assert(offsetof(struct circuit_table_header, n_slots) == 192,
-    "n_slots starts a "
-    "cache line");
-static_assert(sizeof(struct circuit_slot) % 64 == 0, "slots are cache-line "
-    "aligned");
-static_assert(sizeof(struct circuit_lane) % 64 == 0, "lanes are cache-line "
-    "aligned");
+static_assert(offsetof(struct circuit_table_header, n_slots) == 192, "n_slots starts a cache line");
+static_assert(sizeof(struct circuit_slot) % 64 == 0, "slots are cache-line aligned");
+static_assert(sizeof(struct circuit_lane) % 64 == 0, "lanes are cache-line aligned");
 static_assert(sizeof(circuit_word) == 8 && ATOMIC_LLONG_LOCK_FREE == 2,
     "atomic words must be lock-free to work across processes");
 static_assert(CIRCUIT_SLOT_BITS + 7 + 1 == TICKET_BITS && RING_WORDS == 1 << 12 &&
-    CIRCUIT_STAMPS == 1 << 7 && CIRCUIT_TICKS == 1 << TICK_BITS &&
-    RING__KINDS <= 1 << KIND_BITS && RING_LATENCIES < 1 << 10 &&
-    10 + KIND_BITS + TICK_BITS + TICKET_BITS + RING_COUNT_BITS == 64, "bits");
+	CIRCUIT_STAMPS == 1 << 7 && CIRCUIT_TICKS == 1 << TICK_BITS &&
+	RING__KINDS <= 1 << KIND_BITS && RING_LATENCIES < 1 << 10 &&
+	10 + KIND_BITS + TICK_BITS + TICKET_BITS + RING_COUNT_BITS == 64,
+    "bits");
 
 /* octave[i] is 2^63 * 2^(i/32). */
+/* clang-format off */
 static const uint64_t octave[32] = {
 	UINT64_C(0x8000000000000000), UINT64_C(0x82cd8698ac2ba1d7),
 	UINT64_C(0x85aac367cc487b14), UINT64_C(0x88980e8092da8527),
@@ -40,10 +38,10 @@ static const uint64_t octave[32] = {
 	UINT64_C(0xeac0c6e7dd24392e), UINT64_C(0xefe4b99bdcdaf5cb),
 	UINT64_C(0xf5257d152486cc2c), UINT64_C(0xfa83b2db722a033a),
 };
+/* clang-format on */
 /* Entry i is the number of octave[] values below 2^63 * (1 + i/32). */
-static const unsigned char octave_start[32] = { 0, 2, 3, 5, 6, 7, 8, 10, 11, 12,
-	13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 26, 27, 28, 29,
-	30, 30, 31, 32 };
+static const unsigned char octave_start[32] = { 0, 2, 3, 5, 6, 7, 8, 10, 11, 12, 13, 14, 15, 16, 17,
+	18, 19, 20, 21, 22, 23, 24, 25, 26, 26, 27, 28, 29, 30, 30, 31, 32 };
 
 unsigned
 latency_bucket(uint64_t ns)

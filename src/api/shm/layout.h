@@ -102,10 +102,9 @@ struct circuit_slot_status {
 static inline uint64_t
 slot_status_pack(const struct circuit_slot_status *m)
 {
-	return (uint64_t)m->used | (uint64_t)(m->state & 3) << 1 |
-	    (uint64_t)(m->mode & 3) << 3 | (uint64_t)(m->copy & 1) << 5 |
-	    (uint64_t)(m->version & 0x3ff) << 6 | (uint64_t)m->qualified << 16 |
-	    (uint64_t)m->observe << 17 |
+	return (uint64_t)m->used | (uint64_t)(m->state & 3) << 1 | (uint64_t)(m->mode & 3) << 3 |
+	    (uint64_t)(m->copy & 1) << 5 | (uint64_t)(m->version & 0x3ff) << 6 |
+	    (uint64_t)m->qualified << 16 | (uint64_t)m->observe << 17 |
 	    (uint64_t)(m->stamp & (CIRCUIT_STAMPS - 1)) << 32 |
 	    (uint64_t)(m->incarnation & 0xffff) << 48;
 }
@@ -114,9 +113,12 @@ slot_status_pack(const struct circuit_slot_status *m)
 static inline struct circuit_slot_status
 slot_status_unpack(uint64_t word)
 {
-	return (struct circuit_slot_status){ .used = word & 1, .qualified = word >> 16 & 1,
-		.state = (unsigned)(word >> 1) & 3, .mode = SLOT_MODE(word),
-		.observe = word >> 17 & 1, .copy = (unsigned)(word >> 5) & 1,
+	return (struct circuit_slot_status){ .used = word & 1,
+		.qualified = word >> 16 & 1,
+		.state = (unsigned)(word >> 1) & 3,
+		.mode = SLOT_MODE(word),
+		.observe = word >> 17 & 1,
+		.copy = (unsigned)(word >> 5) & 1,
 		.version = (unsigned)(word >> 6) & 0x3ff,
 		.stamp = SLOT_STAMP(word),
 		.incarnation = SLOT_INCARNATION(word) };
@@ -227,14 +229,13 @@ ticket_pack(unsigned slot, unsigned stamp, bool probe)
 /* Builds a report word with a count of 0. `latency` is the bucket index + 1, or
  * 0 if unknown. */
 static inline uint64_t
-report_key(uint32_t ticket, unsigned tick, enum ring_kind kind,
-    unsigned latency)
+report_key(uint32_t ticket, unsigned tick, enum ring_kind kind, unsigned latency)
 {
 	return ((uint64_t)(ticket & (TICKET_VALID - 1)) |
-	    (uint64_t)(tick & (CIRCUIT_TICKS - 1)) << TICKET_BITS |
-	    (uint64_t)kind << (TICKET_BITS + TICK_BITS) |
-	    (uint64_t)latency << (TICKET_BITS + TICK_BITS + KIND_BITS)) <<
-	    RING_COUNT_BITS;
+		   (uint64_t)(tick & (CIRCUIT_TICKS - 1)) << TICKET_BITS |
+		   (uint64_t)kind << (TICKET_BITS + TICK_BITS) |
+		   (uint64_t)latency << (TICKET_BITS + TICK_BITS + KIND_BITS))
+	    << RING_COUNT_BITS;
 }
 
 /* Returns the first probe position of a report key (Fibonacci hashing). */
@@ -252,8 +253,8 @@ struct circuit_permit {
 static inline uint64_t
 permit_pack(struct circuit_permit p)
 {
-	return (uint64_t)(p.granted & 0xffff) << 32 |
-	    (uint64_t)(p.taken & 0xffff) << 16 | (p.stamp & 0xffff);
+	return (uint64_t)(p.granted & 0xffff) << 32 | (uint64_t)(p.taken & 0xffff) << 16 |
+	    (p.stamp & 0xffff);
 }
 
 /* Unpacks a permit word. */

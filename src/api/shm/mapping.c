@@ -14,8 +14,7 @@
 enum { DIR_MODE = 0755, PERMISSIONS = 07777 };
 
 bool
-circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name,
-    unsigned number)
+circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name, unsigned number)
 {
 	const char *placeholder = strstr(name, "%u");
 	int n;
@@ -23,8 +22,8 @@ circuit_path(char out[CIRCUIT_PATH_MAX], const char *dir, const char *name,
 	if (placeholder == NULL)
 		n = snprintf(out, CIRCUIT_PATH_MAX, "%s/%s", dir, name);
 	else
-		n = snprintf(out, CIRCUIT_PATH_MAX, "%s/%.*s%u", dir,
-		    (int)(placeholder - name), name, number);
+		n = snprintf(out, CIRCUIT_PATH_MAX, "%s/%.*s%u", dir, (int)(placeholder - name),
+		    name, number);
 	return n > 0 && n < CIRCUIT_PATH_MAX;
 }
 
@@ -43,17 +42,13 @@ circuit_dir_create(const char *dir, struct diag *diag)
 		memcpy(part, dir, i);
 		part[i] = '\0';
 		/* Override the umask, because applications of other users need access. */
-		if (mkdir(part, DIR_MODE) == 0 ? chmod(part, DIR_MODE) != 0 :
-		    errno != EEXIST)
+		if (mkdir(part, DIR_MODE) == 0 ? chmod(part, DIR_MODE) != 0 : errno != EEXIST)
 			return err_errno(diag, part);
 	}
 	if (stat(dir, &st) != 0)
 		return err_errno(diag, dir);
-	if ((st.st_uid != geteuid() && st.st_uid != 0) ||
-	    (st.st_mode & (S_IWGRP | S_IWOTH)) != 0)
-		return err_set(diag, ERR_DENIED, "%s: directory is writable by "
-		    "other users",
-		    dir);
+	if ((st.st_uid != geteuid() && st.st_uid != 0) || (st.st_mode & (S_IWGRP | S_IWOTH)) != 0)
+		return err_set(diag, ERR_DENIED, "%s: directory is writable by other users", dir);
 	return OK;
 }
 
@@ -70,8 +65,7 @@ open_existing(const char *path, unsigned uid, unsigned mode, size_t size)
 	if (fd < 0)
 		return -1;
 	if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_uid == uid &&
-	    (st.st_mode & PERMISSIONS) == mode && st.st_nlink == 1 &&
-	    st.st_size == (off_t)size)
+	    (st.st_mode & PERMISSIONS) == mode && st.st_nlink == 1 && st.st_size == (off_t)size)
 		return fd;
 	IGNORE_RESULT(close(fd));
 	return -1;
@@ -80,8 +74,7 @@ open_existing(const char *path, unsigned uid, unsigned mode, size_t size)
 /* Creates the file under a temporary name and renames it, so that it appears
  * atomically. */
 static enum err
-open_new(const char *path, unsigned uid, unsigned mode, size_t size,
-    int *ret_fd, struct diag *diag)
+open_new(const char *path, unsigned uid, unsigned mode, size_t size, int *ret_fd, struct diag *diag)
 {
 	char temp[CIRCUIT_PATH_MAX + 8];
 	enum err e;
@@ -90,27 +83,26 @@ open_new(const char *path, unsigned uid, unsigned mode, size_t size,
 	IGNORE_RESULT(snprintf(temp, sizeof(temp), "%s.new", path));
 	if (unlink(temp) != 0 && errno != ENOENT)
 		return err_errno(diag, temp);
-	fd = open(temp, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW,
-	    0600);
+	fd = open(temp, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
 	if (fd < 0)
 		return err_errno(diag, temp);
 	/* Change the owner last, because the file cannot be modified afterwards. */
 	if (ftruncate(fd, (off_t)size) == 0 && fchmod(fd, mode) == 0 &&
-	    (uid == geteuid() || fchown(fd, uid, (gid_t)-1) == 0) &&
-	    rename(temp, path) == 0) {
+	    (uid == geteuid() || fchown(fd, uid, (gid_t)-1) == 0) && rename(temp, path) == 0) {
 		*ret_fd = fd;
 		return OK;
 	}
-	e = errno != EPERM ? err_errno(diag, path) : err_set(diag, ERR_DENIED,
-	    "%s: no permission to change the owner to user %u", path, uid);
+	e = errno != EPERM ? err_errno(diag, path) :
+			     err_set(diag, ERR_DENIED,
+				 "%s: no permission to change the owner to user %u", path, uid);
 	IGNORE_RESULT(unlink(temp));
 	IGNORE_RESULT(close(fd));
 	return e;
 }
 
 enum err
-circuit_file_open(const char *path, unsigned uid, unsigned mode, size_t size,
-    size_t reserved, struct circuit_file *ret, struct diag *diag)
+circuit_file_open(const char *path, unsigned uid, unsigned mode, size_t size, size_t reserved,
+    struct circuit_file *ret, struct diag *diag)
 {
 	struct circuit_file file = { .size = size };
 	enum err e = OK;
@@ -124,8 +116,7 @@ circuit_file_open(const char *path, unsigned uid, unsigned mode, size_t size,
 	}
 	e = circuit_file_reserve(&file, reserved, diag);
 	if (e == OK) {
-		file.map = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED,
-		    file.fd, 0);
+		file.map = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, file.fd, 0);
 		if (file.map == MAP_FAILED)
 			e = err_errno(diag, path);
 	}
@@ -137,8 +128,7 @@ circuit_file_open(const char *path, unsigned uid, unsigned mode, size_t size,
 }
 
 enum err
-circuit_file_reserve(const struct circuit_file *file, size_t size,
-    struct diag *diag)
+circuit_file_reserve(const struct circuit_file *file, size_t size, struct diag *diag)
 {
 	int error = size == 0 ? 0 : posix_fallocate(file->fd, 0, (off_t)size);
 
@@ -153,8 +143,7 @@ circuit_file_is_intact(const struct circuit_file *file)
 {
 	struct stat st;
 
-	return fstat(file->fd, &st) == 0 && st.st_nlink != 0 &&
-	    st.st_size == (off_t)file->size;
+	return fstat(file->fd, &st) == 0 && st.st_nlink != 0 && st.st_size == (off_t)file->size;
 }
 
 void
@@ -192,8 +181,8 @@ on_sigbus(int number, siginfo_t *info, void *context)
 		size_t size = atomic_load(&guards[i].size);
 
 		if (base == NULL || at < base || at >= base + size ||
-		    mmap(base, size, PROT_READ | PROT_WRITE, MAP_FIXED |
-		    MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) == MAP_FAILED)
+		    mmap(base, size, PROT_READ | PROT_WRITE,
+			MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) == MAP_FAILED)
 			continue;
 		atomic_store(&guards[i].hit, true);
 		errno = saved;
@@ -206,13 +195,11 @@ on_sigbus(int number, siginfo_t *info, void *context)
 enum err
 sigbus_guard_open(void *map, size_t size, unsigned *ret_guard, struct diag *diag)
 {
-	struct sigaction action = { .sa_sigaction = on_sigbus,
-		.sa_flags = SA_SIGINFO }, current;
+	struct sigaction action = { .sa_sigaction = on_sigbus, .sa_flags = SA_SIGINFO }, current;
 	unsigned i;
 
 	MUST(sigaction(SIGBUS, &action, &current) == 0);
-	if ((current.sa_flags & SA_SIGINFO) == 0 ||
-	    current.sa_sigaction != on_sigbus)
+	if ((current.sa_flags & SA_SIGINFO) == 0 || current.sa_sigaction != on_sigbus)
 		previous_action = current;
 	for (i = 0; i < SIGBUS_GUARDS_MAX; i++) {
 		if (atomic_load(&guards[i].base) != NULL)

@@ -34,10 +34,8 @@ static bool
 record_read(uint64_t word, struct circuit_record *ret)
 {
 	uint64_t key = word >> RING_COUNT_BITS;
-	unsigned kind = (unsigned)(key >> (TICKET_BITS + TICK_BITS)) &
-	    ((1 << KIND_BITS) - 1);
-	unsigned latency = (unsigned)(key >>
-	    (TICKET_BITS + TICK_BITS + KIND_BITS));
+	unsigned kind = (unsigned)(key >> (TICKET_BITS + TICK_BITS)) & ((1 << KIND_BITS) - 1);
+	unsigned latency = (unsigned)(key >> (TICKET_BITS + TICK_BITS + KIND_BITS));
 	bool retry = kind >= RING_RETRY_OK;
 	bool overload = kind == RING_OVERLOAD || kind == RING_RETRY_OVERLOAD;
 	unsigned result = overload ? RING_FAILED : retry ? kind - RING_RETRY_OK : kind;
@@ -59,8 +57,7 @@ record_read(uint64_t word, struct circuit_record *ret)
 		.latency = (int)latency - 1,
 		.count = (uint32_t)(word & RING_COUNT_MAX),
 	};
-	return ret->count != 0 && latency <= RING_LATENCIES &&
-	    kind < RING__KINDS;
+	return ret->count != 0 && latency <= RING_LATENCIES && kind < RING__KINDS;
 }
 
 /* Returns a private word with its count replaced by the increase since the last
@@ -71,10 +68,8 @@ static uint64_t
 private_word_read(circuit_word *word, uint64_t *last, int64_t now_ns)
 {
 	uint64_t now = atomic_load(word), added;
-	unsigned tick = (unsigned)(now >> (RING_COUNT_BITS + TICKET_BITS)) &
-	    (CIRCUIT_TICKS - 1);
-	bool expired = circuit_ticks_since(tick, now_ns) > PRIVATE_WORD_TICKS,
-	     same_key;
+	unsigned tick = (unsigned)(now >> (RING_COUNT_BITS + TICKET_BITS)) & (CIRCUIT_TICKS - 1);
+	bool expired = circuit_ticks_since(tick, now_ns) > PRIVATE_WORD_TICKS, same_key;
 
 	if (expired)
 		now = atomic_exchange(word, 0);
@@ -98,23 +93,21 @@ lane_drain(struct circuit_lane *lane, uint64_t private_last[RING_PRIVATE_WORDS],
 
 	/* Most words are zero, and a load is cheaper than an exchange. */
 	for (i = 0; i < RING_WORDS; i++)
-		if (atomic_load_explicit(&lane->words[i],
-		    memory_order_relaxed) != 0 && record_read(
-		    atomic_exchange_explicit(&lane->words[i], 0,
-		    memory_order_acq_rel), &record))
+		if (atomic_load_explicit(&lane->words[i], memory_order_relaxed) != 0 &&
+		    record_read(atomic_exchange_explicit(&lane->words[i], 0, memory_order_acq_rel),
+			&record))
 			fn(owner, &record);
 	for (i = 0; i < RING_PRIVATE_WORDS; i++)
-		if (atomic_load_explicit(&lane->private_words[i],
-			memory_order_relaxed) != 0 &&
-		    record_read(private_word_read(&lane->private_words[i],
-				    &private_last[i], now_ns),
+		if (atomic_load_explicit(&lane->private_words[i], memory_order_relaxed) != 0 &&
+		    record_read(private_word_read(&lane->private_words[i], &private_last[i],
+				    now_ns),
 			&record))
 			fn(owner, &record);
 }
 
 bool
-circuit_ring_drain(struct circuit_ring *ring, circuit_record_fn *fn,
-    void *owner, uint64_t *ret_dropped)
+circuit_ring_drain(struct circuit_ring *ring, circuit_record_fn *fn, void *owner,
+    uint64_t *ret_dropped)
 {
 	uint64_t dropped = 0;
 	unsigned i;
@@ -128,15 +121,14 @@ circuit_ring_drain(struct circuit_ring *ring, circuit_record_fn *fn,
 		dropped += MIN(n, (uint64_t)DROPPED_MAX);
 	}
 	*ret_dropped = dropped;
-	return !sigbus_guard_triggered(ring->guard) &&
-	    circuit_file_is_intact(&ring->file);
+	return !sigbus_guard_triggered(ring->guard) && circuit_file_is_intact(&ring->file);
 }
 
 unsigned
 circuit_tick(int64_t now_ns)
 {
-	return (unsigned)((uint64_t)(now_ns + CIRCUIT_LEASE_MS * NS_PER_MS) >>
-	    CIRCUIT_TICK_SHIFT) & (CIRCUIT_TICKS - 1);
+	return (unsigned)((uint64_t)(now_ns + CIRCUIT_LEASE_MS * NS_PER_MS) >> CIRCUIT_TICK_SHIFT) &
+	    (CIRCUIT_TICKS - 1);
 }
 
 unsigned
@@ -150,8 +142,7 @@ circuit_ticks_since(unsigned tick, int64_t now_ns)
 /* Permits */
 
 void
-circuit_ring_grant(struct circuit_ring *ring, unsigned slot, unsigned stamp,
-    unsigned n)
+circuit_ring_grant(struct circuit_ring *ring, unsigned slot, unsigned stamp, unsigned n)
 {
 	struct circuit_permit *granted = &ring->granted[slot];
 	circuit_word *word = &ring->map->permits[slot];
@@ -192,8 +183,7 @@ circuit_ring_revoke(struct circuit_ring *ring, unsigned slot, unsigned stamp)
 		    now.taken >= now.granted)
 			return false;
 		now.granted--;
-		if (atomic_compare_exchange_strong(word, &old,
-		    permit_pack(now))) {
+		if (atomic_compare_exchange_strong(word, &old, permit_pack(now))) {
 			granted->granted--;
 			return true;
 		}
@@ -202,8 +192,7 @@ circuit_ring_revoke(struct circuit_ring *ring, unsigned slot, unsigned stamp)
 }
 
 unsigned
-circuit_ring_taken(struct circuit_ring *ring, unsigned slot, unsigned stamp,
-    unsigned *ret_given)
+circuit_ring_taken(struct circuit_ring *ring, unsigned slot, unsigned stamp, unsigned *ret_given)
 {
 	struct circuit_permit *granted = &ring->granted[slot];
 	struct circuit_permit now;
@@ -225,8 +214,8 @@ circuit_ring_taken(struct circuit_ring *ring, unsigned slot, unsigned stamp,
 /* Ring file */
 
 enum err
-circuit_ring_open(const char *dir, unsigned uid, unsigned lanes,
-    struct circuit_ring **ret, struct diag *diag)
+circuit_ring_open(const char *dir, unsigned uid, unsigned lanes, struct circuit_ring **ret,
+    struct diag *diag)
 {
 	size_t size = sizeof(struct circuit_ring_map);
 	struct circuit_ring *ring = mem_zalloc(sizeof(*ring));
@@ -240,8 +229,8 @@ circuit_ring_open(const char *dir, unsigned uid, unsigned lanes,
 		e = err_set(diag, ERR_LIMIT, "%s: path is too long", dir);
 	else
 		e = circuit_file_open(path, uid, RING_MODE, size,
-		    offsetof(struct circuit_ring_map, lanes) +
-		    lanes * sizeof(struct circuit_lane), &ring->file, diag);
+		    offsetof(struct circuit_ring_map, lanes) + lanes * sizeof(struct circuit_lane),
+		    &ring->file, diag);
 	if (e == OK)
 		e = sigbus_guard_open(ring->file.map, size, &ring->guard, diag);
 	if (e != OK) {

@@ -9,8 +9,7 @@ circuit_share(double percent)
 {
 	if (!(percent > 0))
 		return 0;
-	return percent >= 100 ? CIRCUIT_ALL :
-	    (uint64_t)(percent / 100 * (double)CIRCUIT_ALL);
+	return percent >= 100 ? CIRCUIT_ALL : (uint64_t)(percent / 100 * (double)CIRCUIT_ALL);
 }
 
 /* SplitMix64 finalizer: every input bit affects every output bit. */
@@ -27,8 +26,7 @@ static uint64_t
 hash_text(uint64_t hash, struct str text)
 {
 	for (size_t i = 0; i < text.len; i++)
-		hash = (hash ^ (unsigned char)text.p[i]) *
-		    UINT64_C(0x100000001b3);
+		hash = (hash ^ (unsigned char)text.p[i]) * UINT64_C(0x100000001b3);
 	return mix64(hash);
 }
 

@@ -97,8 +97,8 @@ bool circuit_table_at(const struct circuit_table *table, unsigned slot,
     struct circuit_slot_info *ret);
 /* Looks up the generation that a slot had at an earlier stamp. Returns false if
  * the stamp is too old. */
-bool circuit_table_generation_at(const struct circuit_table *table, unsigned slot,
-    unsigned stamp, uint64_t *ret_generation);
+bool circuit_table_generation_at(const struct circuit_table *table, unsigned slot, unsigned stamp,
+    uint64_t *ret_generation);
 /* Looks up a circuit by name. Returns false if it is not in the table. */
 bool circuit_table_find(const struct circuit_table *table, struct str name,
     struct circuit_slot_info *ret);
@@ -116,8 +116,8 @@ enum { CIRCUIT_SLOTS_MAX = 32768 }; /* More than a cluster's circuits and their 
 
 /* Creates or reuses the ring of a user id. `lanes` must be the table's lane
  * count. Returns ERR_DENIED if the file cannot be assigned to that user. */
-MUST_CHECK enum err circuit_ring_open(const char *dir, unsigned uid,
-    unsigned lanes, struct circuit_ring **ret, struct diag *diag);
+MUST_CHECK enum err circuit_ring_open(const char *dir, unsigned uid, unsigned lanes,
+    struct circuit_ring **ret, struct diag *diag);
 
 /* Closes the ring. Accepts NULL. */
 void circuit_ring_close(struct circuit_ring *ring);
@@ -136,8 +136,7 @@ struct circuit_record {
 	int latency; /* bucket of metrics/window/hist.h; -1 = unknown */
 	uint32_t count; /* at least 1 */
 };
-typedef void circuit_record_fn(void *owner,
-    const struct circuit_record *record);
+typedef void circuit_record_fn(void *owner, const struct circuit_record *record);
 
 /* Returns the tick of a monotonic time. Applications derive the tick from the
  * agent's heartbeat instead of a clock, so theirs may lag by one. */
@@ -149,19 +148,17 @@ enum { CIRCUIT_TICK_MS = 268, CIRCUIT_TICKS_MAX = 400 };
 /* Passes all pending records to `fn` and stores the number of reports that
  * applications dropped since the last drain. Returns false if the file was
  * truncated or removed; the caller must then close and reopen the ring. */
-MUST_CHECK bool circuit_ring_drain(struct circuit_ring *ring,
-    circuit_record_fn *fn, void *owner, uint64_t *ret_dropped);
+MUST_CHECK bool circuit_ring_drain(struct circuit_ring *ring, circuit_record_fn *fn, void *owner,
+    uint64_t *ret_dropped);
 
 /* Probe permits are granted per ring and slot, and are valid for one stamp. */
 
 /* Grants `n` more permits. A new stamp resets the count first. */
-void circuit_ring_grant(struct circuit_ring *ring, unsigned slot, unsigned stamp,
-    unsigned n);
+void circuit_ring_grant(struct circuit_ring *ring, unsigned slot, unsigned stamp, unsigned n);
 /* Revokes one unused permit. Returns false if there is none. */
-bool circuit_ring_revoke(struct circuit_ring *ring, unsigned slot,
-    unsigned stamp);
+bool circuit_ring_revoke(struct circuit_ring *ring, unsigned slot, unsigned stamp);
 /* Returns the number of permits taken under `stamp` and stores the number
  * granted. Neither decreases while the stamp is unchanged, except through
  * revocation. */
-unsigned circuit_ring_taken(struct circuit_ring *ring, unsigned slot,
-    unsigned stamp, unsigned *ret_granted);
+unsigned circuit_ring_taken(struct circuit_ring *ring, unsigned slot, unsigned stamp,
+    unsigned *ret_granted);

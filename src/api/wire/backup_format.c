@@ -17,13 +17,13 @@ wire_backup_begin(const struct wire_backup *header, struct buf *out)
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
 
-	value_to_msgpack(OBJECT(arena,
-	    { "cluster", value_string(header->cluster) },
-	    { "ancestors", header->ancestors },
-	    { "program", value_string(header->program) },
-	    { "timeline", wire_u64(arena, header->timeline) },
-	    { "revision", wire_u64(arena, header->revision) },
-	    { "time", value_int(header->time) }), &bytes);
+	value_to_msgpack(OBJECT(arena, { "cluster", value_string(header->cluster) },
+			     { "ancestors", header->ancestors },
+			     { "program", value_string(header->program) },
+			     { "timeline", wire_u64(arena, header->timeline) },
+			     { "revision", wire_u64(arena, header->revision) },
+			     { "time", value_int(header->time) }),
+	    &bytes);
 	arena_free(arena);
 	buf_add_str(out, BACKUP_MAGIC);
 	buf_add_u32(out, REGENT_FORMAT_BACKUP);
@@ -35,8 +35,7 @@ wire_backup_begin(const struct wire_backup *header, struct buf *out)
 static enum err
 checksum_error(struct diag *diag)
 {
-	return err_set(diag, ERR_INVAL, "the backup is truncated or damaged: "
-	    "checksum mismatch");
+	return err_set(diag, ERR_INVAL, "the backup is truncated or damaged: checksum mismatch");
 }
 
 enum err
@@ -45,8 +44,8 @@ wire_backup_open(struct arena *arena, struct str file, struct wire_backup *ret,
 {
 	static const struct wire_spec specs[] = { WIRE_BACKUP(WIRE_SPEC) };
 	static const struct msgpack_limits limits = {
-		.bytes = BACKUP_HEAD_MAX, .depth = WIRE_DEPTH_MAX,
-		.items = BACKUP_HEAD_MAX };
+		.bytes = BACKUP_HEAD_MAX, .depth = WIRE_DEPTH_MAX, .items = BACKUP_HEAD_MAX
+	};
 	const unsigned char *start;
 	unsigned char digest[SHA256_SIZE];
 	struct value head;
@@ -54,32 +53,27 @@ wire_backup_open(struct arena *arena, struct str file, struct wire_backup *ret,
 	enum err e;
 
 	if (!str_starts_with(file, BACKUP_MAGIC))
-		return err_set(diag, ERR_INVAL,
-		    "the file is not a Regent backup");
+		return err_set(diag, ERR_INVAL, "the file is not a Regent backup");
 	if (file.len < BACKUP_START + SHA256_SIZE)
 		return checksum_error(diag);
 	start = (const unsigned char *)file.p + BACKUP_MAGIC.len;
 	format = bytes_get_u32(start);
 	if (format > REGENT_FORMAT_BACKUP)
-		return err_set(diag, ERR_VERSION, "the backup has format %zu, "
-		    "but this version supports up to %d; restore it with a "
-		    "newer version",
+		return err_set(diag, ERR_VERSION,
+		    "the backup has format %zu, but this version supports up to %d; restore it "
+		    "with a newer version",
 		    format, REGENT_FORMAT_BACKUP);
 	file.len -= SHA256_SIZE;
 	sha256_bytes(file.p, file.len, digest);
 	len = bytes_get_u32(start + 4);
-	if (memcmp(digest, file.p + file.len, SHA256_SIZE) != 0 ||
-	    len > file.len - BACKUP_START)
+	if (memcmp(digest, file.p + file.len, SHA256_SIZE) != 0 || len > file.len - BACKUP_START)
 		return checksum_error(diag);
-	e = value_from_msgpack(arena, str_from(file.p + BACKUP_START, len),
-	    &limits, &head, diag);
+	e = value_from_msgpack(arena, str_from(file.p + BACKUP_START, len), &limits, &head, diag);
 	if (e == OK)
-		e = wire_check_types(head, specs, ARRAY_LEN(specs),
-		    "the backup", diag);
+		e = wire_check_types(head, specs, ARRAY_LEN(specs), "the backup", diag);
 	if (e != OK)
 		return e;
 	wire_backup_read(head, ret);
-	*ret_rows = str_from(file.p + BACKUP_START + len,
-	    file.len - BACKUP_START - len);
+	*ret_rows = str_from(file.p + BACKUP_START + len, file.len - BACKUP_START - len);
 	return OK;
 }

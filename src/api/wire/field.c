@@ -25,8 +25,7 @@ is_of_type(struct value v, enum wire_field_type type)
 	case WIRE_FIELD_STR:
 		return v.tag == VALUE_STRING;
 	case WIRE_FIELD_NAME:
-		return v.tag == VALUE_STRING &&
-		    name_is_valid(NAME_ID, value_str(v));
+		return v.tag == VALUE_STRING && name_is_valid(NAME_ID, value_str(v));
 	case WIRE_FIELD_U64:
 		return value_to_u64(v, &u);
 	case WIRE_FIELD_I64:
@@ -73,8 +72,8 @@ spec_find(const struct wire_spec specs[], size_t n, struct value key)
 }
 
 enum err
-wire_check_types(struct value object, const struct wire_spec specs[],
-    size_t n_specs, const char *context, struct diag *diag)
+wire_check_types(struct value object, const struct wire_spec specs[], size_t n_specs,
+    const char *context, struct diag *diag)
 {
 	const char *colon = context == NULL ? "" : ": ";
 
@@ -84,22 +83,20 @@ wire_check_types(struct value object, const struct wire_spec specs[],
 		struct value v = wire_get(object, specs[i].name);
 
 		if (!is_absent(v) && !is_of_type(v, specs[i].type))
-			return err_set(diag, ERR_INVAL,
-			    "%s%sfield \"%s\" is not %s", context, colon,
-			    specs[i].name, type_names[specs[i].type]);
+			return err_set(diag, ERR_INVAL, "%s%sfield \"%s\" is not %s", context,
+			    colon, specs[i].name, type_names[specs[i].type]);
 		if (specs[i].need == WIRE_FIELD_REQUIRED &&
-		    (v.tag == VALUE_UNDEFINED || (v.tag == VALUE_NULL &&
-		    specs[i].type != WIRE_FIELD_ANY)))
-			return err_set(diag, ERR_INVAL,
-			    "%s%sfield \"%s\" is missing", context, colon,
-			    specs[i].name);
+		    (v.tag == VALUE_UNDEFINED ||
+			(v.tag == VALUE_NULL && specs[i].type != WIRE_FIELD_ANY)))
+			return err_set(diag, ERR_INVAL, "%s%sfield \"%s\" is missing", context,
+			    colon, specs[i].name);
 	}
 	return OK;
 }
 
 static enum err
-unknown_field(struct str name, const struct wire_spec specs[], size_t n_specs,
-    const char *context, struct diag *diag)
+unknown_field(struct str name, const struct wire_spec specs[], size_t n_specs, const char *context,
+    struct diag *diag)
 {
 	struct nearest nearest;
 
@@ -110,26 +107,26 @@ unknown_field(struct str name, const struct wire_spec specs[], size_t n_specs,
 	if (n_specs == 0)
 		return err_set(diag, ERR_INVAL, "%s: unknown field \"" STR_FMT "\"", context,
 		    STR_ARG(name));
-	return err_set(diag, ERR_INVAL, "%s: unknown field \"" STR_FMT "\"; did you mean \""
-	    STR_FMT "\"?", context, STR_ARG(name), STR_ARG(nearest.best));
+	return err_set(diag, ERR_INVAL,
+	    "%s: unknown field \"" STR_FMT "\"; did you mean \"" STR_FMT "\"?", context,
+	    STR_ARG(name), STR_ARG(nearest.best));
 }
 
 enum err
-wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
-    const char *context, struct diag *diag)
+wire_check(struct value object, const struct wire_spec specs[], size_t n_specs, const char *context,
+    struct diag *diag)
 {
 	if (object.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "%s: expected a map, got %s",
-		    context, value_type_name(object));
+		return err_set(diag, ERR_INVAL, "%s: expected a map, got %s", context,
+		    value_type_name(object));
 	for (uint32_t i = 0; i < object.len; i++) {
 		struct value key = object.pairs[i].key;
 
 		if (spec_find(specs, n_specs, key) != NULL)
 			continue;
 		if (key.tag != VALUE_STRING)
-			return err_set(diag, ERR_INVAL,
-			    "%s: field names must be strings, got %s", context,
-			    value_type_name(key));
+			return err_set(diag, ERR_INVAL, "%s: field names must be strings, got %s",
+			    context, value_type_name(key));
 		return unknown_field(value_str(key), specs, n_specs, context, diag);
 	}
 	return wire_check_types(object, specs, n_specs, context, diag);
@@ -138,24 +135,21 @@ wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
 /* Accessors */
 
 static enum err
-get_typed(struct value object, const char *name, enum wire_field_type type,
-    struct value *ret, struct diag *diag)
+get_typed(struct value object, const char *name, enum wire_field_type type, struct value *ret,
+    struct diag *diag)
 {
 	struct value v = wire_get(object, name);
 
 	if (is_absent(v))
-		return err_set(diag, ERR_INVAL, "field \"%s\" is missing",
-		    name);
+		return err_set(diag, ERR_INVAL, "field \"%s\" is missing", name);
 	if (!is_of_type(v, type))
-		return err_set(diag, ERR_INVAL, "field \"%s\" is not %s", name,
-		    type_names[type]);
+		return err_set(diag, ERR_INVAL, "field \"%s\" is not %s", name, type_names[type]);
 	*ret = v;
 	return OK;
 }
 
 enum err
-wire_get_str(struct value object, const char *name, struct str *ret,
-    struct diag *diag)
+wire_get_str(struct value object, const char *name, struct str *ret, struct diag *diag)
 {
 	struct value v;
 	enum err e = get_typed(object, name, WIRE_FIELD_STR, &v, diag);
@@ -166,8 +160,7 @@ wire_get_str(struct value object, const char *name, struct str *ret,
 }
 
 enum err
-wire_get_u64(struct value object, const char *name, uint64_t *ret,
-    struct diag *diag)
+wire_get_u64(struct value object, const char *name, uint64_t *ret, struct diag *diag)
 {
 	struct value v;
 	enum err e = get_typed(object, name, WIRE_FIELD_U64, &v, diag);
@@ -222,14 +215,13 @@ wire_object(struct arena *arena, const struct wire_field fields[])
 	pairs = arena_array(arena, n_fields, sizeof(*pairs));
 	for (size_t i = 0; i < n_fields; i++)
 		if (value_defined(fields[i].value))
-			pairs[n++] = (struct value_pair){
-			    value_string_c(fields[i].name), fields[i].value };
+			pairs[n++] = (struct value_pair){ value_string_c(fields[i].name),
+				fields[i].value };
 	return value_object_from(pairs, n);
 }
 
 struct value
-wire_select_fields(struct arena *arena, struct value object,
-    const char *const names[], size_t n)
+wire_select_fields(struct arena *arena, struct value object, const char *const names[], size_t n)
 {
 	struct value_pair *pairs = arena_array(arena, n, sizeof(*pairs));
 	size_t k = 0;
@@ -238,8 +230,7 @@ wire_select_fields(struct arena *arena, struct value object,
 		struct value v = wire_get(object, names[i]);
 
 		if (value_defined(v))
-			pairs[k++] = (struct value_pair){
-			    value_string_c(names[i]), v };
+			pairs[k++] = (struct value_pair){ value_string_c(names[i]), v };
 	}
 	return value_object_from(pairs, k);
 }

@@ -52,8 +52,10 @@ plugin_parse_response(struct arena *arena, struct str line, uint64_t *ret_id,
 
 	if (value_from_json(arena, line, &limits, &v, NULL) != OK || v.tag != VALUE_OBJECT ||
 	    wire_get_u64(v, "id", ret_id, NULL) != OK)
-		return err_set(diag, ERR_INVAL, "printed a line that is not a JSON object with an "
-		    "id (logs belong on standard error): %s", copy_text(arena, line, QUOTED_MAX));
+		return err_set(diag, ERR_INVAL,
+		    "printed a line that is not a JSON object with an id (logs belong on standard "
+		    "error): %s",
+		    copy_text(arena, line, QUOTED_MAX));
 	*ret = classify(arena, v);
 	return OK;
 }
@@ -62,17 +64,21 @@ enum err
 plugin_parse_hello(struct value body, struct plugin_hello *ret, struct diag *diag)
 {
 	struct value methods = wire_get(body, "methods"), interval = wire_get(body, "interval_s");
-	double interval_s = value_is_number(interval) ? value_to_double(interval) :
-	    value_defined(interval) && interval.tag != VALUE_NULL ? -1 : 0;
+	double interval_s = value_is_number(interval)		  ? value_to_double(interval) :
+	    value_defined(interval) && interval.tag != VALUE_NULL ? -1 :
+								    0;
 
 	if (wire_u64_or(body, "version", 0) != PLUGIN_PROTOCOL)
-		return err_set(diag, ERR_VERSION, "does not speak version %d of the protocol: "
-		    "install the release that matches Regent's", PLUGIN_PROTOCOL);
+		return err_set(diag, ERR_VERSION,
+		    "does not speak version %d of the protocol: install the release that matches "
+		    "Regent's",
+		    PLUGIN_PROTOCOL);
 	if (methods.tag != VALUE_ARRAY)
 		return err_set(diag, ERR_INVAL, "answered hello without a list of methods");
 	if (!(interval_s >= 0 && interval_s <= PLUGIN_INTERVAL_MAX_S))
-		return err_set(diag, ERR_INVAL, "answered hello with an interval_s that is not "
-		    "from 0 to %d", PLUGIN_INTERVAL_MAX_S);
+		return err_set(diag, ERR_INVAL,
+		    "answered hello with an interval_s that is not from 0 to %d",
+		    PLUGIN_INTERVAL_MAX_S);
 	*ret = (struct plugin_hello){ methods, (uint64_t)(interval_s * 1000) };
 	return OK;
 }

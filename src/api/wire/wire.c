@@ -30,11 +30,13 @@ static const struct {
 #undef END
 };
 
-#define MESSAGE(ident, name, channel, context) \
-	const char *const wire_##name##_names[] = {
+#define MESSAGE(ident, name, channel, context) const char *const wire_##name##_names[] = {
 #define ITEM(name, context) const char *const wire_##name##_names[] = {
 #define FIELD(name, type, need, context) #name,
-#define END NULL };
+#define END \
+	NULL \
+	} \
+	;
 #include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
@@ -114,8 +116,7 @@ wire_fields(const char *const names[], const void *values,
 }
 
 enum err
-wire_encode(const struct wire_message *message, struct buf *out,
-    struct diag *diag)
+wire_encode(const struct wire_message *message, struct buf *out, struct diag *diag)
 {
 	struct value_pair pairs[WIRE_FIELDS_MAX + 1];
 	size_t begin = out->len, header, max, map_len;
@@ -140,8 +141,7 @@ wire_encode(const struct wire_message *message, struct buf *out,
 		size_t total = header + map_len + message->body.len;
 
 		out->len = begin;
-		return err_set(diag, ERR_LIMIT,
-		    "message %s is too large: %zu bytes, limit %zu",
+		return err_set(diag, ERR_LIMIT, "message %s is too large: %zu bytes, limit %zu",
 		    messages[message->type].name, total, max);
 	}
 	for (unsigned i = 0; header != 0 && i < 4; i++)
@@ -151,8 +151,8 @@ wire_encode(const struct wire_message *message, struct buf *out,
 }
 
 enum err
-wire_encode_fields(enum wire_type type, const struct wire_field fields[],
-    struct str body, struct buf *out, struct diag *diag)
+wire_encode_fields(enum wire_type type, const struct wire_field fields[], struct str body,
+    struct buf *out, struct diag *diag)
 {
 	struct value_pair pairs[WIRE_FIELDS_MAX];
 	struct wire_message message = { .type = type, .body = body };
@@ -172,15 +172,13 @@ wire_encode_fields(enum wire_type type, const struct wire_field fields[],
 /* Decoding */
 
 static enum err
-find_type(struct str name, enum wire_channel channel, enum wire_type *ret,
-    struct diag *diag)
+find_type(struct str name, enum wire_channel channel, enum wire_type *ret, struct diag *diag)
 {
 	for (int i = 0; i < WIRE__COUNT; i++) {
 		if (!str_eq_c(name, messages[i].name))
 			continue;
 		if (messages[i].channel != channel)
-			return err_set(diag, ERR_INVAL,
-			    "message %s is not allowed on this channel",
+			return err_set(diag, ERR_INVAL, "message %s is not allowed on this channel",
 			    messages[i].name);
 		*ret = (enum wire_type)i;
 		return OK;
@@ -204,15 +202,14 @@ without_type(struct arena *arena, struct value map)
 
 /* Checks the header and splits the message into map and body. */
 static enum err
-split(struct str bytes, enum wire_channel channel, struct str *ret_map,
-    struct str *ret_body, struct diag *diag)
+split(struct str bytes, enum wire_channel channel, struct str *ret_map, struct str *ret_body,
+    struct diag *diag)
 {
 	size_t len = 0;
 
 	if (bytes.len > channel_max[channel])
-		return err_set(diag, ERR_LIMIT,
-		    "message is too large: %zu bytes, limit %zu", bytes.len,
-		    channel_max[channel]);
+		return err_set(diag, ERR_LIMIT, "message is too large: %zu bytes, limit %zu",
+		    bytes.len, channel_max[channel]);
 	if (bytes.len == 0)
 		return err_set(diag, ERR_INVAL, "message is empty");
 	if (!has_header(channel)) {
@@ -229,12 +226,10 @@ split(struct str bytes, enum wire_channel channel, struct str *ret_map,
 	for (unsigned i = 1; i < WIRE_HEADER; i++)
 		len = len << 8 | (unsigned char)bytes.p[i];
 	if (len > bytes.len - WIRE_HEADER)
-		return err_set(diag, ERR_INVAL,
-		    "message of %zu bytes declares a map of %zu bytes",
+		return err_set(diag, ERR_INVAL, "message of %zu bytes declares a map of %zu bytes",
 		    bytes.len, len);
 	*ret_map = str_from(bytes.p + WIRE_HEADER, len);
-	*ret_body = str_from(bytes.p + WIRE_HEADER + len,
-	    bytes.len - WIRE_HEADER - len);
+	*ret_body = str_from(bytes.p + WIRE_HEADER + len, bytes.len - WIRE_HEADER - len);
 	return OK;
 }
 
@@ -242,8 +237,9 @@ enum err
 wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
     struct wire_message *ret, struct diag *diag)
 {
-	const struct msgpack_limits limits = { .bytes = channel_max[channel],
-		.depth = WIRE_DEPTH_MAX, .items = WIRE_ITEMS_MAX };
+	const struct msgpack_limits limits = {
+		.bytes = channel_max[channel], .depth = WIRE_DEPTH_MAX, .items = WIRE_ITEMS_MAX
+	};
 	struct wire_message message;
 	struct value map;
 	struct str text, name;

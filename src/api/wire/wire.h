@@ -75,8 +75,8 @@ enum wire_channel wire_type_channel(enum wire_type type);
 /* Appends the encoded message to `out`. Returns ERR_INVAL if the fields violate
  * the schema and ERR_LIMIT if the message exceeds the channel's size limit. On
  * error `out` is unchanged. */
-MUST_CHECK enum err wire_encode(const struct wire_message *message,
-    struct buf *out, struct diag *diag);
+MUST_CHECK enum err wire_encode(const struct wire_message *message, struct buf *out,
+    struct diag *diag);
 /* A field name and value. Arrays of these end with { NULL }. */
 struct wire_field {
 	const char *name;
@@ -88,16 +88,15 @@ struct wire_field {
 
 /* Encodes a message like wire_encode(), from an array of fields. Undefined
  * values are omitted. */
-MUST_CHECK enum err wire_encode_fields(enum wire_type type,
-    const struct wire_field fields[], struct str body, struct buf *out,
-    struct diag *diag);
+MUST_CHECK enum err wire_encode_fields(enum wire_type type, const struct wire_field fields[],
+    struct str body, struct buf *out, struct diag *diag);
 
 /* Decodes one message that spans all of `bytes`. The fields are allocated in
  * `arena`, and the body borrows from `bytes`. Returns ERR_VERSION for an
  * unknown format or type, ERR_LIMIT if the message is too large, and ERR_INVAL
  * if it is malformed or belongs to another channel. */
-MUST_CHECK enum err wire_decode(struct arena *arena, struct str bytes,
-    enum wire_channel channel, struct wire_message *ret, struct diag *diag);
+MUST_CHECK enum err wire_decode(struct arena *arena, struct str bytes, enum wire_channel channel,
+    struct wire_message *ret, struct diag *diag);
 
 /* Timing of actuation leases (LEASE, LEASED). A holder starts no hook later
  * than WIRE_LEASE_GIVE_UP_MS after it sent its last successful renewal. The
@@ -148,32 +147,29 @@ struct wire_spec {
 /* Checks that `object` has all required fields, no unknown fields and the right
  * types. Returns ERR_INVAL with a message that starts with `context` (such as
  * "message hello") and names the field, and for an unknown one the nearest known. */
-MUST_CHECK enum err wire_check(struct value object,
-    const struct wire_spec specs[], size_t n_specs, const char *context,
-    struct diag *diag);
+MUST_CHECK enum err wire_check(struct value object, const struct wire_spec specs[], size_t n_specs,
+    const char *context, struct diag *diag);
 /* Checks like wire_check(), but allows unknown fields. `context` may be NULL. */
-MUST_CHECK enum err wire_check_types(struct value object,
-    const struct wire_spec specs[], size_t n_specs, const char *context,
-    struct diag *diag);
+MUST_CHECK enum err wire_check_types(struct value object, const struct wire_spec specs[],
+    size_t n_specs, const char *context, struct diag *diag);
 
 /* Field accessors */
 
 /* Reads a required string field. Returns ERR_INVAL, naming the field,
  * if it is absent, null or of another type. */
-MUST_CHECK enum err wire_get_str(struct value object, const char *name,
-    struct str *ret, struct diag *diag);
+MUST_CHECK enum err wire_get_str(struct value object, const char *name, struct str *ret,
+    struct diag *diag);
 
 /* Reads a required unsigned integer field. Fails like wire_get_str(). */
-MUST_CHECK enum err wire_get_u64(struct value object, const char *name,
-    uint64_t *ret, struct diag *diag);
+MUST_CHECK enum err wire_get_u64(struct value object, const char *name, uint64_t *ret,
+    struct diag *diag);
 
 /* Returns a field of any type, or VALUE_UNDEF if it is absent. */
 struct value wire_get(struct value object, const char *name);
 
 /* Returns a string field of an already validated object, or `fallback` if it is
  * absent or of another type. */
-struct str wire_str_or(struct value object, const char *name,
-    struct str fallback);
+struct str wire_str_or(struct value object, const char *name, struct str fallback);
 
 /* Returns an unsigned integer field, or `fallback` as in wire_str_or(). */
 uint64_t wire_u64_or(struct value object, const char *name, uint64_t fallback);
@@ -190,8 +186,8 @@ struct value wire_object(struct arena *arena, const struct wire_field fields[]);
 /* Calls wire_object() with { name, value } pairs. */
 #define OBJECT(arena, ...) wire_object(arena, FIELDS(__VA_ARGS__))
 /* Returns an object with only the named fields of `object`. */
-struct value wire_select_fields(struct arena *arena, struct value object,
-    const char *const names[], size_t n);
+struct value wire_select_fields(struct arena *arena, struct value object, const char *const names[],
+    size_t n);
 /* Converts `u` to a number value, which is stored as text in `arena` if it
  * exceeds INT64_MAX. */
 struct value wire_u64(struct arena *arena, uint64_t u);
@@ -215,22 +211,18 @@ wire_text_c(const char *text)
  * Decoding cannot fail: an absent or mistyped string reads as { NULL, 0 }, and
  * a number as 0, or as UINT64_MAX if `need` is NO_DEFAULT. */
 #define WIRE_MEMBER(name, type, need, help) WIRE_AS_##type name;
-#define WIRE_SPEC(name, type, need, help) \
-	{ #name, WIRE_FIELD_##type, WIRE_FIELD_##need, help },
-#define WIRE_READ(name, type, need, help) \
-	WIRE_READ_AS(name, #name, type, need, help)
+#define WIRE_SPEC(name, type, need, help) { #name, WIRE_FIELD_##type, WIRE_FIELD_##need, help },
+#define WIRE_READ(name, type, need, help) WIRE_READ_AS(name, #name, type, need, help)
 /* In a WIRE_STRUCT, FIELD##_AS(name, key, ...) declares a key that is a C keyword. */
 #define WIRE_MEMBER_AS(name, key, type, need, help) WIRE_AS_##type name;
-#define WIRE_READ_AS(name, key, type, need, help) \
-	ret->name = WIRE_READ_##type(from, key, need);
+#define WIRE_READ_AS(name, key, type, need, help) ret->name = WIRE_READ_##type(from, key, need);
 
 /* Defines struct `kind` and kind_read() from LIST(FIELD). */
 #define WIRE_STRUCT(kind, LIST) \
 	struct kind { \
 		LIST(WIRE_MEMBER) \
 	}; \
-	static inline void \
-	kind##_read(struct value from, struct kind *ret) \
+	static inline void kind##_read(struct value from, struct kind *ret) \
 	{ \
 		LIST(WIRE_READ) \
 	}
@@ -248,12 +240,9 @@ wire_text_c(const char *text)
 #define WIRE_ABSENT_REQUIRED 0
 #define WIRE_ABSENT_OPTIONAL 0
 #define WIRE_ABSENT_NO_DEFAULT UINT64_MAX
-#define WIRE_READ_STR(from, name, need) \
-	wire_str_or(from, name, str_from(NULL, 0))
-#define WIRE_READ_NAME(from, name, need) \
-	wire_str_or(from, name, str_from(NULL, 0))
-#define WIRE_READ_U64(from, name, need) \
-	wire_u64_or(from, name, WIRE_ABSENT_##need)
+#define WIRE_READ_STR(from, name, need) wire_str_or(from, name, str_from(NULL, 0))
+#define WIRE_READ_NAME(from, name, need) wire_str_or(from, name, str_from(NULL, 0))
+#define WIRE_READ_U64(from, name, need) wire_u64_or(from, name, WIRE_ABSENT_##need)
 #define WIRE_READ_I64(from, name, need) wire_i64_or(from, name, 0)
 #define WIRE_READ_BOOL(from, name, need) wire_bool_or(from, name, false)
 #define WIRE_READ_MAYBE(from, name, need) wire_get(from, name)
@@ -270,16 +259,19 @@ enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
 #define WIRE_SCALE(FIELD) \
 	FIELD(target, STR, REQUIRED, "target key: REGION/NAMESPACE/KIND/NAME") \
 	FIELD(desired, U64, REQUIRED, "desired replica count") \
-	FIELD(previous, U64, OPTIONAL, "count that this agent requested " \
+	FIELD(previous, U64, OPTIONAL, \
+	    "count that this agent requested " \
 	    "previously") \
 	FIELD(observed, U64, OPTIONAL, "observed replica count, if known") \
 	FIELD(ready, U64, OPTIONAL, "number of ready replicas") \
-	FIELD(revision, U64, REQUIRED, "increases with each decision; the hook " \
+	FIELD(revision, U64, REQUIRED, \
+	    "increases with each decision; the hook " \
 	    "may reject an older one") \
 	FIELD(timeline, U64, REQUIRED, \
 	    "increases when a backup is restored; compare revisions only " \
 	    "within one") \
-	FIELD(token, U64, REQUIRED, "fencing token; never decreases, and " \
+	FIELD(token, U64, REQUIRED, \
+	    "fencing token; never decreases, and " \
 	    "increases when another agent takes over the target") \
 	FIELD(reason, STR, OPTIONAL, "one-line reason for the decision") \
 	FIELD(time, STR, REQUIRED, "current time, RFC 3339")
@@ -287,7 +279,8 @@ enum { WIRE_WAKE_MAX = 1000 }; /* Keys in the `wake` list of a report. */
 /* Output of the --observe-command program. Other fields are ignored. */
 #define WIRE_COUNTED(FIELD) \
 	FIELD(replicas, U64, REQUIRED, "number of existing replicas") \
-	FIELD(requested, U64, NO_DEFAULT, "number of replicas that the " \
+	FIELD(requested, U64, NO_DEFAULT, \
+	    "number of replicas that the " \
 	    "platform was asked for") \
 	FIELD(ready, U64, NO_DEFAULT, "number of ready replicas")
 WIRE_STRUCT(wire_counted, WIRE_COUNTED)
@@ -299,7 +292,9 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 #define MESSAGE(ident, name, channel, help) struct wire_##name {
 #define ITEM(name, help) struct wire_##name {
 #define FIELD WIRE_MEMBER
-#define END };
+#define END \
+	} \
+	;
 #include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
@@ -308,8 +303,7 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 #undef END
 
 #define WIRE_READER(name) \
-	static inline void \
-	wire_##name##_read(struct value from, struct wire_##name *ret) \
+	static inline void wire_##name##_read(struct value from, struct wire_##name *ret) \
 	{
 #define MESSAGE(ident, name, channel, help) WIRE_READER(name)
 #define ITEM(name, help) WIRE_READER(name)
@@ -329,15 +323,16 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 #define MESSAGE(ident, name, channel, help) struct wire_##name##_values {
 #define ITEM(name, help) struct wire_##name##_values {
 #define FIELD(name, type, need, help) struct value name;
-#define END };
+#define END \
+	} \
+	;
 #include "api/wire/nested_map.def"
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef ITEM
 #undef FIELD
 #undef END
-#define MESSAGE(ident, name, channel, help) \
-	extern const char *const wire_##name##_names[];
+#define MESSAGE(ident, name, channel, help) extern const char *const wire_##name##_names[];
 #define ITEM(name, help) extern const char *const wire_##name##_names[];
 #define FIELD(name, type, need, help)
 #define END
@@ -353,8 +348,8 @@ WIRE_STRUCT(wire_counted, WIRE_COUNTED)
 	wire_fields(kind##_names, &(const struct kind##_values){ __VA_ARGS__ }, \
 	    (struct wire_field[WIRE_FIELDS_MAX + 1]){ { NULL, VALUE_UNDEF } })
 /* Fills `ret` with the NULL-terminated `names` and their `values`, and returns it. */
-const struct wire_field *wire_fields(const char *const names[],
-    const void *values, struct wire_field ret[WIRE_FIELDS_MAX + 1]);
+const struct wire_field *wire_fields(const char *const names[], const void *values,
+    struct wire_field ret[WIRE_FIELDS_MAX + 1]);
 
 /* Returns the digest of a row in the change feed. That of a region is the sum of its
  * rows' digests, modulo 2^64. */
@@ -378,5 +373,5 @@ void wire_backup_begin(const struct wire_backup *header, struct buf *out);
 /* Verifies and parses a complete backup file. The results borrow from `file`
  * and `arena`. Returns ERR_INVAL if the file is corrupt or not a backup, and
  * ERR_VERSION if its format is too new. */
-MUST_CHECK enum err wire_backup_open(struct arena *arena, struct str file,
-    struct wire_backup *ret, struct str *ret_rows, struct diag *diag);
+MUST_CHECK enum err wire_backup_open(struct arena *arena, struct str file, struct wire_backup *ret,
+    struct str *ret_rows, struct diag *diag);

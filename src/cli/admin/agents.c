@@ -35,8 +35,8 @@ parse_agent(const struct call *call, struct str *region, struct str *id)
 	if (options->region == NULL)
 		return EXIT_OK;
 	if (region->len != 0 && !str_eq_c(*region, options->region))
-		return command_usage(call->command, "the argument and --region name "
-		    "different regions");
+		return command_usage(call->command,
+		    "the argument and --region name different regions");
 	*region = str_from_c(options->region);
 	return EXIT_OK;
 }
@@ -47,8 +47,9 @@ args_in_region(const struct call *call, struct str region)
 {
 	struct value args = resource_args(call, NO_FIELDS);
 
-	return region.len == 0 ? args : value_object_with(call->arena, args,
-	    value_string_c("region"), value_string(region));
+	return region.len == 0 ?
+	    args :
+	    value_object_with(call->arena, args, value_string_c("region"), value_string(region));
 }
 
 static enum exit_code
@@ -72,13 +73,14 @@ run_cluster_agent_show(const struct call *call)
 		if (!str_eq(agent.agent, id))
 			continue;
 		if (value_defined(found))
-			return client_error(EXIT_REFUSED, "several regions have an agent "
-			    "%s: select one with REGION/%s", id.p, id.p);
+			return client_error(EXIT_REFUSED,
+			    "several regions have an agent %s: select one with REGION/%s", id.p,
+			    id.p);
 		found = rows.all.items[i];
 	}
 	if (!value_defined(found))
-		return client_error(EXIT_NOTFOUND, "there is no agent %s: see "
-		    "`regent cluster agent list`", call->args[0]);
+		return client_error(EXIT_NOTFOUND,
+		    "there is no agent %s: see `regent cluster agent list`", call->args[0]);
 	show_value(&options->client, found);
 	return EXIT_OK;
 }
@@ -94,7 +96,8 @@ run_cluster_agent_delete(const struct call *call)
 	if (code == EXIT_OK)
 		code = client_call(&options->client, call->arena, "agent delete",
 		    value_object_with(call->arena, args_in_region(call, region),
-			value_string_c("agent"), value_string(id)), STR(""), &result);
+			value_string_c("agent"), value_string(id)),
+		    STR(""), &result);
 	if (code == EXIT_OK)
 		show_value(&options->client, result);
 	return code;
@@ -108,5 +111,4 @@ RESOURCE_COMMAND(cluster_agent_list, "cluster agent list", "", 0, "List agents",
 RESOURCE_COMMAND(cluster_agent_show, "cluster agent show", "AGENT", 1,
     "Show an agent, given as REGION/ID or by a unique ID", show_options);
 RESOURCE_COMMAND(cluster_agent_delete, "cluster agent delete", "AGENT", 1,
-    "Unregister an agent and revoke its certificates",
-    resource_scoped_change_table);
+    "Unregister an agent and revoke its certificates", resource_scoped_change_table);

@@ -22,24 +22,17 @@ struct apply_options {
 #define AT(field) offsetof(struct apply_options, field)
 static const struct option apply_table[] = {
 	{ "file", 'f', OPTION_LIST, AT(files), "PATH",
-	    "Read a file, a directory of .yaml, .yml and .json files, or - for "
-	    "standard input (repeatable)",
+	    "Read a file, a directory of .yaml, .yml and .json files, or - for standard input "
+	    "(repeatable)",
 	    NULL },
 	{ "dry-run", 0, OPTION_FLAG, AT(dry_run), NULL,
-	    "Show the changes without applying them; exit with status 1 if "
-	    "there are any",
-	    NULL },
+	    "Show the changes without applying them; exit with status 1 if there are any", NULL },
 	{ "name", 0, OPTION_TEXT, AT(name), "NAME",
-	    "Mark the objects with this owner name, in the label " OBJECTS_OWNER,
-	    NULL },
+	    "Mark the objects with this owner name, in the label " OBJECTS_OWNER, NULL },
 	{ "prune", 0, OPTION_FLAG, AT(prune), NULL,
-	    "Delete objects that are owned by --name and no longer appear in "
-	    "the files",
-	    NULL },
-	{ "note", 0, OPTION_TEXT, AT(note), "TEXT",
-	    "Record a reason in the audit log", NULL },
-	OPTION_APPROVE(AT(approve)),
-	OPTION_NEW_REGION(AT(new_region)), CLIENT_OPTIONS, { 0 }
+	    "Delete objects that are owned by --name and no longer appear in the files", NULL },
+	{ "note", 0, OPTION_TEXT, AT(note), "TEXT", "Record a reason in the audit log", NULL },
+	OPTION_APPROVE(AT(approve)), OPTION_NEW_REGION(AT(new_region)), CLIENT_OPTIONS, { 0 }
 };
 #undef AT
 
@@ -63,8 +56,7 @@ read_objects(const struct option_list *files, struct manifest_set *objects)
 	if (objects->n_errors == 0)
 		return EXIT_OK;
 	if (objects->n_errors > OBJECTS_ERRORS_MAX)
-		buf_add_c(&objects->errors, "too many errors; the rest are not "
-		    "shown\n");
+		buf_add_c(&objects->errors, "too many errors; the rest are not shown\n");
 	command_print_error(&objects->errors);
 	return client_error(EXIT_REFUSED, "aborted; nothing was changed");
 }
@@ -83,8 +75,7 @@ static void
 write_change(const struct object_change *change, struct buf *out)
 {
 	buf_printf(out, "%s %s " STR_FMT "\n", change_verb(change),
-	    row_enum_name(ROW_ENUM_object, (int)change->kind),
-	    STR_ARG(change->key));
+	    row_enum_name(ROW_ENUM_object, (int)change->kind), STR_ARG(change->key));
 	for (size_t i = 0; i < change->fields.n; i++) {
 		buf_add_c(out, "  ");
 		change_write_field(change, i, out);
@@ -95,12 +86,9 @@ write_change(const struct object_change *change, struct buf *out)
 static struct value
 change_value(struct arena *arena, const struct object_change *change)
 {
-	return OBJECT(arena,
-		{ "change", value_string_c(change_verb(change)) },
-		{ "object",
-		    row_enum_value(ROW_ENUM_object, (int)change->kind) },
-		{ "key", value_string(change->key) },
-		{ "fields", change_fields_value(change, arena) });
+	return OBJECT(arena, { "change", value_string_c(change_verb(change)) },
+	    { "object", row_enum_value(ROW_ENUM_object, (int)change->kind) },
+	    { "key", value_string(change->key) }, { "fields", change_fields_value(change, arena) });
 }
 
 /* Prints the first `n` changes and a summary. */
@@ -119,8 +107,7 @@ print_changes(const struct apply_ctx *a, size_t n)
 	if (n != a->changes.list.n) /* stopped early */
 		buf_printf(&out, "of %zu ", a->changes.list.n);
 	buf_printf(&out, "%s, %zu unchanged\n",
-	    a->options->dry_run ? "to change (dry run)" : "changed",
-	    a->changes.n_unchanged);
+	    a->options->dry_run ? "to change (dry run)" : "changed", a->changes.n_unchanged);
 	if (a->options->client.json)
 		show_value(&a->options->client, value_array(values, n));
 	else
@@ -131,16 +118,14 @@ print_changes(const struct apply_ctx *a, size_t n)
 /* -- Applying changes ----------------------------------------------------- */
 
 static enum exit_code
-send_request(struct apply_ctx *a, const struct object_change *change,
-    const char *action, struct value args, struct client_response *ret)
+send_request(struct apply_ctx *a, const struct object_change *change, const char *action,
+    struct value args, struct client_response *ret)
 {
 	const char *cmd = arena_printf(a->call->arena, "%s %s",
 	    row_enum_name(ROW_ENUM_object, (int)change->kind), action);
 	enum exit_code code = client_send_request(a->client, cmd, args, STR(""));
 
-	return code == EXIT_OK ?
-	    client_receive_response(a->client, false, ret) :
-	    code;
+	return code == EXIT_OK ? client_receive_response(a->client, false, ret) : code;
 }
 
 /* Refreshes the expected revision after a conflict, and returns true if the
@@ -156,8 +141,9 @@ spec_is_unchanged(struct apply_ctx *a, struct object_change *change)
 		{ NULL, VALUE_UNDEF } };
 	struct value spec;
 
-	if (send_request(a, change, "show", wire_object(a->call->arena, args),
-	    &response) != EXIT_OK || response.code != OK)
+	if (send_request(a, change, "show", wire_object(a->call->arena, args), &response) !=
+		EXIT_OK ||
+	    response.code != OK)
 		return false;
 	row_target_read(response.result, &target);
 	row_circuit_read(response.result, &circuit);
@@ -176,12 +162,12 @@ apply_change(struct apply_ctx *a, struct object_change *change)
 			{ "key", value_string(change->key) },
 			{ "spec", change->after },
 			{ "note", wire_text_c(a->options->note) },
-			{ "approve", value_defined(change->after) ?
-			    wire_text_c(a->options->approve) : VALUE_UNDEF },
-			{ "create_region", a->options->new_region ?
-			    value_bool(true) : VALUE_UNDEF },
-			{ "if_revision",
-			    wire_u64(a->call->arena, change->revision) },
+			{ "approve",
+			    value_defined(change->after) ? wire_text_c(a->options->approve) :
+							   VALUE_UNDEF },
+			{ "create_region",
+			    a->options->new_region ? value_bool(true) : VALUE_UNDEF },
+			{ "if_revision", wire_u64(a->call->arena, change->revision) },
 			{ NULL, VALUE_UNDEF },
 		};
 		enum exit_code code = send_request(a, change,
@@ -195,8 +181,9 @@ apply_change(struct apply_ctx *a, struct object_change *change)
 		if (!spec_is_unchanged(a, change))
 			break;
 	}
-	return client_error(EXIT_REFUSED, STR_FMT ": modified concurrently "
-	    "by another client; run apply again", STR_ARG(change->key));
+	return client_error(EXIT_REFUSED,
+	    STR_FMT ": modified concurrently by another client; run apply again",
+	    STR_ARG(change->key));
 }
 
 static enum exit_code
@@ -210,8 +197,7 @@ apply_changes(struct apply_ctx *a)
 		return n == 0 ? EXIT_OK : EXIT_FAILED;
 	}
 	if (n > 0)
-		code = client_open(&a->options->client, a->call->arena,
-		    &a->client);
+		code = client_open(&a->options->client, a->call->arena, &a->client);
 	while (code == EXIT_OK && a->n_done < n) {
 		code = apply_change(a, &a->changes.list.items[a->n_done]);
 		a->n_done += code == EXIT_OK;
@@ -252,12 +238,10 @@ find_changes(struct apply_ctx *a)
 	const struct client_options *client = &a->options->client;
 	struct value none = value_object_from(NULL, 0);
 	struct client_rows targets, circuits;
-	enum exit_code code = client_list(client, a->call->arena, "target list",
-	    none, 0, &targets);
+	enum exit_code code = client_list(client, a->call->arena, "target list", none, 0, &targets);
 
 	if (code == EXIT_OK)
-		code = client_list(client, a->call->arena, "circuit list", none,
-		    0, &circuits);
+		code = client_list(client, a->call->arena, "circuit list", none, 0, &circuits);
 	if (code == EXIT_OK)
 		changes_find(&a->objects, served_rows(a, targets.all), served_rows(a, circuits.all),
 		    a->options->prune, &a->changes);
@@ -268,8 +252,11 @@ static enum exit_code
 apply_in_cluster(const struct call *call, const struct manifest_set *objects,
     const struct context *context, bool *changed)
 {
-	struct apply_ctx a = { .call = call, .options = call->options, .context = context,
-		.objects = { .arena = objects->arena, .owner = objects->owner,
+	struct apply_ctx a = { .call = call,
+		.options = call->options,
+		.context = context,
+		.objects = { .arena = objects->arena,
+		    .owner = objects->owner,
 		    .files = objects->files /* borrowed */ } };
 	enum exit_code code;
 
@@ -294,11 +281,10 @@ run_apply(const struct call *call)
 	if (options->files.n == 0)
 		return command_usage(call->command, "--file is required");
 	if (options->prune && options->name == NULL)
-		return command_usage(call->command, "--prune requires --name, "
-		    "which selects the objects that may be deleted");
+		return command_usage(call->command,
+		    "--prune requires --name, which selects the objects that may be deleted");
 	if (options->name != NULL &&
-	    state_name_check(str_from_c(options->name), "--name", false,
-		&diag) != OK)
+	    state_name_check(str_from_c(options->name), "--name", false, &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
 	code = read_objects(&options->files, &objects);
 	if (code == EXIT_OK)
@@ -312,19 +298,18 @@ const struct command command_apply = {
 	.arguments = "",
 	.summary = "Create or update targets and circuits from files",
 	.about =
-	    "Each file maps keys to specs under targets, circuits or both. The "
-	    "specs are those of target put and circuit put, for "
-	    "example:\ntargets: {eu/shop/deployment/web: {min: 2, max: "
+	    "Each file maps keys to specs under targets, circuits or both. The specs are those of "
+	    "target put and circuit put, for example:\ntargets: {eu/shop/deployment/web: {min: 2, "
+	    "max: "
 	    "10}}\nAll files are validated first. If any is invalid, every "
-	    "error is reported and nothing is changed. Differences are shown "
-	    "field by field and applied one object at a time. If another "
-	    "client modifies an object concurrently, the command leaves that "
-	    "object unchanged and stops; run it again to continue. It also "
-	    "stops at an edit that is held, unless --approve is set. --prune "
-	    "never deletes an object that was replaced without the --name "
-	    "label. Below a directory, hidden files, regentd.yaml, regent-agent.yaml "
-	    "and directories with a .manifest are skipped. If contexts list regions, each "
-	    "object goes to the cluster of its region; see regent help multi-region.",
+	    "error is reported and nothing is changed. Differences are shown field by field and "
+	    "applied one object at a time. If another client modifies an object concurrently, the "
+	    "command leaves that object unchanged and stops; run it again to continue. It also "
+	    "stops at an edit that is held, unless --approve is set. --prune never deletes an "
+	    "object that was replaced without the --name label. Below a directory, hidden files, "
+	    "regentd.yaml, regent-agent.yaml and directories with a .manifest are skipped. If "
+	    "contexts list regions, each object goes to the cluster of its region; see regent help "
+	    "multi-region.",
 	.options = apply_table,
 	/* Setup scripts run this command right after they start the controller. */
 	.defaults = &(const struct apply_options){ .client.startup_ns = 3 * NS_PER_S },

@@ -14,8 +14,8 @@ struct spec_diff {
 	struct object_change *change;
 };
 
-static void diff_values(struct spec_diff *d, const char *path, unsigned depth,
-    struct value before, struct value after);
+static void diff_values(struct spec_diff *d, const char *path, unsigned depth, struct value before,
+    struct value after);
 
 /* Compares one key of two maps. A missing side is VALUE_UNDEF. */
 static void
@@ -25,22 +25,19 @@ diff_key(struct spec_diff *d, const char *path, unsigned depth, struct value nam
 	const char *child_path = arena_printf(d->arena, "%s%s" STR_FMT, path,
 	    *path == '\0' ? "" : ".", STR_ARG(value_str(name)));
 
-	diff_values(d, child_path, depth + 1, value_get(before, name),
-	    value_get(after, name));
+	diff_values(d, child_path, depth + 1, value_get(before, name), value_get(after, name));
 }
 
 static void
-diff_values(struct spec_diff *d, const char *path, unsigned depth,
-    struct value before, struct value after)
+diff_values(struct spec_diff *d, const char *path, unsigned depth, struct value before,
+    struct value after)
 {
 	bool maps = (before.tag == VALUE_OBJECT || !value_defined(before)) &&
 	    (after.tag == VALUE_OBJECT || !value_defined(after));
 
-	if (value_defined(before) == value_defined(after) &&
-	    value_eq(before, after))
+	if (value_defined(before) == value_defined(after) && value_eq(before, after))
 		return;
-	if (!maps || depth == CHANGE_DEPTH_MAX ||
-	    (depth > 0 && before.len + after.len == 0)) {
+	if (!maps || depth == CHANGE_DEPTH_MAX || (depth > 0 && before.len + after.len == 0)) {
 		avec_push(d->arena, &d->change->fields,
 		    ((struct change_field){ path, before, after }));
 		return;
@@ -61,8 +58,7 @@ change_find_fields(struct object_change *change, struct arena *arena)
 }
 
 void
-change_write_field(const struct object_change *change, size_t i,
-    struct buf *out)
+change_write_field(const struct object_change *change, size_t i, struct buf *out)
 {
 	const struct change_field *field = &change->fields.items[i];
 
@@ -78,15 +74,13 @@ change_write_field(const struct object_change *change, size_t i,
 struct value
 change_fields_value(const struct object_change *change, struct arena *arena)
 {
-	struct value *fields = arena_array(arena, change->fields.n,
-	    sizeof(*fields));
+	struct value *fields = arena_array(arena, change->fields.n, sizeof(*fields));
 
 	for (size_t i = 0; i < change->fields.n; i++) {
 		const struct change_field *field = &change->fields.items[i];
 
-		fields[i] = OBJECT(arena,
-			{ "field", value_string_c(field->path) },
-			{ "before", field->before }, { "after", field->after });
+		fields[i] = OBJECT(arena, { "field", value_string_c(field->path) },
+		    { "before", field->before }, { "after", field->after });
 	}
 	return value_array(fields, change->fields.n);
 }
@@ -107,8 +101,7 @@ add_change(struct diff_ctx *ctx, const struct object_change *found)
 
 	if (value_defined(change.after))
 		change_find_fields(&change, arena);
-	if (value_defined(change.after) && value_defined(change.before) &&
-	    change.fields.n == 0)
+	if (value_defined(change.after) && value_defined(change.before) && change.fields.n == 0)
 		ctx->changes->n_unchanged++;
 	else
 		avec_push(arena, &ctx->changes->list, change);
@@ -142,8 +135,7 @@ add_pruned(struct diff_ctx *ctx, enum row_object kind)
 	const struct manifest_set *objects = ctx->objects;
 	struct map_entry *entry;
 
-	for (size_t i = 0;
-	     (entry = map_next(&ctx->rows[kind], &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&ctx->rows[kind], &i)) != NULL;) {
 		const struct object_change *row = entry->data;
 
 		if (!map_has(&objects->files, row->key) &&
@@ -167,16 +159,15 @@ index_rows(struct diff_ctx *ctx, enum row_object kind, struct value rows)
 		row->kind = kind;
 		row->key = target.key;
 		row->revision = target.revision;
-		row->before = kind == ROW_CIRCUIT ? circuit.spec.raw :
-						 target.spec.raw;
+		row->before = kind == ROW_CIRCUIT ? circuit.spec.raw : target.spec.raw;
 		map_put(&ctx->rows[kind], row->key, row);
 	}
 }
 
 /* Targets refer to circuits, so circuits are created first and deleted last. */
 void
-changes_find(const struct manifest_set *objects, struct value targets,
-    struct value circuits, bool prune, struct changes *ret)
+changes_find(const struct manifest_set *objects, struct value targets, struct value circuits,
+    bool prune, struct changes *ret)
 {
 	struct diff_ctx ctx = { .objects = objects, .changes = ret };
 

@@ -10,14 +10,16 @@ struct audit_options {
 };
 
 #define AT(field) offsetof(struct audit_options, field)
+/* clang-format off */
 #define OPTION_LIMIT \
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \
 	    "Show at most N rows (default 100)", NULL }
+/* clang-format on */
 
 enum { DEFAULT_LIMIT = 100 }; /* rows shown without --limit */
 
-static const struct option audit_table[] = { CLIENT_OPTIONS, OPTION_LIMIT,
-	CLIENT_OPTION_STALE, { 0 } };
+static const struct option audit_table[] = { CLIENT_OPTIONS, OPTION_LIMIT, CLIENT_OPTION_STALE,
+	{ 0 } };
 
 /* The previous put of an object can be much older than the first entry shown,
  * so this many extra entries are read. */
@@ -28,8 +30,7 @@ WIRE_STRUCT(put, PUT)
 
 /* Adds the changed fields to the entry of a put, if both specs are known. */
 static struct value
-with_changes(const struct call *call, struct value row, struct value before,
-    struct value after)
+with_changes(const struct call *call, struct value row, struct value before, struct value after)
 {
 	const struct audit_options *options = call->options;
 	struct object_change change = { .before = before, .after = after };
@@ -39,8 +40,7 @@ with_changes(const struct call *call, struct value row, struct value before,
 		return row;
 	change_find_fields(&change, call->arena);
 	if (options->client.json)
-		return value_object_with(call->arena, row,
-		    value_string_c("changes"),
+		return value_object_with(call->arena, row, value_string_c("changes"),
 		    change_fields_value(&change, call->arena));
 	for (size_t i = 0; i < change.fields.n; i++) {
 		buf_add_c(&text, i == 0 ? "" : ", ");
@@ -48,7 +48,7 @@ with_changes(const struct call *call, struct value row, struct value before,
 	}
 	row = value_object_with(call->arena, row, value_string_c("args"),
 	    value_string_c(change.fields.n == 0 ? "no changes" :
-	    arena_strdup(call->arena, buf_cstr(&text))));
+						  arena_strdup(call->arena, buf_cstr(&text))));
 	buf_fini(&text);
 	return row;
 }
@@ -66,8 +66,7 @@ with_override(const struct call *call, struct value row, struct value args)
 	static const struct {
 		uint64_t ns;
 		char name;
-	} units[] = { { 3600 * NS_PER_S, 'h' }, { 60 * NS_PER_S, 'm' },
-		{ NS_PER_S, 's' } };
+	} units[] = { { 3600 * NS_PER_S, 'h' }, { 60 * NS_PER_S, 'm' }, { NS_PER_S, 's' } };
 	const struct audit_options *options = call->options;
 	struct buf text = { 0 };
 	struct override override;
@@ -83,13 +82,12 @@ with_override(const struct call *call, struct value row, struct value args)
 		buf_add_c(&text, text.len == 0 ? "for" : " for");
 	for (size_t i = 0; i < ARRAY_LEN(units); i++) {
 		if (override.for_ns >= units[i].ns)
-			buf_printf(&text, " %llu%c", (unsigned long long)
-			    (override.for_ns / units[i].ns), units[i].name);
+			buf_printf(&text, " %llu%c",
+			    (unsigned long long)(override.for_ns / units[i].ns), units[i].name);
 		override.for_ns %= units[i].ns;
 	}
 	row = value_object_with(call->arena, row, value_string_c("args"),
-	    value_string_c(text.len == 0 ? "-" :
-	    arena_strdup(call->arena, buf_cstr(&text))));
+	    value_string_c(text.len == 0 ? "-" : arena_strdup(call->arena, buf_cstr(&text))));
 	buf_fini(&text);
 	return row;
 }
@@ -118,8 +116,8 @@ annotate_entries(const struct call *call, struct value rows)
 		} else if (str_starts_with(row.command, STR("put_"))) {
 			put_read(row.args, put);
 			before = map_put(&specs, row.key, put);
-			items[i] = with_changes(call, items[i], before == NULL ?
-			    VALUE_UNDEF : before->spec, put->spec);
+			items[i] = with_changes(call, items[i],
+			    before == NULL ? VALUE_UNDEF : before->spec, put->spec);
 		}
 	}
 	map_fini(&specs);
@@ -143,15 +141,13 @@ run_audit_list(const struct call *call)
 	const struct audit_options *options = call->options;
 	uint64_t limit = options->limit == 0 ? DEFAULT_LIMIT : options->limit;
 	struct client_rows rows;
-	enum exit_code code = client_list(&options->client, call->arena,
-	    "audit list", value_object_from(NULL, 0), MIN(limit, (uint64_t)UINT32_MAX) +
-	    AUDIT_LOOKBACK, &rows);
+	enum exit_code code = client_list(&options->client, call->arena, "audit list",
+	    value_object_from(NULL, 0), MIN(limit, (uint64_t)UINT32_MAX) + AUDIT_LOOKBACK, &rows);
 
 	if (code != EXIT_OK)
 		return code;
 	show_rows(&options->client,
-	    value_array(annotate_entries(call, rows.all).items,
-		MIN(limit, (uint64_t)rows.all.len)),
+	    value_array(annotate_entries(call, rows.all).items, MIN(limit, (uint64_t)rows.all.len)),
 	    columns);
 	if (rows.all.len > limit && options->limit == 0)
 		show_truncated(&options->client, DEFAULT_LIMIT);

@@ -14,8 +14,8 @@ struct verify_options {
 
 static const struct option verify_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE,
 	{ "anchor", 0, OPTION_TEXT, offsetof(struct verify_options, anchor), "HASH",
-	    "Require a record with this hash, from an earlier run or from a "
-	    "controller's log", NULL },
+	    "Require a record with this hash, from an earlier run or from a controller's log",
+	    NULL },
 	{ 0 } };
 
 #define SUMMARY(FIELD) \
@@ -42,15 +42,13 @@ by_number(const void *left, const void *right)
 /* Parses lines that each hold a record or a collector's array of records, and
  * sorts the records, because a member repeats some after a crash. */
 static enum err
-parse_export(struct arena *arena, struct str text, struct value *ret,
-    struct diag *diag)
+parse_export(struct arena *arena, struct str text, struct value *ret, struct diag *diag)
 {
 	VEC(struct value) records = { 0 };
 
 	for (size_t at = 0, number = 1; at < text.len; number++) {
 		ptrdiff_t end = str_find(text, STR("\n"), at);
-		struct str line = str_from(text.p + at,
-		    (end < 0 ? text.len : (size_t)end) - at);
+		struct str line = str_from(text.p + at, (end < 0 ? text.len : (size_t)end) - at);
 		struct diag inner = { 0 };
 		struct value value, batch;
 
@@ -58,13 +56,13 @@ parse_export(struct arena *arena, struct str text, struct value *ret,
 		if (line.len == 0)
 			continue;
 		if (value_from_json(arena, line, NULL, &value, &inner) != OK)
-			return err_set(diag, ERR_SYNTAX, "line %zu is not a record "
-			    "from --audit-log: %s", number, inner.text);
+			return err_set(diag, ERR_SYNTAX,
+			    "line %zu is not a record from --audit-log: %s", number, inner.text);
 		batch = value.tag == VALUE_ARRAY ? value : value_array(&value, 1);
 		for (uint32_t i = 0; i < batch.len; i++) {
 			if (batch.items[i].tag != VALUE_OBJECT)
-				return err_set(diag, ERR_SYNTAX, "line %zu is not "
-				    "a record from --audit-log", number);
+				return err_set(diag, ERR_SYNTAX,
+				    "line %zu is not a record from --audit-log", number);
 			avec_push(arena, &records, batch.items[i]);
 		}
 	}
@@ -77,8 +75,7 @@ parse_export(struct arena *arena, struct str text, struct value *ret,
 /* Verifies an export that must contain the record `summary->hash` and start no
  * later than `summary->first`. Then describes the export in `summary`. */
 static enum err
-verify_export(struct arena *arena, struct str text, struct summary *summary,
-    struct diag *diag)
+verify_export(struct arena *arena, struct str text, struct summary *summary, struct diag *diag)
 {
 	struct state_audit_chain chain = { 0 };
 	struct value records = VALUE_UNDEF;
@@ -93,14 +90,16 @@ verify_export(struct arena *arena, struct str text, struct summary *summary,
 		return e;
 	if (chain.first > summary->first || (chain.missing != 0 && !chain.complete))
 		return err_set(diag, ERR_CORRUPT, "audit record %llu is missing",
-		    (unsigned long long)(chain.missing != 0 ? chain.missing :
-		    summary->first));
+		    (unsigned long long)(chain.missing != 0 ? chain.missing : summary->first));
 	if (!anchored)
-		return err_set(diag, ERR_CORRUPT, "no record has the hash " STR_FMT
+		return err_set(diag, ERR_CORRUPT,
+		    "no record has the hash " STR_FMT
 		    ": the export was truncated or rewritten, or is not up to date",
 		    STR_ARG(summary->hash));
-	*summary = (struct summary){ .records = chain.n, .first = chain.first,
-		.last = chain.last, .hash = str_from_c(arena_strdup(arena, chain.hash)) };
+	*summary = (struct summary){ .records = chain.n,
+		.first = chain.first,
+		.last = chain.last,
+		.hash = str_from_c(arena_strdup(arena, chain.hash)) };
 	return OK;
 }
 
@@ -110,8 +109,7 @@ run_audit_verify(const struct call *call)
 	const struct verify_options *options = call->options;
 	struct arena *arena = call->arena;
 	struct value anchor = wire_text_c(options->anchor);
-	struct value result = OBJECT(arena,
-	    { "hash", anchor });
+	struct value result = OBJECT(arena, { "hash", anchor });
 	enum exit_code code = EXIT_OK;
 	struct summary summary;
 	struct diag diag = { 0 };
@@ -131,12 +129,12 @@ run_audit_verify(const struct call *call)
 		return client_error(EXIT_FAILED, STR_FMT, STR_ARG(summary.error));
 	if (call->n_args != 0 && verify_export(arena, text, &summary, &diag) != OK)
 		return client_error(EXIT_FAILED, "%s: %s", call->args[0], diag.text);
-	show_value(&options->client, OBJECT(arena,
-	    { "valid", value_bool(true) },
-	    { "records", wire_u64(arena, summary.records) },
-	    { "first_number", wire_u64(arena, summary.first) },
-	    { "last_number", wire_u64(arena, summary.last) },
-	    { "hash", row_text(summary.hash) }));
+	show_value(&options->client,
+	    OBJECT(arena, { "valid", value_bool(true) },
+		{ "records", wire_u64(arena, summary.records) },
+		{ "first_number", wire_u64(arena, summary.first) },
+		{ "last_number", wire_u64(arena, summary.last) },
+		{ "hash", row_text(summary.hash) }));
 	return EXIT_OK;
 }
 
@@ -145,11 +143,11 @@ const struct command command_cluster_audit_verify = {
 	.arguments = "[FILE]",
 	.args_max = 1,
 	.summary = "Verify the hash chain of the audit log",
-	.about = "Exits with 1 if a record was altered, or removed other than by "
-	    "retention. Without FILE, the controller verifies its stored log. "
-	    "FILE is an export from regentd --audit-log, or - for standard input. "
-	    "It must reach from the controller's oldest record to its newest. "
-	    "With --anchor, FILE is verified without a controller.",
+	.about =
+	    "Exits with 1 if a record was altered, or removed other than by retention. Without "
+	    "FILE, the controller verifies its stored log. FILE is an export from regentd "
+	    "--audit-log, or - for standard input. It must reach from the controller's oldest "
+	    "record to its newest. With --anchor, FILE is verified without a controller.",
 	.options = verify_table,
 	.options_size = sizeof(struct verify_options),
 	.run = run_audit_verify,

@@ -29,10 +29,9 @@ static const struct backup_options defaults = {
 
 static const struct option backup_table[] = { CLIENT_OPTIONS, { 0 } };
 static const struct option restore_table[] = { CLIENT_OPTIONS,
-	{ "note", 0, OPTION_TEXT, offsetof(struct backup_options, note),
-	    "TEXT", "Record a reason in the audit log", NULL },
-	{ "restore-roles", 0, OPTION_FLAG,
-	    offsetof(struct backup_options, restore_roles), NULL,
+	{ "note", 0, OPTION_TEXT, offsetof(struct backup_options, note), "TEXT",
+	    "Record a reason in the audit log", NULL },
+	{ "restore-roles", 0, OPTION_FLAG, offsetof(struct backup_options, restore_roles), NULL,
 	    "Also restore roles that were revoked after the backup", NULL },
 	{ "yes", 'y', OPTION_FLAG, offsetof(struct backup_options, yes), NULL,
 	    "Do not prompt for confirmation", NULL },
@@ -74,8 +73,7 @@ is_replaceable(const char *file)
 }
 
 static enum err
-output_open(struct arena *arena, const char *file, struct output *ret,
-    struct diag *diag)
+output_open(struct arena *arena, const char *file, struct output *ret, struct diag *diag)
 {
 	*ret = (struct output){ .fd = STDOUT_FILENO };
 	if (strcmp(file, "-") != 0) {
@@ -120,8 +118,7 @@ output_finish(struct output *output, struct diag *diag)
 
 	sha256_finish(output->sha, digest);
 	output->sha = NULL;
-	if (output->n_last != sizeof(digest) ||
-	    memcmp(digest, output->last, sizeof(digest)) != 0)
+	if (output->n_last != sizeof(digest) || memcmp(digest, output->last, sizeof(digest)) != 0)
 		return err_set(diag, ERR_CORRUPT,
 		    "backup checksum mismatch: the data was corrupted in transit");
 	if (output->file == NULL)
@@ -157,8 +154,8 @@ output_close(struct output *output)
 WIRE_STRUCT(backup_info, BACKUP_INFO)
 
 static enum exit_code
-request(struct client *client, const char *cmd, struct value args,
-    struct str body, struct client_response *ret)
+request(struct client *client, const char *cmd, struct value args, struct str body,
+    struct client_response *ret)
 {
 	enum exit_code code = client_send_request(client, cmd, args, body);
 
@@ -177,13 +174,13 @@ download(struct client *client, struct arena *arena, const struct backup_info *i
 		enum exit_code code;
 
 		arena_reset(arena);
-		code = request(client, "backup read", OBJECT(arena,
-			{ "backup", wire_u64(arena, info->backup) },
-			{ "offset", wire_u64(arena, offset) }), STR(""), &response);
+		code = request(client, "backup read",
+		    OBJECT(arena, { "backup", wire_u64(arena, info->backup) },
+			{ "offset", wire_u64(arena, offset) }),
+		    STR(""), &response);
 		if (code != EXIT_OK)
 			return code;
-		if (response.body.len == 0 ||
-		    response.body.len > info->bytes - offset)
+		if (response.body.len == 0 || response.body.len > info->bytes - offset)
 			return client_error(EXIT_UNREACHABLE,
 			    "backup download failed: unexpected chunk size");
 		if (output_write(output, response.body, diag) != OK)
@@ -199,12 +196,9 @@ print_summary(const struct call *call, const struct backup_info *info)
 {
 	const struct backup_options *options = call->options;
 	struct arena *arena = call->arena;
-	struct value summary = OBJECT(arena,
-	    { "file", value_string_c(call->args[0]) },
-	    { "revision", wire_u64(arena, info->revision) },
-	    { "time", value_int(info->time) },
-	    { "rows", wire_u64(arena, info->rows) },
-	    { "bytes", wire_u64(arena, info->bytes) });
+	struct value summary = OBJECT(arena, { "file", value_string_c(call->args[0]) },
+	    { "revision", wire_u64(arena, info->revision) }, { "time", value_int(info->time) },
+	    { "rows", wire_u64(arena, info->rows) }, { "bytes", wire_u64(arena, info->bytes) });
 
 	if (strcmp(call->args[0], "-") != 0)
 		show_value(&options->client, summary);
@@ -223,12 +217,10 @@ run_backup(const struct call *call)
 	enum exit_code code = client_open(&options->client, arena, &client);
 
 	if (code == EXIT_OK)
-		code = request(client, "backup", VALUE_UNDEF, STR(""),
-		    &response);
+		code = request(client, "backup", VALUE_UNDEF, STR(""), &response);
 	if (code == EXIT_OK)
 		backup_info_read(response.result, &info);
-	if (code == EXIT_OK &&
-	    output_open(call->arena, call->args[0], &output, &diag) != OK)
+	if (code == EXIT_OK && output_open(call->arena, call->args[0], &output, &diag) != OK)
 		code = client_error_diag(EXIT_FAILED, &diag);
 	if (code == EXIT_OK)
 		code = download(client, arena, &info, &output, &diag);
@@ -253,17 +245,17 @@ confirm_restore(const struct call *call, const struct wire_backup *header)
 	char time[RFC3339_MAX], line[8] = "";
 	struct buf out = { 0 };
 
-	if (options->yes || !isatty(STDIN_FILENO) ||
-	    strcmp(call->args[0], "-") == 0)
+	if (options->yes || !isatty(STDIN_FILENO) || strcmp(call->args[0], "-") == 0)
 		return true;
 	clock_format_rfc3339(header->time, time);
-	buf_printf(&out, "This discards all changes made since %s to bundles, "
-	    "data, roles,\nsigning keys, targets and circuits. To keep them, run\n"
-	    "regent cluster backup first. Restore this backup? [y/N] ", time);
+	buf_printf(&out,
+	    "This discards all changes made since %s to bundles, data, roles,\nsigning keys, "
+	    "targets and circuits. To keep them, run\n"
+	    "regent cluster backup first. Restore this backup? [y/N] ",
+	    time);
 	command_print_error(&out);
 	buf_fini(&out);
-	return fgets(line, sizeof(line), stdin) != NULL &&
-	    (line[0] == 'y' || line[0] == 'Y');
+	return fgets(line, sizeof(line), stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
 }
 
 /* Uploads the backup in chunks. The upload alone does not change the state. */
@@ -273,12 +265,12 @@ upload_chunks(struct client *client, struct arena *arena, struct str file)
 	struct client_response response;
 	enum exit_code code = EXIT_OK;
 
-	for (size_t at = 0; code == EXIT_OK && at < file.len;
-	    at += RESTORE_CHUNK_BYTES) {
+	for (size_t at = 0; code == EXIT_OK && at < file.len; at += RESTORE_CHUNK_BYTES) {
 		arena_reset(arena);
-		code = request(client, "restore put", OBJECT(arena,
-			{ "offset", wire_u64(arena, at) }), str_from(file.p + at,
-		    MIN(file.len - at, (size_t)RESTORE_CHUNK_BYTES)), &response);
+		code = request(client, "restore put",
+		    OBJECT(arena, { "offset", wire_u64(arena, at) }),
+		    str_from(file.p + at, MIN(file.len - at, (size_t)RESTORE_CHUNK_BYTES)),
+		    &response);
 	}
 	return code;
 }
@@ -299,8 +291,7 @@ print_restored(const struct call *call, struct value value)
 	show_value(&options->client,
 	    wire_select_fields(call->arena, value, fields, ARRAY_LEN(fields)));
 	row_result_read(value, &result);
-	for (uint32_t i = 0; result.warnings.tag == VALUE_ARRAY &&
-	    i < result.warnings.len; i++) {
+	for (uint32_t i = 0; result.warnings.tag == VALUE_ARRAY && i < result.warnings.len; i++) {
 		buf_add_c(&out, "regent: warning: ");
 		show_text(result.warnings.items[i], &out);
 		buf_add_byte(&out, '\n');
@@ -324,12 +315,13 @@ restore(const struct call *call, struct str file)
 	if (code == EXIT_OK)
 		code = upload_chunks(client, arena, file);
 	if (code == EXIT_OK)
-		code = request(client, "restore", OBJECT(arena,
-			{ "sha256", value_string_c(sha256) },
+		code = request(client, "restore",
+		    OBJECT(arena, { "sha256", value_string_c(sha256) },
 			{ "size", wire_u64(arena, file.len) },
-			{ "restore_roles", options->restore_roles ?
-			    value_bool(true) : VALUE_UNDEF },
-			{ "note", wire_text_c(options->note) }), STR(""), &response);
+			{ "restore_roles",
+			    options->restore_roles ? value_bool(true) : VALUE_UNDEF },
+			{ "note", wire_text_c(options->note) }),
+		    STR(""), &response);
 	if (code == EXIT_OK)
 		print_restored(call, response.result);
 	client_close(client);
@@ -340,8 +332,7 @@ restore(const struct call *call, struct str file)
 static enum exit_code
 run_restore(const struct call *call)
 {
-	const char *path = strcmp(call->args[0], "-") == 0 ? "/dev/stdin" :
-	    call->args[0];
+	const char *path = strcmp(call->args[0], "-") == 0 ? "/dev/stdin" : call->args[0];
 	struct wire_backup header;
 	struct buf file = { 0 };
 	struct diag diag = { 0 };
@@ -350,13 +341,10 @@ run_restore(const struct call *call)
 
 	if (file_read(path, BACKUP_BYTES_MAX, &file, &diag) != OK)
 		code = client_error_diag(EXIT_REFUSED, &diag);
-	else if (wire_backup_open(call->arena, buf_str(&file), &header, &rows,
-	    &diag) != OK)
-		code = client_error(EXIT_REFUSED, "%s: %s", call->args[0],
-		    diag.text);
+	else if (wire_backup_open(call->arena, buf_str(&file), &header, &rows, &diag) != OK)
+		code = client_error(EXIT_REFUSED, "%s: %s", call->args[0], diag.text);
 	else if (!confirm_restore(call, &header))
-		code = client_error(EXIT_REFUSED, "aborted; nothing was "
-		    "changed");
+		code = client_error(EXIT_REFUSED, "aborted; nothing was changed");
 	else
 		code = restore(call, buf_str(&file));
 	buf_fini(&file);
@@ -371,12 +359,12 @@ const struct command command_cluster_backup = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Save a backup of the cluster state to a file",
-	.about = "Any member can take a backup while the cluster is running. "
-	    "Use - as FILE to write to standard output. A backup contains "
-	    "bundles and their active versions, data documents, targets and "
-	    "circuits with their replica counts and overrides, roles, public "
-	    "signing keys and registered agents. It contains no private "
-	    "keys, decision history or audit log. The default timeout is 1m.",
+	.about =
+	    "Any member can take a backup while the cluster is running. Use - as FILE to write to "
+	    "standard output. A backup contains bundles and their active versions, data documents, "
+	    "targets and circuits with their replica counts and overrides, roles, public signing "
+	    "keys and registered agents. It contains no private keys, decision history or audit "
+	    "log. The default timeout is 1m.",
 	.options = backup_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct backup_options),
@@ -389,14 +377,13 @@ const struct command command_cluster_restore = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Restore the cluster state from a backup",
-	.about = "Restore into the original cluster or a new one. All members "
-	    "switch atomically, and agents resynchronize automatically. "
-	    "Configuration changes made after the backup are lost. Objects "
-	    "that still exist keep their runtime state: a target keeps its "
-	    "replica count, within the restored bounds and unless it has an "
-	    "override, and an open circuit stays open. The audit log is kept "
-	    "and records the restore. Roles and certificates that this cluster "
-	    "revoked after the backup stay revoked, with a warning.",
+	.about =
+	    "Restore into the original cluster or a new one. All members switch atomically, and "
+	    "agents resynchronize automatically. Configuration changes made after the backup are "
+	    "lost. Objects that still exist keep their runtime state: a target keeps its replica "
+	    "count, within the restored bounds and unless it has an override, and an open circuit "
+	    "stays open. The audit log is kept and records the restore. Roles and certificates "
+	    "that this cluster revoked after the backup stay revoked, with a warning.",
 	.options = restore_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct backup_options),

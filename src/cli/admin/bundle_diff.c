@@ -12,8 +12,8 @@ struct diff_options {
 };
 
 static const struct option diff_table[] = {
-	{ "region", 'r', OPTION_TEXT, offsetof(struct diff_options, region),
-	    "REGION", "Compare bundles of this region", NULL },
+	{ "region", 'r', OPTION_TEXT, offsetof(struct diff_options, region), "REGION",
+	    "Compare bundles of this region", NULL },
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
 	{ 0 },
@@ -30,11 +30,8 @@ active_version(const struct call *call, uint64_t *ret)
 	const struct diff_options *options = call->options;
 	struct row_active active;
 	struct value result;
-	enum exit_code code = client_call(&options->client, call->arena,
-	    "bundle show",
-	    OBJECT(call->arena,
-		    { "region", value_string_c(options->region) }),
-	    STR(""), &result);
+	enum exit_code code = client_call(&options->client, call->arena, "bundle show",
+	    OBJECT(call->arena, { "region", value_string_c(options->region) }), STR(""), &result);
 
 	row_active_read(code == EXIT_OK ? result : VALUE_UNDEF, &active);
 	*ret = active.version;
@@ -48,9 +45,8 @@ read_files(const struct call *call, uint64_t version, struct value *ret)
 	const struct diff_options *options = call->options;
 
 	return client_call(&options->client, call->arena, "dashboard files",
-	    OBJECT(call->arena,
-		    { "region", value_string_c(options->region) },
-		    { "version", wire_u64(call->arena, version) }),
+	    OBJECT(call->arena, { "region", value_string_c(options->region) },
+		{ "version", wire_u64(call->arena, version) }),
 	    STR(""), ret);
 }
 
@@ -66,8 +62,8 @@ file_text(struct value files, struct value name)
 
 /* Appends one file's differences in the format of `diff -u`, if there are any. */
 static void
-write_file(struct value name, struct value before, uint64_t from,
-    struct value after, uint64_t to, struct buf *out)
+write_file(struct value name, struct value before, uint64_t from, struct value after, uint64_t to,
+    struct buf *out)
 {
 	struct buf hunks = { 0 };
 
@@ -89,8 +85,8 @@ write_file(struct value name, struct value before, uint64_t from,
 }
 
 static void
-write_all(const struct call *call, struct value before, uint64_t from,
-    struct value after, uint64_t to, struct buf *out)
+write_all(const struct call *call, struct value before, uint64_t from, struct value after,
+    uint64_t to, struct buf *out)
 {
 	struct value names = value_merge(call->arena, before, after);
 
@@ -111,8 +107,7 @@ run_bundle_diff(const struct call *call)
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
 	if (from == 0 || (call->n_args > 1 && to == 0))
-		return command_usage(call->command, "VERSION must be a "
-		    "positive integer");
+		return command_usage(call->command, "VERSION must be a positive integer");
 	if (to == 0)
 		code = active_version(call, &to);
 	if (code == EXIT_OK)
@@ -123,26 +118,22 @@ run_bundle_diff(const struct call *call)
 		return code;
 	write_all(call, before, from, after, to, &out);
 	if (out.len != 0)
-		replayed = replay_version(&options->client, call->arena,
-		    options->region, from, arena_printf(call->arena, "%" PRIu64, to),
-		    &backtest_text);
+		replayed = replay_version(&options->client, call->arena, options->region, from,
+		    arena_printf(call->arena, "%" PRIu64, to), &backtest_text);
 	if (options->client.json)
 		show_value(&options->client,
-		    OBJECT(call->arena,
-			    { "from", wire_u64(call->arena, from) },
-			    { "to", wire_u64(call->arena, to) },
-			    { "diff", value_string(buf_str(&out)) },
-			    { "last_day", replayed }));
+		    OBJECT(call->arena, { "from", wire_u64(call->arena, from) },
+			{ "to", wire_u64(call->arena, to) },
+			{ "diff", value_string(buf_str(&out)) }, { "last_day", replayed }));
 	else if (out.len == 0)
 		IGNORE_RESULT(client_error(EXIT_OK,
-		    "versions %" PRIu64 " and %" PRIu64 " are identical", from,
-		    to));
+		    "versions %" PRIu64 " and %" PRIu64 " are identical", from, to));
 	else
 		command_print(&out);
 	if (!options->client.json && backtest_text.len != 0) {
 		buf_printf(&out,
-		    "\nBacktest of version %" PRIu64
-		    " against version %" PRIu64 " over the last 24 h:\n\n",
+		    "\nBacktest of version %" PRIu64 " against version %" PRIu64
+		    " over the last 24 h:\n\n",
 		    to, from);
 		buf_add_str(&out, buf_str(&backtest_text));
 		command_print(&out);
@@ -159,9 +150,9 @@ const struct command command_bundle_diff = {
 	.args_max = 2,
 	.summary = "Compare two bundle versions",
 	.about =
-	    "Prints a unified diff of the bundles' files. With one VERSION, "
-	    "compares it with the active version. If metrics are available, "
-	    "also backtests both versions on the last 24 hours.",
+	    "Prints a unified diff of the bundles' files. With one VERSION, compares it with the "
+	    "active version. If metrics are available, also backtests both versions on the last 24 "
+	    "hours.",
 	.options = diff_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct diff_options),

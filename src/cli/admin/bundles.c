@@ -3,26 +3,25 @@
 #include "cli/admin/resource.h"
 #include "opa/bundle/bundle.h"
 
+/* clang-format off */
 #define OPTION_VERSION \
 	{ "version", 0, OPTION_ORDINAL, AT(version), "N", \
 	    "Select this bundle version", NULL }
+/* clang-format on */
 
 static const struct option push_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "dry-run", 0, OPTION_FLAG, AT(confirm.dry_run), NULL,
-	    "Validate the bundle and evaluate it on live input, but do not "
-	    "store it", NULL },
+	    "Validate the bundle and evaluate it on live input, but do not store it", NULL },
 	{ "no-activate", 0, OPTION_FLAG, AT(no_activate), NULL,
 	    "Store the bundle as a new version without activating it", NULL },
-	OPTION_NEW_REGION(AT(new_region)),
-	CONFIRM_OPTIONS(struct resource_options, confirm),
+	OPTION_NEW_REGION(AT(new_region)), CONFIRM_OPTIONS(struct resource_options, confirm),
 	ROLLOUT_OPTIONS(struct resource_options, confirm.rollout),
 	SIGNING_ALG(struct resource_options, signing),
 	SIGNING_VERIFY_OPTIONS(struct resource_options, signing), { 0 } };
 
 static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	OPTION_NEW_REGION(AT(new_region)),
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+	OPTION_NEW_REGION(AT(new_region)), OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "interval", 0, OPTION_DURATION, AT(every_ns), "DURATION",
 	    "Poll at this interval, such as 30s, 5m or 1h (default 1m)", NULL },
 	{ 0 } };
@@ -31,8 +30,7 @@ static const struct option source_delete_table[] = { CLIENT_OPTIONS, OPTION_REGI
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
 
 static const struct option version_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
-	{ 0 } };
+	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION, { 0 } };
 
 static const struct option delete_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_VERSION,
@@ -43,27 +41,24 @@ static const struct option activate_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	CONFIRM_OPTIONS(struct resource_options, confirm),
 	ROLLOUT_OPTIONS(struct resource_options, confirm.rollout), { 0 } };
 
-static const struct option one_version_table[] = { CLIENT_OPTIONS,
-	OPTION_REGION, OPTION_VERSION, CLIENT_OPTION_STALE, { 0 } };
+static const struct option one_version_table[] = { CLIENT_OPTIONS, OPTION_REGION, OPTION_VERSION,
+	CLIENT_OPTION_STALE, { 0 } };
 
 /* Packs and verifies the bundle. The archive in `out` holds exactly the bytes
  * that were verified. */
 static MUST_CHECK enum err
-pack_bundle(const struct call *call, const char *path, struct buf *out,
-    struct diag *diag)
+pack_bundle(const struct call *call, const char *path, struct buf *out, struct diag *diag)
 {
 	const struct resource_options *options = call->options;
 	struct bundle_options opts = { 0 };
 	enum err e;
 
-	e = signing_verifier(call->arena, &options->signing, &opts.verifier,
-	    diag);
+	e = signing_verifier(call->arena, &options->signing, &opts.verifier, diag);
 	if (e == OK && opts.verifier == NULL &&
 	    (options->signing.alg != NULL || options->signing.scope != NULL ||
-	    options->signing.verification_key_id != NULL ||
-	    options->signing.exclude.n > 0))
-		return err_set(diag, ERR_INVAL, "the signature verification "
-		    "flags require --verification-key");
+		options->signing.verification_key_id != NULL || options->signing.exclude.n > 0))
+		return err_set(diag, ERR_INVAL,
+		    "the signature verification flags require --verification-key");
 	opts.unverified = opts.verifier == NULL;
 	return e == OK ? bundle_pack_path(path, &opts, out, diag) : e;
 }
@@ -81,8 +76,9 @@ run_bundle_push(const struct call *call)
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
 	if (options->no_activate && rollout_flags_given(&options->confirm.rollout))
-		return command_usage(call->command, "--no-activate starts no rollout; pass "
-		    "the rollout flags to `regent bundle activate` instead");
+		return command_usage(call->command,
+		    "--no-activate starts no rollout; pass the rollout flags to `regent bundle "
+		    "activate` instead");
 	if (client.timeout_ns == 0)
 		client.timeout_ns = CONFIRM_TIMEOUT_S * NS_PER_S;
 	if (pack_bundle(call, path, &archive, &diag) != OK) {
@@ -93,11 +89,9 @@ run_bundle_push(const struct call *call)
 		code = confirm_input_fields(&options->confirm, &client, call->arena,
 		    options->region, buf_str(&archive));
 	if (code == EXIT_OK)
-		code = confirm_and_call(&options->confirm, &client, call->arena,
-		    "bundle push",
+		code = confirm_and_call(&options->confirm, &client, call->arena, "bundle push",
 		    resource_args(call,
-			FIELDS(
-			    { "activate", value_bool(!options->no_activate) },
+			FIELDS({ "activate", value_bool(!options->no_activate) },
 			    { "from", value_string_c(path) },
 			    { "dry_run", value_bool(options->confirm.dry_run) })),
 		    buf_str(&archive));
@@ -130,9 +124,9 @@ run_bundle_source_set(const struct call *call)
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
-	return resource_call_and_print(call, "bundle source set", FIELDS(
-	    { "url", value_string_c(call->args[0]) },
-	    { "every_ns", value_int(options->every_ns) }));
+	return resource_call_and_print(call, "bundle source set",
+	    FIELDS({ "url", value_string_c(call->args[0]) },
+		{ "every_ns", value_int(options->every_ns) }));
 }
 
 static enum exit_code
@@ -161,8 +155,8 @@ run_in_region(const struct call *call, const char *cmd)
 
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
-	return resource_call_and_print(call, cmd, FIELDS(
-	    { "approve", wire_text_c(options->confirm.rollout.approve) }));
+	return resource_call_and_print(call, cmd,
+	    FIELDS({ "approve", wire_text_c(options->confirm.rollout.approve) }));
 }
 
 static enum exit_code
@@ -186,8 +180,8 @@ run_bundle_activate(const struct call *call)
 		return command_usage(call->command, "--region is required");
 	if (options->version == 0)
 		return command_usage(call->command, "--version is required");
-	return confirm_and_call(&options->confirm, &options->client, call->arena,
-	    "bundle activate", resource_args(call, NO_FIELDS), STR(""));
+	return confirm_and_call(&options->confirm, &options->client, call->arena, "bundle activate",
+	    resource_args(call, NO_FIELDS), STR(""));
 }
 
 static enum exit_code
@@ -204,22 +198,20 @@ run_bundle_delete(const struct call *call)
 
 RESOURCE_COMMAND_ABOUT(bundle_push, "bundle push", "DIR|FILE.tar.gz", 1,
     "Validate, store and activate a bundle", push_table,
-    CONFIRM_ABOUT
-    "\n\nThe controller also runs the bundle's tests, so the default timeout "
-    "is 1m.");
+    CONFIRM_ABOUT "\n\nThe controller also runs the bundle's tests, so the default timeout "
+		  "is 1m.");
 const struct command command_bundle_source_set = {
 	.name = "bundle source set",
 	.arguments = "URL",
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Poll a URL for a region's bundle",
-	.about = "The leader polls the URL, then validates, stores and "
-	    "activates each new bundle as bundle push does. If a bundle "
-	    "cannot be fetched or is rejected, the active version is kept. "
-	    "A version that an operator pushes, activates "
-	    "or rolls back to stays active until the URL serves a new "
-	    "bundle. Bearer tokens for the server come from the controller's "
-	    "pull-tokens setting.",
+	.about =
+	    "The leader polls the URL, then validates, stores and activates each new bundle as "
+	    "bundle push does. If a bundle cannot be fetched or is rejected, the active version is "
+	    "kept. A version that an operator pushes, activates or rolls back to stays active "
+	    "until the URL serves a new bundle. Bearer tokens for the server come from the "
+	    "controller's pull-tokens setting.",
 	.options = pull_table,
 	.defaults = &resource_defaults,
 	.options_size = sizeof(struct resource_options),
@@ -232,11 +224,9 @@ RESOURCE_COMMAND(bundle_source_list, "bundle source list", "", 0,
     "List bundle sources and their last errors", resource_list_table);
 RESOURCE_COMMAND(bundle_list, "bundle list", "", 0, "List bundle versions", resource_list_table);
 RESOURCE_COMMAND(bundle_show, "bundle show", "", 0,
-    "Show the active bundle version, or the one given by --version",
-    one_version_table);
-RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0, "Activate a stored bundle "
-    "version",
-    activate_table, CONFIRM_ABOUT);
+    "Show the active bundle version, or the one given by --version", one_version_table);
+RESOURCE_COMMAND_ABOUT(bundle_activate, "bundle activate", "", 0,
+    "Activate a stored bundle version", activate_table, CONFIRM_ABOUT);
 RESOURCE_COMMAND(bundle_rollback, "bundle rollback", "", 0,
     "Roll back to the previously active bundle version", version_table);
 RESOURCE_COMMAND(bundle_delete, "bundle delete", "", 0,

@@ -59,12 +59,11 @@ run_circuit_release(const struct call *call)
 #define run_explain_circuit resource_explain
 
 RESOURCE_COMMAND_ABOUT(circuit_put, "circuit put", "KEY FILE", 2,
-    "Create or replace a circuit from YAML or JSON",
-    resource_put_table,
-    "KEY is REGION/NAMESPACE/circuit/NAME. "
-    "An edit is held if it would open the circuit, set a timeout or concurrency limit that "
-    "its calls exceed, or make an outage worse with more retries or a removed limit. A new "
-    "circuit is held only if recent calls under its key exceed its limits. " HELD_SPEC_ABOUT);
+    "Create or replace a circuit from YAML or JSON", resource_put_table,
+    "KEY is REGION/NAMESPACE/circuit/NAME. An edit is held if it would open the circuit, set a "
+    "timeout or concurrency limit that its calls exceed, or make an outage worse with more retries "
+    "or a removed limit. A new circuit is held only if recent calls under its key exceed its "
+    "limits. " HELD_SPEC_ABOUT);
 RESOURCE_COMMAND(circuit_list, "circuit list", "", 0, "List circuits", resource_list_table);
 RESOURCE_COMMAND(circuit_show, "circuit show", "KEY", 1, "Show a circuit", resource_read_table);
 RESOURCE_COMMAND(circuit_delete, "circuit delete", "KEY", 1, "Delete a circuit",

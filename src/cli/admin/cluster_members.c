@@ -12,14 +12,13 @@ struct members_options {
 };
 
 static const struct option change_table[] = { CLIENT_OPTIONS,
-	{ "note", 0, OPTION_TEXT, offsetof(struct members_options, note),
-	    "TEXT", "Record a reason in the audit log", NULL },
+	{ "note", 0, OPTION_TEXT, offsetof(struct members_options, note), "TEXT",
+	    "Record a reason in the audit log", NULL },
 	{ 0 } };
 static const struct option plain_table[] = { CLIENT_OPTIONS, { 0 } };
 
 static enum exit_code
-send_request(const struct call *call, const char *cmd, const char *text,
-    const char *address)
+send_request(const struct call *call, const char *cmd, const char *text, const char *address)
 {
 	const struct members_options *options = call->options;
 	struct value id = VALUE_UNDEF, result;
@@ -30,16 +29,16 @@ send_request(const struct call *call, const char *cmd, const char *text,
 		long long n = strtoll(text, &end, 10);
 
 		if (*text < '0' || *text > '9' || *end != '\0' || n == 0)
-			return command_usage(call->command, "invalid member ID "
-			    "%s: expected a positive integer (see regent "
-			    "cluster status)", text);
+			return command_usage(call->command,
+			    "invalid member ID %s: expected a positive integer (see regent cluster "
+			    "status)",
+			    text);
 		id = value_int(n);
 	}
 	code = client_call(&options->client, call->arena, cmd,
-	    OBJECT(call->arena,
-		{ "member", id },
-		{ "address", wire_text_c(address) },
-		{ "note", wire_text_c(options->note) }), str_from("", 0), &result);
+	    OBJECT(call->arena, { "member", id }, { "address", wire_text_c(address) },
+		{ "note", wire_text_c(options->note) }),
+	    str_from("", 0), &result);
 	if (code == EXIT_OK)
 		show_value(&options->client, result);
 	return code;
@@ -70,8 +69,7 @@ run_transfer_leader(const struct call *call)
 	    call->n_args == 0 ? NULL : call->args[0], NULL);
 }
 
-#define MEMBERS(ident, words, arguments_, min, max, run_, table, summary_, \
-    about_) \
+#define MEMBERS(ident, words, arguments_, min, max, run_, table, summary_, about_) \
 	const struct command command_##ident = { \
 		.name = words, \
 		.arguments = arguments_, \
@@ -86,28 +84,23 @@ run_transfer_leader(const struct call *call)
 
 MEMBERS(cluster_member_add, "cluster member add", "ID HOST:PORT", 2, 2, run_add, change_table,
     "Add a member to the cluster",
-    "On the new host, run regentd join once to initialize the data directory, "
-    "then start regentd as usual. Run this command before or after that. The "
-    "member joins as a learner and becomes a voter automatically when it has "
-    "caught up; regent cluster status shows its progress. The ID of a "
-    "removed member can be reused with a new certificate.");
+    "On the new host, run regentd join once to initialize the data directory, then start regentd "
+    "as usual. Run this command before or after that. The member joins as a learner and becomes a "
+    "voter automatically when it has caught up; regent cluster status shows its progress. The ID "
+    "of a removed member can be reused with a new certificate.");
 MEMBERS(cluster_member_remove, "cluster member remove", "ID", 1, 1, run_remove, change_table,
     "Remove a member from the cluster",
-    "The request is rejected if the remaining members would not form a quorum. "
-    "A leader transfers leadership first. The removed member shuts down and "
-    "refuses to start again. Its existing certificates are revoked, so a member "
-    "that is down cannot reconnect.");
-MEMBERS(cluster_transfer_leader, "cluster transfer-leader", "[ID]", 0, 1,
-    run_transfer_leader,
+    "The request is rejected if the remaining members would not form a quorum. A leader transfers "
+    "leadership first. The removed member shuts down and refuses to start again. Its existing "
+    "certificates are revoked, so a member that is down cannot reconnect.");
+MEMBERS(cluster_transfer_leader, "cluster transfer-leader", "[ID]", 0, 1, run_transfer_leader,
     plain_table, "Transfer leadership to another member",
-    "Without an ID, the leader chooses the best candidate. A controller also "
-    "transfers leadership automatically when it shuts down.");
+    "Without an ID, the leader chooses the best candidate. A controller also transfers leadership "
+    "automatically when it shuts down.");
 MEMBERS(cluster_recover, "cluster recover", "", 0, 0, run_recover, plain_table,
     "Recover from permanent quorum loss with a single member",
-    "Use this command only if a majority of the members is permanently lost. "
-    "Run it against a surviving member, preferably the one with the highest "
-    "applied index. That member restarts as the leader of a single-voter "
-    "cluster, and its state becomes the cluster state. Entries that only the "
-    "lost members had are discarded. Members that return resynchronize from "
-    "it and become voters again. The request is rejected while another "
-    "member is reachable.");
+    "Use this command only if a majority of the members is permanently lost. Run it against a "
+    "surviving member, preferably the one with the highest applied index. That member restarts as "
+    "the leader of a single-voter cluster, and its state becomes the cluster state. Entries that "
+    "only the lost members had are discarded. Members that return resynchronize from it and become "
+    "voters again. The request is rejected while another member is reachable.");

@@ -46,22 +46,23 @@ describe_problem(struct value members, uint32_t i, struct buf *out)
 	else if (str_eq_c(member.role, "candidate"))
 		buf_printf(out, "member %" PRIu64 " follows no leader\n", member.id);
 	else if (member.rejoining)
-		buf_printf(out, "member %" PRIu64 " is resynchronizing and "
-		    "does not vote yet\n", member.id);
+		buf_printf(out, "member %" PRIu64 " is resynchronizing and does not vote yet\n",
+		    member.id);
 	else if (member.membership.len != 0)
-		buf_printf(out, "member %" PRIu64 " is catching up (%" PRIu64
-		    " entries behind) and does not vote yet\n", member.id,
-		    member.lag);
+		buf_printf(out,
+		    "member %" PRIu64 " is catching up (%" PRIu64
+		    " entries behind) and does not vote yet\n",
+		    member.id, member.lag);
 	else if (member.mismatch_index != 0)
-		buf_printf(out, "member %" PRIu64 " has a state hash mismatch "
-		    "since entry %"
-		    PRIu64 "\n", member.id, member.mismatch_index);
+		buf_printf(out,
+		    "member %" PRIu64 " has a state hash mismatch since entry %" PRIu64 "\n",
+		    member.id, member.mismatch_index);
 	for (uint32_t k = 0; out->len == 0 && k < i; k++) {
 		member_read(members.items[k], &other);
 		if (hashes_differ(&member, &other))
 			buf_printf(out,
-			    "member %" PRIu64 " has a state hash "
-			    "mismatch with member %" PRIu64 "\n",
+			    "member %" PRIu64 " has a state hash mismatch with member %" PRIu64
+			    "\n",
 			    member.id, other.id);
 	}
 	return out->len != 0;

@@ -30,8 +30,9 @@ print_dry_run(struct value value)
 
 	wire_dry_run_read(value, &result);
 	if (result.differences.tag == VALUE_ARRAY && result.differences.len != 0) {
-		buf_add_c(&out, "Dry run: with the current input, this "
-		    "version's results differ from the active version's:\n");
+		buf_add_c(&out,
+		    "Dry run: with the current input, this version's results differ from the "
+		    "active version's:\n");
 		show_table_text(result.differences, columns, &out);
 	}
 	if (result.more != 0)
@@ -44,8 +45,7 @@ print_dry_run(struct value value)
 	if (result.reason.len != 0)
 		buf_printf(&out, "Dry run verdict: " STR_FMT "\n", STR_ARG(result.verdict));
 	if (result.error.len != 0)
-		buf_printf(&out, "Dry run skipped: " STR_FMT "\n",
-		    STR_ARG(result.error));
+		buf_printf(&out, "Dry run skipped: " STR_FMT "\n", STR_ARG(result.error));
 	command_print_error(&out);
 	buf_fini(&out);
 }
@@ -59,15 +59,13 @@ prompt_confirm(void)
 	buf_add_c(&out, "Activate this bundle anyway? [y/N] ");
 	command_print_error(&out);
 	buf_fini(&out);
-	return fgets(line, sizeof(line), stdin) != NULL &&
-	    (line[0] == 'y' || line[0] == 'Y');
+	return fgets(line, sizeof(line), stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
 }
 
 static bool
 is_interactive(const struct confirm_options *confirm)
 {
-	return !confirm->yes && !confirm->dry_run &&
-	    isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+	return !confirm->yes && !confirm->dry_run && isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 }
 
 /* Returns true if compiling exceeds the controller's CPU limit. The compiler
@@ -76,24 +74,22 @@ static bool
 compile_exceeds_limit(const struct bundle *bundle)
 {
 	const struct itimerval limit = { .it_value.tv_sec = LIMIT_COMPILE_CPU_S };
-	const struct rego_options opts = { .print = true, .host = true,
-		.only_check = true };
+	const struct rego_options opts = { .print = true, .host = true, .only_check = true };
 	struct rego_policy *policy;
 	int status = 0;
 	pid_t pid = fork();
 
 	if (pid == 0) {
 		IGNORE_RESULT(setitimer(ITIMER_PROF, &limit, NULL));
-		_exit(rego_compile(bundle->sources, bundle->n_policies, &opts,
-		    &policy, &(struct rego_errors){ .arena = arena_new() }) != OK);
+		_exit(rego_compile(bundle->sources, bundle->n_policies, &opts, &policy,
+			  &(struct rego_errors){ .arena = arena_new() }) != OK);
 	}
 	return pid > 0 && waitpid(pid, &status, 0) == pid && WIFSIGNALED(status);
 }
 
 enum exit_code
-confirm_input_fields(const struct confirm_options *confirm,
-    const struct client_options *options, struct arena *arena,
-    const char *region, struct str archive)
+confirm_input_fields(const struct confirm_options *confirm, const struct client_options *options,
+    struct arena *arena, const char *region, struct str archive)
 {
 	const struct bundle_options opts = { .unverified = true };
 	struct buf warnings = { 0 };
@@ -103,14 +99,11 @@ confirm_input_fields(const struct confirm_options *confirm,
 	if (bundle_read_archive_with(arena, archive, &opts, &bundle, NULL) != OK ||
 	    compile_exceeds_limit(&bundle))
 		return EXIT_OK; /* the controller reports the error */
-	code = input_schemas_check_bundle(arena, options, region, &bundle,
-	    &warnings);
+	code = input_schemas_check_bundle(arena, options, region, &bundle, &warnings);
 	if (code == EXIT_OK && warnings.len != 0) {
 		command_print_error(&warnings);
-		if (confirm->strict ||
-		    (is_interactive(confirm) && !prompt_confirm()))
-			code = client_error(EXIT_REFUSED,
-			    "aborted; nothing was changed");
+		if (confirm->strict || (is_interactive(confirm) && !prompt_confirm()))
+			code = client_error(EXIT_REFUSED, "aborted; nothing was changed");
 	}
 	buf_fini(&warnings);
 	return code;
@@ -120,8 +113,7 @@ confirm_input_fields(const struct confirm_options *confirm,
 static struct value
 without_dry_run(struct arena *arena, struct value result)
 {
-	struct value_pair *pairs = arena_array(arena, result.len,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, result.len, sizeof(*pairs));
 	size_t n = 0;
 
 	for (uint32_t i = 0; i < result.len; i++)
@@ -134,9 +126,8 @@ without_dry_run(struct arena *arena, struct value result)
 WIRE_STRUCT(response, RESPONSE)
 
 enum exit_code
-confirm_and_call(const struct confirm_options *confirm,
-    const struct client_options *options, struct arena *arena, const char *cmd,
-    struct value args, struct str body)
+confirm_and_call(const struct confirm_options *confirm, const struct client_options *options,
+    struct arena *arena, const char *cmd, struct value args, struct str body)
 {
 	bool interactive = is_interactive(confirm);
 	bool stop_on_warning = confirm->strict || interactive;
@@ -146,25 +137,24 @@ confirm_and_call(const struct confirm_options *confirm,
 
 	if (code != EXIT_OK)
 		return code;
-	code = client_call(options, arena, cmd, !stop_on_warning ? args :
-	    value_object_with(arena, args, value_string_c("stop_on_difference"),
-	    value_bool(true)), body, &result);
+	code = client_call(options, arena, cmd,
+	    !stop_on_warning ? args :
+			       value_object_with(arena, args, value_string_c("stop_on_difference"),
+				   value_bool(true)),
+	    body, &result);
 	if (code != EXIT_OK)
 		return code;
 	response_read(result, &response);
 	if (value_defined(response.dry_run)) {
 		print_dry_run(response.dry_run);
 		if (confirm->strict || (interactive && !prompt_confirm()))
-			return client_error(EXIT_REFUSED,
-			    "aborted; nothing was changed");
+			return client_error(EXIT_REFUSED, "aborted; nothing was changed");
 		if (interactive)
-			code = client_call(options, arena, cmd, args, body,
-			    &result);
+			code = client_call(options, arena, cmd, args, body, &result);
 	}
 	if (code == EXIT_OK && confirm->rollout.wait && !confirm->dry_run)
 		return rollout_wait(options, arena, result);
 	if (code == EXIT_OK)
-		show_value(options, options->json ? result :
-		    without_dry_run(arena, result));
+		show_value(options, options->json ? result : without_dry_run(arena, result));
 	return code;
 }

@@ -15,6 +15,7 @@ struct confirm_options {
 	struct rollout_flags rollout;
 };
 
+/* clang-format off */
 /* Option table rows for the struct confirm_options `member` of `type`. */
 #define CONFIRM_OPTION_STRICT(type, member) \
 	{ "strict", 0, OPTION_FLAG, offsetof(type, member.strict), NULL, \
@@ -28,6 +29,7 @@ struct confirm_options {
 #define OPTION_APPROVE(offset) \
 	{ "approve", 0, OPTION_TEXT, offset, "REASON", \
 	    "Apply a change even if its dry run would hold it", NULL }
+/* clang-format on */
 
 /* Ends the help of the commands that put specs, after the edits that are held. */
 #define HELD_SPEC_ABOUT \
@@ -50,15 +52,14 @@ struct confirm_options {
  * warns about unknown input fields. A dry run cannot detect those if the rule
  * has a default. Returns EXIT_REFUSED if there are warnings and --strict is set
  * or the user declines. */
-MUST_CHECK enum exit_code
-confirm_input_fields(const struct confirm_options *confirm,
-    const struct client_options *options, struct arena *arena,
-    const char *region, struct str archive);
+MUST_CHECK enum exit_code confirm_input_fields(const struct confirm_options *confirm,
+    const struct client_options *options, struct arena *arena, const char *region,
+    struct str archive);
 
 /* Sends the request `cmd` and prints its result. Dry run warnings go to
  * standard error. Returns EXIT_REFUSED, with nothing changed, if there are
  * warnings and --strict is set or the user declines. With --wait, returns the
  * result of rollout_wait(). */
 MUST_CHECK enum exit_code confirm_and_call(const struct confirm_options *confirm,
-    const struct client_options *options, struct arena *arena, const char *cmd,
-    struct value args, struct str body);
+    const struct client_options *options, struct arena *arena, const char *cmd, struct value args,
+    struct str body);

@@ -32,7 +32,8 @@ edit_lock(const struct call *call, struct context_edit *edit, struct diag *diag)
 
 	if (slash != NULL && slash != edit->file)
 		e = file_make_dirs(arena_strndup(call->arena, edit->file,
-		    (size_t)(slash - edit->file)), diag);
+				       (size_t)(slash - edit->file)),
+		    diag);
 	if (e != OK)
 		return e;
 	edit->lock = open(lock_path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -51,12 +52,11 @@ contexts_open(const struct call *call, bool for_write, struct context_edit *edit
 
 	edit->file = contexts_file(call->arena);
 	if (edit->file == NULL)
-		return client_error(EXIT_USAGE, "cannot locate the context "
-		    "file: set REGENT_CONTEXTS or HOME");
+		return client_error(EXIT_USAGE,
+		    "cannot locate the context file: set REGENT_CONTEXTS or HOME");
 	if (for_write && edit_lock(call, edit, &diag) != OK)
 		return client_error_diag(EXIT_FAILED, &diag);
-	if (contexts_read(call->arena, edit->file, &edit->contexts,
-	    &diag) != OK)
+	if (contexts_read(call->arena, edit->file, &edit->contexts, &diag) != OK)
 		return client_error_diag(EXIT_USAGE, &diag);
 	return EXIT_OK;
 }
@@ -81,16 +81,15 @@ edit_commit(const struct context_edit *edit)
 }
 
 static enum exit_code
-edit_find(const struct call *call, struct context_edit *edit,
-    struct context **ret)
+edit_find(const struct call *call, struct context_edit *edit, struct context **ret)
 {
 	enum exit_code code = edit_begin(call, edit);
 
 	if (code != EXIT_OK)
 		return code;
 	*ret = contexts_find(&edit->contexts, call->args[0]);
-	return *ret != NULL ? EXIT_OK : client_error(EXIT_NOTFOUND,
-	    "context %s not found", call->args[0]);
+	return *ret != NULL ? EXIT_OK :
+			      client_error(EXIT_NOTFOUND, "context %s not found", call->args[0]);
 }
 
 /* Returns the items with commas between them, or VALUE_UNDEF if there are none. */
@@ -127,11 +126,13 @@ run_list(const struct call *call)
 		const struct context *c = &contexts->items[i];
 
 		rows[i] = OBJECT(call->arena,
-		    { "current", value_bool(contexts->current != NULL &&
-			strcmp(contexts->current, c->name) == 0) },
+		    { "current",
+			value_bool(contexts->current != NULL &&
+			    strcmp(contexts->current, c->name) == 0) },
 		    { "context", value_string_c(c->name) },
-		    { "at", c->socket != NULL ? value_string_c(c->socket) :
-			join(call->arena, c->servers, c->n_servers) },
+		    { "at",
+			c->socket != NULL ? value_string_c(c->socket) :
+					    join(call->arena, c->servers, c->n_servers) },
 		    { "pki", wire_text_c(c->pki) },
 		    { "regions", join(call->arena, c->regions, c->n_regions) });
 	}
@@ -152,8 +153,7 @@ run_use(const struct call *call)
 	code = edit_commit(edit);
 	if (code == EXIT_OK && contexts_env_override() != NULL)
 		IGNORE_RESULT(client_error(EXIT_OK,
-		    "warning: %s is set and "
-		    "takes precedence over the current context",
+		    "warning: %s is set and takes precedence over the current context",
 		    contexts_env_override()));
 	return code;
 }
@@ -163,8 +163,7 @@ static const char *
 absolute_path(const struct call *call, const char *path)
 {
 	char *resolved = path == NULL ? NULL : realpath(path, NULL);
-	char *cwd = path == NULL || path[0] == '/' ? NULL :
-	    realpath(".", NULL);
+	char *cwd = path == NULL || path[0] == '/' ? NULL : realpath(".", NULL);
 	const char *result = path;
 
 	if (resolved != NULL)
@@ -225,18 +224,17 @@ run_set(const struct call *call)
 		return command_usage(call->command,
 		    "exactly one of --server and --socket is required");
 	if ((options->socket != NULL) + (options->token_file != NULL) +
-	    (own->token_command != NULL) > 1)
-		return command_usage(call->command, "--socket, --token-file and "
-		    "--token-command exclude each other");
+		(own->token_command != NULL) >
+	    1)
+		return command_usage(call->command,
+		    "--socket, --token-file and --token-command exclude each other");
 	if (own->token_command != NULL && own->token_command[0] == '\0')
 		return command_usage(call->command, "--token-command is empty");
 	if (options->servers.n > CONTEXT_SERVERS_MAX)
 		return command_usage(call->command, "too many servers (at most %d)",
 		    CONTEXT_SERVERS_MAX);
 	if (context == NULL && contexts->n == CONTEXTS_MAX)
-		return client_error(EXIT_REFUSED, "too many contexts (at "
-		    "most %d)",
-		    CONTEXTS_MAX);
+		return client_error(EXIT_REFUSED, "too many contexts (at most %d)", CONTEXTS_MAX);
 	if (context == NULL)
 		context = &contexts->items[contexts->n++];
 	*context = (struct context){
@@ -246,8 +244,8 @@ run_set(const struct call *call)
 		.n_servers = options->servers.n,
 		.pki = absolute_path(call, options->pki),
 		/* Kubernetes rotates a token by changing a symbolic link. */
-		.token_file = options->token_file != NULL &&
-		    options->token_file[0] == '/' ? options->token_file :
+		.token_file = options->token_file != NULL && options->token_file[0] == '/' ?
+		    options->token_file :
 		    absolute_path(call, options->token_file),
 		.token_command = own->token_command,
 		/* A new address or token must not silently end the routing. */
@@ -267,8 +265,7 @@ run_delete(const struct call *call)
 
 	if (code != EXIT_OK)
 		return code;
-	if (contexts->current != NULL &&
-	    strcmp(contexts->current, found->name) == 0)
+	if (contexts->current != NULL && strcmp(contexts->current, found->name) == 0)
 		contexts->current = NULL;
 	*found = contexts->items[--contexts->n];
 	return edit_commit(edit);
@@ -278,12 +275,12 @@ run_delete(const struct call *call)
 
 static const struct option list_table[] = { CLIENT_OPTION_JSON, { 0 } };
 static const struct option set_table[] = { CLIENT_OPTIONS_ENDPOINT,
-	{ "token-command", 0, OPTION_TEXT,
-	    offsetof(struct context_options, token_command), "COMMAND",
-	    "Run this shell command to get an OIDC token", NULL },
+	{ "token-command", 0, OPTION_TEXT, offsetof(struct context_options, token_command),
+	    "COMMAND", "Run this shell command to get an OIDC token", NULL },
 	{ "regions", 0, OPTION_COMMA_LIST, offsetof(struct context_options, regions), "LIST",
-	    "Send the commands for these regions to this cluster; they stay unless you "
-	    "give another list, which may be empty", NULL },
+	    "Send the commands for these regions to this cluster; they stay unless you give "
+	    "another list, which may be empty",
+	    NULL },
 	{ 0 } };
 
 #define CONTEXT(ident, word, arguments_, n, summary_, about_, table) \
@@ -304,15 +301,13 @@ CONTEXT(list, "list", "", 0, "List contexts",
     "~/.config/regent/contexts.yaml.",
     list_table);
 CONTEXT(use, "use", "NAME", 1, "Set the current context",
-    "The following take precedence over the current context, in this order: "
-    "--socket, --server, --context, REGENT_SERVER, REGENT_SOCKET and "
-    "REGENT_CONTEXT.", NULL);
+    "The following take precedence over the current context, in this order: --socket, --server, "
+    "--context, REGENT_SERVER, REGENT_SOCKET and REGENT_CONTEXT.",
+    NULL);
 CONTEXT(set, "set", "NAME", 1, "Create or update a context",
-    "A context is a name for a cluster's connection settings: either --server "
-    "with --pki-dir, --server kubernetes://NAMESPACE, or --socket. "
-    "This command does not contact the cluster. "
-    "If contexts list --regions, each command goes to the cluster of its region, and "
-    "status, lists, apply, and changes of all regions go to several. "
-    "See regent help multi-region.",
+    "A context is a name for a cluster's connection settings: either --server with --pki-dir, "
+    "--server kubernetes://NAMESPACE, or --socket. This command does not contact the cluster. If "
+    "contexts list --regions, each command goes to the cluster of its region, and status, lists, "
+    "apply, and changes of all regions go to several. See regent help multi-region.",
     set_table);
 CONTEXT(delete, "delete", "NAME", 1, "Delete a context", NULL, NULL);

@@ -17,6 +17,7 @@ struct data_options {
 };
 
 #define AT(field) offsetof(struct data_options, field)
+/* clang-format off */
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
 	    "Select the documents of this region (default: those shared by all " \
@@ -32,13 +33,13 @@ struct data_options {
 	    "Show the effect on decisions, and change nothing", NULL }, \
 	{ "approve", 0, OPTION_TEXT, AT(approve), "REASON", \
 	    "Apply the change even if it would be held", NULL }
+/* clang-format on */
 
 static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N",
-	    "Show at most N rows (default all)", NULL },
+	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", "Show at most N rows (default all)", NULL },
 	CLIENT_OPTION_STALE, { 0 } };
-static const struct option history_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	CLIENT_OPTION_STALE, { 0 } };
+static const struct option history_table[] = { CLIENT_OPTIONS, OPTION_REGION, CLIENT_OPTION_STALE,
+	{ 0 } };
 static const struct option show_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_VERSION("Show this version (default: the active one)"), CLIENT_OPTION_STALE, { 0 } };
 static const struct option rollback_table[] = { CLIENT_OPTIONS, OPTION_REGION,
@@ -47,19 +48,20 @@ static const struct option rollback_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 static const struct option approve_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_VERSION("Fail unless this version is the held one"),
 	OPTION_IF_REVISION(AT(if_revision)),
-	{ "note", 0, OPTION_TEXT, AT(note), "TEXT",
-	    "Record a reason in the audit log (required)", NULL }, { 0 } };
+	{ "note", 0, OPTION_TEXT, AT(note), "TEXT", "Record a reason in the audit log (required)",
+	    NULL },
+	{ 0 } };
 static const struct option reject_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	OPTION_VERSION("Fail unless this version is the held one"),
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
 static const struct option delete_table[] = { CHANGE_OPTIONS,
 	{ "purge", 0, OPTION_FLAG, AT(purge), NULL,
-	    "Also remove all versions, which cannot be undone", NULL }, { 0 } };
-static const struct option put_table[] = { CHANGE_OPTIONS,
-	OPTION_NEW_REGION(AT(new_region)), { 0 } };
+	    "Also remove all versions, which cannot be undone", NULL },
+	{ 0 } };
+static const struct option put_table[] = { CHANGE_OPTIONS, OPTION_NEW_REGION(AT(new_region)),
+	{ 0 } };
 static const struct option pull_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	OPTION_NEW_REGION(AT(new_region)),
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
+	OPTION_NEW_REGION(AT(new_region)), OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
 	{ "interval", 0, OPTION_DURATION, AT(every_ns), "DURATION",
 	    "Poll at this interval, such as 30s, 5m or 1h (default 5m)", NULL },
 	{ 0 } };
@@ -74,26 +76,22 @@ static struct value
 request_args(const struct call *call, struct value extra)
 {
 	const struct data_options *options = call->options;
-	struct value args = OBJECT(call->arena,
-	    { "region", wire_text_c(options->region) },
-	    { "note", wire_text_c(options->note) },
-	    { "approve", wire_text_c(options->approve) },
+	struct value args = OBJECT(call->arena, { "region", wire_text_c(options->region) },
+	    { "note", wire_text_c(options->note) }, { "approve", wire_text_c(options->approve) },
 	    { "purge", options->purge ? value_bool(true) : VALUE_UNDEF },
-	    { "version", options->version == 0 ? VALUE_UNDEF :
-		wire_u64(call->arena, options->version) },
-	    { "create_region", options->new_region ? value_bool(true) :
-		VALUE_UNDEF },
-	    { "if_revision", options->if_revision == UINT64_MAX ? VALUE_UNDEF :
-		wire_u64(call->arena, options->if_revision) },
-	    { "path", wire_text_c(call->n_args == 0 ? NULL :
-		call->args[0]) });
+	    { "version",
+		options->version == 0 ? VALUE_UNDEF : wire_u64(call->arena, options->version) },
+	    { "create_region", options->new_region ? value_bool(true) : VALUE_UNDEF },
+	    { "if_revision",
+		options->if_revision == UINT64_MAX ? VALUE_UNDEF :
+						     wire_u64(call->arena, options->if_revision) },
+	    { "path", wire_text_c(call->n_args == 0 ? NULL : call->args[0]) });
 
 	return value_merge(call->arena, args, extra);
 }
 
 static enum exit_code
-call_and_print(const struct call *call, const char *cmd, struct value extra,
-    struct str body)
+call_and_print(const struct call *call, const char *cmd, struct value extra, struct str body)
 {
 	const struct data_options *options = call->options;
 	struct value result;
@@ -120,7 +118,8 @@ call_change(const struct call *call, const char *cmd, struct value extra, struct
 		client.timeout_ns = CONFIRM_TIMEOUT_S * NS_PER_S;
 	return confirm_and_call(&confirm, &client, call->arena, cmd,
 	    value_object_with(call->arena, request_args(call, extra), value_string_c("dry_run"),
-		value_bool(confirm.dry_run)), body);
+		value_bool(confirm.dry_run)),
+	    body);
 }
 
 /* Detects a Rego reference given as PATH. It would be stored as a single path
@@ -134,8 +133,8 @@ is_reference(const struct call *call)
 static enum exit_code
 reject_reference(const struct call *call)
 {
-	return command_usage(call->command, "invalid PATH %s: use a "
-	    "slash-separated path below data.external, such as "
+	return command_usage(call->command,
+	    "invalid PATH %s: use a slash-separated path below data.external, such as "
 	    "services/degraded",
 	    call->args[0]);
 }
@@ -153,9 +152,9 @@ run_data_put(const struct call *call)
 	code = client_read_file(call->arena, file, DOCUMENT_BYTES_MAX, &text);
 	if (code != EXIT_OK)
 		return code;
-	return call_change(call, "data put", OBJECT(call->arena,
-		{ "from", value_string_c(is_stdin ? "(standard input)" :
-		    file) }), text);
+	return call_change(call, "data put",
+	    OBJECT(call->arena, { "from", value_string_c(is_stdin ? "(standard input)" : file) }),
+	    text);
 }
 
 static enum exit_code
@@ -165,9 +164,10 @@ run_data_source_set(const struct call *call)
 
 	if (is_reference(call))
 		return reject_reference(call);
-	return call_and_print(call, "data source set", OBJECT(call->arena,
-		{ "url", value_string_c(call->args[1]) },
-		{ "every_ns", value_int(options->every_ns) }), STR(""));
+	return call_and_print(call, "data source set",
+	    OBJECT(call->arena, { "url", value_string_c(call->args[1]) },
+		{ "every_ns", value_int(options->every_ns) }),
+	    STR(""));
 }
 
 static enum exit_code
@@ -247,8 +247,8 @@ run_data_list(const struct call *call)
 	};
 	const struct data_options *options = call->options;
 	struct client_rows rows;
-	enum exit_code code = client_list(&options->client, call->arena,
-	    "data list", request_args(call, VALUE_UNDEF), options->limit, &rows);
+	enum exit_code code = client_list(&options->client, call->arena, "data list",
+	    request_args(call, VALUE_UNDEF), options->limit, &rows);
 
 	if (code == EXIT_OK)
 		show_rows(&options->client, rows.all, columns);
@@ -285,29 +285,29 @@ run_data_list(const struct call *call)
 		.run = run_##ident, \
 	}
 
-DATA(data_put, "data put", "PATH FILE", 2,
-    "Create or replace a data document from JSON or YAML", ABOUT_DATA, put_table);
-DATA(data_source_set, "data source set", "PATH URL", 2,
-    "Poll a URL for a data document",
-    "The leader polls the URL, then validates and stores the response as data "
-    "put does. If a fetch fails or the document is too large or rejected, "
-    "the last good document is kept and data list shows the error. data put "
-    "or data delete on the same path stops the polling.",
+DATA(data_put, "data put", "PATH FILE", 2, "Create or replace a data document from JSON or YAML",
+    ABOUT_DATA, put_table);
+DATA(data_source_set, "data source set", "PATH URL", 2, "Poll a URL for a data document",
+    "The leader polls the URL, then validates and stores the response as data put does. If a fetch "
+    "fails or the document is too large or rejected, the last good document is kept and data list "
+    "shows the error. data put or data delete on the same path stops the polling.",
     pull_table);
 DATA(data_list, "data list", "", 0, "List data documents", NULL, list_table);
 DATA(data_show, "data show", "PATH", 1, "Show a data document", NULL, show_table);
 DATA(data_delete, "data delete", "PATH", 1, "Delete a data document",
-    "The path becomes undefined for policies. If a policy's result is then "
-    "undefined, the previous decision stays in effect. data rollback undoes a deletion. "
-    ABOUT_HOLD, delete_table);
+    "The path becomes undefined for policies. If a policy's result is then undefined, the previous "
+    "decision stays in effect. data rollback undoes a deletion. " ABOUT_HOLD,
+    delete_table);
 DATA(data_history, "data history", "PATH", 1, "List the versions of a data document", NULL,
     history_table);
 DATA(data_rollback, "data rollback", "PATH", 1, "Return to an earlier version of a data document",
-    "A rollback takes effect at once, without tests or a dry run, and also undoes a deletion. "
-    "It restores the capacity that was removed since the last change. For a polled document, "
-    "it stays in force until the URL serves new content.", rollback_table);
+    "A rollback takes effect at once, without tests or a dry run, and also undoes a deletion. It "
+    "restores the capacity that was removed since the last change. For a polled document, it stays "
+    "in force until the URL serves new content.",
+    rollback_table);
 DATA(data_approve, "data approve", "PATH", 1, "Activate the held version of a data document",
     "--version is required if another held version was dropped in the last day, unless you "
-    "submitted this one yourself.", approve_table);
+    "submitted this one yourself.",
+    approve_table);
 DATA(data_reject, "data reject", "PATH", 1, "Drop the held version of a data document",
     "Polled content is not submitted again until it changes.", reject_table);

@@ -12,6 +12,7 @@ struct decisions_options {
 };
 
 #define AT(field) offsetof(struct decisions_options, field)
+/* clang-format off */
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
 	    "Select this region; * is the default for regions without their " \
@@ -20,17 +21,17 @@ struct decisions_options {
 #define OPTION_LIMIT \
 	{ "limit", 'l', OPTION_NUMBER, AT(limit), "N", \
 	    "Show at most N rows (default 100)", NULL }
+/* clang-format on */
 
 enum { DEFAULT_LIMIT = 100 }; /* rows shown without --limit */
 
 static const struct option decisions_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
-	    "Select only this target or circuit", NULL },
+	{ "target", 0, OPTION_TEXT, AT(target), "KEY", "Select only this target or circuit", NULL },
 	OPTION_LIMIT,
 	{ "all", 'a', OPTION_FLAG, AT(all), NULL,
 	    "Also list unchanged sizes and every round of probes, as --json does", NULL },
-	{ "follow", 'f', OPTION_FLAG, AT(follow), NULL,
-	    "Stream new decisions as they are made", NULL },
+	{ "follow", 'f', OPTION_FLAG, AT(follow), NULL, "Stream new decisions as they are made",
+	    NULL },
 	CLIENT_OPTION_STALE, { 0 } };
 
 static bool
@@ -44,8 +45,7 @@ request_args(const struct call *call)
 {
 	const struct decisions_options *options = call->options;
 
-	return OBJECT(call->arena,
-	    { "region", wire_text_c(options->region) },
+	return OBJECT(call->arena, { "region", wire_text_c(options->region) },
 	    { "target", wire_text_c(options->target) },
 	    { "only_changes", value_bool(shows_only_changes(options)) });
 }
@@ -56,16 +56,16 @@ read_newest(const struct call *call, const char *cmd, struct value *ret)
 {
 	const struct decisions_options *options = call->options;
 	struct client_rows rows;
-	enum exit_code code = client_list(&options->client, call->arena, cmd,
-	    request_args(call),
+	enum exit_code code = client_list(&options->client, call->arena, cmd, request_args(call),
 	    options->limit == 0 ? DEFAULT_LIMIT : options->limit, &rows);
 
 	if (code != EXIT_OK)
 		return code;
 	*ret = rows.all;
 	if (rows.all.len == 0 && shows_only_changes(options))
-		IGNORE_RESULT(client_error(EXIT_OK, "no recent changes%s%s; --all also lists the "
-		    "decisions that kept a size", options->target == NULL ? "" : " of ",
+		IGNORE_RESULT(client_error(EXIT_OK,
+		    "no recent changes%s%s; --all also lists the decisions that kept a size",
+		    options->target == NULL ? "" : " of ",
 		    options->target == NULL ? "" : options->target));
 	if (rows.more && options->limit == 0)
 		show_truncated(&options->client, DEFAULT_LIMIT);
@@ -73,8 +73,7 @@ read_newest(const struct call *call, const char *cmd, struct value *ret)
 }
 
 static void
-show_decisions(const struct decisions_options *options, struct value rows,
-    bool newest_first)
+show_decisions(const struct decisions_options *options, struct value rows, bool newest_first)
 {
 	struct arena *arena = arena_new();
 	struct buf out = { 0 };
@@ -83,8 +82,7 @@ show_decisions(const struct decisions_options *options, struct value rows,
 	if (shows_only_changes(options))
 		rows = decisions_fold_probes(arena, rows, newest_first);
 	for (i = 0; i < rows.len; i++) {
-		struct value row =
-		    rows.items[newest_first ? rows.len - 1 - i : i];
+		struct value row = rows.items[newest_first ? rows.len - 1 - i : i];
 
 		if (options->client.json) {
 			value_to_json(row, JSON_COMPACT, &out);
@@ -105,16 +103,18 @@ follow_decisions(const struct call *call)
 	struct client_response response = { .more = false };
 	struct client *client;
 	bool first = true;
-	enum exit_code code = client_open(&options->client, call->arena,
-	    &client);
+	enum exit_code code = client_open(&options->client, call->arena, &client);
 
 	if (code != EXIT_OK)
 		return code;
-	code = client_send_request(client, "decisions", value_merge(call->arena,
-	    request_args(call), OBJECT(call->arena,
-	    { "limit", wire_u64(call->arena, options->limit == 0 ? DEFAULT_LIMIT :
-		options->limit) },
-	    { "follow", value_bool(true) })), STR(""));
+	code = client_send_request(client, "decisions",
+	    value_merge(call->arena, request_args(call),
+		OBJECT(call->arena,
+		    { "limit",
+			wire_u64(call->arena,
+			    options->limit == 0 ? DEFAULT_LIMIT : options->limit) },
+		    { "follow", value_bool(true) })),
+	    STR(""));
 	while (code == EXIT_OK && (first || response.more)) {
 		struct arena *arena = arena_new();
 
@@ -136,27 +136,21 @@ static enum exit_code
 run_with_key_suffix(const struct call *call)
 {
 	static const char *const lists[] = { "target list", "circuit list" };
-	struct decisions_options options = *(const struct decisions_options *)
-					      call->options;
+	struct decisions_options options = *(const struct decisions_options *)call->options;
 	const char *suffix = options.target;
 	struct call expanded = *call;
 	enum exit_code code = EXIT_OK;
 
-	for (size_t i = 0;
-	     i < ARRAY_LEN(lists) && code == EXIT_OK && options.target == suffix;
-	     i++)
-		code = key_expand(&options.client, call->arena, suffix, lists[i],
-		    &options.target);
+	for (size_t i = 0; i < ARRAY_LEN(lists) && code == EXIT_OK && options.target == suffix; i++)
+		code = key_expand(&options.client, call->arena, suffix, lists[i], &options.target);
 	expanded.options = &options;
 	if (code != EXIT_OK || options.target != suffix)
 		return code != EXIT_OK ? code : run_decisions(&expanded);
 	code = client_error(EXIT_NOTFOUND,
-	    "no unique target or circuit matches %s; use a full key such as "
-	    "eu/shop/deployment/web",
+	    "no unique target or circuit matches %s; use a full key such as eu/shop/deployment/web",
 	    suffix);
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
-		key_print_suggestions(&options.client, call->arena, suffix,
-		    lists[i]);
+		key_print_suggestions(&options.client, call->arena, suffix, lists[i]);
 	return code;
 }
 

@@ -28,10 +28,9 @@ const struct command command_policy_default = {
 	.arguments = "",
 	.summary = "Print the built-in scaling policy",
 	.about =
-	    "Prints the Rego policy that scales targets in regions whose bundle "
-	    "has no scaling policy. To replace it, edit a copy and push it in a "
-	    "bundle. To extend it, import data.regent.scaling from your own "
-	    "policy. See regent help autoscaling.",
+	    "Prints the Rego policy that scales targets in regions whose bundle has no scaling "
+	    "policy. To replace it, edit a copy and push it in a bundle. To extend it, import "
+	    "data.regent.scaling from your own policy. See regent help autoscaling.",
 	.options = default_policy_table,
 	.run = default_policy_run,
 };

@@ -44,8 +44,7 @@ manifests_add_error(struct manifest_set *objects, const struct diag *diag)
 
 /* Records an error at the YAML node that `path` names. */
 static void PRINTF_LIKE(4, 5)
-fail_at(struct file_ctx *ctx, const struct str path[], size_t n,
-    const char *fmt, ...)
+    fail_at(struct file_ctx *ctx, const struct str path[], size_t n, const char *fmt, ...)
 {
 	struct manifest_set *objects = ctx->objects;
 	struct diag diag = { 0 };
@@ -58,8 +57,7 @@ fail_at(struct file_ctx *ctx, const struct str path[], size_t n,
 	va_end(ap);
 	if (objects->n_errors < OBJECTS_ERRORS_MAX)
 		row = yaml_row(ctx->text, path, n);
-	IGNORE_RESULT(err_at(&diag, ERR_INVAL, ctx->file, row, row != 0, "%s",
-	    buf_cstr(&message)));
+	IGNORE_RESULT(err_at(&diag, ERR_INVAL, ctx->file, row, row != 0, "%s", buf_cstr(&message)));
 	manifests_add_error(objects, &diag);
 	buf_fini(&message);
 }
@@ -69,8 +67,7 @@ fail_at(struct file_ctx *ctx, const struct str path[], size_t n,
 static bool
 is_word_char(char c)
 {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' ||
-	    ascii_is_digit(c);
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || ascii_is_digit(c);
 }
 
 /* Returns the offset of `name` as a whole word in `text`, or a negative value. */
@@ -145,8 +142,7 @@ check_fields(struct file_ctx *ctx, const struct manifest_object *parsed,
 			return;
 		if (name.p != NULL)
 			path[n++] = name;
-		fail_at(ctx, path, n, STR_FMT ": %s", STR_ARG(parsed->key),
-		    diag.text);
+		fail_at(ctx, path, n, STR_FMT ": %s", STR_ARG(parsed->key), diag.text);
 		if (name.p == NULL)
 			return;
 		reported = true;
@@ -174,8 +170,7 @@ with_owner(const struct manifest_set *objects, struct value spec)
 	labeled_read(spec, &parsed);
 	if (!value_defined(parsed.labels))
 		parsed.labels = value_object_from(NULL, 0);
-	if (objects->owner == NULL || spec.tag != VALUE_OBJECT ||
-	    parsed.labels.tag != VALUE_OBJECT)
+	if (objects->owner == NULL || spec.tag != VALUE_OBJECT || parsed.labels.tag != VALUE_OBJECT)
 		return spec;
 	return value_object_with(arena, spec, value_string_c("labels"),
 	    value_object_with(arena, parsed.labels, value_string_c(OBJECTS_OWNER),
@@ -199,8 +194,8 @@ add_object(struct file_ctx *ctx, enum row_object kind, struct str section,
 		return;
 	}
 	if (other != NULL)
-		fail_at(ctx, path, 2, STR_FMT " is already defined in %s",
-		    STR_ARG(parsed.key), other);
+		fail_at(ctx, path, 2, STR_FMT " is already defined in %s", STR_ARG(parsed.key),
+		    other);
 	else
 		map_put(&objects->files, parsed.key, (char *)ctx->file);
 	check_fields(ctx, &parsed, path);
@@ -227,20 +222,15 @@ manifests_add_file(struct manifest_set *objects, const char *file, struct str te
 	if (e != OK) {
 		struct str name = field_in_error(all, str_from_c(diag.text));
 
-		fail_at(&ctx, &name, name.p != NULL, "%s; expected targets "
-		    "or circuits, each a map of keys to specs",
-		    diag.text);
+		fail_at(&ctx, &name, name.p != NULL,
+		    "%s; expected targets or circuits, each a map of keys to specs", diag.text);
 		return;
 	}
 	manifest_file_read(all, &parsed);
-	for (uint32_t i = 0;
-	     value_defined(parsed.targets) && i < parsed.targets.len; i++)
-		add_object(&ctx, ROW_TARGET, STR("targets"),
-		    &parsed.targets.pairs[i]);
-	for (uint32_t i = 0;
-	     value_defined(parsed.circuits) && i < parsed.circuits.len; i++)
-		add_object(&ctx, ROW_CIRCUIT, STR("circuits"),
-		    &parsed.circuits.pairs[i]);
+	for (uint32_t i = 0; value_defined(parsed.targets) && i < parsed.targets.len; i++)
+		add_object(&ctx, ROW_TARGET, STR("targets"), &parsed.targets.pairs[i]);
+	for (uint32_t i = 0; value_defined(parsed.circuits) && i < parsed.circuits.len; i++)
+		add_object(&ctx, ROW_CIRCUIT, STR("circuits"), &parsed.circuits.pairs[i]);
 }
 
 static void
@@ -258,8 +248,8 @@ visit_file(void *objects, const char *name, struct str text)
 		manifests_add_file(objects, name, text);
 		return;
 	}
-	IGNORE_RESULT(err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes",
-	    name, OBJECTS_FILE_MAX));
+	IGNORE_RESULT(err_set(&diag, ERR_LIMIT, "%s: file is larger than %d bytes", name,
+	    OBJECTS_FILE_MAX));
 	manifests_add_error(objects, &diag);
 }
 

@@ -39,8 +39,7 @@ struct manifest_set {
 void manifests_fini(struct manifest_set *objects);
 /* Parses and validates one manifest file, and adds its objects or its errors.
  * `file` and `text` must live as long as the arena. */
-void manifests_add_file(struct manifest_set *objects, const char *file,
-    struct str text);
+void manifests_add_file(struct manifest_set *objects, const char *file, struct str text);
 /* Adds a file, the manifests below a directory, or standard input for "-". */
 void manifests_add_path(struct manifest_set *objects, const char *path);
 /* Records an error. Only the first OBJECTS_ERRORS_MAX errors are kept. */
@@ -66,11 +65,9 @@ struct object_change {
 /* Fills `change->fields` with the fields that differ between the two specs. */
 void change_find_fields(struct object_change *change, struct arena *arena);
 /* Appends field `i` of a change as text, such as "max: 6 -> 9". */
-void change_write_field(const struct object_change *change, size_t i,
-    struct buf *out);
+void change_write_field(const struct object_change *change, size_t i, struct buf *out);
 /* Returns the changed fields for JSON output, as [{field, was, is}]. */
-struct value change_fields_value(const struct object_change *change,
-    struct arena *arena);
+struct value change_fields_value(const struct object_change *change, struct arena *arena);
 
 struct changes { /* in the order in which they must be applied */
 	VEC(struct object_change) list;
@@ -80,5 +77,5 @@ struct changes { /* in the order in which they must be applied */
 /* Computes the changes from the existing rows in `targets` and `circuits` to
  * `objects`. With `prune`, also deletes objects that have the same owner but no
  * manifest. `*ret` must be zeroed. */
-void changes_find(const struct manifest_set *objects, struct value targets,
-    struct value circuits, bool prune, struct changes *ret);
+void changes_find(const struct manifest_set *objects, struct value targets, struct value circuits,
+    bool prune, struct changes *ret);

@@ -123,14 +123,16 @@ fanout_new(const struct call *call, enum kind kind, struct fanout **ret)
 		return EXIT_OK;
 	for (; fanout->n < fanout->contexts.n; fanout->n++) {
 		const struct context *c = &fanout->contexts.items[fanout->n];
-		bool selected = c->n_regions == 0 ? all :
+		bool selected = c->n_regions == 0 ?
+		    all :
 		    flags.region == NULL || context_lists(c, str_from_c(flags.region));
 
 		fanout->clusters[fanout->n] = (struct cluster){ .context = c->name,
 			.state = selected ? PENDING : SKIPPED };
 	}
-	return fanout->n != 0 ? EXIT_OK : client_error(EXIT_USAGE,
-	    "no contexts are configured; see regent auth context set");
+	return fanout->n != 0 ?
+	    EXIT_OK :
+	    client_error(EXIT_USAGE, "no contexts are configured; see regent auth context set");
 }
 
 static size_t
@@ -178,7 +180,8 @@ flag_text(const struct call *call, const char *name)
 {
 	const struct option *option = options_find(call->command->options, name);
 
-	return option == NULL || option->kind != OPTION_TEXT ? NULL :
+	return option == NULL || option->kind != OPTION_TEXT ?
+	    NULL :
 	    *(const char *const *)(const void *)((const char *)call->options + option->at);
 }
 
@@ -203,8 +206,7 @@ find_region(const struct call *call)
 
 /* -- Cluster selection ---------------------------------------------------- */
 
-#define REGION(FIELD) \
-	FIELD(region, STR, REQUIRED, "region name")
+#define REGION(FIELD) FIELD(region, STR, REQUIRED, "region name")
 WIRE_STRUCT(region, REGION)
 
 /* Returns true if `rows` contains the region. Every cluster has the default
@@ -250,8 +252,7 @@ active_get(const struct fanout *fanout, const struct cluster *cluster, const cha
 	struct arena *arena = fanout->call->arena;
 	struct value result;
 	enum exit_code code = client_call(options_for(fanout, cluster), arena, "bundle show",
-	    OBJECT(arena,
-		{ "region", value_string_c(region) }), STR(""), &result);
+	    OBJECT(arena, { "region", value_string_c(region) }), STR(""), &result);
 
 	if (code == EXIT_OK)
 		active_read(result, ret);
@@ -267,8 +268,8 @@ clusters_compare(struct fanout *fanout, const char *region)
 	struct str sha256 = STR("");
 
 	if (fanout->code != EXIT_OK)
-		return client_error(fanout->code, "cannot roll back: some "
-		    "clusters are unreachable; use --context NAME to roll "
+		return client_error(fanout->code,
+		    "cannot roll back: some clusters are unreachable; use --context NAME to roll "
 		    "back one");
 	for (size_t i = 0; i < fanout->n; i++) {
 		struct cluster *cluster = &fanout->clusters[i];
@@ -288,14 +289,15 @@ clusters_compare(struct fanout *fanout, const char *region)
 			first = cluster;
 			sha256 = active.sha256;
 		} else if (!str_eq(sha256, active.sha256)) {
-			return client_error(EXIT_REFUSED, "cannot roll "
-			    "back: %s and %s have different active bundles; "
-			    "use --context NAME to roll back one",
+			return client_error(EXIT_REFUSED,
+			    "cannot roll back: %s and %s have different active bundles; use "
+			    "--context NAME to roll back one",
 			    first->context, cluster->context);
 		}
 	}
-	return first != NULL ? EXIT_OK : client_error(EXIT_NOTFOUND,
-	    "no cluster has a bundle of its own for region %s", region);
+	return first != NULL ?
+	    EXIT_OK :
+	    client_error(EXIT_NOTFOUND, "no cluster has a bundle of its own for region %s", region);
 }
 
 #define CHECKED(FIELD) \
@@ -331,9 +333,11 @@ push_check(const struct fanout *fanout, struct cluster *cluster)
 	buf_fini(&ignored);
 	if (cluster->state == DONE)
 		return client_error(EXIT_OK, "this bundle is already active");
-	return checked.needs_approval.len == 0 ? EXIT_OK : client_error(EXIT_REFUSED,
-	    "the bundle is held: " STR_FMT "; to activate it anyway, pass --approve REASON",
-	    STR_ARG(checked.needs_approval));
+	return checked.needs_approval.len == 0 ?
+	    EXIT_OK :
+	    client_error(EXIT_REFUSED,
+		"the bundle is held: " STR_FMT "; to activate it anyway, pass --approve REASON",
+		STR_ARG(checked.needs_approval));
 }
 
 /* Checks that each available cluster would accept the bundle, before any stores it. */
@@ -373,8 +377,7 @@ clusters_choose(struct fanout *fanout, const char *region)
 		if (cluster->state != PENDING)
 			continue;
 		client_set_error_prefix(cluster->context);
-		code = client_list(options_for(fanout, cluster),
-		    fanout->call->arena, "region list",
+		code = client_list(options_for(fanout, cluster), fanout->call->arena, "region list",
 		    value_object_from(NULL, 0), 0, &rows);
 		client_set_error_prefix(NULL);
 		if (code != EXIT_OK) {
@@ -389,9 +392,9 @@ clusters_choose(struct fanout *fanout, const char *region)
 			found = true;
 	}
 	if (!found)
-		return client_error(fanout->code != EXIT_OK ? fanout->code :
-		    EXIT_NOTFOUND, "no reachable cluster has region %s; use "
-		    "--context NAME to create it in one", region);
+		return client_error(fanout->code != EXIT_OK ? fanout->code : EXIT_NOTFOUND,
+		    "no reachable cluster has region %s; use --context NAME to create it in one",
+		    region);
 	if (fanout->call->command == &command_bundle_rollback)
 		return clusters_compare(fanout, region);
 	if (!options->confirm.dry_run)
@@ -404,8 +407,7 @@ clusters_choose(struct fanout *fanout, const char *region)
 
 /* Collects a cluster's JSON results and adds the context name to each object. */
 static void
-collect_json(struct fanout *fanout, const struct cluster *cluster,
-    struct value results)
+collect_json(struct fanout *fanout, const struct cluster *cluster, struct value results)
 {
 	bool list = results.tag == VALUE_ARRAY;
 
@@ -414,8 +416,7 @@ collect_json(struct fanout *fanout, const struct cluster *cluster,
 
 		if (item.tag == VALUE_OBJECT)
 			avec_push(fanout->call->arena, &fanout->results,
-			    value_object_with(fanout->call->arena, item,
-				value_string_c("context"),
+			    value_object_with(fanout->call->arena, item, value_string_c("context"),
 				value_string_c(cluster->context)));
 	}
 }
@@ -427,7 +428,8 @@ run_in(const struct fanout *fanout, struct cluster *cluster, const struct call *
 {
 	struct client *client = NULL;
 	bool changed = false;
-	enum exit_code code = fanout->kind == READ || cluster->is_prompt ? EXIT_OK :
+	enum exit_code code = fanout->kind == READ || cluster->is_prompt ?
+	    EXIT_OK :
 	    client_open(call->options, call->arena, &client);
 
 	client_close(client);
@@ -435,8 +437,10 @@ run_in(const struct fanout *fanout, struct cluster *cluster, const struct call *
 		cluster->is_down = true;
 		return code;
 	}
-	code = fanout->apply == NULL ? call->command->run(call) : fanout->apply(call,
-	    fanout->objects, &fanout->contexts.items[cluster - fanout->clusters], &changed);
+	code = fanout->apply == NULL ?
+	    call->command->run(call) :
+	    fanout->apply(call, fanout->objects,
+		&fanout->contexts.items[cluster - fanout->clusters], &changed);
 	if (code == EXIT_OK)
 		cluster->state = DONE;
 	/* A rollout that --wait has followed to a bad end has stored the bundle. */
@@ -493,9 +497,9 @@ print_outcome(struct fanout *fanout)
 			if (first)
 				buf_printf(&out, "%s%s in", out.len == 0 ? "" : "; ",
 				    outcomes[state]);
-			buf_printf(&out, "%s %s", first ? "" : ",",
-			    fanout->clusters[k].context);
-			collect_json(fanout, &fanout->clusters[k], OBJECT(fanout->call->arena,
+			buf_printf(&out, "%s %s", first ? "" : ",", fanout->clusters[k].context);
+			collect_json(fanout, &fanout->clusters[k],
+			    OBJECT(fanout->call->arena,
 				{ "outcome", value_string_c(outcomes[state]) }));
 			first = false;
 		}
@@ -521,8 +525,8 @@ probe(const struct fanout *fanout, const struct cluster *cluster)
 
 	options->timeout_ns = client_timeout_ns(options) / TIMEOUT_DIVISOR;
 	client_capture_errors(&ignored);
-	code = client_list(options, fanout->call->arena, "region list",
-	    value_object_from(NULL, 0), 0, &rows);
+	code = client_list(options, fanout->call->arena, "region list", value_object_from(NULL, 0),
+	    0, &rows);
 	client_capture_errors(NULL);
 	buf_fini(&ignored);
 	return code == EXIT_OK;
@@ -548,8 +552,8 @@ run_each(struct fanout *fanout)
 	enum exit_code code;
 
 	if (count(fanout, SKIPPED) == fanout->n)
-		return client_error(EXIT_USAGE, "no context lists the command's region; see "
-		    "regent auth context list");
+		return client_error(EXIT_USAGE,
+		    "no context lists the command's region; see regent auth context list");
 	if ((fanout->kind == SET || fanout->kind == UNSET) && count(fanout, PENDING) > 1)
 		run_in_prompt(fanout);
 	for (struct cluster *c = fanout->clusters; c < fanout->clusters + fanout->n; c++) {
@@ -595,8 +599,9 @@ multi_cluster_apply(const struct call *call, const struct manifest_set *objects,
 		struct str region = multi_cluster_key_region(object->key);
 		const struct context *owner = NULL;
 
-		if ((fanout->n == 0 ? context_check_region(&only, region, &diag) :
-		    contexts_route(&fanout->contexts, region, &owner, &diag)) != OK)
+		if ((fanout->n == 0 ?
+			    context_check_region(&only, region, &diag) :
+			    contexts_route(&fanout->contexts, region, &owner, &diag)) != OK)
 			return client_error(EXIT_USAGE, "%s: " STR_FMT ": %s; nothing was changed",
 			    object->file, STR_ARG(object->key), diag.text);
 		if (owner != NULL)
@@ -631,8 +636,10 @@ report_uncovered(const struct call *call, struct contexts *contexts)
 {
 	const struct context flags = client_flags(call->options);
 	const char *file = contexts_file(call->arena), *names = NULL;
-	const char *flag = flags.socket != NULL ? "--socket" : flags.n_servers != 0 ? "--server" :
-	    flags.name != NULL ? "--context" : NULL;
+	const char *flag = flags.socket != NULL ? "--socket" :
+	    flags.n_servers != 0		? "--server" :
+	    flags.name != NULL			? "--context" :
+						  NULL;
 	const char *why = flag != NULL ? flag : contexts_env_override();
 	struct diag diag = { 0 };
 	struct context used;
@@ -646,13 +653,14 @@ report_uncovered(const struct call *call, struct contexts *contexts)
 		    (flags.region != NULL && !context_lists(c, str_from_c(flags.region))))
 			continue;
 		names = names == NULL ? c->name :
-		    arena_printf(call->arena, "%s, %s", names, c->name);
+					arena_printf(call->arena, "%s, %s", names, c->name);
 		is_partial |= flag == NULL && c->n_regions != 0;
 	}
 	if (names != NULL)
-		client_error(EXIT_OK, "%snot sent to %s, because %s selects one cluster; to cover "
-		    "every cluster, use --context all%s", is_partial ? "" : "warning: ", names,
-		    why != NULL ? why : "the context file",
+		client_error(EXIT_OK,
+		    "%snot sent to %s, because %s selects one cluster; to cover every cluster, use "
+		    "--context all%s",
+		    is_partial ? "" : "warning: ", names, why != NULL ? why : "the context file",
 		    is_partial ? "; if you mean one, use --context NAME" : " instead");
 	return !is_partial;
 }
@@ -676,8 +684,9 @@ run_in_several(const struct call *call, enum kind kind)
 		return code;
 	}
 	if (write != NULL && (write->version != 0 || write->if_revision != UINT64_MAX))
-		return command_usage(call->command, "--version and --if-revision apply to one "
-		    "cluster; select it with --context NAME");
+		return command_usage(call->command,
+		    "--version and --if-revision apply to one cluster; select it with --context "
+		    "NAME");
 	if (kind == GRADUAL)
 		code = clusters_choose(fanout, write->region);
 	return code == EXIT_OK ? run_each(fanout) : code;

@@ -26,11 +26,10 @@ struct init_options {
 };
 
 static const struct option init_table[] = {
-	{ "cluster", 0, OPTION_TEXT, offsetof(struct init_options, cluster),
-	    "NAME", "Set the cluster name in all certificates (default regent)",
-	    NULL },
-	{ "valid", 0, OPTION_DURATION, offsetof(struct init_options, valid_ns),
-	    "DURATION", "Set the CA's validity period (default 3650d)", NULL },
+	{ "cluster", 0, OPTION_TEXT, offsetof(struct init_options, cluster), "NAME",
+	    "Set the cluster name in all certificates (default regent)", NULL },
+	{ "valid", 0, OPTION_DURATION, offsetof(struct init_options, valid_ns), "DURATION",
+	    "Set the CA's validity period (default 3650d)", NULL },
 	{ 0 },
 };
 
@@ -46,12 +45,11 @@ init_run(const struct call *call)
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
 
-	if (pki_authority_new(call->args[0], options->cluster,
-		options->valid_ns, &diag) != OK)
+	if (pki_authority_new(call->args[0], options->cluster, options->valid_ns, &diag) != OK)
 		return print_error(call, &diag);
 	buf_printf(&out,
-	    "%s: created the CA for cluster %s; keep ca-key.pem "
-	    "secret, as it can issue any identity\n",
+	    "%s: created the CA for cluster %s; keep ca-key.pem secret, as it can issue any "
+	    "identity\n",
 	    call->args[0], options->cluster);
 	command_print(&out);
 	buf_fini(&out);
@@ -64,9 +62,10 @@ const struct command command_auth_ca_init = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Create the certificate authority of a cluster's PKI",
-	.about = "Writes ca.pem and ca-key.pem to CA_DIR. No running program "
-	    "needs this directory. Make it readable only by administrators "
-	    "who issue certificates, and keep a backup in a safe place.",
+	.about =
+	    "Writes ca.pem and ca-key.pem to CA_DIR. No running program needs this directory. Make "
+	    "it readable only by administrators who issue certificates, and keep a backup in a "
+	    "safe place.",
 	.options = init_table,
 	.defaults = &init_defaults,
 	.options_size = sizeof(struct init_options),
@@ -81,11 +80,10 @@ struct issue_options {
 };
 
 static const struct option issue_table[] = {
-	{ "host", 0, OPTION_COMMA_LIST, offsetof(struct issue_options, hosts),
-	    "NAME", "Add a DNS name or IP address (subject alternative name) "
-	    "for browsers and Prometheus", NULL },
-	{ "valid", 0, OPTION_DURATION,
-	    offsetof(struct issue_options, valid_ns), "DURATION",
+	{ "host", 0, OPTION_COMMA_LIST, offsetof(struct issue_options, hosts), "NAME",
+	    "Add a DNS name or IP address (subject alternative name) for browsers and Prometheus",
+	    NULL },
+	{ "valid", 0, OPTION_DURATION, offsetof(struct issue_options, valid_ns), "DURATION",
 	    "Set the certificate's validity period (default 365d)", NULL },
 	{ 0 },
 };
@@ -108,8 +106,7 @@ print_certificate(const struct call *call, const char *dir)
 	pki_identity_write(pki_self(pki), uri);
 	expired = clock_wall_ns() >= pki_until_ns(pki);
 	clock_format_rfc3339(pki_until_ns(pki), until);
-	buf_printf(&out, "%s: %s, %s %s\n", dir, uri,
-	    expired ? "expired" : "valid until", until);
+	buf_printf(&out, "%s: %s, %s %s\n", dir, uri, expired ? "expired" : "valid until", until);
 	command_print(&out);
 	buf_fini(&out);
 	pki_close(pki);
@@ -122,9 +119,8 @@ issue_run(const struct call *call)
 	const struct issue_options *options = call->options;
 	struct diag diag = { 0 };
 
-	if (pki_issue(call->args[0], call->args[1], options->hosts.items,
-		options->hosts.n, options->valid_ns, call->args[2],
-		&diag) != OK)
+	if (pki_issue(call->args[0], call->args[1], options->hosts.items, options->hosts.n,
+		options->valid_ns, call->args[2], &diag) != OK)
 		return print_error(call, &diag);
 	return print_certificate(call, call->args[2]);
 }
@@ -135,11 +131,11 @@ const struct command command_auth_cert_issue = {
 	.args_min = 3,
 	.args_max = 3,
 	.summary = "Issue or renew the certificate in a PKI directory",
-	.about = "CA_DIR is the CA directory. NAME is member/NUMBER, "
-	    "agent/REGION/ID or operator/NAME. Writes ca.pem, cert.pem and "
-	    "key.pem to PKI_DIR, for use with --pki-dir. If PKI_DIR already has a "
-	    "certificate, it is renewed, and running programs reload it "
-	    "within seconds.",
+	.about =
+	    "CA_DIR is the CA directory. NAME is member/NUMBER, agent/REGION/ID or operator/NAME. "
+	    "Writes ca.pem, cert.pem and key.pem to PKI_DIR, for use with --pki-dir. If PKI_DIR "
+	    "already has a certificate, it is renewed, and running programs reload it within "
+	    "seconds.",
 	.options = issue_table,
 	.defaults = &issue_defaults,
 	.options_size = sizeof(struct issue_options),
@@ -154,12 +150,11 @@ struct issuer_options {
 };
 
 static const struct option issuer_table[] = {
-	{ "region", 'r', OPTION_TEXT, offsetof(struct issuer_options, region),
-	    "REGION", "Restrict the issuer to agents of this region", NULL },
-	{ "valid", 0, OPTION_DURATION,
-	    offsetof(struct issuer_options, valid_ns), "DURATION",
-	    "Set the validity period of the issuer, which also limits its "
-	    "certificates (default 1825d)",
+	{ "region", 'r', OPTION_TEXT, offsetof(struct issuer_options, region), "REGION",
+	    "Restrict the issuer to agents of this region", NULL },
+	{ "valid", 0, OPTION_DURATION, offsetof(struct issuer_options, valid_ns), "DURATION",
+	    "Set the validity period of the issuer, which also limits its certificates (default "
+	    "1825d)",
 	    NULL },
 	{ 0 },
 };
@@ -175,12 +170,12 @@ issuer_run(const struct call *call)
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
 
-	if (pki_issuer_new(call->args[0], options->region, options->valid_ns,
-		call->args[1], &diag) != OK)
+	if (pki_issuer_new(call->args[0], options->region, options->valid_ns, call->args[1],
+		&diag) != OK)
 		return print_error(call, &diag);
 	buf_printf(&out,
-	    "%s: created an issuer for agents%s%s; keep "
-	    "issuer-key.pem secret, as it can issue any of their identities\n",
+	    "%s: created an issuer for agents%s%s; keep issuer-key.pem secret, as it can issue any "
+	    "of their identities\n",
 	    call->args[1], options->region == NULL ? "" : " in region ",
 	    options->region == NULL ? "" : options->region);
 	command_print(&out);
@@ -194,12 +189,11 @@ const struct command command_auth_issuer_init = {
 	.args_min = 2,
 	.args_max = 2,
 	.summary = "Add an intermediate CA for agents to a PKI directory",
-	.about = "CA_DIR is the CA directory. Writes issuer.pem and "
-	    "issuer-key.pem to PKI_DIR, which should be a controller's PKI "
-	    "directory; each controller can have its own issuer. Agents can "
-	    "then enroll with a join token (regent cluster agent token) and renew "
-	    "their certificates automatically. Only agent certificates from "
-	    "an issuer are trusted.",
+	.about =
+	    "CA_DIR is the CA directory. Writes issuer.pem and issuer-key.pem to PKI_DIR, which "
+	    "should be a controller's PKI directory; each controller can have its own issuer. "
+	    "Agents can then enroll with a join token (regent cluster agent token) and renew their "
+	    "certificates automatically. Only agent certificates from an issuer are trusted.",
 	.options = issuer_table,
 	.defaults = &issuer_defaults,
 	.options_size = sizeof(struct issuer_options),
@@ -220,8 +214,9 @@ const struct command command_auth_cert_show = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Show the identity and expiry of a PKI directory",
-	.about = "Validates the credentials in PKI_DIR as a program does at "
-	    "startup. Exits with status 1 if they are invalid or expired.",
+	.about =
+	    "Validates the credentials in PKI_DIR as a program does at startup. Exits with status "
+	    "1 if they are invalid or expired.",
 	.run = show_run,
 };
 
@@ -241,8 +236,8 @@ static const struct option revoke_table[] = { CLIENT_OPTIONS,
 	{ "serial", 0, OPTION_TEXT, offsetof(struct revoke_options, serial), "HEX",
 	    "Revoke the certificate with this serial number", NULL },
 	{ "identity", 0, OPTION_TEXT, offsetof(struct revoke_options, identity), "NAME",
-	    "Revoke all existing certificates of member/NUMBER, agent/REGION/ID "
-	    "or operator/NAME", NULL },
+	    "Revoke all existing certificates of member/NUMBER, agent/REGION/ID or operator/NAME",
+	    NULL },
 	{ "force", 0, OPTION_FLAG, offsetof(struct revoke_options, force), NULL,
 	    "Revoke a certificate even if a member depends on it", NULL },
 	OPTION_NOTE, { 0 } };
@@ -265,13 +260,12 @@ run_pki_revoke(const struct call *call)
 			return command_usage(call->command, "%s", diag.text);
 		subject = serial;
 	}
-	if (call->n_args != 0 && pki_subject_from_file(call->args[0], call->arena,
-	    &subject, &description, &diag) != OK)
+	if (call->n_args != 0 &&
+	    pki_subject_from_file(call->args[0], call->arena, &subject, &description, &diag) != OK)
 		return client_error_diag(EXIT_REFUSED, &diag);
-	return resource_call_and_print(call, "pki revoke", FIELDS(
-	    { "subject", value_string_c(subject) },
-	    { "text", wire_text_c(description) },
-	    { "force", value_bool(options->force) }));
+	return resource_call_and_print(call, "pki revoke",
+	    FIELDS({ "subject", value_string_c(subject) }, { "text", wire_text_c(description) },
+		{ "force", value_bool(options->force) }));
 }
 
 static enum exit_code
@@ -292,8 +286,8 @@ run_auth_revocation_list(const struct call *call)
 static enum exit_code
 run_auth_revocation_delete(const struct call *call)
 {
-	return resource_call_and_print(call, "pki forget", FIELDS(
-	    { "subject", value_string_c(call->args[0]) }));
+	return resource_call_and_print(call, "pki forget",
+	    FIELDS({ "subject", value_string_c(call->args[0]) }));
 }
 
 const struct command command_auth_cert_revoke = {
@@ -301,11 +295,11 @@ const struct command command_auth_cert_revoke = {
 	.arguments = "[FILE]",
 	.args_max = 1,
 	.summary = "Revoke a certificate of the cluster's PKI",
-	.about = "FILE is a PEM certificate, such as cert.pem or issuer.pem. It is "
-	    "revoked together with all other certificates for the same key, and "
-	    "all that it has issued. Controllers and agents refuse them and close "
-	    "their connections within 15 seconds. A new certificate for the same "
-	    "identity keeps its roles.",
+	.about =
+	    "FILE is a PEM certificate, such as cert.pem or issuer.pem. It is revoked together "
+	    "with all other certificates for the same key, and all that it has issued. Controllers "
+	    "and agents refuse them and close their connections within 15 seconds. A new "
+	    "certificate for the same identity keeps its roles.",
 	.options = revoke_table,
 	.defaults = &revoke_defaults,
 	.options_size = sizeof(struct revoke_options),
@@ -316,6 +310,6 @@ RESOURCE_COMMAND(auth_revocation_list, "auth revocation list", "", 0,
     "List the PKI's revoked certificates", resource_scoped_list_table);
 RESOURCE_COMMAND_ABOUT(auth_revocation_delete, "auth revocation delete", "SUBJECT", 1,
     "Make the PKI forget a revoked certificate", forget_table,
-    "SUBJECT is shown by regent auth revocation list. Use this command to make room "
-    "once the certificates have expired: controllers accept unexpired ones again. "
-    "Agents keep the entry, so issue a new certificate to undo a revocation.");
+    "SUBJECT is shown by regent auth revocation list. Use this command to make room once the "
+    "certificates have expired: controllers accept unexpired ones again. Agents keep the entry, so "
+    "issue a new certificate to undo a revocation.");

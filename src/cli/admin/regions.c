@@ -66,13 +66,12 @@ run_region_set(const struct call *call)
 
 		if (ns >= 0)
 			rules = value_object_with(call->arena, rules,
-			    value_string_c(duration_keys[i]),
-			    duration_value(call->arena, ns));
+			    value_string_c(duration_keys[i]), duration_value(call->arena, ns));
 	}
-	return resource_call_and_print(call, "region set", FIELDS(
-	    { "region", value_string_c(call->args[0]) },
-	    { "mode", value_string_c(options->staging) },
-	    { "rules", rules.len == 0 ? VALUE_UNDEF : rules }));
+	return resource_call_and_print(call, "region set",
+	    FIELDS({ "region", value_string_c(call->args[0]) },
+		{ "mode", value_string_c(options->staging) },
+		{ "rules", rules.len == 0 ? VALUE_UNDEF : rules }));
 }
 
 static enum exit_code
@@ -92,8 +91,8 @@ run_cluster_region_list(const struct call *call)
 static enum exit_code
 run_cluster_region_delete(const struct call *call)
 {
-	return resource_call_and_print(call, "region delete", FIELDS(
-	    { "region", value_string_c(call->args[0]) }));
+	return resource_call_and_print(call, "region delete",
+	    FIELDS({ "region", value_string_c(call->args[0]) }));
 }
 
 const struct command command_cluster_region_set = {
@@ -102,8 +101,9 @@ const struct command command_cluster_region_set = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Set how a region stages new bundles",
-	.about = "Each call replaces the whole setting, and applies to later rollouts. A push "
-	    "cannot go below a duration that is set here. A duration of 0s skips the step.",
+	.about =
+	    "Each call replaces the whole setting, and applies to later rollouts. A push cannot go "
+	    "below a duration that is set here. A duration of 0s skips the step.",
 	.options = set_table,
 	.defaults = &set_defaults,
 	.options_size = sizeof(struct set_options),

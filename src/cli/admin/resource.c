@@ -6,41 +6,42 @@
 #include "cli/client/key_match.h"
 #include "rego/tool.h"
 
+/* clang-format off */
 #define OPTION_FORCE \
 	{ "force", 0, OPTION_FLAG, AT(force), NULL, \
 		"Proceed even if a Kubernetes custom resource manages the object", NULL }
+/* clang-format on */
 
 const struct resource_options resource_defaults = { .override_ns = -1,
-	.if_revision = UINT64_MAX, .replicas = UINT64_MAX,
+	.if_revision = UINT64_MAX,
+	.replicas = UINT64_MAX,
 	.every_ns = 60 * NS_PER_S };
 
-const struct option resource_read_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE,
-	{ 0 } };
+const struct option resource_read_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE, { 0 } };
 
 const struct option resource_explain_table[] = { CLIENT_OPTIONS, CLIENT_OPTION_STALE,
 	{ "verbose", 'v', OPTION_FLAG, AT(verbose), NULL,
 	    "Also show the rules, each guard and the policy's input", NULL },
 	{ 0 } };
 
-const struct option resource_list_table[] = { CLIENT_OPTIONS, OPTION_REGION,
-	OPTION_LIMIT, CLIENT_OPTION_STALE, { 0 } };
+const struct option resource_list_table[] = { CLIENT_OPTIONS, OPTION_REGION, OPTION_LIMIT,
+	CLIENT_OPTION_STALE, { 0 } };
 
 const struct option resource_scoped_list_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
 	OPTION_LIMIT, CLIENT_OPTION_STALE, { 0 } };
 
-const struct option resource_change_table[] = { CLIENT_OPTIONS,
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
+const struct option resource_change_table[] = { CLIENT_OPTIONS, OPTION_IF_REVISION(AT(if_revision)),
+	OPTION_NOTE, { 0 } };
 
 const struct option resource_scoped_change_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
 	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, { 0 } };
 
-const struct option resource_put_table[] = { CLIENT_OPTIONS,
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE,
-	OPTION_NEW_REGION(AT(new_region)), OPTION_FORCE,
+const struct option resource_put_table[] = { CLIENT_OPTIONS, OPTION_IF_REVISION(AT(if_revision)),
+	OPTION_NOTE, OPTION_NEW_REGION(AT(new_region)), OPTION_FORCE,
 	OPTION_APPROVE(AT(confirm.rollout.approve)), { 0 } };
 
-const struct option resource_delete_table[] = { CLIENT_OPTIONS,
-	OPTION_IF_REVISION(AT(if_revision)), OPTION_NOTE, OPTION_FORCE, { 0 } };
+const struct option resource_delete_table[] = { CLIENT_OPTIONS, OPTION_IF_REVISION(AT(if_revision)),
+	OPTION_NOTE, OPTION_FORCE, { 0 } };
 
 const struct option resource_release_table[] = { CLIENT_OPTIONS, OPTIONS_RELEASE, { 0 } };
 
@@ -51,22 +52,21 @@ resource_args(const struct call *call, const struct wire_field extra[])
 	struct wire_field fields[16] = {
 		{ "region", wire_text_c(options->region) },
 		{ "note", wire_text_c(options->note) },
-		{ "version", options->version == 0 ? VALUE_UNDEF :
-		    wire_u64(call->arena, options->version) },
-		{ "if_revision", options->if_revision == UINT64_MAX ?
-		    VALUE_UNDEF : wire_u64(call->arena,
-		    options->if_revision) },
+		{ "version",
+		    options->version == 0 ? VALUE_UNDEF : wire_u64(call->arena, options->version) },
+		{ "if_revision",
+		    options->if_revision == UINT64_MAX ?
+			VALUE_UNDEF :
+			wire_u64(call->arena, options->if_revision) },
 	};
 	size_t n = 4;
 
 	if (options->space != NULL)
-		fields[n++] = (struct wire_field){ "namespace",
-			value_string_c(options->space) };
+		fields[n++] = (struct wire_field){ "namespace", value_string_c(options->space) };
 	if (options->force)
 		fields[n++] = (struct wire_field){ "force", value_bool(true) };
 	if (options->new_region)
-		fields[n++] = (struct wire_field){ "create_region",
-			value_bool(true) };
+		fields[n++] = (struct wire_field){ "create_region", value_bool(true) };
 	for (; extra->name != NULL && n + 1 < ARRAY_LEN(fields); extra++)
 		fields[n++] = *extra;
 	fields[n] = (struct wire_field){ NULL, VALUE_UNDEF };
@@ -78,8 +78,9 @@ resource_has_key(const struct call *call)
 {
 	const char *arguments = call->command->arguments;
 
-	return strncmp(arguments, "KEY", 3) == 0 || (strncmp(arguments, "[KEY]", 5) == 0 &&
-	    (size_t)call->n_args == (size_t)call->command->args_max);
+	return strncmp(arguments, "KEY", 3) == 0 ||
+	    (strncmp(arguments, "[KEY]", 5) == 0 &&
+		(size_t)call->n_args == (size_t)call->command->args_max);
 }
 
 /* Returns true if the command's KEY may be abbreviated. Put and delete require
@@ -92,8 +93,8 @@ accepts_key_suffix(const struct call *call)
 }
 
 enum exit_code
-resource_call(const struct call *call, const char *cmd,
-    const struct wire_field extra[], struct value *ret)
+resource_call(const struct call *call, const char *cmd, const struct wire_field extra[],
+    struct value *ret)
 {
 	const struct resource_options *options = call->options;
 	struct value args = resource_args(call, extra);
@@ -103,25 +104,22 @@ resource_call(const struct call *call, const char *cmd,
 	if (accepts_key_suffix(call)) {
 		code = key_expand(&options->client, call->arena, call->args[0],
 		    key_list_request(call->command), &key);
-		args = value_object_with(call->arena, args,
-		    value_string_c("key"), value_string_c(key));
+		args = value_object_with(call->arena, args, value_string_c("key"),
+		    value_string_c(key));
 	}
 	if (code == EXIT_OK)
-		code = client_call(&options->client, call->arena, cmd, args,
-		    STR(""), ret);
+		code = client_call(&options->client, call->arena, cmd, args, STR(""), ret);
 	/* Suggest keys only if the key can be the cause. A rejected request
 	 * with a complete key failed for another reason. */
 	if (resource_has_key(call) && strstr(call->command->name, " put") == NULL &&
-	    (code == EXIT_NOTFOUND ||
-		(code == EXIT_REFUSED && !key_is_complete(key))))
+	    (code == EXIT_NOTFOUND || (code == EXIT_REFUSED && !key_is_complete(key))))
 		key_print_suggestions(&options->client, call->arena, call->args[0],
 		    key_list_request(call->command));
 	return code;
 }
 
 enum exit_code
-resource_call_and_print(const struct call *call, const char *cmd,
-    const struct wire_field extra[])
+resource_call_and_print(const struct call *call, const char *cmd, const struct wire_field extra[])
 {
 	const struct resource_options *options = call->options;
 	struct value result;
@@ -133,8 +131,7 @@ resource_call_and_print(const struct call *call, const char *cmd,
 }
 
 enum exit_code
-resource_list(const struct call *call, const char *cmd,
-    const struct show_column columns[])
+resource_list(const struct call *call, const char *cmd, const struct show_column columns[])
 {
 	const struct resource_options *options = call->options;
 	struct client_rows rows;
@@ -151,8 +148,8 @@ resource_call_for_key(const struct call *call, const char *cmd)
 {
 	const struct resource_options *options = call->options;
 	struct value row;
-	enum exit_code code = resource_call(call, cmd, FIELDS(
-	    { "key", value_string_c(call->args[0]) }), &row);
+	enum exit_code code = resource_call(call, cmd,
+	    FIELDS({ "key", value_string_c(call->args[0]) }), &row);
 
 	if (code != EXIT_OK)
 		return code;
@@ -175,8 +172,9 @@ resource_override(const struct call *call, enum row_object kind, struct value va
 	enum exit_code code;
 
 	if (resource_has_key(call) + options->all + scoped != 1)
-		return command_usage(call->command, "name one object with KEY, or the scope of an "
-		    "emergency stop with either --all, or --region and --namespace");
+		return command_usage(call->command,
+		    "name one object with KEY, or the scope of an emergency stop with either "
+		    "--all, or --region and --namespace");
 	if (resource_has_key(call))
 		buf_add_c(&key, call->args[0]);
 	else
@@ -184,10 +182,11 @@ resource_override(const struct call *call, enum row_object kind, struct value va
 		    str_from_c(options->space != NULL ? options->space : "*"), &key);
 	unscoped.region = unscoped.space = NULL; /* The key carries them. */
 	request.options = &unscoped;
-	code = resource_call_and_print(&request, call->command->name, FIELDS(
-	    { "key", value_string(buf_str(&key)) },
-	    { kind == ROW_TARGET ? "replicas" : "state", value },
-	    { "for_ns", options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns) }));
+	code = resource_call_and_print(&request, call->command->name,
+	    FIELDS({ "key", value_string(buf_str(&key)) },
+		{ kind == ROW_TARGET ? "replicas" : "state", value },
+		{ "for_ns",
+		    options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns) }));
 	buf_fini(&key);
 	return code;
 }
@@ -202,23 +201,22 @@ resource_put(const struct call *call, const char *cmd)
 	struct value spec = VALUE_UNDEF;
 	struct str text;
 	struct diag diag = { 0 };
-	enum exit_code code = client_read_file(call->arena, file, SPEC_BYTES_MAX,
-	    &text);
+	enum exit_code code = client_read_file(call->arena, file, SPEC_BYTES_MAX, &text);
 	enum err e;
 
 	if (code != EXIT_OK)
 		return code;
 	e = yaml_to_value(call->arena, text, file, &spec, &diag);
 	if (e == OK && spec.tag != VALUE_OBJECT)
-		e = err_at(&diag, ERR_INVAL, strcmp(file, "-") == 0 ?
-		    "standard input" : file, 0, 0, value_defined(spec) &&
-		    spec.tag != VALUE_NULL ? "expected a map of fields, such "
-		    "as min: 1" : "the file is empty");
+		e = err_at(&diag, ERR_INVAL, strcmp(file, "-") == 0 ? "standard input" : file, 0, 0,
+		    value_defined(spec) && spec.tag != VALUE_NULL ?
+			"expected a map of fields, such as min: 1" :
+			"the file is empty");
 	if (e != OK)
 		return client_error_diag(EXIT_REFUSED, &diag);
-	return resource_call_and_print(call, cmd, FIELDS(
-	    { "key", value_string_c(call->args[0]) },
-	    { "spec", spec }, { "approve", wire_text_c(options->confirm.rollout.approve) }));
+	return resource_call_and_print(call, cmd,
+	    FIELDS({ "key", value_string_c(call->args[0]) }, { "spec", spec },
+		{ "approve", wire_text_c(options->confirm.rollout.approve) }));
 }
 
 enum exit_code
@@ -227,8 +225,8 @@ resource_explain(const struct call *call)
 	const struct resource_options *options = call->options;
 	struct value result;
 	struct buf out = { 0 };
-	enum exit_code code = resource_call(call, "explain", FIELDS(
-	    { "key", value_string_c(call->args[0]) }), &result);
+	enum exit_code code = resource_call(call, "explain",
+	    FIELDS({ "key", value_string_c(call->args[0]) }), &result);
 
 	if (code != EXIT_OK)
 		return code;
@@ -249,7 +247,7 @@ void
 resource_warn_no_leader(const struct client_options *options, uint64_t leader)
 {
 	if (!options->json && leader == 0)
-		IGNORE_RESULT(client_error(EXIT_OK, "the cluster has no "
-		    "leader: decisions and writes are suspended until a "
+		IGNORE_RESULT(client_error(EXIT_OK,
+		    "the cluster has no leader: decisions and writes are suspended until a "
 		    "majority of the members is connected"));
 }

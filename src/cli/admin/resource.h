@@ -28,6 +28,7 @@ struct resource_options {
 
 #define AT(field) offsetof(struct resource_options, field)
 
+/* clang-format off */
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
 	    "Select this region; * is the default for regions without their " \
@@ -60,6 +61,7 @@ struct resource_options {
 	    "Expire the override at this time, such as 18:00 (UTC) or 2026-01-31T18:00:00+01:00", \
 	    NULL }, \
 	OPTIONS_RELEASE
+/* clang-format on */
 
 #define NO_FIELDS ((const struct wire_field[]){ { NULL, VALUE_UNDEF } })
 
@@ -86,7 +88,8 @@ extern const struct option resource_release_table[];
 
 /* The same for an override command, whose KEY is absent for an emergency stop. */
 #define RESOURCE_STOP_COMMAND(ident, words, arguments_, n, summary_, table, about_) \
-	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n - 1, n, summary_, table, about_ \
+	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n - 1, n, summary_, table, \
+	    about_ \
 	    "With --all, --region or --namespace instead of KEY, it starts or ends an " \
 	    "emergency stop. Meanwhile Regent changes no size (target override) or rejects no " \
 	    "call (circuit override closed) in that scope, also of new objects. Their own " \
@@ -108,8 +111,7 @@ extern const struct option resource_release_table[];
 
 /* Returns the request arguments from the common flags, followed by `extra`,
  * which ends with a NULL name. */
-struct value resource_args(const struct call *call,
-    const struct wire_field extra[]);
+struct value resource_args(const struct call *call, const struct wire_field extra[]);
 
 /* Sends the request `cmd` and stores its result in `*ret`. Expands a KEY
  * argument that is a unique suffix, except for put and delete, and suggests
@@ -127,8 +129,7 @@ enum exit_code resource_call_for_key(const struct call *call, const char *cmd);
 /* Sends the override command of a RESOURCE_STOP_COMMAND, for its KEY or for the emergency
  * stop that the flags select, and prints the result. `value` is a target's replica count or a
  * circuit's state, or undefined. */
-enum exit_code resource_override(const struct call *call, enum row_object kind,
-    struct value value);
+enum exit_code resource_override(const struct call *call, enum row_object kind, struct value value);
 
 /* Fetches the pages of the list `cmd`, up to --limit rows, and prints them. */
 enum exit_code resource_list(const struct call *call, const char *cmd,
@@ -146,5 +147,4 @@ bool resource_has_key(const struct call *call);
 
 /* Prints a warning if `leader` is 0, unless the output is JSON. A member can
  * respond although the cluster makes no decisions. */
-void resource_warn_no_leader(const struct client_options *options,
-    uint64_t leader);
+void resource_warn_no_leader(const struct client_options *options, uint64_t leader);

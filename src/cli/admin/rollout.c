@@ -16,18 +16,22 @@ struct rollout_options {
 static const struct rollout_options defaults = { .if_revision = UINT64_MAX };
 
 #define AT(field) offsetof(struct rollout_options, field)
+/* clang-format off */
 #define OPTIONS_WRITE \
 	CLIENT_OPTIONS, \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region", NULL }, \
 	OPTION_IF_REVISION(AT(if_revision))
 #define OPTION_NOTE(help) { "note", 0, OPTION_TEXT, AT(note), "TEXT", help, NULL }
+/* clang-format on */
 #define OPTIONS_CONTROL OPTIONS_WRITE, OPTION_NOTE("Record a reason in the audit log")
+/* clang-format off */
 #define OPTION_VERSION \
 	{ "version", 0, OPTION_ORDINAL, AT(version), "N", \
 	    "Fail unless this version is being rolled out", NULL }
+/* clang-format on */
 #define OPTION_WAIT ROLLOUT_OPTION_WAIT(struct rollout_options, confirm.rollout)
-#define OPTIONS_OVERRULE OPTIONS_WRITE, OPTION_VERSION, \
-	OPTION_NOTE("Record a reason in the audit log (required)")
+#define OPTIONS_OVERRULE \
+	OPTIONS_WRITE, OPTION_VERSION, OPTION_NOTE("Record a reason in the audit log (required)")
 
 static const struct option start_table[] = { OPTIONS_CONTROL,
 	CONFIRM_OPTIONS(struct rollout_options, confirm),
@@ -37,8 +41,7 @@ static const struct option approve_table[] = { OPTIONS_OVERRULE, OPTION_WAIT, { 
 static const struct option promote_table[] = { OPTIONS_OVERRULE, { 0 } };
 static const struct option resume_table[] = { OPTIONS_CONTROL, OPTION_VERSION, OPTION_WAIT,
 	{ "force", 0, OPTION_FLAG, AT(force), NULL,
-	    "Advance to the next step regardless of the analysis (requires --note)",
-	    NULL },
+	    "Advance to the next step regardless of the analysis (requires --note)", NULL },
 	{ 0 } };
 static const struct option status_table[] = { CLIENT_OPTIONS,
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
@@ -51,16 +54,13 @@ request_args(const struct call *call, uint64_t version)
 	const struct rollout_options *options = call->options;
 	struct arena *arena = call->arena;
 
-	return OBJECT(arena,
-	    { "region", wire_text_c(options->region) },
-		{ "note", wire_text_c(options->note) },
-		{ "next", options->force ? value_bool(true) : VALUE_UNDEF },
-		{ "version",
-		    version == 0 ? VALUE_UNDEF : wire_u64(arena, version) },
-		{ "if_revision",
-		    options->if_revision == UINT64_MAX ?
-			VALUE_UNDEF :
-			wire_u64(arena, options->if_revision) });
+	return OBJECT(arena, { "region", wire_text_c(options->region) },
+	    { "note", wire_text_c(options->note) },
+	    { "next", options->force ? value_bool(true) : VALUE_UNDEF },
+	    { "version", version == 0 ? VALUE_UNDEF : wire_u64(arena, version) },
+	    { "if_revision",
+		options->if_revision == UINT64_MAX ? VALUE_UNDEF :
+						     wire_u64(arena, options->if_revision) });
 }
 
 static enum exit_code
@@ -73,11 +73,10 @@ run_start(const struct call *call)
 	if (options->region == NULL)
 		return command_usage(call->command, "--region is required");
 	if (*text == '0' || version == 0 || version > INT32_MAX)
-		return command_usage(call->command,
-		    "invalid version %s; see regent bundle list",
+		return command_usage(call->command, "invalid version %s; see regent bundle list",
 		    text);
-	return confirm_and_call(&options->confirm, &options->client, call->arena,
-	    "rollout start", request_args(call, version), STR(""));
+	return confirm_and_call(&options->confirm, &options->client, call->arena, "rollout start",
+	    request_args(call, version), STR(""));
 }
 
 /* Sends the request that has the same name as the command. */
@@ -97,8 +96,9 @@ run_control(const struct call *call)
 	if (code != EXIT_OK)
 		return code;
 	if (options->confirm.rollout.wait) /* A result that promotes has no step. */
-		return rollout_wait(&options->client, call->arena, value_object_with(call->arena,
-		    result, value_string_c("step"), row_enum_value(ROW_ENUM_step, ROW_STEP_ALL)));
+		return rollout_wait(&options->client, call->arena,
+		    value_object_with(call->arena, result, value_string_c("step"),
+			row_enum_value(ROW_ENUM_step, ROW_STEP_ALL)));
 	show_value(&options->client, result);
 	return EXIT_OK;
 }
@@ -147,8 +147,8 @@ run_status(const struct call *call)
 
 	if (wait && options->client.stale)
 		return command_usage(call->command, "--wait cannot be combined with --stale");
-	code = client_call(&options->client, call->arena, "rollout list",
-	    request_args(call, 0), STR(""), &rows);
+	code = client_call(&options->client, call->arena, "rollout list", request_args(call, 0),
+	    STR(""), &rows);
 	if (code != EXIT_OK)
 		return code;
 	if (!wait) {
@@ -181,29 +181,27 @@ run_status(const struct call *call)
 	}
 
 ROLLOUT(start, "VERSION", 1, "Roll out a bundle version progressively",
-    "A rollout has three steps. In replay, the leader backtests the version "
-    "against the last 24 hours. In shadow, it evaluates the version "
-    "alongside the active one without acting on the results. In canary, the "
-    "version controls a subset of the objects. It is then activated for the "
-    "whole region. The rollout advances automatically, and stops and reverts "
-    "to the active version if its decisions differ too much or the canary's "
-    "outcomes get worse. See regent help rollout for the settings. " CONFIRM_ABOUT,
+    "A rollout has three steps. In replay, the leader backtests the version against the last 24 "
+    "hours. In shadow, it evaluates the version alongside the active one without acting on the "
+    "results. In canary, the version controls a subset of the objects. It is then activated for "
+    "the whole region. The rollout advances automatically, and stops and reverts to the active "
+    "version if its decisions differ too much or the canary's outcomes get worse. See regent help "
+    "rollout for the settings. " CONFIRM_ABOUT,
     start_table, run_start);
-ROLLOUT(status, "", 0, "Show the progress and analysis of rollouts", NULL,
-    status_table, run_status);
+ROLLOUT(status, "", 0, "Show the progress and analysis of rollouts", NULL, status_table,
+    run_status);
 ROLLOUT(approve, "", 0, "Approve an intended large change, or one that lacks evidence",
-    "The rollout resumes. The limits on differences and the stress tests no "
-    "longer stop it, and an inconclusive step advances. Worse error rates, "
-    "latency or rejections still roll the version back.",
+    "The rollout resumes. The limits on differences and the stress tests no longer stop it, and an "
+    "inconclusive step advances. Worse error rates, latency or rejections still roll the version "
+    "back.",
     approve_table, run_overrule);
 ROLLOUT(promote, "", 0, "Skip a rollout's remaining steps and activate its version",
-    "The version is still watched, and a regression rolls it back.",
-    promote_table, run_overrule);
+    "The version is still watched, and a regression rolls it back.", promote_table, run_overrule);
 ROLLOUT(pause, "", 0, "Pause a rollout at its current step",
-    "The analysis continues while the rollout is paused and can still stop it.",
-    control_table, run_control);
-ROLLOUT(resume, "", 0, "Resume a paused rollout, or force it to the next step",
-    NULL, resume_table, run_control);
+    "The analysis continues while the rollout is paused and can still stop it.", control_table,
+    run_control);
+ROLLOUT(resume, "", 0, "Resume a paused rollout, or force it to the next step", NULL, resume_table,
+    run_control);
 ROLLOUT(abort, "", 0, "Abort a rollout and revert to the active version",
-    "For a rollout that has failed or was rolled back, this dismisses the alert.",
-    control_table, run_control);
+    "For a rollout that has failed or was rolled back, this dismisses the alert.", control_table,
+    run_control);

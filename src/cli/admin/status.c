@@ -54,8 +54,10 @@ add_problems(const struct report *report, struct buf *out)
 		wire_problem_read(report->problems.items[i], &problem);
 		if (str_eq_c(problem.type, problem_types[PROBLEM_OVERRIDE].name))
 			continue; /* add_overrides() has more detail. */
-		buf_add_c(out, str_eq_c(problem.severity, "critical") ? "! " :
-		    str_eq_c(problem.severity, "warning") ? "? " : "= ");
+		buf_add_c(out,
+		    str_eq_c(problem.severity, "critical")    ? "! " :
+			str_eq_c(problem.severity, "warning") ? "? " :
+								"= ");
 		show_text(value_string(problem.summary), out);
 		buf_add_c(out, ", since ");
 		show_time(value_int(problem.since), out);
@@ -88,8 +90,10 @@ add_overrides(const struct member_status *status, struct buf *out)
 			    STR_ARG(object.key));
 	}
 	if (status->overrides_truncated)
-		buf_printf(out, "  showing the first %u overrides; see regent "
-		    "target list and regent circuit list\n", status->overrides.len);
+		buf_printf(out,
+		    "  showing the first %u overrides; see regent target list and regent circuit "
+		    "list\n",
+		    status->overrides.len);
 }
 
 #define HISTORY_STATUS(FIELD) \
@@ -126,11 +130,12 @@ add_bundles_and_member(const struct member_status *status, struct buf *out)
 	if (status->active.len != 0)
 		show_table_text(status->active, columns, out);
 	else
-		buf_add_c(out, "No bundle is active: the built-in policy scales "
-		    "targets and opens circuits.\n");
+		buf_add_c(out,
+		    "No bundle is active: the built-in policy scales targets and opens "
+		    "circuits.\n");
 	add_history(status->history, out);
-	buf_printf(out, "\nConnected to member %" PRIu64 ", version " STR_FMT,
-	    status->id, STR_ARG(status->version));
+	buf_printf(out, "\nConnected to member %" PRIu64 ", version " STR_FMT, status->id,
+	    STR_ARG(status->version));
 	if (value_defined(status->certificate_until)) {
 		buf_add_c(out, ", certificate expires ");
 		show_time(status->certificate_until, out);
@@ -139,8 +144,7 @@ add_bundles_and_member(const struct member_status *status, struct buf *out)
 }
 
 static void
-print_text(const struct member_status *status, const struct report *report,
-    struct value response)
+print_text(const struct member_status *status, const struct report *report, struct value response)
 {
 	struct buf out = { 0 };
 
@@ -148,9 +152,10 @@ print_text(const struct member_status *status, const struct report *report,
 		buf_add_c(&out, "Healthy since ");
 		show_time(value_int(report->healthy_since * NS_PER_S), &out);
 	} else {
-		buf_add_c(&out, str_eq_c(report->health, "critical") ? "Critical" :
-		    str_eq_c(report->health, "degraded") ? "Degraded" :
-		    "Unknown (no evaluation yet)");
+		buf_add_c(&out,
+		    str_eq_c(report->health, "critical")     ? "Critical" :
+			str_eq_c(report->health, "degraded") ? "Degraded" :
+							       "Unknown (no evaluation yet)");
 	}
 	if (value_defined(response)) {
 		buf_add_c(&out, ": ");
@@ -214,8 +219,8 @@ run_status(const struct call *call)
 		print_text(&status, &report, response);
 		resource_warn_no_leader(&options->client, status.leader);
 	}
-	if (code == EXIT_OK && (str_eq_c(report.health, "critical") ||
-	    str_eq_c(report.health, "degraded")))
+	if (code == EXIT_OK &&
+	    (str_eq_c(report.health, "critical") || str_eq_c(report.health, "degraded")))
 		return EXIT_FAILED;
 	return code;
 }
@@ -226,10 +231,11 @@ const struct command command_status = {
 	.name = "status",
 	.arguments = "",
 	.summary = "Show cluster health, problems and active overrides",
-	.about = "Critical problems are marked with !, warnings with ? and "
-	    "intended states with =. Each problem has a cause, a remedy and a "
-	    "command. The exit status is 1 if there is a critical problem or a "
-	    "warning. To wait until a cluster is up, use regent cluster status.",
+	.about =
+	    "Critical problems are marked with !, warnings with ? and intended states with =. Each "
+	    "problem has a cause, a remedy and a command. The exit status is 1 if there is a "
+	    "critical problem or a warning. To wait until a cluster is up, use regent cluster "
+	    "status.",
 	.options = status_table,
 	.options_size = sizeof(struct status_options),
 	.run = run_status,

@@ -27,11 +27,11 @@ for_display(struct arena *arena, struct value rows)
 		items[i] = rows.items[i];
 		row_target_read(items[i], &target);
 		if (row_target_size(&target) == ROW_SIZE_UNKNOWN)
-			items[i] = value_object_with(arena, items[i],
-			    value_string_c("desired"), value_string_c("unknown"));
+			items[i] = value_object_with(arena, items[i], value_string_c("desired"),
+			    value_string_c("unknown"));
 		if (target.stop.known)
-			items[i] = ROW_REWRITE(arena, items[i], target, .override =
-			    ROW_WRITE(arena, override, .kind = value_string_c("stop")));
+			items[i] = ROW_REWRITE(arena, items[i], target,
+			    .override = ROW_WRITE(arena, override, .kind = value_string_c("stop")));
 	}
 	return value_array(items, rows.len);
 }
@@ -58,8 +58,8 @@ run_target_list(const struct call *call)
 	    resource_args(call, NO_FIELDS), options->limit, &rows);
 
 	if (code == EXIT_OK)
-		show_rows(&options->client, options->client.json ? rows.all :
-		    for_display(call->arena, rows.all), columns);
+		show_rows(&options->client,
+		    options->client.json ? rows.all : for_display(call->arena, rows.all), columns);
 	return code;
 }
 
@@ -83,8 +83,8 @@ run_target_override(const struct call *call)
 	if (options->replicas == UINT64_MAX)
 		return resource_override(call, ROW_TARGET, VALUE_UNDEF);
 	if (!resource_has_key(call))
-		return command_usage(call->command, "--replicas needs the KEY of one target; an "
-		    "emergency stop keeps every size");
+		return command_usage(call->command,
+		    "--replicas needs the KEY of one target; an emergency stop keeps every size");
 	if (options->replicas > INT32_MAX)
 		return command_usage(call->command, "--replicas must be at most %d", INT32_MAX);
 	return resource_override(call, ROW_TARGET, value_int((int64_t)options->replicas));
@@ -99,11 +99,10 @@ run_target_release(const struct call *call)
 #define run_explain_target resource_explain
 
 RESOURCE_COMMAND_ABOUT(target_put, "target put", "KEY FILE", 2,
-    "Create or replace a target from YAML or JSON",
-    resource_put_table,
-    "KEY is REGION/NAMESPACE/KIND/NAME. "
-    "An edit is held if it would shrink the target too far, now or under simulated load, or "
-    "make its policy fail. Creating or pausing a target is not held. " HELD_SPEC_ABOUT);
+    "Create or replace a target from YAML or JSON", resource_put_table,
+    "KEY is REGION/NAMESPACE/KIND/NAME. An edit is held if it would shrink the target too far, now "
+    "or under simulated load, or make its policy fail. Creating or pausing a target is not "
+    "held. " HELD_SPEC_ABOUT);
 RESOURCE_COMMAND(target_list, "target list", "", 0, "List targets", resource_list_table);
 RESOURCE_COMMAND(target_show, "target show", "KEY", 1, "Show a target", resource_read_table);
 RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",

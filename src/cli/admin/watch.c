@@ -13,24 +13,26 @@ struct watch_options {
 };
 
 #define AT(field) offsetof(struct watch_options, field)
+/* clang-format off */
 #define OPTION_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
 	    "Select this region; * is the default for regions without their " \
 	    "own bundle", NULL }
+/* clang-format on */
 
 static const struct watch_options defaults = { .since = UINT64_MAX };
 
 static const struct option watch_table[] = { CLIENT_OPTIONS, OPTION_REGION,
 	{ "after", 0, OPTION_NUMBER, AT(since), "REVISION",
-	    "Start after this revision (default: the current revision)",
+	    "Start after this revision (default: the current revision)", NULL },
+	{ "once", 0, OPTION_FLAG, AT(once), NULL, "Exit after reaching the current revision",
 	    NULL },
-	{ "once", 0, OPTION_FLAG, AT(once), NULL,
-	    "Exit after reaching the current revision", NULL },
 	{ 0 } };
 
 #define CHANGED(FIELD) \
 	FIELD(changes, LIST, REQUIRED, "in commit order") \
-	FIELD(revision, U64, OPTIONAL, "the changes are complete up to this " \
+	FIELD(revision, U64, OPTIONAL, \
+	    "the changes are complete up to this " \
 	    "revision") \
 	FIELD(newest, U64, OPTIONAL, "the controller's current revision")
 WIRE_STRUCT(changed, CHANGED)
@@ -48,8 +50,7 @@ request_args(const struct call *call)
 {
 	const struct watch_options *options = call->options;
 
-	return OBJECT(call->arena,
-	    { "region", wire_text_c(options->region) });
+	return OBJECT(call->arena, { "region", wire_text_c(options->region) });
 }
 
 /* Appends a short summary of the object's new state. */
@@ -70,8 +71,7 @@ write_summary(const struct change *change, struct buf *out)
 		row_circuit_read(change->value, &circuit);
 		buf_add_c(out, row_enum_name(ROW_ENUM_state, (int)circuit.state));
 		if (circuit.mode != ROW_AUTO)
-			buf_printf(out, ", %s",
-			    row_enum_name(ROW_ENUM_mode, (int)circuit.mode));
+			buf_printf(out, ", %s", row_enum_name(ROW_ENUM_mode, (int)circuit.mode));
 	} else if (str_eq_c(change->kind, "stop")) {
 		buf_add_c(out, "in effect");
 	} else if (str_eq_c(change->kind, "bundle")) {
@@ -112,17 +112,18 @@ show_changes(const struct client_options *options, struct value changes)
 /* Requests the changes after `*since` and advances `*since` with each response.
  * Stores the controller's current revision in `*ret_newest`. */
 static enum exit_code
-watch_changes(const struct call *call, struct client *client, bool follow,
-    uint64_t *since, uint64_t *ret_newest)
+watch_changes(const struct call *call, struct client *client, bool follow, uint64_t *since,
+    uint64_t *ret_newest)
 {
 	const struct watch_options *options = call->options;
 	struct client_response response = { .more = false };
 	bool first = true;
-	enum exit_code code = client_send_request(client, "watch", value_merge(
-	    call->arena, request_args(call), OBJECT(call->arena,
-	    { "since", *since == UINT64_MAX ? VALUE_UNDEF :
-		wire_u64(call->arena, *since) },
-	    { "follow", value_bool(follow) })), STR(""));
+	enum exit_code code = client_send_request(client, "watch",
+	    value_merge(call->arena, request_args(call),
+		OBJECT(call->arena,
+		    { "since", *since == UINT64_MAX ? VALUE_UNDEF : wire_u64(call->arena, *since) },
+		    { "follow", value_bool(follow) })),
+	    STR(""));
 
 	while (code == EXIT_OK && (first || response.more)) {
 		struct arena *arena = arena_new();
@@ -151,8 +152,7 @@ run_watch(const struct call *call)
 	const struct watch_options *options = call->options;
 	uint64_t since = options->since, newest = 0, last = 0;
 	struct client *client;
-	enum exit_code code = client_open(&options->client, call->arena,
-	    &client);
+	enum exit_code code = client_open(&options->client, call->arena, &client);
 
 	if (code != EXIT_OK)
 		return code;
@@ -163,22 +163,22 @@ run_watch(const struct call *call)
 	if (code == EXIT_OK && !options->once)
 		code = watch_changes(call, client, true, &since, &newest);
 	client_close(client);
-	return code != EXIT_UNREACHABLE || since == UINT64_MAX ? code :
-	    client_error(code, "connection lost; resume with --after %" PRIu64,
-	    since);
+	return code != EXIT_UNREACHABLE || since == UINT64_MAX ?
+	    code :
+	    client_error(code, "connection lost; resume with --after %" PRIu64, since);
 }
 
 const struct command command_cluster_watch = {
 	.name = "cluster watch",
 	.arguments = "",
 	.summary = "Stream changes to targets, circuits, bundles and data",
-	.about = "Prints one line, with its revision, for each target, circuit, active "
-	    "bundle or data document that changes. With --json, each line is an "
-	    "object whose `value` is the current row, or null after a deletion. "
-	    "Several changes to one object may be coalesced. To maintain a replica "
-	    "(list and watch), note the revision from regent status, read the lists, "
-	    "then run cluster watch --after with that revision. The last 10,000 revisions "
-	    "are retained; an older --after is an error.",
+	.about =
+	    "Prints one line, with its revision, for each target, circuit, active bundle or data "
+	    "document that changes. With --json, each line is an object whose `value` is the "
+	    "current row, or null after a deletion. Several changes to one object may be "
+	    "coalesced. To maintain a replica (list and watch), note the revision from regent "
+	    "status, read the lists, then run cluster watch --after with that revision. The last "
+	    "10,000 revisions are retained; an older --after is an error.",
 	.options = watch_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct watch_options),

@@ -58,15 +58,14 @@ find_figure(const struct figures *figures, const char *at)
 {
 	const char *found = NULL;
 
-	for (struct str token = next_token(&at);
-	     found == NULL && !ends_comparison(token); token = next_token(&at))
+	for (struct str token = next_token(&at); found == NULL && !ends_comparison(token);
+	     token = next_token(&at))
 		found = lookup_figure(figures, token);
 	return found;
 }
 
 static enum err
-unknown_name_error(const struct figures *figures, struct str token,
-    struct diag *diag)
+unknown_name_error(const struct figures *figures, struct str token, struct diag *diag)
 {
 	struct buf names = { 0 };
 	enum err e;
@@ -74,16 +73,15 @@ unknown_name_error(const struct figures *figures, struct str token,
 	for (size_t i = 0; i < figures->n; i++)
 		buf_printf(&names, "%s, ", figures->items[i].name);
 	e = err_set(diag, ERR_INVAL,
-	    "--fail-if: unknown name " STR_FMT "; expected one of %sbaseline",
-	    STR_ARG(token), buf_cstr(&names));
+	    "--fail-if: unknown name " STR_FMT "; expected one of %sbaseline", STR_ARG(token),
+	    buf_cstr(&names));
 	buf_fini(&names);
 	return e;
 }
 
 /* Translates one comparison and stops before the next `and` or `or`. */
 static enum err
-write_comparison(const struct figures *figures, const char **at,
-    struct buf *out, struct diag *diag)
+write_comparison(const struct figures *figures, const char **at, struct buf *out, struct diag *diag)
 {
 	const char *figure = find_figure(figures, *at), *next = *at;
 	bool compares = false;
@@ -112,8 +110,7 @@ write_comparison(const struct figures *figures, const char **at,
 }
 
 static enum err
-write_rule(const struct figures *figures, const char *condition,
-    struct buf *out, struct diag *diag)
+write_rule(const struct figures *figures, const char *condition, struct buf *out, struct diag *diag)
 {
 	struct str token;
 	enum err e;
@@ -125,7 +122,7 @@ write_rule(const struct figures *figures, const char *condition,
 		buf_add_c(out,
 		    str_eq_c(token, "or")      ? "}\nfails if { " :
 			str_eq_c(token, "and") ? "; " :
-						"}\n");
+						 "}\n");
 	} while (e == OK && token.len != 0);
 	return e;
 }
@@ -148,8 +145,8 @@ build_input(struct arena *arena, const struct figures *figures)
 }
 
 enum err
-fail_if_evaluate(const char *condition, const struct replay_figure items[],
-    size_t n, bool *ret, struct diag *diag)
+fail_if_evaluate(const char *condition, const struct replay_figure items[], size_t n, bool *ret,
+    struct diag *diag)
 {
 	const struct figures figures = { items, n };
 	const struct rego_options options = { 0 };
@@ -166,15 +163,13 @@ fail_if_evaluate(const char *condition, const struct replay_figure items[],
 	if (e == OK) {
 		e = rego_compile(&source, 1, &options, &policy, &errors);
 		if (e == OK)
-			e = rego_prepare(policy, STR("data.replay.fails"),
-			    &options, &query, &errors);
-		if (e == OK)
-			e = rego_eval_value(query, &eval, errors.arena, &result,
+			e = rego_prepare(policy, STR("data.replay.fails"), &options, &query,
 			    &errors);
+		if (e == OK)
+			e = rego_eval_value(query, &eval, errors.arena, &result, &errors);
 		if (e != OK)
 			e = err_set(diag, ERR_INVAL, "--fail-if: %s",
-			    errors.list.n == 0 ? err_text(e) :
-						 errors.list.items[0].text);
+			    errors.list.n == 0 ? err_text(e) : errors.list.items[0].text);
 	}
 	if (e == OK)
 		*ret = value_defined(result);
@@ -186,8 +181,8 @@ fail_if_evaluate(const char *condition, const struct replay_figure items[],
 }
 
 enum err
-fail_if_evaluate_report(const char *condition, const struct replay_report *report,
-    bool *ret, struct diag *diag)
+fail_if_evaluate_report(const char *condition, const struct replay_report *report, bool *ret,
+    struct diag *diag)
 {
 	const struct replay_figure figures[] = {
 #define X(name, help) { #name, report->candidate.name, report->baseline.name },
@@ -196,8 +191,7 @@ fail_if_evaluate_report(const char *condition, const struct replay_report *repor
 	};
 	/* The last figure counts circuit openings and is available only if
 	 * circuits were replayed. */
-	size_t n = ARRAY_LEN(figures) -
-	    (isnan(report->candidate.circuits_opened) ? 1 : 0);
+	size_t n = ARRAY_LEN(figures) - (isnan(report->candidate.circuits_opened) ? 1 : 0);
 
 	return fail_if_evaluate(condition, figures, n, ret, diag);
 }

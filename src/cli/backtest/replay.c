@@ -60,8 +60,7 @@ print_progress(struct replay_job *job, bool last)
 	job->progress_ns = now_ns;
 	fputs("\r\x1b[K", stderr);
 	if (!last) {
-		int64_t until_s =
-		    backtest_get_coverage(job->shards[0].candidate).to_s;
+		int64_t until_s = backtest_get_coverage(job->shards[0].candidate).to_s;
 
 		buf_printf(&line, "%" PRIu64 " decisions", job->rows);
 		if (until_s != 0)
@@ -75,12 +74,10 @@ print_progress(struct replay_job *job, bool last)
 
 /* Returns false for an error response, and stores the exit code in `*ret`. */
 static bool
-is_page(const struct replay_job *job, const struct client_response *response,
-    enum exit_code *ret)
+is_page(const struct replay_job *job, const struct client_response *response, enum exit_code *ret)
 {
 	if (response->code != OK)
-		*ret = job->best_effort ? EXIT_REFUSED :
-					  client_print_rejection(response);
+		*ret = job->best_effort ? EXIT_REFUSED : client_print_rejection(response);
 	return response->code == OK;
 }
 
@@ -107,8 +104,7 @@ shard_replay(void *data)
 {
 	struct shard *shard = data;
 
-	shard->e = backtest_add_metrics(shard->candidate, shard->records,
-	    &shard->diag);
+	shard->e = backtest_add_metrics(shard->candidate, shard->records, &shard->diag);
 	return NULL;
 }
 
@@ -124,8 +120,7 @@ replay_metrics(struct replay_job *job, struct str records)
 	for (size_t i = 0; i < job->n_shards; i++)
 		job->shards[i].records = records;
 	for (size_t i = 1; i < job->n_shards; i++)
-		started[i] = pthread_create(&threads[i], NULL, shard_replay,
-				 &job->shards[i]) == 0;
+		started[i] = pthread_create(&threads[i], NULL, shard_replay, &job->shards[i]) == 0;
 	for (size_t i = 0; i < job->n_shards; i++) {
 		struct shard *shard = &job->shards[i];
 
@@ -161,10 +156,9 @@ read_history(struct replay_job *job)
 	struct arena *arena = job->arena;
 
 	return replay_pages(job->client, arena, "history",
-	    OBJECT(arena,
-		    { "region", value_string_c(job->options->region) },
-		    { "begin", value_int(job->from_s - BACKTEST_WARMUP_S) },
-		    { "checkpoints", value_bool(true) }),
+	    OBJECT(arena, { "region", value_string_c(job->options->region) },
+		{ "begin", value_int(job->from_s - BACKTEST_WARMUP_S) },
+		{ "checkpoints", value_bool(true) }),
 	    on_history_page, job);
 }
 
@@ -172,12 +166,10 @@ static enum exit_code
 read_metrics(struct replay_job *job)
 {
 	struct arena *arena = job->arena;
-	enum exit_code code = replay_pages(job->client, arena,
-	    "history metrics",
-	    OBJECT(arena,
-		    { "region", value_string_c(job->options->region) },
-		    { "width", value_int(job->width_s) },
-		    { "begin", value_int(job->from_s - BACKTEST_WARMUP_S) }),
+	enum exit_code code = replay_pages(job->client, arena, "history metrics",
+	    OBJECT(arena, { "region", value_string_c(job->options->region) },
+		{ "width", value_int(job->width_s) },
+		{ "begin", value_int(job->from_s - BACKTEST_WARMUP_S) }),
 	    on_metrics_page, job);
 
 	for (size_t i = 0; code == EXIT_OK && i < job->n_shards; i++)
@@ -198,9 +190,8 @@ download_baseline(struct replay_job *job, struct str region, struct buf *ret)
 	if (job->baseline_version != 0)
 		return replay_download(job->client, job->arena, region, STR(""),
 		    job->baseline_version, ret, &job->diag);
-	code = client_send_request(job->client, "bundle show", OBJECT(job->arena,
-	    { "region", value_string(region) }),
-	    STR(""));
+	code = client_send_request(job->client, "bundle show",
+	    OBJECT(job->arena, { "region", value_string(region) }), STR(""));
 	if (code == EXIT_OK)
 		code = client_receive_response(job->client, false, &response);
 	if (code != EXIT_OK || response.code == ERR_NOTFOUND || !is_page(job, &response, &code))
@@ -216,30 +207,29 @@ load_policies(struct replay_job *job)
 	const char *path = job->source;
 	const struct bundle_options opts = { .unverified = true };
 	struct str region = str_from_c(job->options->region);
-	struct str external =
-	    str_from_c(backtest_external_digest(job->shards[0].candidate));
+	struct str external = str_from_c(backtest_external_digest(job->shards[0].candidate));
 	struct buf archive = { 0 }, baseline = { 0 }, documents = { 0 };
 	struct arena *arena = job->arena;
 	uint64_t version = client_parse_version(path); /* 0 for a path */
 	enum exit_code code = EXIT_OK;
 
 	if (version != 0)
-		code = replay_download(job->client, arena, region, STR(""),
-		    version, &archive, &job->diag);
+		code = replay_download(job->client, arena, region, STR(""), version, &archive,
+		    &job->diag);
 	else if (bundle_pack_path(path, &opts, &archive, &job->diag) != OK)
 		code = EXIT_ERROR;
 	if (code == EXIT_OK && external.len != 0)
-		code = replay_download(job->client, arena, region, external, 0,
-		    &documents, &job->diag);
+		code = replay_download(job->client, arena, region, external, 0, &documents,
+		    &job->diag);
 	if (code == EXIT_OK &&
-	    replay_compile(arena, buf_str(&archive), buf_str(&documents),
-		&job->policy, &job->diag) != OK)
+	    replay_compile(arena, buf_str(&archive), buf_str(&documents), &job->policy,
+		&job->diag) != OK)
 		code = EXIT_ERROR;
 	if (code == EXIT_OK)
 		code = download_baseline(job, region, &baseline);
 	if (code == EXIT_OK && baseline.len != 0 &&
-	    replay_compile(arena, buf_str(&baseline), buf_str(&documents),
-		&job->baseline, &job->diag) != OK)
+	    replay_compile(arena, buf_str(&baseline), buf_str(&documents), &job->baseline,
+		&job->diag) != OK)
 		code = EXIT_ERROR;
 	buf_fini(&baseline);
 	buf_fini(&archive);
@@ -255,8 +245,7 @@ load_policies(struct replay_job *job)
 static struct value
 select_targets(const struct replay_job *job, struct value rows)
 {
-	for (uint32_t i = 0; job->options->target != NULL && i < rows.len;
-	     i++) {
+	for (uint32_t i = 0; job->options->target != NULL && i < rows.len; i++) {
 		struct row_object_ref row;
 
 		row_object_ref_read(rows.items[i], &row);
@@ -268,8 +257,7 @@ select_targets(const struct replay_job *job, struct value rows)
 
 /* Divides the targets into shards. */
 static enum err
-create_shards(struct replay_job *job, const struct backtest_options *opts,
-    struct value targets)
+create_shards(struct replay_job *job, const struct backtest_options *opts, struct value targets)
 {
 	size_t n = MIN(targets.len, (uint32_t)SHARDS);
 	enum err e = OK;
@@ -278,8 +266,7 @@ create_shards(struct replay_job *job, const struct backtest_options *opts,
 		size_t from = targets.len * i / n;
 
 		e = backtest_new(opts,
-		    value_array(targets.items + from,
-			targets.len * (i + 1) / n - from),
+		    value_array(targets.items + from, targets.len * (i + 1) / n - from),
 		    &job->shards[i].candidate, &job->diag);
 		job->n_shards += e == OK;
 	}
@@ -298,24 +285,21 @@ static enum exit_code
 run_backtest(struct replay_job *job)
 {
 	const struct replay_options *options = job->options;
-	struct backtest_options opts = { .from_s = job->from_s,
-		.to_s = job->to_s };
+	struct backtest_options opts = { .from_s = job->from_s, .to_s = job->to_s };
 	struct arena *arena = job->arena;
-	struct value args = OBJECT(arena,
-		{ "region", value_string_c(options->region) });
+	struct value args = OBJECT(arena, { "region", value_string_c(options->region) });
 	struct client_rows targets, circuits;
-	enum exit_code code = client_list(&options->client, arena,
-	    "target list", args, 0, &targets);
+	enum exit_code code = client_list(&options->client, arena, "target list", args, 0,
+	    &targets);
 
 	if (code == EXIT_OK)
-		code = client_list(&options->client, arena, "circuit list",
-		    args, 0, &circuits);
+		code = client_list(&options->client, arena, "circuit list", args, 0, &circuits);
 	if (code != EXIT_OK)
 		return code;
 	targets.all = select_targets(job, targets.all);
 	if (targets.all.len == 0) {
-		err_set(&job->diag, ERR_NOTFOUND,
-		    "no matching target in region %s", options->region);
+		err_set(&job->diag, ERR_NOTFOUND, "no matching target in region %s",
+		    options->region);
 		return fail(job, EXIT_NOTFOUND);
 	}
 	job->width_s = job->to_s - job->from_s > BLOCK_FINE_RETENTION_S ||
@@ -325,8 +309,7 @@ run_backtest(struct replay_job *job)
 	opts.period_s = job->width_s;
 	if (create_shards(job, &opts, targets.all) != OK ||
 	    (replays_circuits(job) &&
-		backtest_add_circuits(job->shards[0].candidate, circuits.all,
-		    &job->diag) != OK))
+		backtest_add_circuits(job->shards[0].candidate, circuits.all, &job->diag) != OK))
 		return fail(job, EXIT_ERROR);
 	code = read_history(job);
 	if (code == EXIT_OK)
@@ -337,11 +320,9 @@ run_backtest(struct replay_job *job)
 		backtest_begin(job->shards[i].candidate, job->baseline, job->policy);
 	code = read_metrics(job);
 	print_progress(job, true);
-	if (code != EXIT_OK ||
-	    backtest_get_coverage(job->shards[0].candidate).to_s != 0)
+	if (code != EXIT_OK || backtest_get_coverage(job->shards[0].candidate).to_s != 0)
 		return code;
-	err_set(&job->diag, ERR_NOTFOUND, "no metrics are retained for that "
-	    "period");
+	err_set(&job->diag, ERR_NOTFOUND, "no metrics are retained for that period");
 	return fail(job, EXIT_NOTFOUND);
 }
 
@@ -402,9 +383,8 @@ build_report(const struct replay_job *job)
 	report.baseline.circuits_opened = replays_circuits(job) ?
 	    (double)report.known.baseline_opens :
 	    NAN;
-	report.candidate.circuits_opened = replays_circuits(job) ?
-	    (double)report.known.would_open :
-	    NAN;
+	report.candidate.circuits_opened = replays_circuits(job) ? (double)report.known.would_open :
+								   NAN;
 	report.targets = all_targets(job, &report.n_targets);
 	for (size_t i = 0; i < report.n_targets; i++) {
 		const struct backtest_target *target = &report.targets[i];
@@ -438,12 +418,10 @@ print_report(const struct replay_job *job)
 	command_print(&out);
 	buf_fini(&out);
 	if (options->fail_if != NULL &&
-	    fail_if_evaluate_report(options->fail_if, &report, &triggered,
-		&diag) != OK)
+	    fail_if_evaluate_report(options->fail_if, &report, &triggered, &diag) != OK)
 		return client_error_diag(EXIT_USAGE, &diag);
 	return triggered ?
-	    client_error(EXIT_WORSE, "--fail-if condition is true: %s",
-		options->fail_if) :
+	    client_error(EXIT_WORSE, "--fail-if condition is true: %s", options->fail_if) :
 	    EXIT_OK;
 }
 
@@ -451,12 +429,10 @@ enum exit_code
 replay_policy(const struct call *call)
 {
 	const struct replay_options *options = call->options;
-	const struct replay_report empty = {
-		.candidate.circuits_opened = options->target != NULL ||
+	const struct replay_report empty = { .candidate.circuits_opened = options->target != NULL ||
 			options->since_ns > BLOCK_FINE_RETENTION_S * NS_PER_S ?
 		    NAN :
-		    0
-	};
+		    0 };
 	struct replay_job job = {
 		.arena = call->arena, .options = options, .source = call->args[0]
 	};
@@ -467,8 +443,7 @@ replay_policy(const struct call *call)
 		return command_usage(call->command, "--region is required");
 	/* Validate the condition before downloading the history. */
 	if (options->fail_if != NULL &&
-	    fail_if_evaluate_report(options->fail_if, &empty, &triggered,
-		&job.diag) != OK)
+	    fail_if_evaluate_report(options->fail_if, &empty, &triggered, &job.diag) != OK)
 		return client_error_diag(EXIT_USAGE, &job.diag);
 	code = run(&job);
 	if (code == EXIT_OK)
@@ -478,12 +453,12 @@ replay_policy(const struct call *call)
 }
 
 struct value
-replay_version(const struct client_options *client, struct arena *arena,
-    const char *region, uint64_t baseline, const char *version, struct buf *text)
+replay_version(const struct client_options *client, struct arena *arena, const char *region,
+    uint64_t baseline, const char *version, struct buf *text)
 {
-	struct replay_options options = { .client = *client,
-		.region = region,
-		.since_ns = BLOCK_FINE_RETENTION_S * NS_PER_S };
+	struct replay_options options = {
+		.client = *client, .region = region, .since_ns = BLOCK_FINE_RETENTION_S * NS_PER_S
+	};
 	struct replay_job job = { .arena = arena,
 		.options = &options,
 		.source = version,
@@ -491,8 +466,7 @@ replay_version(const struct client_options *client, struct arena *arena,
 		.best_effort = true };
 	struct value result = VALUE_UNDEF;
 
-	options.client.timeout_ns = MAX(client->timeout_ns,
-	    REPLAY_TIMEOUT_S * NS_PER_S);
+	options.client.timeout_ns = MAX(client->timeout_ns, REPLAY_TIMEOUT_S * NS_PER_S);
 	if (run(&job) == EXIT_OK) {
 		const struct replay_report report = build_report(&job);
 

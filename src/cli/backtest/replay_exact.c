@@ -18,21 +18,17 @@ static const char *const replay_outputs[] = { "text", "html", NULL };
 #define AT(field) offsetof(struct replay_options, field)
 static const struct option replay_table[] = {
 	{ "exact", 0, OPTION_FLAG, AT(exact), NULL,
-	    "Re-evaluate each recorded decision and verify that the result is "
-	    "identical", NULL },
+	    "Re-evaluate each recorded decision and verify that the result is identical", NULL },
 	{ "fail-if", 0, OPTION_TEXT, AT(fail_if), "CONDITION",
-	    "Exit with status 3 if the condition is true, such as 'reversals > "
-	    "5 or replica_hours > 1.2 * now'",
+	    "Exit with status 3 if the condition is true, such as 'reversals > 5 or replica_hours "
+	    "> 1.2 * now'",
 	    NULL },
-	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
-	    "Set the output format",
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT", "Set the output format",
 	    replay_outputs },
 	{ "since", 0, OPTION_DURATION, AT(since_ns), "DURATION",
 	    "Replay this period, such as 30m or 7d (default 24h)", NULL },
-	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region",
-	    NULL },
-	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
-	    "Select only this target or circuit", NULL },
+	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", "Select this region", NULL },
+	{ "target", 0, OPTION_TEXT, AT(target), "KEY", "Select only this target or circuit", NULL },
 	CLIENT_OPTIONS,
 	CLIENT_OPTION_STALE,
 	{ 0 },
@@ -47,8 +43,7 @@ static const struct replay_options defaults = {
 /* Cache entry: a bundle compiled with one data.external snapshot. */
 struct policy {
 	char name[2 * SHA256_HEX_SIZE]; /* both digests */
-	struct pipeline_policy
-	    *policy; /* NULL if there was no bundle or it failed to load */
+	struct pipeline_policy *policy; /* NULL if there was no bundle or it failed to load */
 	struct diag error; /* cause of a load failure */
 	uint64_t used; /* LRU stamp; higher is more recent */
 };
@@ -65,8 +60,8 @@ struct replay {
 /* -- Policies ------------------------------------------------------------- */
 
 enum exit_code
-replay_download(struct client *client, struct arena *arena, struct str region,
-    struct str digest, uint64_t version, struct buf *ret, struct diag *error)
+replay_download(struct client *client, struct arena *arena, struct str region, struct str digest,
+    uint64_t version, struct buf *ret, struct diag *error)
 {
 	struct client_response response = { .body = STR("") };
 	int64_t size = 0;
@@ -74,21 +69,17 @@ replay_download(struct client *client, struct arena *arena, struct str region,
 
 	do {
 		code = client_send_request(client, "history blob",
-		    OBJECT(arena,
-			    { "region", value_string(region) },
-			    { "digest", row_text(digest) },
-			    { "version",
-				version == 0 ? VALUE_UNDEF :
-					       wire_u64(arena, version) },
-			    { "offset", wire_u64(arena, ret->len) }),
+		    OBJECT(arena, { "region", value_string(region) },
+			{ "digest", row_text(digest) },
+			{ "version", version == 0 ? VALUE_UNDEF : wire_u64(arena, version) },
+			{ "offset", wire_u64(arena, ret->len) }),
 		    STR(""));
 		if (code == EXIT_OK)
 			code = client_receive_response(client, false, &response);
 		if (code != EXIT_OK)
 			return code;
 		if (response.code != OK) {
-			err_set(error, response.code, "cannot fetch the bundle or "
-			    "data: %s",
+			err_set(error, response.code, "cannot fetch the bundle or data: %s",
 			    response.text);
 			return EXIT_NOTFOUND;
 		}
@@ -109,23 +100,20 @@ replay_compile(struct arena *arena, struct str archive, struct str documents,
 	enum err e = bundle_read_archive(arena, archive, &bundle, diag);
 
 	if (e == OK && documents.len != 0)
-		e = value_from_json(arena, documents, &json_limits_default,
-		    &external, diag);
+		e = value_from_json(arena, documents, &json_limits_default, &external, diag);
 	if (e != OK)
 		return e;
 	if (value_defined(external))
 		bundle = bundle_with_external(arena, &bundle, external);
 	e = pipeline_policy_new(&bundle, ret, &errors, diag);
 	if (e == ERR_SYNTAX && errors.list.n != 0)
-		return err_at(diag, e, errors.list.items[0].loc.file,
-		    errors.list.items[0].loc.row, 0, "%s",
-		    errors.list.items[0].text);
+		return err_at(diag, e, errors.list.items[0].loc.file, errors.list.items[0].loc.row,
+		    0, "%s", errors.list.items[0].text);
 	return e;
 }
 
 static void
-load_policy(struct replay *replay, const struct row_decision *decision,
-    struct policy *ret)
+load_policy(struct replay *replay, const struct row_decision *decision, struct policy *ret)
 {
 	struct buf archive = { 0 }, documents = { 0 };
 	struct arena *arena = arena_new();
@@ -136,16 +124,15 @@ load_policy(struct replay *replay, const struct row_decision *decision,
 	region.len = (size_t)MAX(str_find(region, STR("/"), 0), (ptrdiff_t)0);
 	client_set_arena(replay->client, arena);
 	if (decision->sha256.len != 0)
-		code = replay_download(replay->client, arena, region,
-		    decision->sha256, 0, &archive, &ret->error);
+		code = replay_download(replay->client, arena, region, decision->sha256, 0, &archive,
+		    &ret->error);
 	if (code == EXIT_OK && decision->external.len != 0)
-		code = replay_download(replay->client, arena, region,
-		    decision->external, 0, &documents, &ret->error);
+		code = replay_download(replay->client, arena, region, decision->external, 0,
+		    &documents, &ret->error);
 	if (code == EXIT_OK && archive.len != 0 &&
-	    replay_compile(arena, buf_str(&archive), buf_str(&documents),
-		&ret->policy, &diag) != OK)
-		err_set(&ret->error, diag.code, "cannot compile the bundle: %s",
-		    diag.text);
+	    replay_compile(arena, buf_str(&archive), buf_str(&documents), &ret->policy, &diag) !=
+		OK)
+		err_set(&ret->error, diag.code, "cannot compile the bundle: %s", diag.text);
 	buf_fini(&archive);
 	buf_fini(&documents);
 	arena_free(arena);
@@ -158,10 +145,8 @@ get_policy(struct replay *replay, const struct row_decision *decision)
 	char name[2 * SHA256_HEX_SIZE];
 
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT "/" STR_FMT,
-	    (int)MIN(decision->sha256.len, (size_t)SHA256_HEX_SIZE - 1),
-	    decision->sha256.p,
-	    (int)MIN(decision->external.len, (size_t)SHA256_HEX_SIZE - 1),
-	    decision->external.p));
+	    (int)MIN(decision->sha256.len, (size_t)SHA256_HEX_SIZE - 1), decision->sha256.p,
+	    (int)MIN(decision->external.len, (size_t)SHA256_HEX_SIZE - 1), decision->external.p));
 	for (size_t i = 0; i < POLICIES_MAX; i++) {
 		struct policy *policy = &replay->policies[i];
 
@@ -194,13 +179,12 @@ record_mismatch(struct replay *replay, const struct row_decision *decision,
 		return;
 	avec_push(arena, &replay->mismatches,
 	    value_copy(arena,
-		OBJECT(arena,
-			{ "key", value_string(decision->key) },
-			{ "revision", wire_u64(arena, decision->revision) },
-			{ "time", value_int(decision->time) },
-			{ "difference", value_string_c(result->difference) },
-			{ "decided_by", value_string(result->program) },
-			{ "replayed_by", value_string_c(REGENT_VERSION) })));
+		OBJECT(arena, { "key", value_string(decision->key) },
+		    { "revision", wire_u64(arena, decision->revision) },
+		    { "time", value_int(decision->time) },
+		    { "difference", value_string_c(result->difference) },
+		    { "decided_by", value_string(result->program) },
+		    { "replayed_by", value_string_c(REGENT_VERSION) })));
 }
 
 static void
@@ -219,8 +203,7 @@ replay_one(struct replay *replay, struct value row)
 	replay->n++;
 	if (policy->error.code != OK)
 		diag = policy->error;
-	else if (pipeline_replay(policy->policy, row, arena, &result, &diag) ==
-		OK &&
+	else if (pipeline_replay(policy->policy, row, arena, &result, &diag) == OK &&
 	    result.difference != NULL)
 		record_mismatch(replay, &decision, &result);
 	if (diag.code != OK) {
@@ -240,16 +223,11 @@ replay_pages(struct client *client, struct arena *next_arena, const char *comman
 
 	do {
 		struct arena *arena = arena_new();
-		struct value from = cursor.len == 0 ?
-		    VALUE_UNDEF :
-		    value_string(buf_str(&cursor));
+		struct value from = cursor.len == 0 ? VALUE_UNDEF : value_string(buf_str(&cursor));
 
 		client_set_arena(client, arena);
 		code = client_send_request(client, command,
-		    value_merge(arena, args,
-			OBJECT(arena,
-				{ "cursor", from })),
-		    STR(""));
+		    value_merge(arena, args, OBJECT(arena, { "cursor", from })), STR(""));
 		if (code == EXIT_OK)
 			code = client_receive_response(client, false, &response);
 		buf_clear(&cursor);
@@ -292,14 +270,11 @@ on_recordings_page(void *data, const struct client_response *response)
 {
 	struct unrecorded *batch = data;
 
-	for (uint32_t i = 0; response->code == OK && i < response->result.len;
-	     i++) {
+	for (uint32_t i = 0; response->code == OK && i < response->result.len; i++) {
 		struct row_history_entry recorded, wanted;
 
 		row_history_entry_read(response->result.items[i], &recorded);
-		for (size_t k = 0;
-		     value_defined(recorded.recorded_inputs) && k < batch->n;
-		     k++) {
+		for (size_t k = 0; value_defined(recorded.recorded_inputs) && k < batch->n; k++) {
 			if (batch->found[k])
 				continue;
 			row_history_entry_read(batch->rows[k], &wanted);
@@ -325,13 +300,11 @@ replay_unrecorded(struct replay *replay, const struct value *rows, size_t n)
 	IGNORE_RESULT(read_decision(rows[0], &first));
 	IGNORE_RESULT(read_decision(rows[n - 1], &last));
 	code = replay_pages(replay->client, replay->call->arena, "history",
-	    OBJECT(arena,
-		    { "region", wire_text_c(options->region) },
-		    { "target", wire_text_c(options->target) },
-		    { "begin", value_int(first.time / NS_PER_S) },
-		    { "end", value_int(last.time / NS_PER_S + 1) },
-		    { "with_inputs", value_bool(true) },
-		    { "prefer_recorded", value_bool(true) }),
+	    OBJECT(arena, { "region", wire_text_c(options->region) },
+		{ "target", wire_text_c(options->target) },
+		{ "begin", value_int(first.time / NS_PER_S) },
+		{ "end", value_int(last.time / NS_PER_S + 1) }, { "with_inputs", value_bool(true) },
+		{ "prefer_recorded", value_bool(true) }),
 	    on_recordings_page, &batch);
 	for (size_t i = 0; code == EXIT_OK && i < n; i++)
 		if (!batch.found[i])
@@ -349,13 +322,11 @@ on_decisions_page(void *data, const struct client_response *response)
 
 	if (response->code != OK)
 		return client_print_rejection(response);
-	for (size_t i = 0, n; code == EXIT_OK && i < rows.len;
-	     i += MAX(n, (size_t)1)) {
+	for (size_t i = 0, n; code == EXIT_OK && i < rows.len; i += MAX(n, (size_t)1)) {
 		struct row_decision decision;
 
 		n = 0;
-		while (i + n < rows.len &&
-		    !read_decision(rows.items[i + n], &decision))
+		while (i + n < rows.len && !read_decision(rows.items[i + n], &decision))
 			n++;
 		if (n == 0)
 			replay_one(replay, rows.items[i]);
@@ -373,11 +344,9 @@ replay_all(struct replay *replay)
 	int64_t begin_s = (clock_wall_ns() - options->since_ns) / NS_PER_S;
 
 	return replay_pages(replay->client, arena, "history",
-	    OBJECT(arena,
-		    { "region", wire_text_c(options->region) },
-		    { "target", wire_text_c(options->target) },
-		    { "begin", value_int(begin_s) },
-		    { "with_inputs", value_bool(true) }),
+	    OBJECT(arena, { "region", wire_text_c(options->region) },
+		{ "target", wire_text_c(options->target) }, { "begin", value_int(begin_s) },
+		{ "with_inputs", value_bool(true) }),
 	    on_decisions_page, replay);
 }
 
@@ -410,24 +379,20 @@ write_text(const struct replay *replay, struct buf *out)
 		buf_printf(out, "  " STR_FMT "  " STR_FMT, STR_ARG(entry.key),
 		    STR_ARG(entry.difference));
 		if (!str_eq_c(entry.decided_by, REGENT_VERSION))
-			buf_printf(out,
-			    " (decided by " STR_FMT
-			    ", replayed by " REGENT_VERSION ")",
+			buf_printf(out, " (decided by " STR_FMT ", replayed by " REGENT_VERSION ")",
 			    STR_ARG(entry.decided_by));
 		buf_add_byte(out, '\n');
 	}
-	buf_printf(out, "%" PRIu64 " decisions: %" PRIu64 " identical",
-	    replay->n,
+	buf_printf(out, "%" PRIu64 " decisions: %" PRIu64 " identical", replay->n,
 	    replay->n - replay->differ - replay->other_versions - replay->unknown);
 	if (replay->differ != 0)
 		buf_printf(out, ", %" PRIu64 " differ", replay->differ);
 	if (replay->other_versions != 0)
-		buf_printf(out,
-		    ", %" PRIu64 " differ but were made by another Regent version",
+		buf_printf(out, ", %" PRIu64 " differ but were made by another Regent version",
 		    replay->other_versions);
 	if (replay->unknown != 0)
-		buf_printf(out, ", %" PRIu64 " cannot be replayed (%s)",
-		    replay->unknown, replay->last_error);
+		buf_printf(out, ", %" PRIu64 " cannot be replayed (%s)", replay->unknown,
+		    replay->last_error);
 	buf_add_byte(out, '\n');
 }
 
@@ -436,18 +401,12 @@ result_value(const struct replay *replay)
 {
 	struct arena *arena = replay->call->arena;
 
-	return OBJECT(arena,
-	    { "decisions", wire_u64(arena, replay->n) },
-		{ "differing", wire_u64(arena, replay->differ) },
-		{ "other_versions",
-		    wire_u64(arena, replay->other_versions) },
-		{ "unknown", wire_u64(arena, replay->unknown) },
-		{ "error",
-		    replay->unknown == 0 ? VALUE_UNDEF :
-					   value_string_c(replay->last_error) },
-		{ "first",
-		    value_array(replay->mismatches.items,
-			replay->mismatches.n) });
+	return OBJECT(arena, { "decisions", wire_u64(arena, replay->n) },
+	    { "differing", wire_u64(arena, replay->differ) },
+	    { "other_versions", wire_u64(arena, replay->other_versions) },
+	    { "unknown", wire_u64(arena, replay->unknown) },
+	    { "error", replay->unknown == 0 ? VALUE_UNDEF : value_string_c(replay->last_error) },
+	    { "first", value_array(replay->mismatches.items, replay->mismatches.n) });
 }
 
 static enum exit_code
@@ -492,18 +451,16 @@ const struct command command_policy_replay = {
 	.args_max = 1,
 	.summary = "Backtest a policy against recorded metrics",
 	.about =
-	    "Runs the policy over the recorded metrics, tick by tick, through "
-	    "the production pipeline with its own guard state and replica "
-	    "counts, and reports where, when and why the results differ from "
-	    "those of the active version in the same model. The "
-	    "resolution is 10 seconds for periods of up to one day and one "
-	    "minute for longer periods.\nWith --exact, each recorded "
-	    "decision is re-evaluated locally from its original bundle, "
-	    "data, metrics and guard state. The results must be identical, "
-	    "whichever member made the decision. Otherwise the first step "
-	    "that differs is reported and the exit status is 1. Differences "
-	    "in decisions made by another version of Regent are reported "
-	    "with both versions and are not errors.",
+	    "Runs the policy over the recorded metrics, tick by tick, through the production "
+	    "pipeline with its own guard state and replica counts, and reports where, when and why "
+	    "the results differ from those of the active version in the same model. The resolution "
+	    "is 10 seconds for periods of up to one day and one minute for longer periods.\nWith "
+	    "--exact, each recorded "
+	    "decision is re-evaluated locally from its original bundle, data, metrics and guard "
+	    "state. The results must be identical, whichever member made the decision. Otherwise "
+	    "the first step that differs is reported and the exit status is 1. Differences in "
+	    "decisions made by another version of Regent are reported with both versions and are "
+	    "not errors.",
 	.options = replay_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct replay_options),

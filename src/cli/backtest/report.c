@@ -42,31 +42,27 @@ totals_value(struct arena *arena, const struct replay_totals *totals)
 }
 
 static struct value
-difference_value(struct arena *arena,
-    const struct backtest_divergence *difference)
+difference_value(struct arena *arena, const struct backtest_divergence *difference)
 {
 	if (difference->tick_ns == 0)
 		return VALUE_UNDEF;
-	return OBJECT(arena,
-	    { "time", value_int(difference->tick_ns) },
-		{ "baseline", value_int(difference->baseline) },
-		{ "candidate", value_int(difference->candidate) },
-		{ "reason", value_string_c(difference->reason) });
+	return OBJECT(arena, { "time", value_int(difference->tick_ns) },
+	    { "baseline", value_int(difference->baseline) },
+	    { "candidate", value_int(difference->candidate) },
+	    { "reason", value_string_c(difference->reason) });
 }
 
 static struct value
 target_value(struct arena *arena, const struct backtest_target *target)
 {
-	return OBJECT(arena,
-	    { "key", value_string(target->key) },
-		{ "actual", figures_value(arena, &target->recorded.stats) },
-		{ "baseline", figures_value(arena, &target->baseline.stats) },
-		{ "candidate", figures_value(arena, &target->candidate.stats) },
-		{ "differences", wire_u64(arena, target->n_divergences) },
-		{ "differing_minutes",
-		    metric_round(arena, target->divergent_minutes) },
-		{ "first", difference_value(arena, &target->first) },
-		{ "last", difference_value(arena, &target->last) });
+	return OBJECT(arena, { "key", value_string(target->key) },
+	    { "actual", figures_value(arena, &target->recorded.stats) },
+	    { "baseline", figures_value(arena, &target->baseline.stats) },
+	    { "candidate", figures_value(arena, &target->candidate.stats) },
+	    { "differences", wire_u64(arena, target->n_divergences) },
+	    { "differing_minutes", metric_round(arena, target->divergent_minutes) },
+	    { "first", difference_value(arena, &target->first) },
+	    { "last", difference_value(arena, &target->last) });
 }
 
 static struct value
@@ -75,39 +71,31 @@ coverage_value(struct arena *arena, const struct replay_report *report)
 	const struct backtest_coverage *coverage = &report->known;
 	int64_t length_s = coverage->to_s - coverage->from_s;
 
-	return OBJECT(arena,
-		{ "from", value_int(coverage->from_s * NS_PER_S) },
-		{ "to", value_int(coverage->to_s * NS_PER_S) },
-		{ "every_s", value_int(report->period_s) },
-		{ "coverage",
-		    metric_round(arena,
-			length_s <= 0 ?
-			    0 :
-			    MIN((double)coverage->covered_s / (double)length_s,
-				1)) },
-		{ "longest_gap_s", value_int(coverage->gap_s) },
-		{ "gap_from",
-		    coverage->gap_s == 0 ?
-			VALUE_UNDEF :
-			value_int(coverage->gap_from_s * NS_PER_S) });
+	return OBJECT(arena, { "from", value_int(coverage->from_s * NS_PER_S) },
+	    { "to", value_int(coverage->to_s * NS_PER_S) },
+	    { "every_s", value_int(report->period_s) },
+	    { "coverage",
+		metric_round(arena,
+		    length_s <= 0 ? 0 : MIN((double)coverage->covered_s / (double)length_s, 1)) },
+	    { "longest_gap_s", value_int(coverage->gap_s) },
+	    { "gap_from",
+		coverage->gap_s == 0 ? VALUE_UNDEF : value_int(coverage->gap_from_s * NS_PER_S) });
 }
 
 struct value
 replay_value(struct arena *arena, const struct replay_report *report)
 {
-	struct value *rows = arena_array(arena, report->n_targets,
-	    sizeof(*rows));
+	struct value *rows = arena_array(arena, report->n_targets, sizeof(*rows));
 
 	for (size_t i = 0; i < report->n_targets; i++)
 		rows[i] = target_value(arena, &report->targets[i]);
-	return OBJECT(arena,
-	    { "policy", value_string_c(report->policy) },
-		{ "region", value_string_c(report->region) },
-		{ "actual", totals_value(arena, &report->actual) },
-		{ "baseline", totals_value(arena, &report->baseline) },
-		{ "candidate", totals_value(arena, &report->candidate) },
-		{ "signals", coverage_value(arena, report) },
-		{ "targets", value_array(rows, report->n_targets) });
+	return OBJECT(arena, { "policy", value_string_c(report->policy) },
+	    { "region", value_string_c(report->region) },
+	    { "actual", totals_value(arena, &report->actual) },
+	    { "baseline", totals_value(arena, &report->baseline) },
+	    { "candidate", totals_value(arena, &report->candidate) },
+	    { "signals", coverage_value(arena, report) },
+	    { "targets", value_array(rows, report->n_targets) });
 }
 
 /* -- Divergent targets ---------------------------------------------------- */
@@ -115,10 +103,8 @@ replay_value(struct arena *arena, const struct replay_report *report)
 static int
 by_minutes(const void *a, const void *b)
 {
-	const struct backtest_target *x =
-	    *(const struct backtest_target *const *)a;
-	const struct backtest_target *y =
-	    *(const struct backtest_target *const *)b;
+	const struct backtest_target *x = *(const struct backtest_target *const *)a;
+	const struct backtest_target *y = *(const struct backtest_target *const *)b;
 
 	if (x->divergent_minutes != y->divergent_minutes)
 		return x->divergent_minutes > y->divergent_minutes ? -1 : 1;
@@ -149,21 +135,15 @@ table_row(struct arena *arena, const struct backtest_target *target,
 {
 	bool first = difference == &target->first;
 
-	return OBJECT(arena,
-		{ "key",
-		    first ? value_string(target->key) : value_string_c("") },
-		{ "changes",
-		    first ? metric_round(arena, target->baseline.stats.changes) :
-			    value_string_c("") },
-		{ "differences",
-		    first ? wire_u64(arena, target->n_divergences) :
-			    value_string_c("") },
-		{ "difference", difference_value(arena, difference) });
+	return OBJECT(arena, { "key", first ? value_string(target->key) : value_string_c("") },
+	    { "changes",
+		first ? metric_round(arena, target->baseline.stats.changes) : value_string_c("") },
+	    { "differences", first ? wire_u64(arena, target->n_divergences) : value_string_c("") },
+	    { "difference", difference_value(arena, difference) });
 }
 
 static void
-write_targets(struct arena *arena, const struct replay_report *report,
-    struct buf *out)
+write_targets(struct arena *arena, const struct replay_report *report, struct buf *out)
 {
 	static const struct show_column columns[] = {
 		{ "TARGET", "key", false },
@@ -180,23 +160,19 @@ write_targets(struct arena *arena, const struct replay_report *report,
 	VEC(struct value) rows = { 0 };
 
 	for (size_t i = 0; i < MIN(n, (size_t)LISTED_MAX); i++) {
-		avec_push(arena, &rows,
-		    table_row(arena, divergent[i], &divergent[i]->first));
+		avec_push(arena, &rows, table_row(arena, divergent[i], &divergent[i]->first));
 		if (divergent[i]->n_divergences > 1)
 			avec_push(arena, &rows,
 			    table_row(arena, divergent[i], &divergent[i]->last));
 	}
 	if (n != 0)
 		show_table_text(value_array(rows.items, rows.n), columns, out);
-	buf_printf(out, "%zu of %zu targets would have had different replica "
-	    "counts%s\n\n",
-	    n, report->n_targets,
-	    n > LISTED_MAX ? " (showing those that differ longest)" : "");
+	buf_printf(out, "%zu of %zu targets would have had different replica counts%s\n\n", n,
+	    report->n_targets, n > LISTED_MAX ? " (showing those that differ longest)" : "");
 }
 
 static void
-write_totals(struct arena *arena, const struct replay_report *report,
-    struct buf *out)
+write_totals(struct arena *arena, const struct replay_report *report, struct buf *out)
 {
 	static const struct show_column columns[] = {
 		{ "TOTAL", "name", false },
@@ -231,12 +207,10 @@ write_coverage(const struct replay_report *report, struct buf *out)
 	show_time(value_int(coverage->from_s * NS_PER_S), out);
 	buf_add_c(out, " to ");
 	show_time(value_int(coverage->to_s * NS_PER_S), out);
-	buf_printf(out, " in %u s steps; metric coverage %.1f%%",
-	    report->period_s,
+	buf_printf(out, " in %u s steps; metric coverage %.1f%%", report->period_s,
 	    MIN(100 * (double)coverage->covered_s / (double)length_s, 100));
 	if (coverage->gap_s != 0) {
-		buf_printf(out, ", longest gap %lld s from ",
-		    (long long)coverage->gap_s);
+		buf_printf(out, ", longest gap %lld s from ", (long long)coverage->gap_s);
 		show_time(value_int(coverage->gap_from_s * NS_PER_S), out);
 	}
 	buf_printf(out,
@@ -246,8 +220,7 @@ write_coverage(const struct replay_report *report, struct buf *out)
 }
 
 void
-replay_text(struct arena *arena, const struct replay_report *report,
-    struct buf *out)
+replay_text(struct arena *arena, const struct replay_report *report, struct buf *out)
 {
 	write_targets(arena, report, out);
 	write_totals(arena, report, out);
@@ -261,40 +234,38 @@ static void
 write_chart(struct arena *arena, const struct replay_report *report,
     const struct backtest_target *target, struct buf *out)
 {
-	const struct chart chart = {
-		.lines = { { "baseline", target->baseline.points },
-		    { "candidate", target->candidate.points } },
+	const struct chart chart = { .lines = { { "baseline", target->baseline.points },
+					 { "candidate", target->candidate.points } },
 		.n_lines = 2,
-		.n = BACKTEST_POINTS
-	};
+		.n = BACKTEST_POINTS };
 
 	chart_svg(arena_strndup(arena, target->key.p, target->key.len),
 	    show_time_string(arena, report->from_s * NS_PER_S),
 	    show_time_string(arena, report->to_s * NS_PER_S), &chart, 1, out);
-	buf_printf(out, "<p>%s: baseline %u, candidate %u: ",
-	    show_time_string(arena, target->first.tick_ns), target->first.baseline,
-	    target->first.candidate);
+	buf_printf(out,
+	    "<p>%s: baseline %u, candidate %u: ", show_time_string(arena, target->first.tick_ns),
+	    target->first.baseline, target->first.candidate);
 	markup_escape(str_from_c(target->first.reason), MARKUP_HTML, out);
 	buf_add_c(out, "</p>\n");
 }
 
 void
-replay_html(struct arena *arena, const struct replay_report *report,
-    struct buf *out)
+replay_html(struct arena *arena, const struct replay_report *report, struct buf *out)
 {
 	const struct backtest_target **divergent;
 	size_t n = find_divergent(arena, report, &divergent);
 	struct buf text = { 0 };
 
 	markup_html_page(arena_printf(arena, "Backtest of %s in region %s", report->policy,
-	    report->region), out);
+			     report->region),
+	    out);
 	write_totals(arena, report, &text);
 	buf_add_byte(&text, '\n');
 	write_coverage(report, &text);
 	markup_html_element("pre", "", buf_str(&text), out);
 	buf_fini(&text);
-	buf_printf(out, "<p>%zu of %zu targets would have had different replica counts.</p>\n",
-	    n, report->n_targets);
+	buf_printf(out, "<p>%zu of %zu targets would have had different replica counts.</p>\n", n,
+	    report->n_targets);
 	for (size_t i = 0; i < MIN(n, (size_t)CHARTED_MAX); i++)
 		write_chart(arena, report, divergent[i], out);
 }

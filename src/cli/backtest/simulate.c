@@ -21,22 +21,20 @@ static const char *const outputs[] = { "text", "html", NULL };
 
 #define AT(field) offsetof(struct simulate_options, field)
 static const struct option simulate_table[] = {
-	{ "with", 0, OPTION_TEXT, AT(with), "DIR",
-	    "Compare with the policy in this directory", NULL },
+	{ "with", 0, OPTION_TEXT, AT(with), "DIR", "Compare with the policy in this directory",
+	    NULL },
 	{ "only", 0, OPTION_COMMA_LIST, AT(only), "NAME,...",
 	    "Run only these scenarios (default all)", NULL },
 	{ "target", 0, OPTION_TEXT, AT(target), "KEY",
-	    "Simulate this target and the circuit of the same name, with the "
-	    "bundle's settings for them",
+	    "Simulate this target and the circuit of the same name, with the bundle's settings for "
+	    "them",
 	    NULL },
-	{ "seed", 0, OPTION_NUMBER, AT(seed), "N",
-	    "Set the random seed (default 1)", NULL },
+	{ "seed", 0, OPTION_NUMBER, AT(seed), "N", "Set the random seed (default 1)", NULL },
 	{ "fail-if", 0, OPTION_TEXT, AT(fail_if), "CONDITION",
-	    "Exit with status 3 if the condition is true, such as 'good < 0.9 "
-	    "or opened > baseline'; baseline is the value for --with",
+	    "Exit with status 3 if the condition is true, such as 'good < 0.9 or opened > "
+	    "baseline'; baseline is the value for --with",
 	    NULL },
-	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
-	    "Set the output format", outputs },
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT", "Set the output format", outputs },
 	{ "json", 'j', OPTION_FLAG, AT(json), NULL, "Print JSON", NULL },
 	{ "ignore", 0, OPTION_COMMA_LIST, AT(ignore), "PATTERN,...",
 	    "Ignore files and directories that match these patterns", NULL },
@@ -47,9 +45,7 @@ static const struct option simulate_table[] = {
 	{ "startup", 0, OPTION_DURATION, AT(trace.startup_ns), "DURATION",
 	    "Set the startup time of a replica for --trace (default 120s)", NULL },
 	{ "slo-budget", 0, OPTION_TEXT, AT(trace.budget), "PERCENT",
-	    "Set the share of minutes that may violate the SLO for --trace "
-	    "(default 1%)",
-	    NULL },
+	    "Set the share of minutes that may violate the SLO for --trace (default 1%)", NULL },
 	{ "slo-latency", 0, OPTION_DURATION, AT(trace.latency_ns), "DURATION",
 	    "Set the SLO's p99 latency for --trace (default 500ms)", NULL },
 	{ "warm-up", 0, OPTION_DURATION, AT(trace.warm_up_ns), "DURATION",
@@ -86,8 +82,7 @@ static const struct figure {
 	const char *unit;
 	double times;
 } figures[] = {
-#define X(name, label, decimals, unit, times, value) \
-	{ name, label, decimals, unit, times },
+#define X(name, label, decimals, unit, times, value) { name, label, decimals, unit, times },
 	SIM_STATS(X)
 #undef X
 };
@@ -116,11 +111,9 @@ on_decision(void *ctx, const struct sim_decision *decision)
 static void
 follow_circuit(struct sim_run *f, int64_t at_s)
 {
-	for (; f->next < f->log.decisions.n &&
-	     f->log.decisions.items[f->next].at_s <= at_s;
+	for (; f->next < f->log.decisions.n && f->log.decisions.items[f->next].at_s <= at_s;
 	     f->next++) {
-		const struct sim_decision *d =
-		    &f->log.decisions.items[f->next];
+		const struct sim_decision *d = &f->log.decisions.items[f->next];
 
 		if (strcmp(d->object, "circuit") == 0)
 			f->state = chart_point(d->current);
@@ -130,14 +123,12 @@ follow_circuit(struct sim_run *f, int64_t at_s)
 /* Records one simulated second. Each point holds the last replica counts, the
  * mean call rates and the highest latency of its interval. */
 static void
-on_second(void *ctx, int64_t at_s, const struct sim_second *s,
-    const char *summary)
+on_second(void *ctx, int64_t at_s, const struct sim_second *s, const char *summary)
 {
 	struct sim_run *f = ctx;
 	int64_t i = at_s / f->point_s;
 	/* The last interval may be shorter. */
-	double share = 1 /
-	    (double)MIN(f->point_s, f->length_s - i * f->point_s);
+	double share = 1 / (double)MIN(f->point_s, f->length_s - i * f->point_s);
 
 	UNUSED(summary);
 	follow_circuit(f, at_s);
@@ -173,12 +164,10 @@ run_scenario(const struct call *call, const struct sim_scenario *scenario,
 	f->point_s = (f->length_s + POINTS_MAX - 1) / POINTS_MAX;
 	f->n = (size_t)((f->length_s + f->point_s - 1) / f->point_s);
 	for (size_t i = 0; i < LINES; i++)
-		f->points[i] = arena_zalloc(f->arena,
-		    f->n * sizeof(*f->points[i]));
+		f->points[i] = arena_zalloc(f->arena, f->n * sizeof(*f->points[i]));
 	if (sim_run_scenario(scenario, &opts, &f->result, &diag) == OK)
 		return EXIT_OK;
-	return client_error(EXIT_ERROR,
-	    "cannot simulate %s in scenario " STR_FMT ": %s", f->policy,
+	return client_error(EXIT_ERROR, "cannot simulate %s in scenario " STR_FMT ": %s", f->policy,
 	    STR_ARG(scenario->name), diag.text);
 }
 
@@ -189,8 +178,7 @@ run_scenario(const struct call *call, const struct sim_scenario *scenario,
 static bool
 is_probe_transition(const struct sim_decision *d)
 {
-	return d->previous.tag == VALUE_STRING &&
-	    !str_eq_c(value_str(d->previous), "closed") &&
+	return d->previous.tag == VALUE_STRING && !str_eq_c(value_str(d->previous), "closed") &&
 	    !str_eq_c(value_str(d->current), "closed");
 }
 
@@ -220,27 +208,24 @@ write_decisions(const struct sim_run *f, struct buf *out)
 		buf_printf(out, STR_FMT "\n", STR_ARG(d->reason));
 	}
 	if (listed < f->log.decisions.n)
-		buf_printf(out, "  and %zu more; see --json\n",
-		    f->log.decisions.n - listed);
+		buf_printf(out, "  and %zu more; see --json\n", f->log.decisions.n - listed);
 }
 
 static void
-write_text(const struct sim_scenario *scenario, const struct sim_run *runs,
-    size_t n, struct buf *out)
+write_text(const struct sim_scenario *scenario, const struct sim_run *runs, size_t n,
+    struct buf *out)
 {
 	buf_printf(out, STR_FMT "%s" STR_FMT "\n\n", STR_ARG(scenario->name),
 	    scenario->about.len == 0 ? "" : ": ", STR_ARG(scenario->about));
 	if (n > 1)
-		buf_printf(out, "%-26s %15s %15s\n", "", runs[0].policy,
-		    runs[1].policy);
+		buf_printf(out, "%-26s %15s %15s\n", "", runs[0].policy, runs[1].policy);
 	for (size_t i = 0; i < ARRAY_LEN(figures); i++) {
 		buf_printf(out, "%-26s", figures[i].label);
 		for (size_t k = 0; k < n; k++) {
 			struct buf text = { 0 };
 
 			buf_printf(&text, "%.*f%s", figures[i].decimals,
-			    figure_value(&runs[k], i) * figures[i].times,
-			    figures[i].unit);
+			    figure_value(&runs[k], i) * figures[i].times, figures[i].unit);
 			buf_printf(out, " %15s", buf_cstr(&text));
 			buf_fini(&text);
 		}
@@ -260,19 +245,18 @@ run_value(struct arena *arena, const struct sim_run *f)
 
 /* Appends one line of JSON for a scenario. */
 static void
-write_json(const struct call *call, const struct sim_scenario *scenario,
-    const struct sim_run *runs, size_t n, struct buf *out)
+write_json(const struct call *call, const struct sim_scenario *scenario, const struct sim_run *runs,
+    size_t n, struct buf *out)
 {
 	const struct simulate_options *options = call->options;
 	struct value all[POLICIES_MAX];
 
 	for (size_t k = 0; k < n; k++)
 		all[k] = run_value(call->arena, &runs[k]);
-	value_to_json(OBJECT(call->arena,
-			      { "scenario", value_string(scenario->name) },
-			      { "about", value_string(scenario->about) },
-			      { "seed", wire_u64(call->arena, options->seed) },
-			      { "policies", value_array(all, n) }),
+	value_to_json(OBJECT(call->arena, { "scenario", value_string(scenario->name) },
+			  { "about", value_string(scenario->about) },
+			  { "seed", wire_u64(call->arena, options->seed) },
+			  { "policies", value_array(all, n) }),
 	    JSON_COMPACT, out);
 	buf_add_byte(out, '\n');
 }
@@ -281,12 +265,10 @@ static void
 write_charts(const struct sim_run *f, struct buf *out)
 {
 	const struct chart charts[] = {
-		{ { { "desired replicas", f->points[DESIRED] },
-		      { "observed", f->points[OBSERVED] },
+		{ { { "desired replicas", f->points[DESIRED] }, { "observed", f->points[OBSERVED] },
 		      { "ready", f->points[READY] } },
 		    3, f->n, NULL },
-		{ { { "calls/s", f->points[CALLS] },
-		      { "successful", f->points[GOOD] },
+		{ { { "calls/s", f->points[CALLS] }, { "successful", f->points[GOOD] },
 		      { "denied", f->points[DENIED] } },
 		    3, f->n, NULL },
 		{ { { "highest latency in ms", f->points[LATENCY] } }, 1, f->n, NULL },
@@ -295,14 +277,13 @@ write_charts(const struct sim_run *f, struct buf *out)
 	struct buf end = { 0 };
 
 	buf_printf(&end, "%" PRId64 " s", f->length_s);
-	chart_svg(f->policy, "0 s", buf_cstr(&end), charts, ARRAY_LEN(charts),
-	    out);
+	chart_svg(f->policy, "0 s", buf_cstr(&end), charts, ARRAY_LEN(charts), out);
 	buf_fini(&end);
 }
 
 static void
-write_html(const struct sim_scenario *scenario, const struct sim_run *runs,
-    size_t n, struct buf *out)
+write_html(const struct sim_scenario *scenario, const struct sim_run *runs, size_t n,
+    struct buf *out)
 {
 	struct buf text = { 0 };
 
@@ -317,13 +298,12 @@ write_html(const struct sim_scenario *scenario, const struct sim_run *runs,
 
 /* Loads and validates a bundle as `bundle push` does. */
 static enum exit_code
-read_policy(const struct call *call, const char *path,
-    struct pipeline_policy **ret)
+read_policy(const struct call *call, const char *path, struct pipeline_policy **ret)
 {
 	const struct simulate_options *options = call->options;
-	const struct bundle_options opts = { .unverified = true,
-		.ignore = options->ignore.items,
-		.n_ignore = options->ignore.n };
+	const struct bundle_options opts = {
+		.unverified = true, .ignore = options->ignore.items, .n_ignore = options->ignore.n
+	};
 	struct rego_errors errors = { .arena = call->arena };
 	struct diag diag = { 0 };
 	struct buf out = { 0 };
@@ -333,11 +313,10 @@ read_policy(const struct call *call, const char *path,
 	if (e == OK)
 		e = pipeline_policy_new(&bundle, ret, &errors, &diag);
 	if (e == OK)
-		e = bundle_check_entries(&bundle, pipeline_policy_rego(*ret),
-		    &diag);
+		e = bundle_check_entries(&bundle, pipeline_policy_rego(*ret), &diag);
 	if (e == OK)
-		e = pipeline_check_rules(pipeline_policy_rego(*ret),
-		    bundle.scaling, bundle.circuit, &diag);
+		e = pipeline_check_rules(pipeline_policy_rego(*ret), bundle.scaling, bundle.circuit,
+		    &diag);
 	if (e == OK)
 		return EXIT_OK;
 	if (errors.list.n == 0)
@@ -357,14 +336,14 @@ policy_name(const struct call *call)
 
 /* Evaluates --fail-if, with the second run as the baseline. */
 static enum err
-evaluate_fail_if(const struct simulate_options *options, const struct sim_run *runs,
-    bool *ret, struct diag *diag)
+evaluate_fail_if(const struct simulate_options *options, const struct sim_run *runs, bool *ret,
+    struct diag *diag)
 {
 	struct replay_figure all[ARRAY_LEN(figures)];
 
 	for (size_t i = 0; i < ARRAY_LEN(figures); i++)
-		all[i] = (struct replay_figure){ figures[i].name,
-			figure_value(&runs[0], i), figure_value(&runs[1], i) };
+		all[i] = (struct replay_figure){ figures[i].name, figure_value(&runs[0], i),
+			figure_value(&runs[1], i) };
 	return fail_if_evaluate(options->fail_if, all, ARRAY_LEN(all), ret, diag);
 }
 
@@ -390,12 +369,10 @@ simulate(const struct call *call, const struct sim_scenario *scenario,
 	else
 		write_text(scenario, runs, n, out);
 	command_print(out);
-	if (options->fail_if != NULL &&
-	    evaluate_fail_if(options, runs, &triggered, &diag) != OK)
+	if (options->fail_if != NULL && evaluate_fail_if(options, runs, &triggered, &diag) != OK)
 		return client_error_diag(EXIT_USAGE, &diag);
 	return triggered ?
-	    client_error(EXIT_WORSE, "--fail-if condition is true in "
-	    "scenario " STR_FMT ": %s",
+	    client_error(EXIT_WORSE, "--fail-if condition is true in scenario " STR_FMT ": %s",
 		STR_ARG(scenario->name), options->fail_if) :
 	    EXIT_OK;
 }
@@ -421,9 +398,8 @@ check_names(const struct call *call, const struct sim_scenarios *scenarios)
 		    !str_eq_c(scenarios->items[k].name, options->only.items[i]))
 			k++;
 		if (k == scenarios->n)
-			return client_error(EXIT_NOTFOUND,
-			    "%s: scenario %s not found", call->args[0],
-			    options->only.items[i]);
+			return client_error(EXIT_NOTFOUND, "%s: scenario %s not found",
+			    call->args[0], options->only.items[i]);
 	}
 	return EXIT_OK;
 }
@@ -438,8 +414,7 @@ simulate_all(const struct call *call, const struct sim_scenarios *scenarios,
 
 	if (simulate_output(options) == SIMULATE_HTML)
 		markup_html_page("Simulated scenarios", &out);
-	for (size_t i = 0;
-	     i < scenarios->n && (code == EXIT_OK || code == EXIT_WORSE); i++) {
+	for (size_t i = 0; i < scenarios->n && (code == EXIT_OK || code == EXIT_WORSE); i++) {
 		if (!is_selected(&options->only, scenarios->items[i].name))
 			continue;
 		code = simulate(call, &scenarios->items[i], policies, n, &out);
@@ -460,18 +435,15 @@ check_options(const struct call *call)
 	bool triggered;
 
 	if (options->target != NULL &&
-	    state_object_key(str_from_c(options->target), ROW_TARGET, &key,
-		&diag) != OK)
+	    state_object_key(str_from_c(options->target), ROW_TARGET, &key, &diag) != OK)
 		return command_usage(call->command, "--target: %s", diag.text);
 	if (options->fail_if == NULL)
 		return EXIT_OK;
 	if (evaluate_fail_if(options, empty, &triggered, &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
-	return options->with != NULL ||
-		strstr(options->fail_if, "baseline") == NULL ?
+	return options->with != NULL || strstr(options->fail_if, "baseline") == NULL ?
 	    EXIT_OK :
-	    command_usage(call->command,
-		"--fail-if: baseline requires --with");
+	    command_usage(call->command, "--fail-if: baseline requires --with");
 }
 
 static enum exit_code
@@ -483,13 +455,11 @@ run_scenarios(const struct call *call)
 	struct sim_scenarios scenarios;
 	struct diag diag = { 0 };
 	struct str text;
-	enum exit_code code = client_read_file(call->arena, call->args[0],
-	    SIM_FILE_MAX, &text);
+	enum exit_code code = client_read_file(call->arena, call->args[0], SIM_FILE_MAX, &text);
 
 	if (code != EXIT_OK)
 		return code;
-	if (sim_scenarios_read(call->arena, text, call->args[0], &scenarios,
-		&diag) != OK)
+	if (sim_scenarios_read(call->arena, text, call->args[0], &scenarios, &diag) != OK)
 		return client_error_diag(EXIT_REFUSED, &diag);
 	code = check_names(call, &scenarios);
 	if (code == EXIT_OK && call->n_args > 1)
@@ -508,11 +478,10 @@ run_trace(const struct call *call)
 {
 	struct pipeline_policy *policy = NULL;
 	enum exit_code code = call->n_args == 0 ? EXIT_OK :
-	    read_policy(call, call->args[0], &policy);
+						  read_policy(call, call->args[0], &policy);
 
 	if (code == EXIT_OK)
-		code = simulate_trace(call,
-		    policy != NULL ? policy : pipeline_default_policy());
+		code = simulate_trace(call, policy != NULL ? policy : pipeline_default_policy());
 	pipeline_policy_free(policy);
 	return code;
 }
@@ -524,21 +493,23 @@ check_mode(const struct call *call)
 	const struct simulate_options *options = call->options;
 	const struct simulate_trace_options *trace = &options->trace;
 
-	if (trace->file != NULL && (options->with != NULL ||
-	    options->only.given || options->fail_if != NULL))
-		return command_usage(call->command, "--with, --only and "
-		    "--fail-if cannot be used with --trace");
+	if (trace->file != NULL &&
+	    (options->with != NULL || options->only.given || options->fail_if != NULL))
+		return command_usage(call->command,
+		    "--with, --only and --fail-if cannot be used with --trace");
 	if (trace->file != NULL)
-		return call->n_args <= 1 ? EXIT_OK :
+		return call->n_args <= 1 ?
+		    EXIT_OK :
 		    command_usage(call->command, "expected only DIR with --trace");
 	if (trace->compare.given || trace->budget != defaults.trace.budget ||
 	    trace->startup_ns != defaults.trace.startup_ns ||
 	    trace->latency_ns != defaults.trace.latency_ns ||
 	    trace->warm_up_ns != defaults.trace.warm_up_ns)
-		return command_usage(call->command, "--compare, --startup, "
-		    "--slo-budget, --slo-latency and --warm-up "
-		    "require --trace");
-	return call->n_args != 0 ? EXIT_OK :
+		return command_usage(call->command,
+		    "--compare, --startup, --slo-budget, --slo-latency and --warm-up require "
+		    "--trace");
+	return call->n_args != 0 ?
+	    EXIT_OK :
 	    command_usage(call->command, "expected SCENARIOS.yaml or --trace");
 }
 
@@ -562,16 +533,14 @@ const struct command command_policy_simulate = {
 	.args_max = 2,
 	.summary = "Simulate a policy against scenarios or recorded load",
 	.about =
-	    "Simulates clients, a service that can be overloaded, its circuit "
-	    "breaker and its replicas locally, without a controller. "
-	    "Decisions come from the bundle in DIR, or else the built-in "
-	    "policy, and the same guards as in a cluster. The output shows the "
-	    "call outcomes, the latency and each change "
-	    "with its reason. A scenario gives the same result for a seed on every "
-	    "machine. Ten scenarios ship with Regent's policies; see regent "
-	    "help scenarios for the file format. With --trace, the load comes "
-	    "from a CSV file, and the output compares the cost and the SLO "
-	    "violations with those of other autoscalers.",
+	    "Simulates clients, a service that can be overloaded, its circuit breaker and its "
+	    "replicas locally, without a controller. Decisions come from the bundle in DIR, or "
+	    "else the built-in policy, and the same guards as in a cluster. The output shows the "
+	    "call outcomes, the latency and each change with its reason. A scenario gives the same "
+	    "result for a seed on every machine. Ten scenarios ship with Regent's policies; see "
+	    "regent help scenarios for the file format. With --trace, the load comes from a CSV "
+	    "file, and the output compares the cost and the SLO violations with those of other "
+	    "autoscalers.",
 	.options = simulate_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct simulate_options),

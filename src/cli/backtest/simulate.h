@@ -26,11 +26,9 @@ struct simulate_options {
 static inline enum simulate_output
 simulate_output(const struct simulate_options *options)
 {
-	return options->json ? SIMULATE_JSON :
-	    (enum simulate_output)options->output;
+	return options->json ? SIMULATE_JSON : (enum simulate_output)options->output;
 }
 
 /* Runs the trace of --trace under `policy` and the baselines of --compare, and
  * prints the results. */
-enum exit_code simulate_trace(const struct call *call,
-    const struct pipeline_policy *policy);
+enum exit_code simulate_trace(const struct call *call, const struct pipeline_policy *policy);

@@ -87,8 +87,7 @@ client_read_file(struct arena *arena, const char *file, size_t max, struct str *
 	enum err e = input_file_read(arena, file, &text, &diag);
 
 	if (e == OK && text.len > max)
-		e = err_set(&diag, ERR_LIMIT,
-		    "%s: file is larger than %zu bytes", file, max);
+		e = err_set(&diag, ERR_LIMIT, "%s: file is larger than %zu bytes", file, max);
 	if (e == OK) {
 		*ret = text;
 		return EXIT_OK;
@@ -100,7 +99,7 @@ client_read_file(struct arena *arena, const char *file, size_t max, struct str *
 
 /* Prints an error, or saves it while connecting. Returns `code`. */
 static enum exit_code PRINTF_LIKE(3, 4)
-client_fail(struct client *client, enum exit_code code, const char *fmt, ...)
+    client_fail(struct client *client, enum exit_code code, const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;
@@ -120,11 +119,13 @@ static enum exit_code
 client_transport_error(struct client *client, const struct diag *diag)
 {
 	if (diag->code == ERR_TIMEOUT)
-		return client_fail(client, EXIT_UNKNOWN, client->open ?
-		    "request timed out; if it was a write, it may or may not "
-		    "have been applied" : "connection timed out");
-	return client_fail(client, diag->code == ERR_DENIED ? EXIT_REFUSED :
-	    EXIT_UNREACHABLE, "%s", diag->text);
+		return client_fail(client, EXIT_UNKNOWN,
+		    client->open ?
+			"request timed out; if it was a write, it may or may not have been "
+			"applied" :
+			"connection timed out");
+	return client_fail(client, diag->code == ERR_DENIED ? EXIT_REFUSED : EXIT_UNREACHABLE, "%s",
+	    diag->text);
 }
 
 static enum exit_code
@@ -145,8 +146,7 @@ client_send(struct client *client, struct str bytes)
 }
 
 static enum exit_code
-client_receive(struct client *client, int64_t deadline,
-    struct wire_message *ret)
+client_receive(struct client *client, int64_t deadline, struct wire_message *ret)
 {
 	const unsigned char *p;
 	struct diag diag = { 0 };
@@ -159,23 +159,18 @@ client_receive(struct client *client, int64_t deadline,
 			len = bytes_get_u32(p);
 			if (len > WIRE_ADMIN_MAX)
 				return client_fail(client, EXIT_UNREACHABLE,
-				    "invalid response: the endpoint is not a "
-				    "Regent controller");
+				    "invalid response: the endpoint is not a Regent controller");
 			if (client->in.len >= FRAME_HEADER + len)
 				break;
 		}
-		if (admin_conn_read(&client->link, deadline, &client->in, &diag) !=
-		    OK)
+		if (admin_conn_read(&client->link, deadline, &client->in, &diag) != OK)
 			return client_transport_error(client, &diag);
 	}
 	copy = arena_memdup(client->arena, p + FRAME_HEADER, len);
 	client->in.len -= FRAME_HEADER + len;
-	memmove(client->in.data, client->in.data + FRAME_HEADER + len,
-	    client->in.len);
-	if (wire_decode(client->arena, str_from(copy, len),
-	    WIRE_CHANNEL_ADMIN, ret, &diag) != OK)
-		return client_fail(client, EXIT_UNREACHABLE, "invalid response: %s",
-		    diag.text);
+	memmove(client->in.data, client->in.data + FRAME_HEADER + len, client->in.len);
+	if (wire_decode(client->arena, str_from(copy, len), WIRE_CHANNEL_ADMIN, ret, &diag) != OK)
+		return client_fail(client, EXIT_UNREACHABLE, "invalid response: %s", diag.text);
 	return EXIT_OK;
 }
 
@@ -188,14 +183,14 @@ client_handshake(struct client *client, int64_t deadline)
 	    .protocol = value_int(WIRE_PROTOCOL),
 	    .program = value_string_c("regent " REGENT_VERSION),
 	    .token = client->token.len == 0 || client->link.session == NULL ?
-		VALUE_UNDEF : value_string(client->token));
+		VALUE_UNDEF :
+		value_string(client->token));
 	struct wire_message message;
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 	enum exit_code code;
 
-	if (wire_encode_fields(WIRE_HELLO, hello_fields, str_from("", 0), &bytes,
-	    &diag) != OK)
+	if (wire_encode_fields(WIRE_HELLO, hello_fields, str_from("", 0), &bytes, &diag) != OK)
 		return client_fail(client, EXIT_USAGE, "%s", diag.text);
 	/* A controller that rejects the client sends the reason before it
 	 * closes the connection, so read the response even if sending fails. */
@@ -210,8 +205,7 @@ client_handshake(struct client *client, int64_t deadline)
 		struct wire_response fields;
 
 		wire_response_read(message.fields, &fields);
-		code = client_fail(client, EXIT_REFUSED, STR_FMT,
-		    STR_ARG(fields.text));
+		code = client_fail(client, EXIT_REFUSED, STR_FMT, STR_ARG(fields.text));
 	}
 	if (code == EXIT_OK && message.type != WIRE_WELCOME)
 		code = client_fail(client, EXIT_UNREACHABLE,
@@ -234,18 +228,19 @@ open_local(struct client *client, const char *path, int64_t startup_ns)
 	    clock_mono_ns() < deadline)
 		IGNORE_RESULT(poll(NULL, 0, RETRY_MS));
 	if (e == OK) {
-		code = client_handshake(client, clock_mono_ns() +
-		    client->timeout_ns);
-		return code == EXIT_OK ? code : client_error(code, "%s",
-		    buf_cstr(&client->pending_error));
+		code = client_handshake(client, clock_mono_ns() + client->timeout_ns);
+		return code == EXIT_OK ? code :
+					 client_error(code, "%s", buf_cstr(&client->pending_error));
 	}
 	if (diag.code == ERR_DENIED)
-		return client_error(EXIT_UNREACHABLE, "cannot connect to "
-		    "%s: permission denied; run as root or as the "
-		    "controller's user", path);
-	return client_error(EXIT_UNREACHABLE, "cannot connect to a "
-	    "controller at %s: %s; select one with --socket, REGENT_SOCKET "
-	    "or --server, such as --server kubernetes://NAMESPACE", path, diag.text);
+		return client_error(EXIT_UNREACHABLE,
+		    "cannot connect to %s: permission denied; run as root or as the controller's "
+		    "user",
+		    path);
+	return client_error(EXIT_UNREACHABLE,
+	    "cannot connect to a controller at %s: %s; select one with --socket, REGENT_SOCKET or "
+	    "--server, such as --server kubernetes://NAMESPACE",
+	    path, diag.text);
 }
 
 /* Loads the token or the client certificate. The certificate's expiry is checked
@@ -261,22 +256,23 @@ load_credentials(struct client *client, const struct context *endpoint)
 		return client_error_diag(EXIT_USAGE, &diag);
 	if (client->token.len != 0)
 		return pki_open_anonymous(dir, &client->pki, &diag) == OK ?
-		    EXIT_OK : client_error_diag(EXIT_USAGE, &diag);
+		    EXIT_OK :
+		    client_error_diag(EXIT_USAGE, &diag);
 	if (pki_open(dir, &client->pki, &diag) != OK)
 		return client_error_diag(EXIT_USAGE, &diag);
 	if (clock_wall_ns() < pki_until_ns(client->pki))
 		return EXIT_OK;
 	clock_format_rfc3339(pki_until_ns(client->pki), until);
-	return client_error(EXIT_REFUSED, "%s: the certificate expired at "
-	    "%s", dir, until);
+	return client_error(EXIT_REFUSED, "%s: the certificate expired at %s", dir, until);
 }
 
 /* Tries the servers in order and divides the remaining timeout equally among them. */
 static enum exit_code
 open_remote(struct client *client, const struct context *endpoint)
 {
-	enum exit_code last, code = context_tls_server(endpoint) == NULL ? EXIT_OK :
-	    load_credentials(client, endpoint);
+	enum exit_code last,
+	    code = context_tls_server(endpoint) == NULL ? EXIT_OK :
+							  load_credentials(client, endpoint);
 	int64_t end = clock_mono_ns() + client->timeout_ns;
 	struct buf all = { 0 };
 	size_t i;
@@ -285,8 +281,8 @@ open_remote(struct client *client, const struct context *endpoint)
 		return code;
 	code = EXIT_UNREACHABLE;
 	for (i = 0; i < endpoint->n_servers; i++) {
-		int64_t now = clock_mono_ns(), deadline = now +
-		    MAX(end - now, 0) / (int64_t)(endpoint->n_servers - i);
+		int64_t now = clock_mono_ns(),
+			deadline = now + MAX(end - now, 0) / (int64_t)(endpoint->n_servers - i);
 		const char *server = endpoint->servers[i];
 		struct diag diag = { 0 };
 		enum err e = kubectl_is_address(server) ?
@@ -296,14 +292,14 @@ open_remote(struct client *client, const struct context *endpoint)
 		buf_clear(&client->pending_error);
 		buf_clear(&client->in);
 		last = e == OK ? client_handshake(client, deadline) :
-		    client_transport_error(client, &diag);
+				 client_transport_error(client, &diag);
 		if (last == EXIT_OK)
 			break;
 		admin_conn_close(&client->link);
 		if (last == EXIT_REFUSED)
 			code = last;
-		buf_printf(&all, "%s%s: %s", i == 0 ? "" : "; ",
-		    server, buf_cstr(&client->pending_error));
+		buf_printf(&all, "%s%s: %s", i == 0 ? "" : "; ", server,
+		    buf_cstr(&client->pending_error));
 	}
 	if (i < endpoint->n_servers)
 		code = EXIT_OK;
@@ -316,9 +312,9 @@ open_remote(struct client *client, const struct context *endpoint)
 struct context
 client_flags(const struct client_options *options)
 {
-	return (struct context){ options->context, options->socket,
-		options->servers.items, options->servers.n, options->pki,
-		options->token_file, .region = options->region, .is_routed = options->is_routed };
+	return (struct context){ options->context, options->socket, options->servers.items,
+		options->servers.n, options->pki, options->token_file, .region = options->region,
+		.is_routed = options->is_routed };
 }
 
 int64_t
@@ -343,10 +339,11 @@ client_discover(struct client_options *options, struct arena *arena)
 		admin_conn_close(&local);
 		return EXIT_OK;
 	}
-	if (kubectl_discover(arena, clock_mono_ns() + client_timeout_ns(options), &server,
-	    &diag) != OK)
-		return client_error(EXIT_UNREACHABLE, "cannot find a controller at %s or in "
-		    "kubectl's current context: %s", endpoint.socket, diag.text);
+	if (kubectl_discover(arena, clock_mono_ns() + client_timeout_ns(options), &server, &diag) !=
+	    OK)
+		return client_error(EXIT_UNREACHABLE,
+		    "cannot find a controller at %s or in kubectl's current context: %s",
+		    endpoint.socket, diag.text);
 	if (server == NULL)
 		return EXIT_OK;
 	avec_push(arena, &options->servers, server);
@@ -354,8 +351,7 @@ client_discover(struct client_options *options, struct arena *arena)
 }
 
 enum exit_code
-client_open(const struct client_options *options, struct arena *arena,
-    struct client **ret)
+client_open(const struct client_options *options, struct arena *arena, struct client **ret)
 {
 	const struct context flags = client_flags(options);
 	struct diag diag = { 0 };
@@ -372,7 +368,7 @@ client_open(const struct client_options *options, struct arena *arena,
 	client->stale = options->stale;
 	client->timeout_ns = client_timeout_ns(options);
 	code = endpoint.socket != NULL ? open_local(client, endpoint.socket, options->startup_ns) :
-	    open_remote(client, &endpoint);
+					 open_remote(client, &endpoint);
 	client->open = code == EXIT_OK;
 	if (code == EXIT_OK)
 		*ret = client;
@@ -406,8 +402,7 @@ client_close(struct client *client)
 }
 
 enum exit_code
-client_send_request(struct client *client, const char *cmd, struct value args,
-    struct str body)
+client_send_request(struct client *client, const char *cmd, struct value args, struct str body)
 {
 	char name[2 * sizeof(uint64_t) + 1];
 	uint64_t random = rng_os_u64();
@@ -419,25 +414,20 @@ client_send_request(struct client *client, const char *cmd, struct value args,
 
 	hex_encode(&random, sizeof(random), name);
 	if (client->stale)
-		args = value_object_with(client->arena, args,
-		    value_string_c("stale"), value_bool(true));
-	e = wire_encode_fields(WIRE_REQUEST, WIRE_FIELDS(request,
-	    .id = value_int((int64_t)++client->id),
-	    .cmd = value_string_c(cmd),
-	    .args = args,
-	    .client = value_string_c(name),
-	    .seq = value_int(1),
-	    .timeout_ms = value_int(client->timeout_ns / NS_PER_MS)),
+		args = value_object_with(client->arena, args, value_string_c("stale"),
+		    value_bool(true));
+	e = wire_encode_fields(WIRE_REQUEST,
+	    WIRE_FIELDS(request, .id = value_int((int64_t)++client->id), .cmd = value_string_c(cmd),
+		.args = args, .client = value_string_c(name), .seq = value_int(1),
+		.timeout_ms = value_int(client->timeout_ns / NS_PER_MS)),
 	    body, &bytes, &diag);
 	/* Decode the request locally first. A controller closes the connection
 	 * without a response if a request is malformed, for example if an
 	 * argument is not UTF-8. */
 	if (e == OK)
-		e = wire_decode(client->arena, buf_str(&bytes),
-		    WIRE_CHANNEL_ADMIN, &sent, &diag);
-	code = e != OK ? client_error(EXIT_USAGE, "invalid request "
-	    "arguments: %s", diag.text) :
-	    client_send(client, buf_str(&bytes));
+		e = wire_decode(client->arena, buf_str(&bytes), WIRE_CHANNEL_ADMIN, &sent, &diag);
+	code = e != OK ? client_error(EXIT_USAGE, "invalid request arguments: %s", diag.text) :
+			 client_send(client, buf_str(&bytes));
 	buf_fini(&bytes);
 	return code;
 }
@@ -470,8 +460,7 @@ with_age(struct arena *arena, struct value result, struct value stale_ms)
 	struct value *items;
 
 	if (result.tag == VALUE_OBJECT)
-		return value_object_with(arena, result,
-		    value_string_c("stale_ms"), stale_ms);
+		return value_object_with(arena, result, value_string_c("stale_ms"), stale_ms);
 	if (result.tag != VALUE_ARRAY)
 		return result;
 	items = arena_array(arena, result.len, sizeof(*items));
@@ -493,11 +482,9 @@ sanitize(struct arena *arena, struct str text)
 }
 
 enum exit_code
-client_receive_response(struct client *client, bool wait,
-    struct client_response *ret)
+client_receive_response(struct client *client, bool wait, struct client_response *ret)
 {
-	int64_t deadline = wait ? 0 : clock_mono_ns() + client->timeout_ns +
-	    NS_PER_S;
+	int64_t deadline = wait ? 0 : clock_mono_ns() + client->timeout_ns + NS_PER_S;
 	struct wire_message message;
 	struct wire_response fields;
 	enum exit_code code;
@@ -509,17 +496,15 @@ client_receive_response(struct client *client, bool wait,
 			return code;
 		wire_response_read(message.fields, &fields);
 	} while (message.type != WIRE_RESPONSE || fields.id != client->id);
-	ret->code = err_from_name(arena_strndup(client->arena, fields.code.p,
-	    fields.code.len));
+	ret->code = err_from_name(arena_strndup(client->arena, fields.code.p, fields.code.len));
 	ret->text = sanitize(client->arena, fields.text);
 	has_age = client->json && value_defined(fields.stale_ms);
-	ret->result = has_age ? with_age(client->arena, fields.result,
-	    fields.stale_ms) : fields.result;
+	ret->result = has_age ? with_age(client->arena, fields.result, fields.stale_ms) :
+				fields.result;
 	ret->body = message.body;
 	ret->more = fields.more;
 	ret->next = fields.next;
-	if (ret->code == OK && ret->text[0] != '\0' && !has_age &&
-	    !client->printed_staleness)
+	if (ret->code == OK && ret->text[0] != '\0' && !has_age && !client->printed_staleness)
 		IGNORE_RESULT(client_error(EXIT_OK, "note: %s", ret->text));
 	client->printed_staleness |= value_defined(fields.stale_ms);
 	return EXIT_OK;
@@ -528,8 +513,7 @@ client_receive_response(struct client *client, bool wait,
 enum exit_code
 client_print_rejection(const struct client_response *response)
 {
-	return client_error(exit_code_from_err(response->code), "%s",
-	    response->text);
+	return client_error(exit_code_from_err(response->code), "%s", response->text);
 }
 
 enum exit_code
@@ -537,9 +521,7 @@ client_wait_response(struct client *client, bool wait, struct client_response *r
 {
 	enum exit_code code = client_receive_response(client, wait, ret);
 
-	return code == EXIT_OK && ret->code != OK ?
-	    client_print_rejection(ret) :
-	    code;
+	return code == EXIT_OK && ret->code != OK ? client_print_rejection(ret) : code;
 }
 
 uint64_t
@@ -557,9 +539,8 @@ client_set_arena(struct client *client, struct arena *arena)
 }
 
 enum exit_code
-client_call(const struct client_options *options, struct arena *arena,
-    const char *cmd, struct value args, struct str body,
-    struct value *ret_result)
+client_call(const struct client_options *options, struct arena *arena, const char *cmd,
+    struct value args, struct str body, struct value *ret_result)
 {
 	struct client_response response;
 	struct client *client;
@@ -577,8 +558,8 @@ client_call(const struct client_options *options, struct arena *arena,
 }
 
 enum exit_code
-client_list(const struct client_options *options, struct arena *arena,
-    const char *cmd, struct value args, uint64_t limit, struct client_rows *ret)
+client_list(const struct client_options *options, struct arena *arena, const char *cmd,
+    struct value args, uint64_t limit, struct client_rows *ret)
 {
 	uint64_t max = limit == 0 ? CLIENT_ROWS_MAX : limit;
 	struct client_response response = { .next = STR("") };
@@ -589,20 +570,22 @@ client_list(const struct client_options *options, struct arena *arena,
 	if (code != EXIT_OK)
 		return code;
 	do {
-		code = client_send_request(client, cmd, value_merge(arena, args,
-		    OBJECT(arena,
-		    { "cursor", response.next.len == 0 ? VALUE_UNDEF :
-			value_string(response.next) },
-		    { "limit", limit == 0 ? VALUE_UNDEF :
-			wire_u64(arena, limit - rows.n) })), STR(""));
+		code = client_send_request(client, cmd,
+		    value_merge(arena, args,
+			OBJECT(arena,
+			    { "cursor",
+				response.next.len == 0 ? VALUE_UNDEF :
+							 value_string(response.next) },
+			    { "limit",
+				limit == 0 ? VALUE_UNDEF : wire_u64(arena, limit - rows.n) })),
+		    STR(""));
 		if (code == EXIT_OK)
 			code = client_wait_response(client, false, &response);
-		for (uint32_t i = 0; code == EXIT_OK && i < response.result.len;
-		    i++)
+		for (uint32_t i = 0; code == EXIT_OK && i < response.result.len; i++)
 			avec_push(arena, &rows, response.result.items[i]);
 	} while (code == EXIT_OK && response.next.len != 0 && rows.n < max);
-	*ret = (struct client_rows){ value_array(rows.items, rows.n),
-		client->welcome.cluster, response.next.len != 0 };
+	*ret = (struct client_rows){ value_array(rows.items, rows.n), client->welcome.cluster,
+		response.next.len != 0 };
 	client_close(client);
 	return code;
 }

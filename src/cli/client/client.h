@@ -27,6 +27,7 @@ struct client_options {
 	struct value *json_out;
 };
 
+/* clang-format off */
 /* Option table rows that select the endpoint. */
 #define CLIENT_OPTIONS_ENDPOINT \
 	{ "socket", 's', OPTION_TEXT, \
@@ -70,6 +71,7 @@ struct client_options {
 	    offsetof(struct client_options, timeout_ns), "DURATION", \
 	    "Wait this long for a response (default 10s)", NULL }, \
 	CLIENT_OPTION_JSON
+/* clang-format on */
 
 struct client;
 
@@ -93,24 +95,21 @@ void client_set_error_prefix(const char *context);
  * caller that retries. NULL prints them again. */
 void client_capture_errors(struct buf *out);
 /* Prints "regent: " and a message to standard error. Returns `code`. */
-enum exit_code client_error(enum exit_code code, const char *fmt, ...)
-    PRINTF_LIKE(2, 3);
+enum exit_code client_error(enum exit_code code, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* Prints `diag` with its source location to standard error. Returns `code`. */
-enum exit_code client_error_diag(enum exit_code code,
-    const struct diag *diag);
+enum exit_code client_error_diag(enum exit_code code, const struct diag *diag);
 /* Reads a file, or standard input for "-", into `arena`. Returns EXIT_REFUSED
  * if it is unreadable or larger than `max` bytes. */
-MUST_CHECK enum exit_code client_read_file(struct arena *arena, const char *file,
-    size_t max, struct str *ret);
+MUST_CHECK enum exit_code client_read_file(struct arena *arena, const char *file, size_t max,
+    struct str *ret);
 /* Points `options` at the installation in kubectl's current context, and names it on
  * standard error, if no endpoint is configured and no controller runs locally. It is
  * for read-only commands, because the user has not chosen that cluster. */
-MUST_CHECK enum exit_code client_discover(struct client_options *options,
-    struct arena *arena);
+MUST_CHECK enum exit_code client_discover(struct client_options *options, struct arena *arena);
 /* Connects to a controller and performs the handshake. The caller frees `*ret`
  * with client_close. */
-MUST_CHECK enum exit_code client_open(const struct client_options *options,
-    struct arena *arena, struct client **ret);
+MUST_CHECK enum exit_code client_open(const struct client_options *options, struct arena *arena,
+    struct client **ret);
 void client_close(struct client *client); /* accepts NULL */
 /* Returns the controller's side of the handshake. */
 const struct wire_welcome *client_welcome(const struct client *client);
@@ -118,8 +117,8 @@ const struct wire_welcome *client_welcome(const struct client *client);
 const struct pki *client_certificate(const struct client *client);
 /* Sends a request. Each request has a random client ID, which lets the state
  * machine deduplicate a retried write. */
-MUST_CHECK enum exit_code client_send_request(struct client *client,
-    const char *cmd, struct value args, struct str body);
+MUST_CHECK enum exit_code client_send_request(struct client *client, const char *cmd,
+    struct value args, struct str body);
 /* Waits for a response. An error response is printed and mapped to an exit
  * code. If `wait` is true, there is no timeout. */
 MUST_CHECK enum exit_code client_wait_response(struct client *client, bool wait,
@@ -139,9 +138,8 @@ uint64_t client_parse_version(const char *text);
 void client_set_arena(struct client *client, struct arena *arena);
 
 /* Connects, sends one request, stores its result in `*ret_result` and disconnects. */
-MUST_CHECK enum exit_code client_call(const struct client_options *options,
-    struct arena *arena, const char *cmd, struct value args, struct str body,
-    struct value *ret_result);
+MUST_CHECK enum exit_code client_call(const struct client_options *options, struct arena *arena,
+    const char *cmd, struct value args, struct str body, struct value *ret_result);
 
 /* Result of a paginated list request. */
 struct client_rows {
@@ -150,9 +148,8 @@ struct client_rows {
 	bool more; /* the limit cut the list short */
 };
 /* Fetches pages until the list ends or `limit` rows have been read (0 means all). */
-MUST_CHECK enum exit_code client_list(const struct client_options *options,
-    struct arena *arena, const char *cmd, struct value args, uint64_t limit,
-    struct client_rows *ret);
+MUST_CHECK enum exit_code client_list(const struct client_options *options, struct arena *arena,
+    const char *cmd, struct value args, uint64_t limit, struct client_rows *ret);
 
 /* -- Output (output.c) ---------------------------------------------------- */
 
@@ -166,8 +163,7 @@ struct show_column {
 /* Returns the value at a dotted path, or VALUE_UNDEF. */
 struct value show_value_at(struct value row, const char *path);
 /* Appends the rows as an aligned table with a header. */
-void show_table_text(struct value rows, const struct show_column columns[],
-    struct buf *out);
+void show_table_text(struct value rows, const struct show_column columns[], struct buf *out);
 /* Prints the rows as a table, or as JSON with --json. */
 void show_rows(const struct client_options *options, struct value rows,
     const struct show_column columns[]);

@@ -46,9 +46,8 @@ wait_for(int fd, short events, int64_t deadline, struct diag *diag)
 
 	for (;;) {
 		int64_t left = deadline == 0 ? -1 :
-		    MAX((deadline - clock_mono_ns()) / NS_PER_MS, 0);
-		int ready = poll(&pollfd, 1,
-		    (int)MIN(left, (int64_t)INT32_MAX));
+					       MAX((deadline - clock_mono_ns()) / NS_PER_MS, 0);
+		int ready = poll(&pollfd, 1, (int)MIN(left, (int64_t)INT32_MAX));
 
 		if (ready > 0)
 			return OK;
@@ -72,10 +71,8 @@ admin_conn_open_local(const char *path, struct admin_conn *ret, struct diag *dia
 		return err_set(diag, ERR_INVAL, "path too long");
 	memcpy(address.sun_path, path, strlen(path) + 1);
 	conn.fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (conn.fd < 0 || connect(conn.fd, (struct sockaddr *)&address,
-	    sizeof(address)) != 0) {
-		e = err_set(diag, errno == EACCES ? ERR_DENIED : ERR_CLOSED,
-		    "%s", strerror(errno));
+	if (conn.fd < 0 || connect(conn.fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
+		e = err_set(diag, errno == EACCES ? ERR_DENIED : ERR_CLOSED, "%s", strerror(errno));
 		admin_conn_close(&conn);
 		return e;
 	}
@@ -95,8 +92,7 @@ send_all(int fd, const char *at, size_t len, struct diag *diag)
 			continue;
 		if (n < 0)
 			return err_set(diag, ERR_CLOSED,
-			    "the controller closed the connection (%s)",
-			    strerror(errno));
+			    "the controller closed the connection (%s)", strerror(errno));
 		at += n;
 		len -= (size_t)n;
 	}
@@ -120,7 +116,7 @@ admin_conn_open_command(const char *const argv[], bool quiet, struct admin_conn 
 	MUST(posix_spawn_file_actions_adddup2(&actions, fds[1], STDOUT_FILENO) == 0);
 	if (quiet)
 		MUST(posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null",
-		    O_WRONLY, 0) == 0);
+			 O_WRONLY, 0) == 0);
 	error = posix_spawnp(&child, argv[0], &actions, NULL, (char *const *)(uintptr_t)argv,
 	    environ);
 	MUST(posix_spawn_file_actions_destroy(&actions) == 0);
@@ -148,22 +144,18 @@ admin_conn_wait(struct admin_conn *conn)
 
 /* Passes received bytes to the TLS session and sends any records that it produces. */
 static enum err
-tls_feed(struct admin_conn *conn, const void *bytes, size_t len, struct buf *in,
-    struct diag *diag)
+tls_feed(struct admin_conn *conn, const void *bytes, size_t len, struct buf *in, struct diag *diag)
 {
 	struct buf out = { 0 };
-	enum err e = pki_session_read(conn->session, bytes, len, in, &out,
-	    diag);
-	enum err sent = send_all(conn->fd, out.data, out.len,
-	    e == OK ? diag : NULL);
+	enum err e = pki_session_read(conn->session, bytes, len, in, &out, diag);
+	enum err sent = send_all(conn->fd, out.data, out.len, e == OK ? diag : NULL);
 
 	buf_fini(&out);
 	return e == OK ? sent : e;
 }
 
 enum err
-admin_conn_read(struct admin_conn *conn, int64_t deadline, struct buf *in,
-    struct diag *diag)
+admin_conn_read(struct admin_conn *conn, int64_t deadline, struct buf *in, struct diag *diag)
 {
 	char bytes[READ_SIZE];
 	enum err e = wait_for(conn->fd, POLLIN, deadline, diag);
@@ -184,8 +176,7 @@ admin_conn_read(struct admin_conn *conn, int64_t deadline, struct buf *in,
 }
 
 enum err
-admin_conn_send(struct admin_conn *conn, const void *bytes, size_t len,
-    struct diag *diag)
+admin_conn_send(struct admin_conn *conn, const void *bytes, size_t len, struct diag *diag)
 {
 	struct buf out = { 0 };
 	enum err e;
@@ -216,28 +207,26 @@ tls_handshake(struct admin_conn *conn, int64_t deadline, struct diag *diag)
 	if (identity->kind == PKI_MEMBER)
 		return OK;
 	pki_identity_write(identity, uri);
-	return err_set(diag, ERR_DENIED, "the peer is not a controller: its "
-	    "certificate identifies %s", uri);
+	return err_set(diag, ERR_DENIED,
+	    "the peer is not a controller: its certificate identifies %s", uri);
 }
 
 /* -- Connecting ----------------------------------------------------------- */
 
 /* Splits "host:port", "[::1]:port" or "host". */
 static enum err
-split_server(const char *server, char host[SERVER_MAX], const char **ret_port,
-    struct diag *diag)
+split_server(const char *server, char host[SERVER_MAX], const char **ret_port, struct diag *diag)
 {
 	bool bracket = server[0] == '[';
 	const char *from = server + bracket;
-	const char *end = bracket ? strchr(from, ']') :
-	    from + strcspn(from, ":");
+	const char *end = bracket ? strchr(from, ']') : from + strcspn(from, ":");
 	const char *rest = end == NULL ? "?" : end + bracket;
 
 	if (end == NULL || end == from || end - from >= SERVER_MAX ||
-	    (rest[0] != '\0' && (rest[0] != ':' || rest[1] == '\0' ||
-	    rest[1 + strspn(rest + 1, "0123456789")] != '\0')))
-		return err_set(diag, ERR_INVAL, "invalid server address %s: "
-		    "expected HOST:PORT",
+	    (rest[0] != '\0' &&
+		(rest[0] != ':' || rest[1] == '\0' ||
+		    rest[1 + strspn(rest + 1, "0123456789")] != '\0')))
+		return err_set(diag, ERR_INVAL, "invalid server address %s: expected HOST:PORT",
 		    server);
 	memcpy(host, from, (size_t)(end - from));
 	host[end - from] = '\0';
@@ -246,11 +235,9 @@ split_server(const char *server, char host[SERVER_MAX], const char **ret_port,
 }
 
 static enum err
-tcp_connect(const struct sockaddr_storage *at, int64_t deadline, int *ret,
-    struct diag *diag)
+tcp_connect(const struct sockaddr_storage *at, int64_t deadline, int *ret, struct diag *diag)
 {
-	int fd = socket(at->ss_family,
-	    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	int fd = socket(at->ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	socklen_t len = sizeof(int);
 	int error = 0, one = 1, idle = KEEPALIVE_S;
 	enum err e = OK;
@@ -261,8 +248,7 @@ tcp_connect(const struct sockaddr_storage *at, int64_t deadline, int *ret,
 		error = errno;
 	if (error == EINPROGRESS) {
 		e = wait_for(fd, POLLOUT, deadline, diag);
-		if (e == OK &&
-		    getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0)
+		if (e == OK && getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) != 0)
 			error = errno;
 	}
 	if (e == OK && error != 0)
@@ -321,8 +307,8 @@ admin_conn_open_remote(const char *server, struct pki *pki, int64_t deadline,
 	for (size_t i = 0; e != OK && e != ERR_DENIED && i < addresses.n; i++) {
 		int64_t now = clock_mono_ns(), n_left = (int64_t)(addresses.n - i);
 
-		e = connect_tls(&addresses.items[i], pki,
-		    now + MAX(deadline - now, 0) / n_left, ret, diag);
+		e = connect_tls(&addresses.items[i], pki, now + MAX(deadline - now, 0) / n_left,
+		    ret, diag);
 	}
 	return e;
 }

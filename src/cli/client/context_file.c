@@ -19,7 +19,8 @@ contexts_file(struct arena *arena)
 		return file;
 	if (config != NULL && config[0] == '/')
 		return arena_printf(arena, "%s/regent/contexts.yaml", config);
-	return home == NULL || home[0] == '\0' ? NULL :
+	return home == NULL || home[0] == '\0' ?
+	    NULL :
 	    arena_printf(arena, "%s/.config/regent/contexts.yaml", home);
 }
 
@@ -35,8 +36,8 @@ contexts_find(struct contexts *contexts, const char *name)
 enum err
 contexts_check_name(struct str name, struct diag *diag)
 {
-	return str_eq_c(name, CONTEXT_ALL) ? err_set(diag, ERR_INVAL,
-	    "invalid context name: " CONTEXT_ALL " is reserved") :
+	return str_eq_c(name, CONTEXT_ALL) ?
+	    err_set(diag, ERR_INVAL, "invalid context name: " CONTEXT_ALL " is reserved") :
 	    name_check(NAME_ID, name, "context name", diag);
 }
 
@@ -75,15 +76,16 @@ contexts_route(const struct contexts *contexts, struct str region, const struct 
 		if (!context_lists(c, region))
 			continue;
 		if (found != NULL)
-			return err_set(diag, ERR_INVAL, "contexts %s and %s both list region "
-			    STR_FMT "; remove it from one with "
-			    "regent auth context set NAME --regions",
+			return err_set(diag, ERR_INVAL,
+			    "contexts %s and %s both list region " STR_FMT
+			    "; remove it from one with regent auth context set NAME --regions",
 			    found->name, c->name, STR_ARG(region));
 		found = c;
 	}
 	if (found == NULL)
-		return err_set(diag, ERR_NOTFOUND, "no context lists region " STR_FMT "; check "
-		    "the name, or add it with regent auth context set NAME --regions",
+		return err_set(diag, ERR_NOTFOUND,
+		    "no context lists region " STR_FMT
+		    "; check the name, or add it with regent auth context set NAME --regions",
 		    STR_ARG(region));
 	*ret = found;
 	return OK;
@@ -94,9 +96,10 @@ context_check_region(const struct context *context, struct str region, struct di
 {
 	if (context->n_regions == 0 || context_lists(context, region))
 		return OK;
-	return err_set(diag, ERR_INVAL, "context %s does not list region " STR_FMT "; omit "
-	    "--context and REGENT_CONTEXT, or see regent auth context list", context->name,
-	    STR_ARG(region));
+	return err_set(diag, ERR_INVAL,
+	    "context %s does not list region " STR_FMT
+	    "; omit --context and REGENT_CONTEXT, or see regent auth context list",
+	    context->name, STR_ARG(region));
 }
 
 /* -- Reading -------------------------------------------------------------- */
@@ -115,11 +118,9 @@ field_error(const struct reader *r, const char *where, const char *message)
 
 /* Reads a non-empty string. */
 static enum err
-read_text(const struct reader *r, const char *where, struct value value,
-    const char **ret)
+read_text(const struct reader *r, const char *where, struct value value, const char **ret)
 {
-	struct str text = value.tag == VALUE_STRING ? value_str(value) :
-	    STR("");
+	struct str text = value.tag == VALUE_STRING ? value_str(value) : STR("");
 
 	if (text.len == 0 || memchr(text.p, '\0', text.len) != NULL)
 		return field_error(r, where, "expected a non-empty string");
@@ -135,8 +136,8 @@ read_list(const struct reader *r, const char *where, struct value value, size_t 
 	const char **items;
 
 	if (value.tag != VALUE_ARRAY || value.len == 0 || value.len > max)
-		return field_error(r, where, arena_printf(r->arena,
-		    "expected a list of 1 to %zu strings", max));
+		return field_error(r, where,
+		    arena_printf(r->arena, "expected a list of 1 to %zu strings", max));
 	items = arena_array(r->arena, value.len, sizeof(*items));
 	for (uint32_t i = 0; i < value.len; i++) {
 		enum err e = read_text(r, where, value.items[i], &items[i]);
@@ -150,11 +151,9 @@ read_list(const struct reader *r, const char *where, struct value value, size_t 
 }
 
 static enum err
-read_field(const struct reader *r, struct str key, struct value value,
-    struct context *context)
+read_field(const struct reader *r, struct str key, struct value value, struct context *context)
 {
-	const char *where = arena_printf(r->arena, "%s: " STR_FMT,
-	    context->name, STR_ARG(key));
+	const char *where = arena_printf(r->arena, "%s: " STR_FMT, context->name, STR_ARG(key));
 
 	if (str_eq_c(key, "servers"))
 		return read_list(r, where, value, CONTEXT_SERVERS_MAX, &context->servers,
@@ -171,13 +170,11 @@ read_field(const struct reader *r, struct str key, struct value value,
 	if (str_eq_c(key, "token-command"))
 		return read_text(r, where, value, &context->token_command);
 	return field_error(r, where,
-	    "unknown field; expected servers, pki, token-file, token-command, "
-	    "socket or regions");
+	    "unknown field; expected servers, pki, token-file, token-command, socket or regions");
 }
 
 static enum err
-read_context(const struct reader *r, struct str name, struct value value,
-    struct context *ret)
+read_context(const struct reader *r, struct str name, struct value value, struct context *ret)
 {
 	struct context context = { NULL };
 
@@ -185,13 +182,11 @@ read_context(const struct reader *r, struct str name, struct value value,
 		return ERR_INVAL;
 	context.name = arena_strndup(r->arena, name.p, name.len);
 	if (value.tag != VALUE_OBJECT)
-		return field_error(r, context.name,
-		    "expected a map with servers or "
-		    "socket");
+		return field_error(r, context.name, "expected a map with servers or socket");
 	for (uint32_t i = 0; i < value.len; i++) {
 		struct value key = value.pairs[i].key;
-		enum err e = read_field(r, key.tag == VALUE_STRING ?
-		    value_str(key) : STR("?"), value.pairs[i].val, &context);
+		enum err e = read_field(r, key.tag == VALUE_STRING ? value_str(key) : STR("?"),
+		    value.pairs[i].val, &context);
 
 		if (e != OK)
 			return e;
@@ -207,14 +202,12 @@ static enum err
 read_contexts(const struct reader *r, struct value value, struct contexts *ret)
 {
 	if (value.tag != VALUE_OBJECT)
-		return field_error(r, "contexts", "expected a map of context names "
-		    "to settings");
+		return field_error(r, "contexts", "expected a map of context names to settings");
 	if (value.len > CONTEXTS_MAX)
 		return field_error(r, "contexts", "too many entries");
 	for (uint32_t i = 0; i < value.len; i++) {
 		struct value key = value.pairs[i].key;
-		enum err e = read_context(r,
-		    key.tag == VALUE_STRING ? value_str(key) : STR(""),
+		enum err e = read_context(r, key.tag == VALUE_STRING ? value_str(key) : STR(""),
 		    value.pairs[i].val, &ret->items[ret->n]);
 
 		if (e != OK)
@@ -225,8 +218,8 @@ read_contexts(const struct reader *r, struct value value, struct contexts *ret)
 }
 
 enum err
-contexts_parse(struct arena *arena, struct str text, const char *file,
-    struct contexts *ret, struct diag *diag)
+contexts_parse(struct arena *arena, struct str text, const char *file, struct contexts *ret,
+    struct diag *diag)
 {
 	const struct reader r = { arena, file, diag };
 	struct value root = VALUE_UNDEF;
@@ -240,27 +233,23 @@ contexts_parse(struct arena *arena, struct str text, const char *file,
 		return field_error(&r, "contexts", "expected a map");
 	for (uint32_t i = 0; e == OK && i < root.len; i++) {
 		struct value key = root.pairs[i].key, v = root.pairs[i].val;
-		struct str name = key.tag == VALUE_STRING ? value_str(key) :
-		    STR("?");
+		struct str name = key.tag == VALUE_STRING ? value_str(key) : STR("?");
 
 		if (str_eq_c(name, "contexts"))
 			e = read_contexts(&r, v, ret);
 		else if (str_eq_c(name, "current"))
 			e = read_text(&r, "current", v, &ret->current);
 		else
-			e = field_error(&r, arena_printf(arena, STR_FMT,
-			    STR_ARG(name)), "unknown field; expected contexts "
-			    "or current");
+			e = field_error(&r, arena_printf(arena, STR_FMT, STR_ARG(name)),
+			    "unknown field; expected contexts or current");
 	}
-	if (e == OK && ret->current != NULL &&
-	    contexts_find(ret, ret->current) == NULL)
+	if (e == OK && ret->current != NULL && contexts_find(ret, ret->current) == NULL)
 		e = field_error(&r, "current", "context not found");
 	return e;
 }
 
 enum err
-contexts_read(struct arena *arena, const char *file, struct contexts *ret,
-    struct diag *diag)
+contexts_read(struct arena *arena, const char *file, struct contexts *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	enum err e = file_read(file, CONTEXTS_FILE_MAX, &text, diag);
@@ -319,8 +308,7 @@ format_one(const struct context *context, struct buf *out)
 void
 contexts_format(const struct contexts *contexts, struct buf *out)
 {
-	buf_add_c(out, "# Written by regent auth context; see regent help "
-	    "context.\n");
+	buf_add_c(out, "# Written by regent auth context; see regent help context.\n");
 	if (contexts->current != NULL) {
 		buf_add_c(out, "current: ");
 		quote(contexts->current, out);
@@ -345,19 +333,17 @@ env_value(const char *name)
 
 /* Splits a list such as "a:1,b:2". */
 static enum err
-split_servers(struct arena *arena, const char *text, struct context *ret,
-    struct diag *diag)
+split_servers(struct arena *arena, const char *text, struct context *ret, struct diag *diag)
 {
-	const char **servers = arena_array(arena, CONTEXT_SERVERS_MAX,
-	    sizeof(*servers));
+	const char **servers = arena_array(arena, CONTEXT_SERVERS_MAX, sizeof(*servers));
 	size_t n = 0;
 
 	while (*text != '\0') {
 		size_t len = strcspn(text, ",");
 
 		if (n == CONTEXT_SERVERS_MAX)
-			return err_set(diag, ERR_INVAL, "REGENT_SERVER: more "
-			    "than %d servers", CONTEXT_SERVERS_MAX);
+			return err_set(diag, ERR_INVAL, "REGENT_SERVER: more than %d servers",
+			    CONTEXT_SERVERS_MAX);
 		if (len != 0)
 			servers[n++] = arena_strndup(arena, text, len);
 		text += len + (text[len] == ',');
@@ -376,8 +362,7 @@ selected_name(const struct context *flags)
 		return NULL;
 	if (flags->name != NULL)
 		return flags->name;
-	return env_value("REGENT_SERVER") != NULL ||
-		env_value("REGENT_SOCKET") != NULL ?
+	return env_value("REGENT_SERVER") != NULL || env_value("REGENT_SOCKET") != NULL ?
 	    NULL :
 	    env_value("REGENT_CONTEXT");
 }
@@ -385,8 +370,7 @@ selected_name(const struct context *flags)
 const char *
 contexts_env_override(void)
 {
-	static const char *const names[] = { "REGENT_SERVER", "REGENT_SOCKET",
-		"REGENT_CONTEXT" };
+	static const char *const names[] = { "REGENT_SERVER", "REGENT_SOCKET", "REGENT_CONTEXT" };
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		if (env_value(names[i]) != NULL)
@@ -422,8 +406,9 @@ load_routed(const struct contexts *contexts, const char *region, struct context 
 	if (region != NULL)
 		e = contexts_route(contexts, str_from_c(region), &found, diag);
 	else if (several)
-		e = err_set(diag, ERR_INVAL, "the regions are in several clusters, and this "
-		    "command names none; give a complete key, a region or --context NAME");
+		e = err_set(diag, ERR_INVAL,
+		    "the regions are in several clusters, and this command names none; give a "
+		    "complete key, a region or --context NAME");
 	if (e != OK)
 		return e;
 	while (found->n_regions == 0)
@@ -444,23 +429,23 @@ load_context(struct arena *arena, const char *name, const struct context *flags,
 	const struct context *found;
 
 	if (name != NULL && strcmp(name, CONTEXT_ALL) == 0)
-		return err_set(diag, ERR_INVAL, "this command does not support "
-		    "--context all; select one cluster with --context NAME");
+		return err_set(diag, ERR_INVAL,
+		    "this command does not support --context all; select one cluster with "
+		    "--context NAME");
 	if (file != NULL && contexts_read(arena, file, contexts, diag) != OK)
 		return diag->code;
 	if (name == NULL && contexts_count_routed(contexts) != 0)
 		return load_routed(contexts, flags->region, ret, diag);
 	if (name == NULL && contexts->current == NULL)
 		return OK;
-	found = contexts_find(contexts,
-	    name != NULL ? name : contexts->current);
+	found = contexts_find(contexts, name != NULL ? name : contexts->current);
 	if (found == NULL)
-		return err_set(diag, ERR_NOTFOUND, "context %s not found; see "
-		    "regent auth context list", name);
+		return err_set(diag, ERR_NOTFOUND,
+		    "context %s not found; see regent auth context list", name);
 	*ret = *found;
 	ret->is_routed = flags->is_routed;
 	return flags->region == NULL ? OK :
-	    context_check_region(found, str_from_c(flags->region), diag);
+				       context_check_region(found, str_from_c(flags->region), diag);
 }
 
 const char *
@@ -473,8 +458,8 @@ context_tls_server(const struct context *context)
 }
 
 enum err
-contexts_resolve(struct arena *arena, const struct context *flags,
-    struct context *ret, struct diag *diag)
+contexts_resolve(struct arena *arena, const struct context *flags, struct context *ret,
+    struct diag *diag)
 {
 	const char *name = selected_name(flags);
 	struct context endpoint = { .socket = flags->socket };
@@ -485,8 +470,7 @@ contexts_resolve(struct arena *arena, const struct context *flags,
 		endpoint.n_servers = flags->n_servers;
 	} else if (flags->socket == NULL) {
 		if (name == NULL && env_value("REGENT_SERVER") != NULL)
-			e = split_servers(arena, env_value("REGENT_SERVER"),
-			    &endpoint, diag);
+			e = split_servers(arena, env_value("REGENT_SERVER"), &endpoint, diag);
 		else if (name == NULL && env_value("REGENT_SOCKET") != NULL)
 			endpoint.socket = env_value("REGENT_SOCKET");
 		else
@@ -498,11 +482,13 @@ contexts_resolve(struct arena *arena, const struct context *flags,
 	if (endpoint.is_default)
 		endpoint.socket = CONTEXT_SOCKET_DEFAULT;
 	if (flags->token_file != NULL && endpoint.is_routed)
-		return err_set(diag, ERR_INVAL, "--token-file is for one cluster; select it with "
-		    "--context NAME, or give each context its own token");
+		return err_set(diag, ERR_INVAL,
+		    "--token-file is for one cluster; select it with --context NAME, or give each "
+		    "context its own token");
 	if (flags->token_file != NULL && context_tls_server(&endpoint) == NULL)
-		return err_set(diag, ERR_INVAL, "--token-file requires --server HOST:PORT: "
-		    "the admin socket identifies the local user");
+		return err_set(diag, ERR_INVAL,
+		    "--token-file requires --server HOST:PORT: the admin socket identifies the "
+		    "local user");
 	if (flags->token_file != NULL)
 		endpoint.token_file = flags->token_file;
 	if (flags->pki != NULL)
@@ -511,9 +497,8 @@ contexts_resolve(struct arena *arena, const struct context *flags,
 		endpoint.pki = env_value("REGENT_PKI");
 	if (context_tls_server(&endpoint) != NULL && endpoint.pki == NULL)
 		return err_set(diag, ERR_INVAL,
-		    "connecting to %s requires a "
-		    "client certificate, or the CA certificate and a token: "
-		    "set --pki-dir or REGENT_PKI",
+		    "connecting to %s requires a client certificate, or the CA certificate and a "
+		    "token: set --pki-dir or REGENT_PKI",
 		    context_tls_server(&endpoint));
 	*ret = endpoint;
 	return OK;

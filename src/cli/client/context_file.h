@@ -57,11 +57,11 @@ struct contexts {
 const char *contexts_file(struct arena *arena);
 /* Parses a context file; an empty one has no contexts. Returns ERR_INVAL with
  * the name of the invalid field, or a YAML syntax error. */
-MUST_CHECK enum err contexts_parse(struct arena *arena, struct str text,
-    const char *file, struct contexts *ret, struct diag *diag);
-/* Reads and parses the file. A missing file has no contexts. */
-MUST_CHECK enum err contexts_read(struct arena *arena, const char *file,
+MUST_CHECK enum err contexts_parse(struct arena *arena, struct str text, const char *file,
     struct contexts *ret, struct diag *diag);
+/* Reads and parses the file. A missing file has no contexts. */
+MUST_CHECK enum err contexts_read(struct arena *arena, const char *file, struct contexts *ret,
+    struct diag *diag);
 /* Appends the contexts in the file's YAML format. */
 void contexts_format(const struct contexts *contexts, struct buf *out);
 /* Returns ERR_INVAL if `name` is not a valid context name. */
@@ -92,5 +92,5 @@ const char *context_tls_server(const struct context *context);
  * the environment, the context that lists `flags->region`, the current context and the
  * default socket. Returns ERR_NOTFOUND for an unknown context or region, and ERR_INVAL for
  * unusable settings or an ambiguous cluster. */
-MUST_CHECK enum err contexts_resolve(struct arena *arena,
-    const struct context *flags, struct context *ret, struct diag *diag);
+MUST_CHECK enum err contexts_resolve(struct arena *arena, const struct context *flags,
+    struct context *ret, struct diag *diag);

@@ -29,7 +29,7 @@ relay(struct admin_conn *conn)
 		if (n <= 0)
 			return;
 		e = is_response ? file_write_all(STDOUT_FILENO, bytes, (size_t)n, NULL) :
-		    admin_conn_send(conn, bytes, (size_t)n, NULL);
+				  admin_conn_send(conn, bytes, (size_t)n, NULL);
 	}
 }
 
@@ -44,8 +44,8 @@ run_dial_stdio(const struct call *call)
 	if (contexts_resolve(call->arena, &flags, &endpoint, &diag) != OK)
 		return client_error_diag(EXIT_USAGE, &diag);
 	if (endpoint.socket == NULL)
-		return command_usage(call->command, "the selected controller is remote; name "
-		    "a local admin socket");
+		return command_usage(call->command,
+		    "the selected controller is remote; name a local admin socket");
 	if (admin_conn_open_local(endpoint.socket, &conn, &diag) != OK)
 		return client_error(EXIT_UNREACHABLE, "cannot connect to a controller at %s: %s",
 		    endpoint.socket, diag.text);
@@ -59,7 +59,8 @@ const struct command command_dial_stdio = {
 	.arguments = "[SOCKET]",
 	.args_max = 1,
 	.summary = "Relay standard input and output to the admin socket",
-	.about = "The address kubernetes://NAMESPACE runs this command in a controller pod. "
-		 "You do not need to run it yourself.",
+	.about =
+	    "The address kubernetes://NAMESPACE runs this command in a controller pod. You do not "
+	    "need to run it yourself.",
 	.run = run_dial_stdio,
 };

@@ -24,8 +24,7 @@ key_is_complete(const char *text)
 const char *
 key_list_request(const struct command *command)
 {
-	return strstr(command->name, "circuit") != NULL ? "circuit list" :
-							  "target list";
+	return strstr(command->name, "circuit") != NULL ? "circuit list" : "target list";
 }
 
 static struct str
@@ -33,9 +32,7 @@ last_segment(struct str key)
 {
 	const char *slash = memrchr(key.p, '/', key.len);
 
-	return slash == NULL ?
-	    key :
-	    str_from(slash + 1, key.len - (size_t)(slash + 1 - key.p));
+	return slash == NULL ? key : str_from(slash + 1, key.len - (size_t)(slash + 1 - key.p));
 }
 
 /* Returns true if `key` ends with the path segments in `text`, or, with
@@ -46,10 +43,8 @@ key_matches(struct str key, const char *text, bool fuzzy)
 	struct str typed = str_from_c(text);
 
 	if (fuzzy)
-		return str_distance(last_segment(key), last_segment(typed)) <=
-		    EDITS_MAX &&
-		    (!key_is_complete(text) ||
-			str_distance(key, typed) <= EDITS_MAX);
+		return str_distance(last_segment(key), last_segment(typed)) <= EDITS_MAX &&
+		    (!key_is_complete(text) || str_distance(key, typed) <= EDITS_MAX);
 	return key.len > typed.len && str_ends_with(key, typed) &&
 	    key.p[key.len - typed.len - 1] == '/';
 }
@@ -57,18 +52,16 @@ key_matches(struct str key, const char *text, bool fuzzy)
 /* Finds up to SUGGESTIONS_MAX keys that match by suffix, or else by edit
  * distance. The search stops at a key that equals `text`. */
 static enum exit_code
-find_matches(const struct client_options *options, struct arena *arena,
-    const char *text, const char *list, struct str ret[SUGGESTIONS_MAX],
-    unsigned *ret_n)
+find_matches(const struct client_options *options, struct arena *arena, const char *text,
+    const char *list, struct str ret[SUGGESTIONS_MAX], unsigned *ret_n)
 {
 	struct client_rows rows;
-	enum exit_code code = client_list(options, arena, list,
-	    value_object_from(NULL, 0), 0, &rows);
+	enum exit_code code = client_list(options, arena, list, value_object_from(NULL, 0), 0,
+	    &rows);
 	unsigned n = 0;
 
 	for (int fuzzy = 0; fuzzy < 2 && n == 0; fuzzy++)
-		for (uint32_t i = 0;
-		     code == EXIT_OK && i < rows.all.len && n < SUGGESTIONS_MAX;
+		for (uint32_t i = 0; code == EXIT_OK && i < rows.all.len && n < SUGGESTIONS_MAX;
 		     i++) {
 			struct row_object_ref row;
 
@@ -84,8 +77,8 @@ out:
 }
 
 void
-key_print_suggestions(const struct client_options *options, struct arena *arena,
-    const char *text, const char *list)
+key_print_suggestions(const struct client_options *options, struct arena *arena, const char *text,
+    const char *list)
 {
 	struct buf out = { 0 };
 	struct str keys[SUGGESTIONS_MAX];
@@ -94,8 +87,7 @@ key_print_suggestions(const struct client_options *options, struct arena *arena,
 	if (find_matches(options, arena, text, list, keys, &n) != EXIT_OK)
 		return;
 	for (unsigned i = 0; i < n; i++)
-		buf_printf(&out, "Did you mean " STR_FMT "?\n",
-		    STR_ARG(keys[i]));
+		buf_printf(&out, "Did you mean " STR_FMT "?\n", STR_ARG(keys[i]));
 	if (n == 0 && !key_is_complete(text))
 		buf_printf(&out, "Nothing has that name; see regent %s.\n", list);
 	command_print_error(&out);
@@ -103,8 +95,8 @@ key_print_suggestions(const struct client_options *options, struct arena *arena,
 }
 
 enum exit_code
-key_expand(const struct client_options *options, struct arena *arena,
-    const char *text, const char *list, const char **ret)
+key_expand(const struct client_options *options, struct arena *arena, const char *text,
+    const char *list, const char **ret)
 {
 	struct str keys[SUGGESTIONS_MAX];
 	unsigned n = 0;

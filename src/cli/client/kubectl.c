@@ -35,7 +35,8 @@ read_output(const struct search *s, const char *const argv[], bool quiet, char *
 	while (e == OK && out.len <= OUTPUT_MAX)
 		e = admin_conn_read(&conn, s->deadline, &out, NULL);
 	if (e == ERR_CLOSED)
-		e = admin_conn_wait(&conn) ? OK :
+		e = admin_conn_wait(&conn) ?
+		    OK :
 		    err_set(diag, ERR_CLOSED, "kubectl %s %s failed", argv[1], argv[2]);
 	else if (e == OK)
 		e = err_set(diag, ERR_LIMIT, "kubectl printed more than %d bytes", OUTPUT_MAX);
@@ -59,13 +60,16 @@ rank(const struct pod *pod)
 static enum err
 find_pod(const struct search *s, struct pod *ret, struct diag *diag)
 {
-	static const char labels[] = LABELS, columns[] = "custom-columns=A:.metadata.namespace,"
-	    "B:.metadata.labels.app\\.kubernetes\\.io/instance,C:.metadata.name,"
-	    "D:.status.conditions[?(@.type==\"Ready\")].status,E:.metadata.deletionTimestamp";
+	static const char
+	    labels[] = LABELS,
+	    columns[] =
+		"custom-columns=A:.metadata.namespace,"
+		"B:.metadata.labels.app\\.kubernetes\\.io/instance,C:.metadata.name,"
+		"D:.status.conditions[?(@.type==\"Ready\")].status,E:.metadata.deletionTimestamp";
 	const char *const argv[] = { "kubectl", "get", "pods", "--context", s->context,
-		"--selector", labels, "--field-selector", "status.phase=Running",
-		"--no-headers", "--output", columns,
-		s->namespace == NULL ? "--all-namespaces" : "--namespace", s->namespace, NULL };
+		"--selector", labels, "--field-selector", "status.phase=Running", "--no-headers",
+		"--output", columns, s->namespace == NULL ? "--all-namespaces" : "--namespace",
+		s->namespace, NULL };
 	struct pod pod, best = { .name = "" };
 	char *text = NULL;
 	int used = 0;
@@ -74,31 +78,33 @@ find_pod(const struct search *s, struct pod *ret, struct diag *diag)
 	if (e != OK)
 		return e;
 	for (; sscanf(text, "%63s %63s %253s %15s %31s%n", pod.namespace, pod.release, pod.name,
-	    pod.ready, pod.deleted, &used) == 5; text += used) {
+		   pod.ready, pod.deleted, &used) == 5;
+	     text += used) {
 		if (best.name[0] == '\0')
 			best = pod;
 		if (strcmp(pod.namespace, best.namespace) != 0)
-			return err_set(diag, ERR_INVAL, "there are several installations; select "
-			    "one, such as --server " KUBECTL_SCHEME "%s or "
-			    "--server " KUBECTL_SCHEME "%s",
+			return err_set(diag, ERR_INVAL,
+			    "there are several installations; select one, such as "
+			    "--server " KUBECTL_SCHEME "%s or --server " KUBECTL_SCHEME "%s",
 			    best.namespace, pod.namespace);
 		if (strcmp(pod.release, best.release) != 0)
-			return err_set(diag, ERR_INVAL, "namespace %s has the releases %s and %s; "
-			    "run regent in a pod of one with kubectl exec", pod.namespace,
-			    best.release, pod.release);
+			return err_set(diag, ERR_INVAL,
+			    "namespace %s has the releases %s and %s; run regent in a pod of one "
+			    "with kubectl exec",
+			    pod.namespace, best.release, pod.release);
 		if (rank(&pod) > rank(&best))
 			best = pod;
 	}
 	if (best.name[0] == '\0')
-		return err_set(diag, ERR_NOTFOUND, "no controller pod is running; check "
-		    "kubectl get pods -A -l " LABELS);
+		return err_set(diag, ERR_NOTFOUND,
+		    "no controller pod is running; check kubectl get pods -A -l " LABELS);
 	*ret = best;
 	return OK;
 }
 
 enum err
-kubectl_connect(struct arena *arena, const char *server, int64_t deadline,
-    struct admin_conn *ret, struct diag *diag)
+kubectl_connect(struct arena *arena, const char *server, int64_t deadline, struct admin_conn *ret,
+    struct diag *diag)
 {
 	const char *name = server + strlen(KUBECTL_SCHEME);
 	size_t len = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-");
@@ -109,14 +115,16 @@ kubectl_connect(struct arena *arena, const char *server, int64_t deadline,
 	if (str_starts_with(str_from_c(name + len), STR(CONTEXT_PARAMETER)))
 		s.context = name + len + strlen(CONTEXT_PARAMETER);
 	if (len == 0 || name[0] == '-' || (name[len] != '\0' && s.context[0] == '\0'))
-		return err_set(diag, ERR_INVAL, "invalid address: expected " KUBECTL_SCHEME
-		    "NAMESPACE or " KUBECTL_SCHEME "NAMESPACE" CONTEXT_PARAMETER "NAME");
+		return err_set(diag, ERR_INVAL,
+		    "invalid address: expected " KUBECTL_SCHEME "NAMESPACE or " KUBECTL_SCHEME
+		    "NAMESPACE" CONTEXT_PARAMETER "NAME");
 	e = find_pod(&s, &pod, diag);
 	if (e != OK)
 		return e;
 	return admin_conn_open_command((const char *const[]){ "kubectl", "exec", "--context",
-	    s.context, "--namespace", s.namespace, "--stdin", "--quiet",
-	    arena_printf(arena, "pod/%s", pod.name), "--", "regent", "dial-stdio", NULL },
+					   s.context, "--namespace", s.namespace, "--stdin",
+					   "--quiet", arena_printf(arena, "pod/%s", pod.name), "--",
+					   "regent", "dial-stdio", NULL },
 	    false, ret, diag);
 }
 

@@ -16,11 +16,11 @@ kubectl_is_address(const char *server)
 /* Runs `regent dial-stdio` in a controller pod of kubernetes://NAMESPACE[?context=NAME],
  * and connects to its input and output. Returns ERR_INVAL for a malformed address,
  * ERR_NOTFOUND without a running pod, ERR_TIMEOUT or ERR_CLOSED. */
-MUST_CHECK enum err kubectl_connect(struct arena *arena, const char *server,
-    int64_t deadline, struct admin_conn *ret, struct diag *diag);
+MUST_CHECK enum err kubectl_connect(struct arena *arena, const char *server, int64_t deadline,
+    struct admin_conn *ret, struct diag *diag);
 
 /* Finds the address of the only installation in kubectl's current context, in `arena`.
  * Sets `*ret` to NULL if there is no kubectl or no such context. Otherwise it fails
  * like kubectl_connect(), or with ERR_INVAL if there are several installations. */
-MUST_CHECK enum err kubectl_discover(struct arena *arena, int64_t deadline,
-    const char **ret, struct diag *diag);
+MUST_CHECK enum err kubectl_discover(struct arena *arena, int64_t deadline, const char **ret,
+    struct diag *diag);

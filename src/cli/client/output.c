@@ -9,8 +9,7 @@ show_value_at(struct value row, const char *path)
 		const struct value *found = NULL;
 
 		if (row.tag == VALUE_OBJECT)
-			found = value_object_get(row,
-			    value_string(str_from(path, len)));
+			found = value_object_get(row, value_string(str_from(path, len)));
 		row = found == NULL ? VALUE_UNDEF : *found;
 		path += len + (path[len] == '.');
 	}
@@ -59,8 +58,8 @@ show_time_string(struct arena *arena, int64_t ns)
 static bool
 is_time(struct value key)
 {
-	static const char *const names[] = { "time", "until", "since",
-		"open_until", "tick", "first", "last" };
+	static const char *const names[] = { "time", "until", "since", "open_until", "tick",
+		"first", "last" };
 
 	for (size_t i = 0; key.tag == VALUE_STRING && i < ARRAY_LEN(names); i++)
 		if (str_eq_c(value_str(key), names[i]))
@@ -109,8 +108,7 @@ end_row(struct buf *out)
 }
 
 void
-show_table_text(struct value rows, const struct show_column columns[],
-    struct buf *out)
+show_table_text(struct value rows, const struct show_column columns[], struct buf *out)
 {
 	size_t widths[SHOW_COLUMNS_MAX] = { 0 }, c;
 	struct buf cell = { 0 };
@@ -191,8 +189,8 @@ show_lines(struct value value, unsigned depth, struct buf *out)
 		buf_printf(out, "%*s", (int)(2 * depth), "");
 		show_text(value.pairs[i].key, out);
 		buf_add_byte(out, ':');
-		if ((v.tag == VALUE_OBJECT || v.tag == VALUE_ARRAY) &&
-		    v.len != 0 && depth < SHOW_DEPTH_MAX) {
+		if ((v.tag == VALUE_OBJECT || v.tag == VALUE_ARRAY) && v.len != 0 &&
+		    depth < SHOW_DEPTH_MAX) {
 			buf_add_byte(out, '\n');
 			if (v.tag == VALUE_OBJECT)
 				show_lines(v, depth + 1, out);
@@ -229,6 +227,5 @@ show_truncated(const struct client_options *options, int n_rows)
 {
 	if (!options->json)
 		IGNORE_RESULT(client_error(EXIT_OK,
-		    "showing the newest %d entries; use --limit to see more",
-		    n_rows));
+		    "showing the newest %d entries; use --limit to see more", n_rows));
 }

@@ -10,8 +10,7 @@
 /* The command has no timeout, because it may wait for a sign-in in a browser.
  * It must not consume standard input, which can hold a manifest. */
 static enum err
-run_helper(struct arena *arena, const char *command, struct buf *out,
-    struct diag *diag)
+run_helper(struct arena *arena, const char *command, struct buf *out, struct diag *diag)
 {
 	FILE *output = popen(arena_printf(arena, "exec </dev/null; %s", command), "r");
 
@@ -19,9 +18,9 @@ run_helper(struct arena *arena, const char *command, struct buf *out,
 		return err_errno(diag, "token-command");
 	buf_reserve(out, WIRE_TOKEN_MAX + 1);
 	out->len = fread(out->data, 1, WIRE_TOKEN_MAX + 1, output);
-	return pclose(output) == 0 || out->len > WIRE_TOKEN_MAX ? OK :
-	    err_set(diag, ERR_IO, "cannot get a token: the context's "
-	    "token-command failed");
+	return pclose(output) == 0 || out->len > WIRE_TOKEN_MAX ?
+	    OK :
+	    err_set(diag, ERR_IO, "cannot get a token: the context's token-command failed");
 }
 
 /* Removes trailing white space. Returns true if exactly one word remains. */
@@ -37,8 +36,8 @@ trim_to_word(struct buf *text)
 }
 
 enum err
-client_token_read(struct arena *arena, const struct context *endpoint,
-    struct str *ret, struct diag *diag)
+client_token_read(struct arena *arena, const struct context *endpoint, struct str *ret,
+    struct diag *diag)
 {
 	const char *source = "REGENT_TOKEN", *variable = getenv(source);
 	struct buf text = { 0 };
@@ -55,19 +54,21 @@ client_token_read(struct arena *arena, const struct context *endpoint,
 		*ret = STR("");
 		return OK;
 	} else if (endpoint->is_routed) {
-		return err_set(diag, ERR_INVAL, "context %s has no client certificate or token, "
-		    "and REGENT_TOKEN is for one cluster; select it with --context NAME, or give "
-		    "each context its own token", endpoint->name);
+		return err_set(diag, ERR_INVAL,
+		    "context %s has no client certificate or token, and REGENT_TOKEN is for one "
+		    "cluster; select it with --context NAME, or give each context its own token",
+		    endpoint->name);
 	} else if (variable != NULL) {
 		buf_add_c(&text, variable);
 	} else {
-		return err_set(diag, ERR_INVAL, "%s has no client certificate "
-		    "(cert.pem); to use an OIDC token, set --token-file or "
-		    "REGENT_TOKEN", endpoint->pki);
+		return err_set(diag, ERR_INVAL,
+		    "%s has no client certificate (cert.pem); to use an OIDC token, set "
+		    "--token-file or REGENT_TOKEN",
+		    endpoint->pki);
 	}
 	if (e == OK && (text.len > WIRE_TOKEN_MAX || !trim_to_word(&text)))
-		e = err_set(diag, ERR_INVAL, "%s: expected exactly one token "
-		    "of at most %d bytes", source, WIRE_TOKEN_MAX);
+		e = err_set(diag, ERR_INVAL, "%s: expected exactly one token of at most %d bytes",
+		    source, WIRE_TOKEN_MAX);
 	if (e == OK)
 		*ret = str_from(arena_memdup(arena, text.data, text.len), text.len);
 	buf_fini(&text);

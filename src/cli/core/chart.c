@@ -100,15 +100,13 @@ set_dots(unsigned char cells[CHART_ROWS], bool right, long height)
 static void
 add_cell(unsigned char dots, struct buf *out)
 {
-	const char text[] = { (char)0xe2, (char)(0xa0 | dots >> 6),
-		(char)(0x80 | (dots & 0x3f)) };
+	const char text[] = { (char)0xe2, (char)(0xa0 | dots >> 6), (char)(0x80 | (dots & 0x3f)) };
 
 	buf_add(out, text, sizeof(text));
 }
 
 static void
-add_dots(const struct chart *chart, size_t line, const struct range *scale,
-    struct buf *out)
+add_dots(const struct chart *chart, size_t line, const struct range *scale, struct buf *out)
 {
 	const double *points = chart->lines[line].points;
 	size_t columns = chart->n / CHART_COLUMN;
@@ -116,8 +114,7 @@ add_dots(const struct chart *chart, size_t line, const struct range *scale,
 
 	for (size_t i = 0; i < columns * CHART_COLUMN; i++)
 		if (!isnan(points[i]))
-			set_dots(cells + i / CHART_COLUMN * CHART_ROWS,
-			    i % CHART_COLUMN == 1,
+			set_dots(cells + i / CHART_COLUMN * CHART_ROWS, i % CHART_COLUMN == 1,
 			    lround(scale_point(scale, points[i], DOTS_HIGH - 1)));
 	for (size_t row = CHART_ROWS; row-- > 0;) {
 		for (size_t i = 0; i < columns; i++)
@@ -130,8 +127,8 @@ add_dots(const struct chart *chart, size_t line, const struct range *scale,
 void
 chart_write(const struct chart *chart, bool color, struct buf *out)
 {
-	static const char *const ansi_colors[CHART_LINES_MAX] = { "\x1b[34m",
-		"\x1b[33m", "\x1b[32m" };
+	static const char *const ansi_colors[CHART_LINES_MAX] = { "\x1b[34m", "\x1b[33m",
+		"\x1b[32m" };
 	const struct range scale = chart_scale(chart);
 
 	for (size_t i = 0; i < chart->n_lines; i++) {
@@ -160,8 +157,7 @@ enum {
 	SVG_LINE = 20, /* height of a line of text */
 };
 
-static const char *const svg_colors[CHART_LINES_MAX] = { "#1f5fbf", "#b86e00",
-	"#2a8a3e" };
+static const char *const svg_colors[CHART_LINES_MAX] = { "#1f5fbf", "#b86e00", "#2a8a3e" };
 
 static void
 add_escaped(const char *text, struct buf *out)
@@ -175,8 +171,8 @@ add_escaped(const char *text, struct buf *out)
 
 /* Appends a line as a step path, in which each value lasts until the next point. */
 static void
-svg_path(const struct chart *chart, size_t line, const struct range *scale,
-    double top, struct buf *out)
+svg_path(const struct chart *chart, size_t line, const struct range *scale, double top,
+    struct buf *out)
 {
 	const double *points = chart->lines[line].points;
 	double step_width = (double)(SVG_WIDTH - SVG_AXIS - SVG_EDGE) / (double)chart->n;
@@ -184,9 +180,7 @@ svg_path(const struct chart *chart, size_t line, const struct range *scale,
 	bool pen_down = false;
 	size_t next;
 
-	buf_printf(out,
-	    "<path fill=\"none\" stroke=\"%s\" stroke-width=\"1.5\" "
-	    "d=\"",
+	buf_printf(out, "<path fill=\"none\" stroke=\"%s\" stroke-width=\"1.5\" d=\"",
 	    svg_colors[line]);
 	for (size_t i = 0; i < chart->n; i = next) {
 		double point = points[i];
@@ -207,21 +201,20 @@ svg_path(const struct chart *chart, size_t line, const struct range *scale,
 /* Appends the y-axis, with a label and a grid line at its ends and its middle, or at
  * each named value. */
 static void
-svg_axis(const struct chart *chart, const struct range *scale, int top,
-    struct buf *out)
+svg_axis(const struct chart *chart, const struct range *scale, int top, struct buf *out)
 {
 	const int height = SVG_HEIGHT - SVG_LINE - SVG_EDGE;
 	int steps = chart->labels != NULL ? (int)scale->high : 2;
 
-	buf_printf(out, "<path stroke=\"#ccc\" d=\"M%d %dv%d\"/>\n", SVG_AXIS, top,
-	    height);
+	buf_printf(out, "<path stroke=\"#ccc\" d=\"M%d %dv%d\"/>\n", SVG_AXIS, top, height);
 	for (int i = 0; i <= steps; i++) {
 		int y = top + height - height * i / steps;
 
-		buf_printf(out, "<path stroke=\"%s\" d=\"M%d %dH%d\"/>\n"
+		buf_printf(out,
+		    "<path stroke=\"%s\" d=\"M%d %dH%d\"/>\n"
 		    "<text x=\"%d\" y=\"%d\" fill=\"#666\" text-anchor=\"end\">",
-		    i == 0 ? "#ccc" : "#eee", SVG_AXIS, y, SVG_WIDTH - SVG_EDGE,
-		    SVG_AXIS - 6, y + 4);
+		    i == 0 ? "#ccc" : "#eee", SVG_AXIS, y, SVG_WIDTH - SVG_EDGE, SVG_AXIS - 6,
+		    y + 4);
 		add_point(chart, scale->low + (scale->high - scale->low) * i / steps, out);
 		buf_add_c(out, "</text>\n");
 	}
@@ -232,8 +225,7 @@ svg_chart(const struct chart *chart, int top, struct buf *out)
 {
 	const struct range scale = chart_scale(chart);
 
-	buf_printf(out, "<text x=\"%d\" y=\"%d\">", SVG_AXIS,
-	    top + SVG_LINE - 6);
+	buf_printf(out, "<text x=\"%d\" y=\"%d\">", SVG_AXIS, top + SVG_LINE - 6);
 	for (size_t i = 0; i < chart->n_lines; i++) {
 		buf_printf(out, "<tspan fill=\"%s\">", svg_colors[i]);
 		add_escaped(chart->lines[i].name, out);
@@ -248,14 +240,14 @@ svg_chart(const struct chart *chart, int top, struct buf *out)
 }
 
 void
-chart_svg(const char *title, const char *from, const char *to,
-    const struct chart charts[], size_t n, struct buf *out)
+chart_svg(const char *title, const char *from, const char *to, const struct chart charts[],
+    size_t n, struct buf *out)
 {
 	int top = 2 * SVG_LINE, bottom = top + (int)n * SVG_HEIGHT;
 
 	buf_printf(out,
-	    "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" "
-	    "height=\"%d\" viewBox=\"0 0 %d %d\" font-family=\"sans-serif\" font-size=\"13\">\n"
+	    "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" height=\"%d\" viewBox=\"0 0 %d "
+	    "%d\" font-family=\"sans-serif\" font-size=\"13\">\n"
 	    "<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n"
 	    "<text x=\"%d\" y=\"%d\" font-weight=\"bold\">",
 	    SVG_WIDTH, bottom + SVG_LINE, SVG_WIDTH, bottom + SVG_LINE, SVG_EDGE, SVG_LINE + 4);

@@ -36,5 +36,5 @@ void chart_write(const struct chart *chart, bool color, struct buf *out);
 
 /* Appends a complete SVG document with `n` charts. `from` and `to` label the
  * time axis. */
-void chart_svg(const char *title, const char *from, const char *to,
-    const struct chart charts[], size_t n, struct buf *out);
+void chart_svg(const char *title, const char *from, const char *to, const struct chart charts[],
+    size_t n, struct buf *out);

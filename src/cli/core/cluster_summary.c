@@ -25,6 +25,6 @@ cluster_summary_write(struct value overview, struct buf *out)
 	    counts.members - MIN(counts.members_down, counts.members), counts.members);
 	/* A user with a role in only a namespace cannot see agents. */
 	if (counts.agents != 0)
-		buf_printf(out, ", %" PRIu64 "/%" PRIu64 " agents reporting",
-		    counts.reporting, counts.agents);
+		buf_printf(out, ", %" PRIu64 "/%" PRIu64 " agents reporting", counts.reporting,
+		    counts.agents);
 }

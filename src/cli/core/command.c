@@ -59,8 +59,7 @@ command_print_raw(struct buf *text)
 	struct diag diag = { 0 };
 
 	if (file_write_all(STDOUT_FILENO, text->data, text->len, &diag) != OK) {
-		fprintf(stderr, "regent: cannot write to standard output: %s\n",
-		    diag.text);
+		fprintf(stderr, "regent: cannot write to standard output: %s\n", diag.text);
 		exit(EXIT_FAILED);
 	}
 	buf_clear(text);
@@ -81,7 +80,6 @@ command_use_color(void)
 {
 	const char *term = getenv("TERM"), *no_color = getenv("NO_COLOR");
 
-	return isatty(STDOUT_FILENO) == 1 &&
-	    (no_color == NULL || *no_color == '\0') && term != NULL &&
-	    strcmp(term, "dumb") != 0;
+	return isatty(STDOUT_FILENO) == 1 && (no_color == NULL || *no_color == '\0') &&
+	    term != NULL && strcmp(term, "dumb") != 0;
 }

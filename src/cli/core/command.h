@@ -49,13 +49,11 @@ extern const struct command *const commands[]; /* NULL-terminated; defined in ma
 /* Returns the command named by the first of the `n` arguments in `words`, or
  * NULL. It accepts OPA's spellings. Stores the number of arguments that form its name in
  * `*ret_used`. */
-const struct command *command_find(const char *const *words, size_t n,
-    size_t *ret_used);
+const struct command *command_find(const char *const *words, size_t n, size_t *ret_used);
 
 /* Prints a usage error and a --help hint to standard error. `command` may be
  * NULL. Returns EXIT_USAGE. */
-enum exit_code command_usage(const struct command *command, const char *fmt,
-    ...) PRINTF_LIKE(2, 3);
+enum exit_code command_usage(const struct command *command, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* Writes the buffer to standard output, with control characters escaped, and
  * clears it. Exits with EXIT_FAILED if the write fails, for example on a closed
  * pipe while SIGPIPE is ignored. */

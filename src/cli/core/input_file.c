@@ -15,8 +15,7 @@ read_stdin(struct buf *text, struct diag *diag)
 
 	while ((got = read(STDIN_FILENO, block, sizeof(block))) > 0) {
 		if (text->len + (size_t)got > LOAD_BYTES_MAX)
-			return err_set(diag, ERR_LIMIT,
-			    "more than %d bytes on standard input",
+			return err_set(diag, ERR_LIMIT, "more than %d bytes on standard input",
 			    LOAD_BYTES_MAX);
 		buf_add(text, block, (size_t)got);
 	}
@@ -36,8 +35,7 @@ read_file(const char *path, struct buf *text, struct diag *diag)
 }
 
 enum err
-input_file_read(struct arena *arena, const char *path, struct str *ret,
-    struct diag *diag)
+input_file_read(struct arena *arena, const char *path, struct str *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	enum err e;
@@ -45,13 +43,11 @@ input_file_read(struct arena *arena, const char *path, struct str *ret,
 	if (strcmp(path, "-") == 0)
 		e = read_stdin(&text, diag);
 	else if (access(path, R_OK) != 0)
-		e = err_set(diag, ERR_IO, "open %s: %s", path,
-		    load_errno_text(arena, errno));
+		e = err_set(diag, ERR_IO, "open %s: %s", path, load_errno_text(arena, errno));
 	else
 		e = read_file(path, &text, diag);
 	if (e == OK)
-		*ret = str_from(arena_strndup(arena, text.data, text.len),
-		    text.len);
+		*ret = str_from(arena_strndup(arena, text.data, text.len), text.len);
 	buf_fini(&text);
 	return e;
 }
@@ -65,8 +61,8 @@ visit_file(struct arena *arena, const char *path, const struct manifest_visitor 
 	if (input_file_read(arena, path, &text, &diag) != OK)
 		visitor->error(visitor->ctx, &diag);
 	else
-		visitor->file(visitor->ctx, strcmp(path, "-") == 0 ? "standard input" :
-		    arena_strdup(arena, path), text);
+		visitor->file(visitor->ctx,
+		    strcmp(path, "-") == 0 ? "standard input" : arena_strdup(arena, path), text);
 }
 
 static int
@@ -80,8 +76,7 @@ is_manifest_name(const char *name)
 {
 	struct str text = str_from_c(name);
 
-	return str_ends_with(text, STR(".yaml")) ||
-	    str_ends_with(text, STR(".yml")) ||
+	return str_ends_with(text, STR(".yaml")) || str_ends_with(text, STR(".yml")) ||
 	    str_ends_with(text, STR(".json"));
 }
 
@@ -90,8 +85,9 @@ static bool
 is_skipped(struct arena *arena, const FTSENT *entry)
 {
 	return entry->fts_name[0] == '.' || strcmp(entry->fts_name, "regentd.yaml") == 0 ||
-	    strcmp(entry->fts_name, "regent-agent.yaml") == 0 || (entry->fts_info == FTS_D &&
-	    access(arena_printf(arena, "%s/.manifest", entry->fts_path), F_OK) == 0);
+	    strcmp(entry->fts_name, "regent-agent.yaml") == 0 ||
+	    (entry->fts_info == FTS_D &&
+		access(arena_printf(arena, "%s/.manifest", entry->fts_path), F_OK) == 0);
 }
 
 /* Reads a file with any extension, or the manifests below a directory. */
@@ -99,15 +95,13 @@ static void
 visit_path(struct arena *arena, const char *path, const struct manifest_visitor *visitor)
 {
 	char *name = arena_strdup(arena, path);
-	FTS *fts = fts_open((char *[]){ name, NULL }, FTS_LOGICAL | FTS_NOCHDIR,
-	    by_name);
+	FTS *fts = fts_open((char *[]){ name, NULL }, FTS_LOGICAL | FTS_NOCHDIR, by_name);
 	struct diag diag = { 0 };
 	FTSENT *entry;
 	size_t n = 0;
 
 	while (fts != NULL && (entry = fts_read(fts)) != NULL) {
-		bool is_dir = entry->fts_info == FTS_D ||
-		    entry->fts_info == FTS_DP;
+		bool is_dir = entry->fts_info == FTS_D || entry->fts_info == FTS_DP;
 
 		if (entry->fts_level > 0 && is_skipped(arena, entry)) {
 			IGNORE_RESULT(fts_set(fts, entry, FTS_SKIP));
@@ -126,14 +120,13 @@ visit_path(struct arena *arena, const char *path, const struct manifest_visitor 
 		IGNORE_RESULT(fts_close(fts));
 	if (n > 0)
 		return;
-	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or "
-	    ".json files found", path));
+	IGNORE_RESULT(err_set(&diag, ERR_NOTFOUND, "%s: no .yaml, .yml or .json files found",
+	    path));
 	visitor->error(visitor->ctx, &diag);
 }
 
 void
-input_manifests_read(struct arena *arena, const char *path,
-    const struct manifest_visitor *visitor)
+input_manifests_read(struct arena *arena, const char *path, const struct manifest_visitor *visitor)
 {
 	if (strcmp(path, "-") == 0)
 		visit_file(arena, path, visitor);

@@ -4,8 +4,8 @@
 static const char html_head[] =
     "<!DOCTYPE html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n"
     "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n"
-    "<meta http-equiv=\"Content-Security-Policy\" "
-    "content=\"default-src 'none'; style-src 'unsafe-inline'\">\n"
+    "<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src "
+    "'unsafe-inline'\">\n"
     "<style>\n"
     "body{font:15px/1.5 system-ui,sans-serif;color:#1c2430;background:#fff;"
     "max-width:76rem;margin:2rem auto;padding:0 1rem}\n"
@@ -24,11 +24,13 @@ add_escaped_byte(char c, enum markup_form form, struct buf *out)
 	const char *text = NULL;
 
 	if (form == MARKUP_MAN)
-		text = c == '-' ? "\\-" : c == '\\' ? "\\e" :
-		    c == '\'' ? "\\(aq" : NULL;
+		text = c == '-' ? "\\-" : c == '\\' ? "\\e" : c == '\'' ? "\\(aq" : NULL;
 	else if (form == MARKUP_HTML)
-		text = c == '<' ? "&lt;" : c == '>' ? "&gt;" :
-		    c == '&' ? "&amp;" : c == '"' ? "&quot;" : NULL;
+		text = c == '<' ? "&lt;" :
+		    c == '>'	? "&gt;" :
+		    c == '&'	? "&amp;" :
+		    c == '"'	? "&quot;" :
+				  NULL;
 	if (text != NULL)
 		buf_add_c(out, text);
 	else
@@ -40,8 +42,7 @@ markup_escape(struct str text, enum markup_form form, struct buf *out)
 {
 	for (size_t i = 0; i < text.len; i++) {
 		/* roff treats a line that starts with a dot as a request. */
-		if (form == MARKUP_MAN && text.p[i] == '.' &&
-		    (i == 0 || text.p[i - 1] == '\n'))
+		if (form == MARKUP_MAN && text.p[i] == '.' && (i == 0 || text.p[i - 1] == '\n'))
 			buf_add_c(out, "\\&");
 		add_escaped_byte(text.p[i], form, out);
 	}

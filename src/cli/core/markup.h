@@ -24,5 +24,4 @@ void markup_escape(struct str text, enum markup_form form, struct buf *out);
 void markup_html_page(const char *title, struct buf *out);
 
 /* Appends an HTML element with the escaped `text`. `attributes` is "" or starts with a space. */
-void markup_html_element(const char *tag, const char *attributes, struct str text,
-    struct buf *out);
+void markup_html_element(const char *tag, const char *attributes, struct str text, struct buf *out);

@@ -7,8 +7,7 @@
 
 #include "base/typo_suggest.h"
 
-static const struct option option_help = { .name = "help", .letter = 'h',
-	.kind = OPTION_FLAG };
+static const struct option option_help = { .name = "help", .letter = 'h', .kind = OPTION_FLAG };
 
 static const struct option *
 find_name(const struct option *table, struct str name)
@@ -93,78 +92,67 @@ read_pick(const struct option *table, const struct option *option, const char *t
 }
 
 static enum err
-read_number(const struct option *option, const char *text, uint64_t *ret,
-    struct diag *diag)
+read_number(const struct option *option, const char *text, uint64_t *ret, struct diag *diag)
 {
 	char *end;
 	unsigned long long number;
 
 	errno = 0;
 	number = strtoull(text, &end, 10);
-	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 ||
-	    number == UINT64_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "--%s must be a non-negative integer, not %s", option->name,
-		    text);
+	if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 || number == UINT64_MAX)
+		return err_set(diag, ERR_INVAL, "--%s must be a non-negative integer, not %s",
+		    option->name, text);
 	if (option->kind == OPTION_ORDINAL && number == 0)
-		return err_set(diag, ERR_INVAL, "--%s must be at least 1",
-		    option->name);
+		return err_set(diag, ERR_INVAL, "--%s must be at least 1", option->name);
 	*ret = number;
 	return OK;
 }
 
 static enum err
-read_duration(const struct option *option, const char *text, int64_t *ret,
-    struct diag *diag)
+read_duration(const struct option *option, const char *text, int64_t *ret, struct diag *diag)
 {
 	if (clock_parse_duration(strcmp(text, "0") == 0 ? "0s" : text, ret))
 		return OK;
-	return err_set(diag, ERR_INVAL, "--%s must be a duration such as "
-	    "500ms, 90s, 2h or 1d, not %s", option->name, text);
+	return err_set(diag, ERR_INVAL,
+	    "--%s must be a duration such as 500ms, 90s, 2h or 1d, not %s", option->name, text);
 }
 
 /* Parses an RFC 3339 time or HH:MM, which means its next occurrence in UTC, and
  * stores the time remaining until then. */
 static enum err
-read_until(const struct option *option, const char *text, int64_t *ret,
-    struct diag *diag)
+read_until(const struct option *option, const char *text, int64_t *ret, struct diag *diag)
 {
 	int64_t now = clock_wall_ns(), at, day = 24 * 3600 * NS_PER_S;
 	unsigned hour, minute;
 	char end;
 
-	if (sscanf(text, "%2u:%2u%c", &hour, &minute, &end) == 2 && hour < 24 &&
-	    minute < 60) {
+	if (sscanf(text, "%2u:%2u%c", &hour, &minute, &end) == 2 && hour < 24 && minute < 60) {
 		at = now - now % day + (hour * 60 + minute) * 60 * NS_PER_S;
 		at += at <= now ? day : 0;
 	} else if (!clock_parse_rfc3339(str_from_c(text), &at)) {
 		return err_set(diag, ERR_INVAL,
-		    "--%s must be a time such as "
-		    "18:00 (UTC) or 2026-01-31T18:00:00Z, not %s",
+		    "--%s must be a time such as 18:00 (UTC) or 2026-01-31T18:00:00Z, not %s",
 		    option->name, text);
 	}
 	if (at <= now)
-		return err_set(diag, ERR_INVAL, "--%s: %s is in the past",
-		    option->name, text);
+		return err_set(diag, ERR_INVAL, "--%s: %s is in the past", option->name, text);
 	*ret = at - now;
 	return OK;
 }
 
 static enum err
-read_flag(const struct option *option, const char *text, bool *ret,
-    struct diag *diag)
+read_flag(const struct option *option, const char *text, bool *ret, struct diag *diag)
 {
-	static const char *const words[] = { "false", "true", "False", "True",
-		"FALSE", "TRUE", "f", "t", "F", "T", "0", "1" };
+	static const char *const words[] = { "false", "true", "False", "True", "FALSE", "TRUE", "f",
+		"t", "F", "T", "0", "1" };
 	size_t i = 1;
 
 	if (text != NULL)
-		for (i = 0; i < ARRAY_LEN(words) &&
-		    strcmp(words[i], text) != 0; i++)
+		for (i = 0; i < ARRAY_LEN(words) && strcmp(words[i], text) != 0; i++)
 			;
 	if (i == ARRAY_LEN(words))
-		return err_set(diag, ERR_INVAL,
-		    "--%s must be true or false, not %s", option->name, text);
+		return err_set(diag, ERR_INVAL, "--%s must be true or false, not %s", option->name,
+		    text);
 	*ret = i % 2 == 1;
 	return OK;
 }
@@ -241,12 +229,10 @@ apply_option(struct parser *r, const struct option *option, const char *text)
 		return OK;
 	}
 	if (option->kind == OPTION_UNSUPPORTED)
-		return err_set(r->diag, ERR_INVAL, "--%s: %s", option->name,
-		    option->help);
+		return err_set(r->diag, ERR_INVAL, "--%s: %s", option->name, option->help);
 	if (text == NULL && option->kind != OPTION_FLAG) {
 		if (r->i >= r->n)
-			return err_set(r->diag, ERR_INVAL, "--%s requires a value",
-			    option->name);
+			return err_set(r->diag, ERR_INVAL, "--%s requires a value", option->name);
 		text = r->words[r->i++];
 	}
 	return read_value(r->arena, r->table, option, text, r->values, r->diag);
@@ -264,8 +250,9 @@ reject_name(const struct parser *r, struct str name)
 			nearest_try_described(&nearest, str_from_c(o->name), o->help);
 	if (!nearest_is_related(&nearest))
 		return err_set(r->diag, ERR_INVAL, "unknown option --" STR_FMT, STR_ARG(name));
-	return err_set(r->diag, ERR_INVAL, "unknown option --" STR_FMT "; did you mean --" STR_FMT
-	    "?", STR_ARG(name), STR_ARG(nearest.best));
+	return err_set(r->diag, ERR_INVAL,
+	    "unknown option --" STR_FMT "; did you mean --" STR_FMT "?", STR_ARG(name),
+	    STR_ARG(nearest.best));
 }
 
 static enum err
@@ -294,8 +281,7 @@ read_short(struct parser *r, const char *word)
 		const struct option *option = find_letter(r->table, *word);
 
 		if (option == NULL)
-			return err_set(r->diag, ERR_INVAL, "unknown option -%c",
-			    *word);
+			return err_set(r->diag, ERR_INVAL, "unknown option -%c", *word);
 		if (option->kind == OPTION_FLAG && word[1] != '=') {
 			e = apply_option(r, option, NULL);
 			continue;
@@ -308,12 +294,15 @@ read_short(struct parser *r, const char *word)
 }
 
 enum err
-options_parse(struct arena *arena, const struct option *table,
-    const char *const *words, size_t n, void *values, struct parsed_args *ret,
-    struct diag *diag)
+options_parse(struct arena *arena, const struct option *table, const char *const *words, size_t n,
+    void *values, struct parsed_args *ret, struct diag *diag)
 {
-	struct parser r = { .arena = arena, .table = table, .words = words,
-		.n = n, .values = values, .diag = diag };
+	struct parser r = { .arena = arena,
+		.table = table,
+		.words = words,
+		.n = n,
+		.values = values,
+		.diag = diag };
 	bool only_args = false;
 	enum err e = OK;
 
@@ -359,7 +348,7 @@ options_leading(const struct option *table, const char *const *words, size_t n)
 		if (option == NULL || option == &option_help)
 			break;
 		value_follows = words[i][1] == '-' ? strchr(words[i], '=') == NULL :
-		    words[i][2] == '\0';
+						     words[i][2] == '\0';
 		i += option->kind != OPTION_FLAG && value_follows ? 2 : 1;
 	}
 	return i < n ? i : n;

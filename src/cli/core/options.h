@@ -49,9 +49,8 @@ struct parsed_args {
  * struct, which must already hold its defaults. Strings are borrowed from
  * `words`. Returns ERR_INVAL for an unknown flag or an invalid value, and suggests a
  * similar one. */
-MUST_CHECK enum err options_parse(struct arena *arena,
-    const struct option *table, const char *const *words, size_t n,
-    void *values, struct parsed_args *ret, struct diag *diag);
+MUST_CHECK enum err options_parse(struct arena *arena, const struct option *table,
+    const char *const *words, size_t n, void *values, struct parsed_args *ret, struct diag *diag);
 
 /* Returns the flag with the long name `name`, or NULL. `table` may be NULL. */
 const struct option *options_find(const struct option *table, const char *name);
@@ -61,5 +60,4 @@ bool option_is_shown(const struct option *option);
 
 /* Returns how many leading arguments are flags from `table` or their values.
  * main.c uses it to accept global flags before the command name. */
-size_t options_leading(const struct option *table, const char *const *words,
-    size_t n);
+size_t options_leading(const struct option *table, const char *const *words, size_t n);

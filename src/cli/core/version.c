@@ -16,8 +16,9 @@ version_run(const struct call *call)
 	struct buf out = { 0 };
 
 	UNUSED(call);
-	buf_printf(&out, "regent %s\nRego v0, v1 and v2, compatible with OPA "
-	    OPA_VERSION "\nadmin protocol %d, input document %d\n",
+	buf_printf(&out,
+	    "regent %s\nRego v0, v1 and v2, compatible with OPA " OPA_VERSION
+	    "\nadmin protocol %d, input document %d\n",
 	    REGENT_VERSION, REGENT_PROTOCOL_ADMIN, REGENT_FORMAT_INPUT);
 	command_print(&out);
 	buf_fini(&out);

@@ -27,8 +27,8 @@ find_program(const struct demo_daemons *d, const char *name, const char **ret, s
 	struct str own = str_from(d->cli, (size_t)(strrchr(d->cli, '/') - d->cli));
 	const char *path = getenv("PATH"), *dir;
 	char *dirs = arena_printf(d->arena,
-	    STR_FMT ":" STR_FMT "/../sbin:%s:/usr/local/sbin:/usr/sbin", STR_ARG(own),
-	    STR_ARG(own), path == NULL ? "" : path);
+	    STR_FMT ":" STR_FMT "/../sbin:%s:/usr/local/sbin:/usr/sbin", STR_ARG(own), STR_ARG(own),
+	    path == NULL ? "" : path);
 
 	while ((dir = strsep(&dirs, ":")) != NULL) {
 		const char *file = arena_printf(d->arena, "%s/%s", dir, name);
@@ -38,8 +38,10 @@ find_program(const struct demo_daemons *d, const char *name, const char **ret, s
 			return OK;
 		}
 	}
-	return err_set(diag, ERR_NOTFOUND, "cannot find %s beside %s, in sbin or in PATH; install "
-	    "the packages regentd and regent-agent (see `regent help install`)", name, d->cli);
+	return err_set(diag, ERR_NOTFOUND,
+	    "cannot find %s beside %s, in sbin or in PATH; install the packages regentd and "
+	    "regent-agent (see `regent help install`)",
+	    name, d->cli);
 }
 
 /* Binds a socket and keeps it until the process ends. Returns its descriptor, or -1. */
@@ -48,8 +50,9 @@ hold_address(const struct sockaddr *address, socklen_t len)
 {
 	int fd = socket(address->sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0), one = 1;
 
-	if (fd < 0 || (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) == 0 &&
-	    bind(fd, address, len) == 0))
+	if (fd < 0 ||
+	    (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) == 0 &&
+		bind(fd, address, len) == 0))
 		return fd;
 	close(fd);
 	return -1;
@@ -60,7 +63,8 @@ hold_address(const struct sockaddr *address, socklen_t len)
 static enum err
 reserve_port(unsigned port, unsigned *ret, struct diag *diag)
 {
-	struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons((uint16_t)port),
+	struct sockaddr_in address = { .sin_family = AF_INET,
+		.sin_port = htons((uint16_t)port),
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
 	socklen_t len = sizeof(address);
 	int fd = hold_address((struct sockaddr *)&address, len);
@@ -161,13 +165,16 @@ start_agent(struct demo_daemons *d, const char *controllers, struct diag *diag)
 	d->agent.name = "agent";
 	if (symlink(d->cli, SHOP_SCALE_HOOK) != 0 || symlink(d->cli, SHOP_OBSERVE_HOOK) != 0)
 		return err_errno(diag, "cannot create the demo's hooks");
-	if (configure(d, &d->agent, 0, arena_printf(d->arena,
-	    "id: " DEMO_AGENT "\n"
-	    "region: " DEMO_REGION "\n"
-	    "shm-dir: ''\n"
-	    "scale-command: [./" SHOP_SCALE_HOOK "]\n"
-	    "observe-command: [./" SHOP_OBSERVE_HOOK "]\n"
-	    "controllers:\n%s", controllers), diag) != OK)
+	if (configure(d, &d->agent, 0,
+		arena_printf(d->arena,
+		    "id: " DEMO_AGENT "\n"
+		    "region: " DEMO_REGION "\n"
+		    "shm-dir: ''\n"
+		    "scale-command: [./" SHOP_SCALE_HOOK "]\n"
+		    "observe-command: [./" SHOP_OBSERVE_HOOK "]\n"
+		    "controllers:\n%s",
+		    controllers),
+		diag) != OK)
 		return diag->code;
 	return demo_daemon_start(&d->agent, diag);
 }
@@ -201,15 +208,19 @@ demo_daemons_start(struct demo_daemons *d, unsigned port, struct diag *diag)
 		if (reserve_port(0, &reserved, diag) != OK)
 			return diag->code;
 		addresses = arena_printf(d->arena, "%s- 127.0.0.1:%u\n", addresses, reserved);
-		if (configure(d, c, id == 1 ? port : 0, arena_printf(d->arena,
-		    "id: %u\n"
-		    "cluster: demo\n"
-		    "admin-socket: %u.sock\n"
-		    "agent-address: 127.0.0.1:%u\n"
-		    "db-max-size: 64MiB\n"
-		    "peers:\n%s", id, id, reserved, peers), diag) != OK ||
+		if (configure(d, c, id == 1 ? port : 0,
+			arena_printf(d->arena,
+			    "id: %u\n"
+			    "cluster: demo\n"
+			    "admin-socket: %u.sock\n"
+			    "agent-address: 127.0.0.1:%u\n"
+			    "db-max-size: 64MiB\n"
+			    "peers:\n%s",
+			    id, id, reserved, peers),
+			diag) != OK ||
 		    demo_run_program((const char *[]){ regentd, "init", "--config", c->config,
-		    NULL }, diag) != OK ||
+					 NULL },
+			diag) != OK ||
 		    demo_daemon_start(c, diag) != OK)
 			return diag->code;
 	}

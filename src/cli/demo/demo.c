@@ -14,7 +14,8 @@
 enum {
 	POLL_MS = 500,
 	DECISIONS_MAX = 32, /* read per poll */
-	BASE_RATE = 8, PEAK_RATE = 28, /* requests per second */
+	BASE_RATE = 8,
+	PEAK_RATE = 28, /* requests per second */
 	SLO_MS = 500, /* as `regent init` proposes for a p99 of 125 to 250 ms */
 	STEP_S = 10, /* of the wall clock; the forecaster reads the metrics once per step */
 	PROGRESS_S = 12, /* between two reports on a running rollout */
@@ -74,8 +75,7 @@ struct demo {
 
 /* -- Narration ------------------------------------------------------------ */
 
-static void PRINTF_LIKE(1, 2)
-print_text(const char *fmt, ...)
+static void PRINTF_LIKE(1, 2) print_text(const char *fmt, ...)
 {
 	struct buf out = { 0 };
 	va_list ap;
@@ -89,7 +89,7 @@ print_text(const char *fmt, ...)
 
 /* Prints the elapsed time, the subject, and a message that is wrapped in its column. */
 static void PRINTF_LIKE(3, 4)
-print_event(const struct demo *demo, const char *subject, const char *fmt, ...)
+    print_event(const struct demo *demo, const char *subject, const char *fmt, ...)
 {
 	int elapsed_s = (int)((clock_mono_ns() - demo->started_ns) / NS_PER_S);
 	struct buf text = { 0 }, out = { 0 };
@@ -149,8 +149,8 @@ static enum err
 query(struct demo *demo, const char *cmd, const char *argument, struct value value,
     struct value *ret, struct diag *diag)
 {
-	return demo_daemons_query(&demo->daemons, demo->scratch, cmd, OBJECT(demo->scratch,
-	    { argument, value }), ret, diag);
+	return demo_daemons_query(&demo->daemons, demo->scratch, cmd,
+	    OBJECT(demo->scratch, { argument, value }), ret, diag);
 }
 
 static enum err
@@ -175,8 +175,7 @@ typedef enum err condition_fn(struct demo *demo, struct diag *cause);
 
 /* Prints decisions until `condition` holds. Fails after `timeout_ns`, or if a daemon exits. */
 static enum err
-wait_with_timeout(struct demo *demo, condition_fn *condition, int64_t timeout_ns,
-    struct diag *diag)
+wait_with_timeout(struct demo *demo, condition_fn *condition, int64_t timeout_ns, struct diag *diag)
 {
 	int64_t started_ns = clock_mono_ns();
 
@@ -249,7 +248,9 @@ static enum err
 objects_are_applied(struct demo *demo, struct diag *cause)
 {
 	return demo_run_program((const char *[]){ demo->daemons.cli, "apply", "-f", "objects.yaml",
-	    "--create-region", "--socket", demo_daemons_socket(&demo->daemons), NULL }, cause);
+				    "--create-region", "--socket",
+				    demo_daemons_socket(&demo->daemons), NULL },
+	    cause);
 }
 
 static enum err
@@ -274,14 +275,16 @@ checkout_keeps_up(struct demo *demo, struct diag *cause)
 	}
 	if (stats->replicas * SHOP_REPLICA_RATE > demo->rate && stats->queued == 0)
 		return OK;
-	return err_set(cause, ERR_BUSY, "checkout has %u replicas for %u requests/s, and %u "
-	    "requests are queued", stats->replicas, demo->rate, stats->queued);
+	return err_set(cause, ERR_BUSY,
+	    "checkout has %u replicas for %u requests/s, and %u requests are queued",
+	    stats->replicas, demo->rate, stats->queued);
 }
 
 static enum err
 circuit_is_open(struct demo *demo, struct diag *cause)
 {
-	return demo->is_circuit_open && demo->stats.payments_rejected != 0 ? OK :
+	return demo->is_circuit_open && demo->stats.payments_rejected != 0 ?
+	    OK :
 	    err_set(cause, ERR_BUSY, "the circuit has not opened after %u failed calls",
 		demo->stats.payments_failed);
 }
@@ -296,8 +299,9 @@ static enum err
 policy_is_pushed(struct demo *demo, struct diag *cause)
 {
 	return demo_run_program((const char *[]){ demo->daemons.cli, "bundle", "push", "policy",
-	    "--region", DEMO_REGION, "--shadow", "10m", "--yes", "--socket",
-	    demo_daemons_socket(&demo->daemons), NULL }, cause);
+				    "--region", DEMO_REGION, "--shadow", "10m", "--yes", "--socket",
+				    demo_daemons_socket(&demo->daemons), NULL },
+	    cause);
 }
 
 /* Prints the progress of the rollout, and the verdict once it has failed. */
@@ -317,9 +321,10 @@ rollout_has_failed(struct demo *demo, struct diag *cause)
 	rollout_write_current_step(&view, &step);
 	if (view.state == ROLLOUT_STATE_FAILED) {
 		print_event(demo, "rollout", "%s", buf_cstr(&step));
-		print_event(demo, "rollout", "version %" PRIu64 " is stopped; version %" PRIu64
-		    " stays active, and checkout has %u replicas", view.row.version, view.active,
-		    demo->stats.replicas);
+		print_event(demo, "rollout",
+		    "version %" PRIu64 " is stopped; version %" PRIu64
+		    " stays active, and checkout has %u replicas",
+		    view.row.version, view.active, demo->stats.replicas);
 	} else {
 		if (clock_mono_ns() >= demo->progress_due_ns) {
 			print_event(demo, "rollout", "%s", buf_cstr(&step));
@@ -337,7 +342,10 @@ static void
 set_load(struct demo *demo, unsigned rate)
 {
 	print_event(demo, "load", "%s %u requests/s",
-	    demo->rate == 0 ? "starts at" : rate > demo->rate ? "rises to" : "falls to", rate);
+	    demo->rate == 0	  ? "starts at" :
+		rate > demo->rate ? "rises to" :
+				    "falls to",
+	    rate);
 	demo->rate = rate;
 	demo->is_overloaded = false;
 	shop_set_load(demo->shop, rate);
@@ -368,13 +376,14 @@ start(struct demo *demo, struct diag *diag)
 	    wait_for(demo, objects_are_applied, diag) != OK ||
 	    wait_for(demo, agent_is_registered, diag) != OK)
 		return diag->code;
-	print_text("Started %u controller%s, an agent, and the service checkout, which calls "
+	print_text(
+	    "Started %u controller%s, an agent, and the service checkout, which calls "
 	    "payments.\nCheckout has %d replicas. Each can serve %d requests/s, but Regent is not "
 	    "told that.\nAs `regent init` proposes, it gets only bounds and an SLO: a p99 "
 	    "latency of %d ms.\n"
-	    "Dashboard: http://127.0.0.1:%u/\n", daemons->n_controllers,
-	    daemons->n_controllers == 1 ? "" : "s", SHOP_REPLICAS_INITIAL, SHOP_REPLICA_RATE,
-	    SLO_MS, daemons->controllers[0].http_port);
+	    "Dashboard: http://127.0.0.1:%u/\n",
+	    daemons->n_controllers, daemons->n_controllers == 1 ? "" : "s", SHOP_REPLICAS_INITIAL,
+	    SHOP_REPLICA_RATE, SLO_MS, daemons->controllers[0].http_port);
 	return OK;
 }
 
@@ -400,8 +409,9 @@ step_outage(struct demo *demo, struct diag *diag)
 	if (wait_for(demo, circuit_is_open, diag) != OK ||
 	    watch_for(demo, OUTAGE_S * NS_PER_S, diag) != OK)
 		return diag->code;
-	print_event(demo, "payments", "is repaired; %u calls reached it and failed, and %u were "
-	    "rejected at once", demo->stats.payments_failed, demo->stats.payments_rejected);
+	print_event(demo, "payments",
+	    "is repaired; %u calls reached it and failed, and %u were rejected at once",
+	    demo->stats.payments_failed, demo->stats.payments_rejected);
 	shop_set_outage(demo->shop, false);
 	return wait_for(demo, circuit_is_closed, diag);
 }
@@ -415,8 +425,8 @@ step_bad_policy(struct demo *demo, struct diag *diag)
 	    file_write("policy/scaling.rego", policy, strlen(policy), diag) != OK ||
 	    wait_for(demo, policy_is_pushed, diag) != OK)
 		return diag->code;
-	print_event(demo, "rollout", "starts for a policy that takes the request rate to be per "
-	    "minute:\n" BAD_RULE);
+	print_event(demo, "rollout",
+	    "starts for a policy that takes the request rate to be per minute:\n" BAD_RULE);
 	demo->progress_due_ns = clock_mono_ns() + PROGRESS_S * NS_PER_S;
 	return wait_for(demo, rollout_has_failed, diag);
 }
@@ -465,13 +475,15 @@ keep_running(struct demo *demo, struct diag *diag)
 		"target override checkout --replicas 2 --for 30s" };
 
 	print_text("\nThe dashboard stays at http://127.0.0.1:%u/, with the stopped rollout as a "
-	    "warning.\nIn another terminal, try:\n", demo->daemons.controllers[0].http_port);
+		   "warning.\nIn another terminal, try:\n",
+	    demo->daemons.controllers[0].http_port);
 	/* Unlike a variable, the flag overrides whatever selects the user's own cluster. */
 	for (size_t i = 0; i < ARRAY_LEN(examples); i++)
 		print_text("  %s -s %s %s\n", program_invocation_name,
 		    demo_daemons_socket(&demo->daemons), examples[i]);
-	print_text("The load continues for %d minutes. Press Ctrl-C to stop and remove "
-	    "everything.\n", LOAD_MINUTES);
+	print_text(
+	    "The load continues for %d minutes. Press Ctrl-C to stop and remove everything.\n",
+	    LOAD_MINUTES);
 	if (watch_for(demo, LOAD_MINUTES * 60 * NS_PER_S, diag) != OK)
 		return diag->code;
 	set_load(demo, 0);
@@ -502,8 +514,10 @@ print_failure(const struct demo *demo, const struct diag *diag)
 	struct diag status = { 0 };
 
 	client_error(EXIT_FAILED, "the demo failed: %s", diag->text);
-	if (diag->code == ERR_TIMEOUT && demo_run_program((const char *[]){ demo->daemons.cli,
-	    "status", "--socket", demo_daemons_socket(&demo->daemons), NULL }, &status) != OK)
+	if (diag->code == ERR_TIMEOUT &&
+	    demo_run_program((const char *[]){ demo->daemons.cli, "status", "--socket",
+				 demo_daemons_socket(&demo->daemons), NULL },
+		&status) != OK)
 		client_error(EXIT_FAILED, "%s", status.text);
 	return EXIT_FAILED;
 }
@@ -512,8 +526,11 @@ static enum exit_code
 run_supervised(const struct call *call, const char *dir)
 {
 	const struct demo_options *options = call->options;
-	struct demo demo = { .options = options, .scratch = arena_new(),
-		.started_ns = clock_mono_ns(), .daemons = { .arena = call->arena, .dir = dir,
+	struct demo demo = { .options = options,
+		.scratch = arena_new(),
+		.started_ns = clock_mono_ns(),
+		.daemons = { .arena = call->arena,
+		    .dir = dir,
 		    .n_controllers = (unsigned)options->controllers } };
 	struct diag diag = { 0 };
 	enum exit_code code = run_steps(&demo, &diag) == OK ? EXIT_OK : print_failure(&demo, &diag);
@@ -541,12 +558,13 @@ const struct command command_demo = {
 	.arguments = "",
 	.summary = "Run a local demo of scaling, a circuit breaker and a rollout",
 	.about = "Starts a controller, an agent, two sample HTTP services and a load generator\n"
-	    "on loopback, in a temporary directory. It then raises the load, breaks a\n"
-	    "dependency and pushes a bad policy, and prints what Regent decides.\n\n"
-	    "It needs regentd and regent-agent, but not root. It uses no existing\n"
-	    "configuration, context or cluster, and removes everything when it ends.",
+		 "on loopback, in a temporary directory. It then raises the load, breaks a\n"
+		 "dependency and pushes a bad policy, and prints what Regent decides.\n\n"
+		 "It needs regentd and regent-agent, but not root. It uses no existing\n"
+		 "configuration, context or cluster, and removes everything when it ends.",
 	.options = demo_table,
-	.defaults = &(const struct demo_options){ .controllers = 1, .port = 7413,
+	.defaults = &(const struct demo_options){ .controllers = 1,
+	    .port = 7413,
 	    .timeout_ns = 120 * NS_PER_S },
 	.options_size = sizeof(struct demo_options),
 	.run = run_demo,

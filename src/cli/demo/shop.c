@@ -71,14 +71,17 @@ static void
 send_request(struct shop *shop, unsigned port, const char *path, const char *body,
     http_reply_fn *fn, void *owner)
 {
-	const struct http_call_options options = {
-		.url = arena_printf(shop->scratch, "http://127.0.0.1:%u%s", port, path),
-		.body = str_from_c(body), .exclusive = true, .fn = fn, .owner = owner };
+	const struct http_call_options options = { .url = arena_printf(shop->scratch,
+						       "http://127.0.0.1:%u%s", port, path),
+		.body = str_from_c(body),
+		.exclusive = true,
+		.fn = fn,
+		.owner = owner };
 	struct diag diag = { 0 };
 
 	if (http_call(shop->client, &options, NULL, &diag) != OK)
-		fn(owner, &(struct http_reply){ .e = diag.code, .text = diag.text,
-		    .body = STR("") });
+		fn(owner,
+		    &(struct http_reply){ .e = diag.code, .text = diag.text, .body = STR("") });
 }
 
 /* Returns the JSON object in `text`, or an empty one. */
@@ -89,7 +92,9 @@ parse_object(struct shop *shop, struct str text)
 	struct value value;
 
 	return value_from_json(shop->scratch, text, NULL, &value, &diag) == OK &&
-	    value.tag == VALUE_OBJECT ? value : value_object_sorted(NULL, 0);
+		value.tag == VALUE_OBJECT ?
+	    value :
+	    value_object_sorted(NULL, 0);
 }
 
 /* Queues an outcome for the next report. `fields` names the target or circuit. */
@@ -132,9 +137,10 @@ on_payment(void *owner, const struct http_reply *reply)
 	bool ok = reply->status == 200;
 
 	shop->stats.payments_failed += !ok;
-	add_outcome(shop, arena_printf(shop->scratch,
-	    "\"circuit\":\"payments\",\"generation\":%" PRIu64, order->generation), ok,
-	    order->started_ms);
+	add_outcome(shop,
+	    arena_printf(shop->scratch, "\"circuit\":\"payments\",\"generation\":%" PRIu64,
+		order->generation),
+	    ok, order->started_ms);
 	finish_order(order, ok);
 }
 
@@ -164,7 +170,8 @@ handle_order(void *owner, const struct http_request *request, struct http_respon
 		struct shop_order *order = &shop->orders[i];
 
 		if (order->shop == NULL) {
-			*order = (struct shop_order){ .shop = shop, .response = http_defer(request),
+			*order = (struct shop_order){ .shop = shop,
+				.response = http_defer(request),
 				.started_ms = uv_now(&shop->loop) };
 			shop->queue[(shop->queue_head + shop->stats.queued++) % SHOP_QUEUE_MAX] =
 			    order;
@@ -290,8 +297,9 @@ report(struct shop *shop)
 	if (shop->outcomes.len == 0)
 		return;
 	shop->outcomes.len--;
-	send_request(shop, shop->agent_port, "/v1/outcomes", arena_printf(shop->scratch,
-	    "{\"outcomes\":[%s]}", buf_cstr(&shop->outcomes)), on_report, shop);
+	send_request(shop, shop->agent_port, "/v1/outcomes",
+	    arena_printf(shop->scratch, "{\"outcomes\":[%s]}", buf_cstr(&shop->outcomes)),
+	    on_report, shop);
 	buf_clear(&shop->outcomes);
 }
 
@@ -334,7 +342,8 @@ start_server(struct shop *shop, const struct http_route *route, struct http_serv
     struct diag *diag)
 {
 	const struct http_config config = { .listener = { .address = "127.0.0.1:0", .owner = shop },
-		.routes = route, .n_routes = 1 };
+		.routes = route,
+		.n_routes = 1 };
 
 	return http_server_new(&shop->loop, &config, ret, diag);
 }
@@ -343,14 +352,15 @@ static enum err
 start(struct shop *shop, struct diag *diag)
 {
 	static const struct http_route order = { "GET", "/", HTTP_PUBLIC, handle_order, "" },
-	    payment = { "GET", "/", HTTP_PUBLIC, handle_payment, "" };
+				       payment = { "GET", "/", HTTP_PUBLIC, handle_payment, "" };
 
 	if (set_replicas(shop, SHOP_REPLICAS_INITIAL, diag) != OK ||
 	    start_server(shop, &order, &shop->checkout, diag) != OK ||
 	    start_server(shop, &payment, &shop->payments, diag) != OK)
 		return diag->code;
 	MUST(uv_timer_start(&shop->timer, on_tick, 0, TICK_MS) == 0);
-	return uv_thread_create(&shop->thread, run_loop, &shop->loop) == 0 ? OK :
+	return uv_thread_create(&shop->thread, run_loop, &shop->loop) == 0 ?
+	    OK :
 	    err_set(diag, ERR_IO, "cannot start a thread for the sample services");
 }
 

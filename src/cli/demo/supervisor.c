@@ -90,7 +90,8 @@ supervise(pid_t child, const sigset_t *signals, enum exit_code on_signal)
 			return is_signaled ? on_signal : EXIT_FAILED;
 		}
 	}
-	return WIFEXITED(status) ? (enum exit_code)WEXITSTATUS(status) :
+	return WIFEXITED(status) ?
+	    (enum exit_code)WEXITSTATUS(status) :
 	    client_error(EXIT_FAILED, "the demo was ended by signal %d", WTERMSIG(status));
 }
 
@@ -122,15 +123,17 @@ supervisor_run(const struct call *call, supervised_fn *fn, enum exit_code on_sig
 	block_signals(&signals);
 	dir = arena_printf(call->arena, "%s/regent-demo-XXXXXX", parent);
 	if (mkdtemp(dir) == NULL)
-		return client_error(EXIT_FAILED, "cannot create a directory in %s: %s; set TMPDIR "
-		    "to a writable one", parent, strerror(errno));
+		return client_error(EXIT_FAILED,
+		    "cannot create a directory in %s: %s; set TMPDIR to a writable one", parent,
+		    strerror(errno));
 	IGNORE_RESULT(prctl(PR_SET_CHILD_SUBREAPER, 1));
 	child = fork_dependent();
 	if (child == 0)
-		exit((int)(chdir(dir) == 0 ? fn(call, dir) :
-		    client_error(EXIT_FAILED, "cannot enter %s: %s", dir, strerror(errno))));
+		exit((int)(chdir(dir) == 0 ?
+			fn(call, dir) :
+			client_error(EXIT_FAILED, "cannot enter %s: %s", dir, strerror(errno))));
 	code = child > 0 ? supervise(child, &signals, on_signal) :
-	    client_error(EXIT_FAILED, "cannot start a process: %s", strerror(errno));
+			   client_error(EXIT_FAILED, "cannot start a process: %s", strerror(errno));
 	reap_descendants();
 	return file_remove_tree(dir, &diag) == OK ? code : client_error_diag(EXIT_FAILED, &diag);
 }

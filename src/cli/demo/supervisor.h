@@ -13,8 +13,7 @@ typedef enum exit_code supervised_fn(const struct call *call, const char *dir);
  * the reader of standard output is gone. Then waits for all descendants, and removes the
  * directory. Returns the result of `fn`, `on_signal` after a signal, or EXIT_FAILED. Call it
  * before starting any thread. */
-enum exit_code supervisor_run(const struct call *call, supervised_fn *fn,
-    enum exit_code on_signal);
+enum exit_code supervisor_run(const struct call *call, supervised_fn *fn, enum exit_code on_signal);
 
 /* Starts the program at argv[0], with its output in the file `log`. The kernel kills it when
  * the calling thread ends. If it cannot be executed, it exits with status 127. */

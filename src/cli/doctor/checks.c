@@ -48,7 +48,7 @@ static const struct placement {
 };
 
 static void PRINTF_LIKE(3, 0)
-add_formatted(struct doctor *doctor, struct doctor_check check, const char *fmt, va_list ap)
+    add_formatted(struct doctor *doctor, struct doctor_check check, const char *fmt, va_list ap)
 {
 	struct buf text = { 0 };
 
@@ -100,10 +100,11 @@ doctor_add_problem(struct doctor *doctor, const struct wire_problem *problem)
 		place = by_category[problem_types[type].category];
 	if (str_eq_c(problem->severity, problem_severity_names[SEVERITY_INFO]))
 		place.result = CHECK_WARN;
-	avec_push(arena, &doctor->checks, ((struct doctor_check){ place.section, place.result,
-	    arena_printf(arena, STR_FMT, STR_ARG(problem->summary)),
-	    text_or_null(arena, problem->cause), text_or_null(arena, problem->remedy),
-	    text_or_null(arena, problem->command), problem->type }));
+	avec_push(arena, &doctor->checks,
+	    ((struct doctor_check){ place.section, place.result,
+		arena_printf(arena, STR_FMT, STR_ARG(problem->summary)),
+		text_or_null(arena, problem->cause), text_or_null(arena, problem->remedy),
+		text_or_null(arena, problem->command), problem->type }));
 }
 
 bool
@@ -185,16 +186,16 @@ print_json(const struct doctor *doctor, bool ok)
 	for (size_t i = 0; i < doctor->checks.n; i++) {
 		const struct doctor_check *check = &doctor->checks.items[i];
 
-		items[i] = OBJECT(arena,
-		    { "result", value_string_c(result_names[check->result]) },
+		items[i] = OBJECT(arena, { "result", value_string_c(result_names[check->result]) },
 		    { "section", value_string_c(sections[check->section].name) },
 		    { "type", wire_text(check->type) }, { "summary", wire_text_c(check->summary) },
 		    { "cause", wire_text_c(check->cause) },
 		    { "remedy", wire_text_c(check->remedy) },
 		    { "command", wire_text_c(check->command) });
 	}
-	show_value(&doctor->options->client, OBJECT(arena,
-	    { "ok", value_bool(ok) }, { "checks", value_array(items, doctor->checks.n) }));
+	show_value(&doctor->options->client,
+	    OBJECT(arena, { "ok", value_bool(ok) },
+		{ "checks", value_array(items, doctor->checks.n) }));
 }
 
 enum exit_code

@@ -37,8 +37,8 @@ add_client_error(struct doctor *doctor, enum exit_code code)
 	    (code == EXIT_REFUSED && strstr(text, "certificate") == NULL &&
 		strstr(text, "TLS") == NULL))
 		remedy = "Use credentials that have a role; see regent help rbac.";
-	doctor_add(doctor, SECTION_CONNECTION, CHECK_FAIL, remedy, "%.*s",
-	    (int)strcspn(text, "\n"), text);
+	doctor_add(doctor, SECTION_CONNECTION, CHECK_FAIL, remedy, "%.*s", (int)strcspn(text, "\n"),
+	    text);
 	buf_clear(&doctor->errors);
 }
 
@@ -112,16 +112,18 @@ connect_to_controller(struct doctor *doctor)
 		return;
 	}
 	welcome = client_welcome(doctor->client);
-	doctor_ok(doctor, SECTION_CONNECTION, "controller %" PRIu64 " (" STR_FMT "), as " STR_FMT
-	    " with the role " STR_FMT, welcome->member, STR_ARG(welcome->program),
-	    STR_ARG(welcome->principal), STR_ARG(welcome->role));
+	doctor_ok(doctor, SECTION_CONNECTION,
+	    "controller %" PRIu64 " (" STR_FMT "), as " STR_FMT " with the role " STR_FMT,
+	    welcome->member, STR_ARG(welcome->program), STR_ARG(welcome->principal),
+	    STR_ARG(welcome->role));
 	pki = client_certificate(doctor->client);
 	if (pki == NULL)
 		return;
 	until = show_time_string(doctor->arena, pki_until_ns(pki));
 	if (pki_needs_renewal(pki, clock_wall_ns()))
-		doctor_add(doctor, SECTION_CONNECTION, CHECK_WARN, "Get a new one from regent auth "
-		    "cert issue.", "Your certificate expires at %s", until);
+		doctor_add(doctor, SECTION_CONNECTION, CHECK_WARN,
+		    "Get a new one from regent auth cert issue.", "Your certificate expires at %s",
+		    until);
 	else
 		doctor_ok(doctor, SECTION_CONNECTION, "your certificate is valid until %s", until);
 }
@@ -197,8 +199,10 @@ check_cluster(struct doctor *doctor)
 static enum exit_code
 run_doctor(const struct call *call)
 {
-	struct doctor doctor = { .options = call->options, .arena = call->arena,
-		.manifests.arena = call->arena, .problems = value_array(NULL, 0),
+	struct doctor doctor = { .options = call->options,
+		.arena = call->arena,
+		.manifests.arena = call->arena,
+		.problems = value_array(NULL, 0),
 		.agents = value_array(NULL, 0) };
 
 	client_capture_errors(&doctor.errors);
@@ -235,11 +239,12 @@ const struct command command_doctor = {
 	.name = "doctor",
 	.arguments = "",
 	.summary = "Check the whole installation, and suggest remedies",
-	.about = "Checks the connection, the cluster, certificates, clocks, disks, agents, metric "
+	.about =
+	    "Checks the connection, the cluster, certificates, clocks, disks, agents, metric "
 	    "sources, queries and actuators. Each line starts with OK, WARN or FAIL, and the exit "
 	    "status is 1 if any check fails. Nothing is changed.\nWith --file, the leader runs "
-	    "the queries of the manifests, which needs the role that applying them would need. "
-	    "If an agent cannot connect, run the command on its host.",
+	    "the queries of the manifests, which needs the role that applying them would need. If "
+	    "an agent cannot connect, run the command on its host.",
 	.options = doctor_table,
 	.options_size = sizeof(struct doctor_options),
 	.run = run_doctor,

@@ -24,7 +24,7 @@ enum doctor_section {
 #define X(id, ...) SECTION_##id,
 	DOCTOR_SECTIONS(X)
 #undef X
-	SECTION_COUNT
+	    SECTION_COUNT
 };
 
 enum check_result { CHECK_OK, CHECK_WARN, CHECK_FAIL };

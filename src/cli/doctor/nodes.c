@@ -38,8 +38,9 @@ track_worst(struct worst *worst, const struct node *node)
 	if (node->status.certificate_until != 0 &&
 	    (until == 0 || node->status.certificate_until < until))
 		worst->certificate = *node;
-	if (node->status.disk_size != 0 && (worst->disk.status.disk_size == 0 ||
-	    node->status.disk_free < worst->disk.status.disk_free))
+	if (node->status.disk_size != 0 &&
+	    (worst->disk.status.disk_size == 0 ||
+		node->status.disk_free < worst->disk.status.disk_free))
 		worst->disk = *node;
 }
 
@@ -60,12 +61,14 @@ check_members(struct doctor *doctor, struct value status, struct worst *worst)
 		n_up++;
 		slowest_ms = MIN(slowest_ms, member.clock_ms);
 		fastest_ms = MAX(fastest_ms, member.clock_ms);
-		track_worst(worst, &(struct node){ .member = member.id,
-		    .status = node_status_parse(member.node) });
+		track_worst(worst,
+		    &(struct node){
+			.member = member.id, .status = node_status_parse(member.node) });
 	}
 	if (n_up == cluster.members.len)
-		doctor_ok(doctor, SECTION_CLUSTER, "%u of %u controllers up; the leader is "
-		    "controller %" PRIu64, n_up, n_up, cluster.leader);
+		doctor_ok(doctor, SECTION_CLUSTER,
+		    "%u of %u controllers up; the leader is controller %" PRIu64, n_up, n_up,
+		    cluster.leader);
 	else if (doctor_section_is_ok(doctor, SECTION_CLUSTER))
 		doctor_add(doctor, SECTION_CLUSTER, CHECK_WARN, "Run regent cluster status.",
 		    "Only %u of %u controllers respond to this one", n_up, cluster.members.len);
@@ -86,19 +89,22 @@ add_working_sources(struct doctor *doctor, const struct node *node)
 			    node_name(node, doctor->arena), STR_ARG(source.name));
 	}
 	if (node->status.omitted != 0)
-		doctor_add(doctor, SECTION_SOURCE, CHECK_WARN, "See its metric "
-		    "regent_agent_source_up.", "The status of %s omits %" PRIu64 " sources",
-		    node_name(node, doctor->arena), node->status.omitted);
+		doctor_add(doctor, SECTION_SOURCE, CHECK_WARN,
+		    "See its metric regent_agent_source_up.",
+		    "The status of %s omits %" PRIu64 " sources", node_name(node, doctor->arena),
+		    node->status.omitted);
 }
 
 static void
 check_host_names(struct doctor *doctor, const struct node *node)
 {
 	if (node->status.unverifiable)
-		doctor_add(doctor, SECTION_CERTIFICATE, CHECK_WARN, arena_printf(doctor->arena,
-		    "Run regent auth cert issue CA_DIR agent/" STR_FMT "/" STR_FMT " DIR "
-		    "--host HOST, and copy the files over the agent's own; see regent help tls.",
-		    STR_ARG(node->region), STR_ARG(node->agent)),
+		doctor_add(doctor, SECTION_CERTIFICATE, CHECK_WARN,
+		    arena_printf(doctor->arena,
+			"Run regent auth cert issue CA_DIR agent/" STR_FMT "/" STR_FMT
+			" DIR --host HOST, and copy the files over the agent's own; see regent "
+			"help tls.",
+			STR_ARG(node->region), STR_ARG(node->agent)),
 		    "Applications cannot verify %s, because its certificate has no host name",
 		    node_name(node, doctor->arena));
 }
@@ -126,7 +132,8 @@ check_agents(struct doctor *doctor, struct worst *worst)
 		if (!doctor_covers(doctor, agent.region) || !doctor_agent_is_reporting(row))
 			continue;
 		n++;
-		node = (struct node){ .region = agent.region, .agent = agent.agent,
+		node = (struct node){ .region = agent.region,
+			.agent = agent.agent,
 			.status = node_status_parse(show_value_at(row, "liveness.node")) };
 		track_worst(worst, &node);
 		add_working_sources(doctor, &node);
@@ -135,9 +142,9 @@ check_agents(struct doctor *doctor, struct worst *worst)
 		    STR_ARG(agent.region), STR_ARG(agent.agent));
 	}
 	if (n == 0 && doctor_section_is_ok(doctor, SECTION_AGENT))
-		doctor_add(doctor, SECTION_AGENT, CHECK_WARN, "A namespace role sees no agents, so "
-		    "ask a viewer of the region. Otherwise start regent-agent, or if it runs, run "
-		    "regent doctor on its host.",
+		doctor_add(doctor, SECTION_AGENT, CHECK_WARN,
+		    "A namespace role sees no agents, so ask a viewer of the region. Otherwise "
+		    "start regent-agent, or if it runs, run regent doctor on its host.",
 		    "No agent that you may see is connected");
 }
 
@@ -172,10 +179,12 @@ add_local_problems(struct doctor *doctor, const struct node_problems *found)
 		const struct node_problem *p = &found->list.items[i];
 
 		if (!doctor_has_summary(&before, p->summary))
-			doctor_add_problem(doctor, &(struct wire_problem){
-			    .type = str_from_c(problem_types[p->type].name),
-			    .summary = str_from_c(p->summary), .cause = str_from_c(p->cause),
-			    .remedy = str_from_c(p->remedy), .command = str_from_c(p->command) });
+			doctor_add_problem(doctor,
+			    &(struct wire_problem){ .type = str_from_c(problem_types[p->type].name),
+				.summary = str_from_c(p->summary),
+				.cause = str_from_c(p->cause),
+				.remedy = str_from_c(p->remedy),
+				.command = str_from_c(p->command) });
 	}
 }
 
@@ -189,16 +198,17 @@ check_local_status(struct doctor *doctor, const char *url, struct value health)
 	node_view_read(health, &view);
 	if (doctor->options->agent == NULL && !doctor_covers(doctor, view.region))
 		return;
-	node = (struct node){ .region = view.region, .agent = view.agent,
-		.status = node_status_parse(view.node) };
+	node = (struct node){
+		.region = view.region, .agent = view.agent, .status = node_status_parse(view.node)
+	};
 	node_check_controllers(&node, node.status.controllers.len, 0, &found);
 	if (found.list.n == 0 && wire_bool_or(show_value_at(health, "feed"), "in_sync", false))
 		doctor_ok(doctor, SECTION_AGENT, "%s is %s, and reaches its controllers", url,
 		    node_name(&node, doctor->arena));
 	else if (found.list.n == 0)
 		doctor_add(doctor, SECTION_AGENT, CHECK_WARN,
-		    "Try again in 10 seconds, or read its log.",
-		    "%s is %s, and is not in sync yet", url, node_name(&node, doctor->arena));
+		    "Try again in 10 seconds, or read its log.", "%s is %s, and is not in sync yet",
+		    url, node_name(&node, doctor->arena));
 	node_check_all(&node, clock_wall_ns(), &found);
 	add_local_problems(doctor, &found);
 }
@@ -208,17 +218,20 @@ doctor_check_local_agent(struct doctor *doctor)
 {
 	const char *url = doctor->options->agent != NULL ? doctor->options->agent : LOCAL_AGENT_URL;
 	struct value health = VALUE_UNDEF;
-	struct http_reply reply = http_call_blocking(NULL, &(struct http_call_options){
-	    .url = arena_printf(doctor->arena, "%s%s%shealth", strstr(url, "://") == NULL ?
-		"http://" : "", url, str_ends_with(str_from_c(url), STR("/")) ? "" : "/"),
-	    .timeout_ms = AGENT_TIMEOUT_MS }, doctor->arena);
+	struct http_reply reply = http_call_blocking(NULL,
+	    &(struct http_call_options){ .url = arena_printf(doctor->arena, "%s%s%shealth",
+					     strstr(url, "://") == NULL ? "http://" : "", url,
+					     str_ends_with(str_from_c(url), STR("/")) ? "" : "/"),
+		.timeout_ms = AGENT_TIMEOUT_MS },
+	    doctor->arena);
 
 	if (reply.e == OK)
 		IGNORE_RESULT(value_from_json(doctor->arena, reply.body, NULL, &health, NULL));
 	if (value_defined(show_value_at(health, "node")))
 		check_local_status(doctor, url, health);
 	else if (doctor->options->agent != NULL)
-		doctor_add(doctor, SECTION_AGENT, CHECK_FAIL, "Start regent-agent, and run this "
-		    "command on its host with its http-address.", "Cannot ask the agent at %s: %s",
-		    url, reply.e != OK ? reply.text : "the response has no agent status");
+		doctor_add(doctor, SECTION_AGENT, CHECK_FAIL,
+		    "Start regent-agent, and run this command on its host with its http-address.",
+		    "Cannot ask the agent at %s: %s", url,
+		    reply.e != OK ? reply.text : "the response has no agent status");
 }

@@ -74,20 +74,22 @@ add_query(struct doctor *doctor, struct str key, struct value_pair query, struct
 		return;
 	}
 	if (result.tag == VALUE_STRING)
-		doctor_add(doctor, SECTION_METRIC, CHECK_FAIL, "Correct the query, or check that "
-		    "Prometheus runs at the controllers' prometheus-url.",
+		doctor_add(doctor, SECTION_METRIC, CHECK_FAIL,
+		    "Correct the query, or check that Prometheus runs at the controllers' "
+		    "prometheus-url.",
 		    STR_FMT " " STR_FMT ": " STR_FMT, STR_ARG(key), STR_ARG(name),
 		    STR_ARG(value_str(result)));
 	else if (why.len != 0)
-		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Start its exporter if it is down; "
-		    "Prometheus shows the scrape error at /targets. Otherwise correct the name or "
-		    "the labels.", STR_FMT " " STR_FMT ": " STR_FMT, STR_ARG(key), STR_ARG(name),
-		    STR_ARG(why));
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+		    "Start its exporter if it is down; Prometheus shows the scrape error at "
+		    "/targets. Otherwise correct the name or the labels.",
+		    STR_FMT " " STR_FMT ": " STR_FMT, STR_ARG(key), STR_ARG(name), STR_ARG(why));
 	else
-		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Unless the service is idle, check "
-		    "that its exporter is up in Prometheus, and the query's names and labels.",
-		    STR_FMT " " STR_FMT ": the query returns no value",
-		    STR_ARG(key), STR_ARG(name));
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+		    "Unless the service is idle, check that its exporter is up in Prometheus, and "
+		    "the query's names and labels.",
+		    STR_FMT " " STR_FMT ": the query returns no value", STR_ARG(key),
+		    STR_ARG(name));
 	if (error.len != 0) /* The query may have been edited since. */
 		vec_last(&doctor->checks).cause = "This is the result of the last tick.";
 	else if (why.len == 0)
@@ -108,8 +110,10 @@ rerun_queries(struct doctor *doctor, const struct row_target *target, struct val
 		lacking |= !value_is_number(value_get(values, queries.pairs[i].key));
 	if (!lacking || clock_mono_ns() >= doctor->rerun_until_ns)
 		return VALUE_UNDEF;
-	response = send_check(doctor, &(struct manifest_object){ .kind = ROW_TARGET,
-	    .key = target->key, .spec = target->spec.raw }, true);
+	response = send_check(doctor,
+	    &(struct manifest_object){
+		.kind = ROW_TARGET, .key = target->key, .spec = target->spec.raw },
+	    true);
 	return response.code == OK ? response.result : VALUE_UNDEF;
 }
 
@@ -123,7 +127,8 @@ add_stored_queries(struct doctor *doctor, const struct row_target *target, struc
 
 	for (uint32_t i = 0; i < queries.len; i++) {
 		metric_status_read(value_get(show_value_at(input, "metric_status"),
-		    queries.pairs[i].key), &status);
+				       queries.pairs[i].key),
+		    &status);
 		/* A query that an overloaded tick leaves out succeeds on its own. */
 		if (value_defined(fresh) && !str_starts_with(status.error, STR("not sent")))
 			add_query(doctor, target->key, queries.pairs[i], fresh, STR(""));
@@ -152,8 +157,8 @@ add_metrics(struct doctor *doctor, struct str key, struct value input)
 		else
 			doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
 			    "Check its source; see regent help metric-sources.",
-			    STR_FMT " " STR_FMT " is " STR_FMT "%s" STR_FMT,
-			    STR_ARG(key), STR_ARG(value_str(name)), STR_ARG(status.state),
+			    STR_FMT " " STR_FMT " is " STR_FMT "%s" STR_FMT, STR_ARG(key),
+			    STR_ARG(value_str(name)), STR_ARG(status.state),
 			    status.error.len == 0 ? "" : ": ", STR_ARG(status.error));
 	}
 }
@@ -186,7 +191,7 @@ find_actuator(const struct doctor *doctor, struct str key, const struct row_actu
 		moved = agent;
 		moved.region = region_key_region(key);
 		if (!(str_eq(agent.agent, actuator->agent) ||
-		    state_lease_eligible(&moved, key, actuator, false)) ||
+			state_lease_eligible(&moved, key, actuator, false)) ||
 		    !doctor_agent_is_reporting(doctor->agents.items[i]))
 			continue;
 		if (str_eq(agent.region, moved.region))
@@ -207,36 +212,43 @@ check_actuator(struct doctor *doctor, struct str key, const struct row_target_sp
 
 	evaluation_read(show_value_at(explained, "now"), &now);
 	if (agent.known && !str_is_below(key, agent.region))
-		doctor_add(doctor, SECTION_ACTUATOR, result, "Correct the agent's `region`, or the "
-		    "region in the target's key.", STR_FMT ": its agent " STR_FMT " is in another "
-		    "region, " STR_FMT, STR_ARG(key), STR_ARG(agent.agent), STR_ARG(agent.region));
+		doctor_add(doctor, SECTION_ACTUATOR, result,
+		    "Correct the agent's `region`, or the region in the target's key.",
+		    STR_FMT ": its agent " STR_FMT " is in another region, " STR_FMT, STR_ARG(key),
+		    STR_ARG(agent.agent), STR_ARG(agent.region));
 	else if (value_defined(explained) && has_problem(doctor, key, doctor_is_actuator_problem))
 		return;
 	else if (!spec->actuator.known)
-		doctor_add(doctor, SECTION_ACTUATOR, CHECK_WARN, "Set `actuator`, unless an HPA or "
-		    "KEDA applies the decisions.", STR_FMT " has no actuator", STR_ARG(key));
+		doctor_add(doctor, SECTION_ACTUATOR, CHECK_WARN,
+		    "Set `actuator`, unless an HPA or KEDA applies the decisions.",
+		    STR_FMT " has no actuator", STR_ARG(key));
 	else if (now.observed != UINT64_MAX)
 		doctor_ok(doctor, SECTION_ACTUATOR, STR_FMT ": reports %" PRIu64 " replicas%s",
-		    STR_ARG(key), now.observed, now.ready == UINT64_MAX ? "" :
-		    arena_printf(doctor->arena, ", %" PRIu64 " ready", now.ready));
+		    STR_ARG(key), now.observed,
+		    now.ready == UINT64_MAX ?
+			"" :
+			arena_printf(doctor->arena, ", %" PRIu64 " ready", now.ready));
 	else if (!agent.known)
-		doctor_add(doctor, SECTION_ACTUATOR, result, "Start the agent, or correct "
-		    "`actuator`. If it runs, run regent doctor on its host.",
+		doctor_add(doctor, SECTION_ACTUATOR, result,
+		    "Start the agent, or correct `actuator`. If it runs, run regent doctor on its "
+		    "host.",
 		    STR_FMT ": no connected agent matches its actuator " STR_FMT, STR_ARG(key),
 		    STR_ARG(spec->actuator.agent.len != 0 ? spec->actuator.agent : STR("labels")));
 	else if (agent.actuates.len == 0)
 		doctor_add(doctor, SECTION_ACTUATOR, result,
 		    "Configure one, such as scale-command; see regent help autoscaling.",
-		    STR_FMT ": agent " STR_FMT " has no way to scale",
-		    STR_ARG(key), STR_ARG(agent.agent));
+		    STR_FMT ": agent " STR_FMT " has no way to scale", STR_ARG(key),
+		    STR_ARG(agent.agent));
 	else if (!row_agent_actuates(agent.actuates, key, false))
 		doctor_add(doctor, SECTION_ACTUATOR, result,
 		    "Add the namespace to the agent's scale-namespaces, or correct `actuator`.",
-		    STR_FMT ": agent " STR_FMT " does not scale for its namespace",
-		    STR_ARG(key), STR_ARG(agent.agent));
+		    STR_FMT ": agent " STR_FMT " does not scale for its namespace", STR_ARG(key),
+		    STR_ARG(agent.agent));
 	else
-		doctor_ok(doctor, SECTION_ACTUATOR, STR_FMT ": agent " STR_FMT " is connected, and "
-		    "has reported no replica count yet", STR_ARG(key), STR_ARG(agent.agent));
+		doctor_ok(doctor, SECTION_ACTUATOR,
+		    STR_FMT ": agent " STR_FMT
+			    " is connected, and has reported no replica count yet",
+		    STR_ARG(key), STR_ARG(agent.agent));
 }
 
 /* Stored targets */
@@ -260,12 +272,12 @@ check_target(struct doctor *doctor, const struct row_target *target)
 	} else {
 		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Try again after the next tick.",
 		    STR_FMT " cannot be evaluated: " STR_FMT, STR_ARG(target->key),
-		    STR_ARG(wire_str_or(response.result, "now_error",
-			str_from_c(response.text))));
+		    STR_ARG(wire_str_or(response.result, "now_error", str_from_c(response.text))));
 	}
 	if (doctor->checks.n == n_before)
-		doctor_add(doctor, SECTION_METRIC, CHECK_WARN, "Give it a source; see regent help "
-		    "metric-sources.", STR_FMT " has no metrics", STR_ARG(target->key));
+		doctor_add(doctor, SECTION_METRIC, CHECK_WARN,
+		    "Give it a source; see regent help metric-sources.", STR_FMT " has no metrics",
+		    STR_ARG(target->key));
 	check_actuator(doctor, target->key, &target->spec, response.result);
 }
 
@@ -280,11 +292,12 @@ doctor_check_targets(struct doctor *doctor)
 {
 	struct value rows = doctor_list(doctor, "target list", doctor->options->region);
 	uint32_t n = doctor->options->verbose ? rows.len :
-	    MIN(rows.len, (uint32_t)TARGETS_INSPECTED_MAX);
+						MIN(rows.len, (uint32_t)TARGETS_INSPECTED_MAX);
 
 	if (n < rows.len)
-		doctor_ok(doctor, SECTION_OTHER, "showing the problems of all %u targets, and the "
-		    "values of %u; see --verbose", rows.len, n);
+		doctor_ok(doctor, SECTION_OTHER,
+		    "showing the problems of all %u targets, and the values of %u; see --verbose",
+		    rows.len, n);
 	doctor->rerun_until_ns = clock_mono_ns() + RERUN_S * NS_PER_S;
 	/* The first pass takes the targets that have lost metrics, and the second the others. */
 	for (uint32_t i = 0; i < 2 * rows.len && n != 0 && doctor->client != NULL; i++) {
@@ -313,8 +326,11 @@ check_target_manifest(struct doctor *doctor, const struct manifest_object *objec
 	for (uint32_t i = 0; i < queries.len; i++)
 		add_query(doctor, object->key, queries.pairs[i], results, STR(""));
 	add_metrics(doctor, object->key, show_value_at(explained, "now.input"));
-	check_actuator(doctor, object->key, &spec, value_defined(actuator) && spec.actuator.known &&
-	    value_eq(actuator, spec.actuator.raw) ? explained : VALUE_UNDEF);
+	check_actuator(doctor, object->key, &spec,
+	    value_defined(actuator) && spec.actuator.known &&
+		    value_eq(actuator, spec.actuator.raw) ?
+		explained :
+		VALUE_UNDEF);
 }
 
 static void
@@ -325,17 +341,19 @@ check_manifest(struct doctor *doctor, const struct manifest_object *object)
 	if (response.code != OK && doctor->client != NULL)
 		doctor_add(doctor, SECTION_MANIFEST, CHECK_FAIL,
 		    response.code == ERR_DENIED ? "Ask an administrator for the role." :
-		    response.code == ERR_REFUSED ? "Correct the region, or start an agent in it." :
-		    response.code == ERR_INVAL ? "Correct the file." : "Try again.",
+			response.code == ERR_REFUSED ?
+						  "Correct the region, or start an agent in it." :
+			response.code == ERR_INVAL ? "Correct the file." :
+						     "Try again.",
 		    "%s: " STR_FMT ": %s", object->file, STR_ARG(object->key), response.text);
 	if (response.code == ERR_REFUSED) /* An unknown region does not prevent the queries. */
 		response = send_check(doctor, object, true);
 	if (response.code != OK)
 		return;
 	if (response.text[0] != '\0')
-		doctor_add(doctor, SECTION_MANIFEST, CHECK_WARN, "Correct the file, unless this is "
-		    "intended.", "%s: " STR_FMT ": %s", object->file, STR_ARG(object->key),
-		    response.text);
+		doctor_add(doctor, SECTION_MANIFEST, CHECK_WARN,
+		    "Correct the file, unless this is intended.", "%s: " STR_FMT ": %s",
+		    object->file, STR_ARG(object->key), response.text);
 	if (object->kind == ROW_TARGET)
 		check_target_manifest(doctor, object, response.result);
 }

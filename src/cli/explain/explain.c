@@ -68,8 +68,7 @@ override_line(struct value row, struct buf *out)
 	buf_add_byte(out, ' ');
 	if (!value_defined(object.mode)) {
 		show_text(object.desired, out);
-		buf_add_c(out, str_eq_c(override.kind, "pause") ?
-		    ": paused by " : ": set by ");
+		buf_add_c(out, str_eq_c(override.kind, "pause") ? ": paused by " : ": set by ");
 	} else {
 		show_text(object.mode, out);
 		if (value_defined(object.computed_state)) {
@@ -210,10 +209,11 @@ explain_rules(const struct explanation *result, struct buf *out)
 	}
 	if (rules.tag != VALUE_OBJECT)
 		return;
-	buf_add_c(out, value_defined(result->data_changed) ?
-	    "\nrules (evaluated with the current data.external, which has "
-	    "changed):\n" :
-	    "\nrules:\n");
+	buf_add_c(out,
+	    value_defined(result->data_changed) ?
+		"\nrules (evaluated with the current data.external, which has "
+		"changed):\n" :
+		"\nrules:\n");
 	for (i = 0; i < rules.len; i++) {
 		buf_add_c(out, "  ");
 		show_text(rules.pairs[i].key, out);
@@ -233,8 +233,7 @@ explain_conditions(struct value conditions, const char *title, struct buf *out)
 	for (uint32_t i = 0; i < conditions.len; i++) {
 		struct value text = conditions.pairs[i].val;
 
-		for (uint32_t k = 0; text.tag == VALUE_STRING &&
-		    k < text.len; k++) {
+		for (uint32_t k = 0; text.tag == VALUE_STRING && k < text.len; k++) {
 			if (k == 0 || text.text[k - 1] == '\n')
 				buf_add_c(out, "  ");
 			buf_add_byte(out, text.text[k]);
@@ -301,9 +300,8 @@ void
 explain_local_breakers(struct value list, bool agent_scope, struct buf *out)
 {
 	if (agent_scope)
-		buf_printf(out, "scope: agent (each agent runs its own "
-		    "breaker)%s\n", list.len == 0 ? "; none is open" :
-		    "");
+		buf_printf(out, "scope: agent (each agent runs its own breaker)%s\n",
+		    list.len == 0 ? "; none is open" : "");
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		struct local_breaker breaker;
 
@@ -406,9 +404,10 @@ explain_hook(struct value status, bool enforcing, struct buf *out)
 		buf_add_c(out, "killed by signal ");
 		show_text(hook.signal, out);
 	} else {
-		buf_add_c(out, str_eq_c(hook.result, "timeout") ?
-		    "timed out and was killed" :
-		    str_eq_c(hook.result, "failed") ? "failed" : "not started");
+		buf_add_c(out,
+		    str_eq_c(hook.result, "timeout")	? "timed out and was killed" :
+			str_eq_c(hook.result, "failed") ? "failed" :
+							  "not started");
 	}
 	buf_add_c(out, ", consecutive failures: ");
 	show_text(hook.failures, out);
@@ -424,8 +423,8 @@ explain_missing(struct value agent, struct buf *out)
 		return;
 	buf_add_c(out, "actuator: agent ");
 	show_text(agent, out);
-	buf_add_c(out, " is not registered, so this target is not scaled (see "
-	    "regent cluster agent list)\n");
+	buf_add_c(out,
+	    " is not registered, so this target is not scaled (see regent cluster agent list)\n");
 }
 
 /* Appends the lease holder and its last actuation, if the actuator is selected
@@ -438,18 +437,16 @@ explain_lease(const struct row_target *target, struct buf *out)
 	if (!value_defined(target->spec.actuator.labels))
 		return;
 	if (!lease->known) {
-		buf_add_c(out, "lease: unassigned: no connected agent has "
-		    "matching labels and an actuator\n");
+		buf_add_c(out,
+		    "lease: unassigned: no connected agent has matching labels and an actuator\n");
 		return;
 	}
 	buf_add_c(out, "lease: held by ");
 	show_text(value_string(lease->agent), out);
-	buf_printf(out, ", granted at revision %llu, since ",
-	    (unsigned long long)lease->token);
+	buf_printf(out, ", granted at revision %llu, since ", (unsigned long long)lease->token);
 	show_time(value_int(lease->since), out);
 	if (target->last_actuation.known) {
-		buf_printf(out, "; last applied: %llu replicas at revision "
-		    "%llu by ",
+		buf_printf(out, "; last applied: %llu replicas at revision %llu by ",
 		    (unsigned long long)target->last_actuation.desired,
 		    (unsigned long long)target->last_actuation.revision);
 		show_text(value_string(target->last_actuation.agent), out);
@@ -639,13 +636,11 @@ explain_object(const struct explanation *result, struct buf *out)
 	explain_call_settings(&circuit, out);
 	explain_sub_breakers(circuit.zones, "zone", out);
 	explain_sub_breakers(circuit.instances, "instance", out);
-	explain_local_breakers(result->local_breakers,
-	    circuit.spec.scope == ROW_AGENT, out);
+	explain_local_breakers(result->local_breakers, circuit.spec.scope == ROW_AGENT, out);
 }
 
 static void
-explain_decisions(const struct explanation *result, const struct evaluation *now,
-    struct buf *out)
+explain_decisions(const struct explanation *result, const struct evaluation *now, struct buf *out)
 {
 	struct decision decision, newest;
 

@@ -13,7 +13,8 @@
 	FIELD(missing, ANY, OPTIONAL, "actuator agent that is not registered") \
 	FIELD(now, ANY, OPTIONAL, "result of evaluating now") \
 	FIELD(now_error, ANY, OPTIONAL, "error of evaluating now") \
-	FIELD(newest, ANY, OPTIONAL, "latest decision, if it has no recorded " \
+	FIELD(newest, ANY, OPTIONAL, \
+	    "latest decision, if it has no recorded " \
 	    "input") \
 	FIELD(decision, ANY, OPTIONAL, "latest decision with a recorded input") \
 	FIELD(rules, ANY, OPTIONAL, "rule results for that input") \

@@ -112,8 +112,8 @@ add_origin(const struct summary *s, struct str name, const struct metric_status 
 	if (is_windowed(s, name, status->source))
 		add_field(out, "over ", show_value_at(s->now.input, "window.seconds"),
 		    " s, last sample ");
-	add_duration(out, "", s->now_ns - (queried ? s->now.queried_at : s->now.time) +
-	    age_s * NS_PER_S, " ago)");
+	add_duration(out, "",
+	    s->now_ns - (queried ? s->now.queried_at : s->now.time) + age_s * NS_PER_S, " ago)");
 }
 
 /* Consecutive metrics with the same origin share it. */
@@ -147,8 +147,9 @@ add_metrics(struct summary *s)
 static void
 add_last_change(struct summary *s)
 {
-	struct value decided = show_value_at(value_defined(s->result->newest) ?
-	    s->result->newest : s->result->decision, "desired");
+	struct value decided = show_value_at(value_defined(s->result->newest) ? s->result->newest :
+										s->result->decision,
+	    "desired");
 	struct row_decision change;
 	struct row_target target;
 
@@ -164,8 +165,9 @@ add_last_change(struct summary *s)
 		add_duration(&s->line, "", s->now_ns - change.time, " ago: ");
 		decision_change(s->result->last_change, &s->line);
 	} else {
-		buf_add_c(&s->line, value_defined(s->result->decision) ?
-		    "none in the recent decisions" : "no decisions yet");
+		buf_add_c(&s->line,
+		    value_defined(s->result->decision) ? "none in the recent decisions" :
+							 "no decisions yet");
 	}
 	end_topic(s, "Last change:");
 }
@@ -182,11 +184,11 @@ add_size(struct summary *s, const struct row_target *target)
 	if (size == ROW_SIZE_UNKNOWN)
 		buf_add_c(out, "size unknown (");
 	else
-		buf_printf(out, "%s%llu replica%s (", target->spec.mode == ROW_OBSERVE ?
-		    "in observe mode, would run " : "", (unsigned long long)target->desired,
-		    target->desired == 1 ? "" : "s");
-	add_field(out, "", s->now.observed, value_defined(s->now.ready) ? " running, " :
-	    " running; ");
+		buf_printf(out, "%s%llu replica%s (",
+		    target->spec.mode == ROW_OBSERVE ? "in observe mode, would run " : "",
+		    (unsigned long long)target->desired, target->desired == 1 ? "" : "s");
+	add_field(out, "", s->now.observed,
+	    value_defined(s->now.ready) ? " running, " : " running; ");
 	add_field(out, "", s->now.ready, " ready; ");
 	buf_printf(out, "min %llu, max %llu).", (unsigned long long)target->spec.min,
 	    (unsigned long long)target->spec.max);
@@ -205,8 +207,10 @@ add_limit(struct summary *s, const struct row_target *target)
 	if (target->stop.known) {
 		stop_lines(target->stop.raw, "to end it: ", &s->line);
 	} else if (!row_size_is_usable(size)) {
-		buf_printf(&s->line, "%s%s\n", pipeline_size_text(size), size == ROW_SIZE_UNKNOWN ?
-		    " (its agent must count the replicas; see regent doctor)" : "");
+		buf_printf(&s->line, "%s%s\n", pipeline_size_text(size),
+		    size == ROW_SIZE_UNKNOWN ?
+			" (its agent must count the replicas; see regent doctor)" :
+			"");
 	}
 	if (target->override.known) {
 		buf_add_c(&s->line, "override: ");
@@ -287,9 +291,11 @@ summarize_circuit(struct summary *s)
 	if (status.incident.known && status.incident.end == 0)
 		add_duration(s->out, "; the incident began ", s->now_ns - status.incident.start,
 		    " ago");
-	buf_add_c(s->out, circuit.spec.mode == ROW_OBSERVE ?
-	    " (observe mode: the state denies no calls, but timeouts, retries and "
-	    "max_concurrency apply).\n" : ".\n");
+	buf_add_c(s->out,
+	    circuit.spec.mode == ROW_OBSERVE ?
+		" (observe mode: the state denies no calls, but timeouts, retries and "
+		"max_concurrency apply).\n" :
+		".\n");
 	for (uint32_t i = 0; reasons.tag == VALUE_ARRAY && i < reasons.len; i++)
 		add_field(&s->line, "", reasons.items[i], "\n");
 	end_topic(s, "Reason:");

@@ -19,7 +19,8 @@ static const struct option integrate_table[] = {
 	    "Forward requests to this service (default 127.0.0.1:8080)", NULL },
 	{ "agent", 0, OPTION_TEXT, AT(agent), "HOST:PORT",
 	    "Use this grpc-address of the agent for Envoy (default 127.0.0.1:7421), or this "
-	    "http-address for the others (default 127.0.0.1:7420)", NULL },
+	    "http-address for the others (default 127.0.0.1:7420)",
+	    NULL },
 	{ 0 },
 };
 #undef AT
@@ -45,15 +46,18 @@ substitute_address(struct buf *text, const char *name, const char *flag, const c
 	uint64_t port;
 
 	if (colon == NULL || !str_to_u64(str_from_c(colon + 1), &port) || colon[1] == '0' ||
-	    net_address_parse_remote(value, &address, NULL) != OK ||
-	    net_address_is_unix(&address))
-		return err_set(diag, ERR_INVAL, "invalid %s \"%.200s\": expected HOST:PORT, "
-		    "such as 127.0.0.1:8080 or [::1]:8080", flag, value);
+	    net_address_parse_remote(value, &address, NULL) != OK || net_address_is_unix(&address))
+		return err_set(diag, ERR_INVAL,
+		    "invalid %s \"%.200s\": expected HOST:PORT, such as 127.0.0.1:8080 or "
+		    "[::1]:8080",
+		    flag, value);
 	if (rule == HOST_IP && address.is_name)
 		return err_set(diag, ERR_INVAL, "%s needs an IP address, not a name", flag);
 	if (rule == HOST_LOOPBACK && (address.is_name || !net_address_is_local(&address)))
-		return err_set(diag, ERR_INVAL, "%s must be a loopback address, because this "
-		    "proxy reports without authentication: run an agent on its host", flag);
+		return err_set(diag, ERR_INVAL,
+		    "%s must be a loopback address, because this proxy reports without "
+		    "authentication: run an agent on its host",
+		    flag);
 	if (!address.is_name)
 		net_address_format((const struct sockaddr *)&address.sockaddr, address.text);
 	host = str_from(address.text, strlen(address.text) - strlen(colon));
@@ -102,8 +106,9 @@ integrate_run(const struct call *call)
 	if (o->circuit == NULL)
 		return command_usage(call->command, "--circuit is required");
 	if (strcmp(o->listen, o->upstream) == 0)
-		return command_usage(call->command, "--listen and --upstream are both %s, so the "
-		    "proxy would forward to itself", o->listen);
+		return command_usage(call->command,
+		    "--listen and --upstream are both %s, so the proxy would forward to itself",
+		    o->listen);
 	buf_add_str(&text, topic_file_text(proxy->template));
 	e = check_circuit(o->circuit, &diag);
 	if (e == OK)
@@ -128,12 +133,13 @@ const struct command command_integrate = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Print a proxy configuration for a circuit",
-	.about = "The proxy returns 503 with Retry-After while the circuit is open, reports "
-	    "outcomes to the agent, and allows all requests if the agent is down. The command "
-	    "needs no controller. See regent help proxies.",
+	.about =
+	    "The proxy returns 503 with Retry-After while the circuit is open, reports outcomes to "
+	    "the agent, and allows all requests if the agent is down. The command needs no "
+	    "controller. See regent help proxies.",
 	.options = integrate_table,
 	.defaults = &(const struct integrate_options){ .listen = "127.0.0.1:10000",
-		.upstream = "127.0.0.1:8080" },
+	    .upstream = "127.0.0.1:8080" },
 	.options_size = sizeof(struct integrate_options),
 	.run = integrate_run,
 };

@@ -41,14 +41,17 @@ metric_field_list(struct arena *arena, unsigned role, unsigned sources, bool cel
 		struct str name = custom_resource_field_name(arena, str_from_c(f->name));
 
 		if (f->role == role && (f->sources & sources) != 0)
-			list = arena_printf(arena, cel ? "%s%shas(self." STR_FMT ")" :
-			    "%s%s" STR_FMT, list, list[0] == '\0' ? "" : ", ", STR_ARG(name));
+			list = arena_printf(arena,
+			    cel ? "%s%shas(self." STR_FMT ")" : "%s%s" STR_FMT, list,
+			    list[0] == '\0' ? "" : ", ", STR_ARG(name));
 	}
 	return cel ? arena_printf(arena, "[%s].filter(x, x).size()", list) : list;
 }
 
+/* clang-format off */
 #define RULE(rule, ...) OBJECT(arena, { "rule", value_string_c(rule) }, \
 	{ "message", value_string_c(arena_printf(arena, __VA_ARGS__)) })
+/* clang-format on */
 
 /* Returns the rule that ties a field of a metric to the sources that allow it. */
 static struct value
@@ -59,9 +62,9 @@ metric_field_rule(struct arena *arena, const struct spec_field *field)
 	unsigned sources = needs_source ? field->sources : ~field->sources;
 
 	return RULE(arena_printf(arena, "!has(self." STR_FMT ") || %s %s 0", STR_ARG(name),
-	    metric_field_list(arena, SPEC_SOURCE, sources, true),
-	    needs_source ? ">" : "=="), STR_FMT " is %s with: %s", STR_ARG(name),
-	    needs_source ? "only valid" : "not valid",
+			metric_field_list(arena, SPEC_SOURCE, sources, true),
+			needs_source ? ">" : "=="),
+	    STR_FMT " is %s with: %s", STR_ARG(name), needs_source ? "only valid" : "not valid",
 	    metric_field_list(arena, SPEC_SOURCE, sources, false));
 }
 
@@ -72,17 +75,18 @@ metrics_schema(struct arena *arena, struct value schema)
 {
 	VEC(struct value) rules = { 0 };
 
-	avec_push(arena, &rules, RULE("has(self.resource) != has(self.name)",
-	    "specify either resource or name"));
+	avec_push(arena, &rules,
+	    RULE("has(self.resource) != has(self.name)", "specify either resource or name"));
 	for (unsigned role = SPEC_SOURCE; role <= SPEC_GOAL; role++)
-		avec_push(arena, &rules, RULE(arena_printf(arena, "%s <= 1",
-		    metric_field_list(arena, role, ~0u, true)), "specify at most one of: %s",
-		    metric_field_list(arena, role, ~0u, false)));
+		avec_push(arena, &rules,
+		    RULE(arena_printf(arena, "%s <= 1", metric_field_list(arena, role, ~0u, true)),
+			"specify at most one of: %s", metric_field_list(arena, role, ~0u, false)));
 	for (const struct spec_field *f = spec_metric_fields; f->name != NULL; f++)
 		if (f->sources != 0 && f->role != SPEC_SOURCE)
 			avec_push(arena, &rules, metric_field_rule(arena, f));
-	return value_merge(arena, schema, value_nest(arena,
-	    STR("items/x-kubernetes-validations"), value_array(rules.items, rules.n)));
+	return value_merge(arena, schema,
+	    value_nest(arena, STR("items/x-kubernetes-validations"),
+		value_array(rules.items, rules.n)));
 }
 
 static struct value
@@ -108,19 +112,18 @@ structural_properties(struct arena *arena, struct value properties)
 static struct value
 structural_constraints(struct arena *arena, struct value schema)
 {
-	static const char *const keywords[] = { "description", "type", "enum", "pattern",
-		"minimum", "maximum", "minLength", "maxLength", "minItems", "maxItems",
-		"minProperties", "maxProperties" };
-	struct value result = wire_select_fields(arena, schema, keywords,
-	    ARRAY_LEN(keywords));
+	static const char *const keywords[] = { "description", "type", "enum", "pattern", "minimum",
+		"maximum", "minLength", "maxLength", "minItems", "maxItems", "minProperties",
+		"maxProperties" };
+	struct value result = wire_select_fields(arena, schema, keywords, ARRAY_LEN(keywords));
 	struct value above = wire_get(schema, "exclusiveMinimum");
 	struct buf text = { 0 };
 
 	if (value_defined(wire_get(schema, "enum")))
 		result = with(arena, result, "type", value_string_c("string"));
 	if (value_defined(above))
-		result = value_merge(arena, result, OBJECT(arena, { "minimum", above },
-		    { "exclusiveMinimum", value_bool(true) }));
+		result = value_merge(arena, result,
+		    OBJECT(arena, { "minimum", above }, { "exclusiveMinimum", value_bool(true) }));
 	if (value_defined(wire_get(schema, "default"))) {
 		buf_add_str(&text, wire_str_or(schema, "description", STR("")));
 		buf_add_c(&text, "; default ");
@@ -158,32 +161,28 @@ structural(struct arena *arena, struct value schema)
 	if (required.len != 0)
 		result = with(arena, result, "required", value_array(names, required.len));
 	if (str_eq_c(value_str(type), "array"))
-		return with(arena, result, "items",
-		    structural(arena, wire_get(schema, "items")));
+		return with(arena, result, "items", structural(arena, wire_get(schema, "items")));
 	if (value_defined(properties))
-		return with(arena, result, "properties",
-		    structural_properties(arena, properties));
+		return with(arena, result, "properties", structural_properties(arena, properties));
 	if (values.tag == VALUE_OBJECT)
-		return with(arena, result, "additionalProperties",
-		    structural(arena, values));
+		return with(arena, result, "additionalProperties", structural(arena, values));
 	return str_eq_c(value_str(type), "object") ?
-	    with(arena, result, any_value, value_bool(true)) : result;
+	    with(arena, result, any_value, value_bool(true)) :
+	    result;
 }
 
 static struct value
 resource_schema(struct arena *arena, struct value parts)
 {
 	struct value object = value_string_c("object"), spec = wire_get(parts, "spec");
-	struct value generated = spec_schema(arena,
-	    wire_str_or(parts, "generated", STR("")), true);
+	struct value generated = spec_schema(arena, wire_str_or(parts, "generated", STR("")), true);
 	struct value status = OBJECT(arena, { "type", object },
 	    { "description", value_string_c("state that the agent last observed") },
 	    { "properties", wire_get(parts, "status") });
 
 	if (value_defined(generated))
 		spec = value_merge(arena, spec, structural(arena, generated));
-	return OBJECT(arena, { "type", object },
-	    { "description", wire_get(parts, "description") },
+	return OBJECT(arena, { "type", object }, { "description", wire_get(parts, "description") },
 	    { "required", list_of(arena, value_string_c("spec")) },
 	    { "properties", OBJECT(arena, { "spec", spec }, { "status", status }) });
 }
@@ -198,18 +197,20 @@ definition(struct arena *arena, struct value parts)
 	    { "additionalPrinterColumns", wire_get(parts, "columns") },
 	    { "schema", OBJECT(arena, { "openAPIV3Schema", resource_schema(arena, parts) }) });
 	/* Deleting a definition would delete all of its resources. */
-	struct value annotations = OBJECT(arena, { "helm.sh/resource-policy",
-	    value_string_c("keep") });
+	struct value annotations = OBJECT(arena,
+	    { "helm.sh/resource-policy", value_string_c("keep") });
 
 	return OBJECT(arena, { "apiVersion", value_string_c("apiextensions.k8s.io/v1") },
 	    { "kind", value_string_c("CustomResourceDefinition") },
-	    { "metadata", OBJECT(arena, { "annotations", annotations },
-		{ "name", value_string_c(arena_printf(arena,
-		    STR_FMT "." CUSTOM_RESOURCE_GROUP, STR_ARG(plural))) }) },
-	    { "spec", OBJECT(arena, { "group", value_string_c(CUSTOM_RESOURCE_GROUP) },
-		{ "scope", wire_get(parts, "scope") },
-		{ "names", wire_get(parts, "names") },
-		{ "versions", list_of(arena, version) }) });
+	    { "metadata",
+		OBJECT(arena, { "annotations", annotations },
+		    { "name",
+			value_string_c(arena_printf(arena, STR_FMT "." CUSTOM_RESOURCE_GROUP,
+			    STR_ARG(plural))) }) },
+	    { "spec",
+		OBJECT(arena, { "group", value_string_c(CUSTOM_RESOURCE_GROUP) },
+		    { "scope", wire_get(parts, "scope") }, { "names", wire_get(parts, "names") },
+		    { "versions", list_of(arena, version) }) });
 }
 
 static enum exit_code
@@ -218,8 +219,7 @@ crds_run(const struct call *call)
 	struct buf out = { 0 };
 	struct value kinds;
 
-	MUST(yaml_to_data(call->arena, topic_file_text("crd_parts.yaml"), &kinds,
-	    NULL) == OK);
+	MUST(yaml_to_data(call->arena, topic_file_text("crd_parts.yaml"), &kinds, NULL) == OK);
 	buf_add_c(&out, "# Generated by `regent cluster crds`. Do not edit.\n");
 	for (uint32_t i = 0; i < kinds.len; i++) {
 		buf_add_c(&out, i == 0 ? "" : "---\n");
@@ -236,9 +236,10 @@ const struct command command_cluster_crds = {
 	.name = "cluster crds",
 	.arguments = "",
 	.summary = "Print the Kubernetes CustomResourceDefinitions",
-	.about = "Prints the definitions of ScalingTarget, Circuit and PolicyBundle for "
-	    "this version of Regent. The Helm chart installs the same definitions; use this "
-	    "command if you manage CRDs separately.",
+	.about =
+	    "Prints the definitions of ScalingTarget, Circuit and PolicyBundle for this version of "
+	    "Regent. The Helm chart installs the same definitions; use this command if you manage "
+	    "CRDs separately.",
 	.options = crds_table,
 	.run = crds_run,
 };

@@ -51,7 +51,8 @@ series_read(struct source_field source, struct metric_draft *draft)
 	    "selector|metricSelector"));
 
 	draft->name = source_text(source_has(metric) ? source_get(metric, "name") :
-	    source_get(source, "metricName"), NULL);
+						       source_get(source, "metricName"),
+	    NULL);
 	return OBJECT(source.reader->arena, { "metric", value_string_c(draft->name) },
 	    { "selector", selector });
 }
@@ -84,8 +85,7 @@ static const struct metric_type {
 
 /* The HPA looks at the target's `type` only for an Object metric. */
 static void
-target_read(const struct metric_type *type, struct source_field source,
-    struct metric_draft *draft)
+target_read(const struct metric_type *type, struct source_field source, struct metric_draft *draft)
 {
 	bool old = source_has(source_get(source, "metricName")) ||
 	    !source_has(source_get(source, "target"));
@@ -95,8 +95,8 @@ target_read(const struct metric_type *type, struct source_field source,
 	bool average = !by_value && source_has(source_get(target, AVERAGE));
 
 	draft->target_key = average ? type->average_key : type->other_key;
-	draft->target = source_quantity(source_get(target,
-	    average ? AVERAGE : type->other_fields), SOURCE_REQUIRED);
+	draft->target = source_quantity(source_get(target, average ? AVERAGE : type->other_fields),
+	    SOURCE_REQUIRED);
 }
 
 static void
@@ -109,8 +109,10 @@ metric_read(struct arena *arena, const struct metric_type *type, struct metric_d
 	if (source_matches("*Resource", type->type)) {
 		draft->name = source_text(source_get(source, "name"), NULL);
 		draft->source = OBJECT(arena, { "resource", value_string_c(draft->name) },
-		    { "container", strcmp(type->type, "Resource") == 0 ? VALUE_UNDEF :
-			value_string_c(source_text(source_get(source, "container"), NULL)) });
+		    { "container",
+			strcmp(type->type, "Resource") == 0 ?
+			    VALUE_UNDEF :
+			    value_string_c(source_text(source_get(source, "container"), NULL)) });
 		return;
 	}
 	series = series_read(source, draft);
@@ -134,8 +136,8 @@ metrics_translate(struct translation *t, struct source_field metrics)
 		if (k < ARRAY_LEN(metric_types))
 			metric_read(t->arena, &metric_types[k], &draft);
 		else
-			source_reject(type, "expected Resource, ContainerResource, Pods, "
-			    "Object or External");
+			source_reject(type,
+			    "expected Resource, ContainerResource, Pods, Object or External");
 		translation_add_metric(t, &draft);
 	}
 }
@@ -170,8 +172,7 @@ struct rate_limit {
 };
 
 static void
-direction_set(struct translation *t, const struct direction *d, const char *setting,
-    struct value v)
+direction_set(struct translation *t, const struct direction *d, const char *setting, struct value v)
 {
 	translation_set(t, arena_printf(t->arena, "settings/%s/%s", d->name, setting), v);
 }
@@ -200,8 +201,8 @@ policies_read(const struct direction *d, struct source_field policies, bool sele
 		    SOURCE_REQUIRED, PERIOD_MAX_S);
 
 		if (!source_matches("Pods|Percent", type) || value == 0 || period_s == 0)
-			source_reject(policy, "expected the type Pods or Percent, and a value "
-			    "and period above 0");
+			source_reject(policy,
+			    "expected the type Pods or Percent, and a value and period above 0");
 		*amount = combine(*amount, value, select_min);
 		limit.period_s = combine(limit.period_s, period_s, d->up);
 	}
@@ -209,8 +210,9 @@ policies_read(const struct direction *d, struct source_field policies, bool sele
 		struct source_field period = source_get(source_at(policies, i), "periodSeconds");
 
 		if (!value_eq(period.value, value_int(limit.period_s)))
-			source_note(period, "Regent has one period per direction; with %lld s it "
-			    "scales %s than the HPA; review settings.%s.period",
+			source_note(period,
+			    "Regent has one period per direction; with %lld s it scales %s than "
+			    "the HPA; review settings.%s.period",
 			    (long long)limit.period_s, d->up ? "out no slower" : "in no faster",
 			    d->name);
 	}
@@ -231,7 +233,9 @@ rates_translate(struct translation *t, const struct direction *d, struct source_
 		source_reject(select, "expected Max, Min or Disabled");
 	if (n != 0 || source_has(select))
 		direction_set(t, d, "select",
-		    value_string_c(disabled ? "disabled" : select_min ? "min" : "max"));
+		    value_string_c(disabled ? "disabled" :
+			    select_min	    ? "min" :
+					      "max"));
 	if (n != 0)
 		limit = policies_read(d, policies, select_min);
 	else if (!d->up)
@@ -244,8 +248,7 @@ rates_translate(struct translation *t, const struct direction *d, struct source_
 }
 
 static void
-tolerance_translate(struct translation *t, const struct direction *d,
-    struct source_field tolerance)
+tolerance_translate(struct translation *t, const struct direction *d, struct source_field tolerance)
 {
 	double percent = source_quantity(tolerance, 0) * 100;
 	double rounded = fmin(round(percent), (double)d->tolerance_max);
@@ -269,14 +272,15 @@ history_differences_note(struct source_field behavior, const struct rate_limit l
 		longest_s = MAX(longest_s, MAX(limits[i].period_s, windows_s[i]));
 		if (limits[i].counts_events &&
 		    limits[i].period_s > MAX(limits[1 - i].period_s, windows_s[i]))
-			source_remark(behavior, "the periods of the two directions differ, so "
-			    "scale-%s within %lld s of several opposite steps may be limited "
-			    "differently than by the HPA", i == 0 ? "out" : "in",
-			    (long long)limits[i].period_s);
+			source_remark(behavior,
+			    "the periods of the two directions differ, so scale-%s within %lld s "
+			    "of several opposite steps may be limited differently than by the HPA",
+			    i == 0 ? "out" : "in", (long long)limits[i].period_s);
 	}
 	if (longest_s > EXACT_PERIOD_MAX_S)
-		source_remark(behavior, "with a window or period of %lld s, Regent remembers times "
-		    "to %lld s, so a step may come that much later than the HPA's",
+		source_remark(behavior,
+		    "with a window or period of %lld s, Regent remembers times to %lld s, so a "
+		    "step may come that much later than the HPA's",
 		    (long long)longest_s, (long long)longest_s / SCALE_SLOTS_PER_WINDOW);
 }
 
@@ -322,15 +326,16 @@ versioned_translate(struct translation *t, struct source_field object, const cha
 {
 	struct source_field field = source_get(source_get(object, "spec"), name);
 	struct source_field annotation = source_get(source_get(source_get(object, "metadata"),
-	    "annotations"), arena_printf(t->arena, ANNOTATION_PREFIX "%s", name));
+							"annotations"),
+	    arena_printf(t->arena, ANNOTATION_PREFIX "%s", name));
 
 	if (source_has(field) || !source_has(annotation) ||
 	    !source_matches(old_versions, source_peek(source_get(object, "apiVersion")))) {
 		translate(t, field);
 		return;
 	}
-	if (value_from_json(t->arena, str_from_c(source_peek(annotation)), NULL,
-	    &annotation.value, NULL) != OK) {
+	if (value_from_json(t->arena, str_from_c(source_peek(annotation)), NULL, &annotation.value,
+		NULL) != OK) {
 		source_reject(annotation, "expected JSON");
 		return;
 	}
@@ -346,11 +351,12 @@ is_owned_by_keda(struct source_field metadata)
 	struct source_field owners = source_get(metadata, "ownerReferences");
 
 	for (uint32_t i = 0, n = source_count(owners); i < n; i++)
-		if (strcmp(source_peek(source_get(source_at(owners, i), "kind")),
-		    "ScaledObject") == 0)
+		if (strcmp(source_peek(source_get(source_at(owners, i), "kind")), "ScaledObject") ==
+		    0)
 			return true;
 	return strcmp(source_peek(source_get(source_get(metadata, "labels"),
-	    "app.kubernetes.io/managed-by")), "keda-operator") == 0;
+			  "app.kubernetes.io/managed-by")),
+		   "keda-operator") == 0;
 }
 
 void
@@ -358,16 +364,16 @@ hpa_translate(struct translation *t, struct source_field object)
 {
 	struct source_field spec = source_get(object, "spec");
 	struct source_field cpu = source_get(spec, "targetCPUUtilizationPercentage");
-	int64_t min = source_integer(source_get(spec, "minReplicas"), 1,
-	    TRANSLATION_REPLICAS_MAX);
+	int64_t min = source_integer(source_get(spec, "minReplicas"), 1, TRANSLATION_REPLICAS_MAX);
 
 	if (is_owned_by_keda(source_get(object, "metadata"))) {
 		t->skipped = "KEDA generates it from a ScaledObject, which is the one to import";
 		return;
 	}
 	translation_set_workload(t, source_get(spec, "scaleTargetRef"));
-	translation_set_bounds(t, min, source_integer(source_get(spec, "maxReplicas"),
-	    SOURCE_REQUIRED, TRANSLATION_REPLICAS_MAX));
+	translation_set_bounds(t, min,
+	    source_integer(source_get(spec, "maxReplicas"), SOURCE_REQUIRED,
+		TRANSLATION_REPLICAS_MAX));
 	versioned_translate(t, object, "metrics", "*/v1", metrics_translate);
 	if (source_has(cpu) || t->metrics.n == 0)
 		cpu_translate(t, cpu);

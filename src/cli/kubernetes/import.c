@@ -23,8 +23,9 @@ static const char *const outputs[] = { "resources", "targets", NULL };
 #define AT(field) offsetof(struct import_options, field)
 static const struct option import_table[] = {
 	{ "file", 'f', OPTION_LIST, AT(files), "PATH",
-	    "Read a file, a directory of .yaml, .yml and .json files, or - for standard "
-	    "input, instead of the cluster (repeatable)", NULL },
+	    "Read a file, a directory of .yaml, .yml and .json files, or - for standard input, "
+	    "instead of the cluster (repeatable)",
+	    NULL },
 	{ "all-namespaces", 'A', OPTION_FLAG, AT(all_namespaces), NULL,
 	    "Read all namespaces of the cluster", NULL },
 	{ "namespace", 'n', OPTION_TEXT, AT(namespace), "NAME",
@@ -67,8 +68,9 @@ add_text(void *ctx, const char *name, struct str text)
 	if (importer_add(&c->importer, text, &diag) == OK)
 		return;
 	IGNORE_RESULT(client_error(EXIT_FAILED, "%s: %s%s", name, diag.text,
-	    str_find(text, STR("{{"), 0) < 0 ? "" : "; render templates first, as in "
-	    "`helm template CHART | regent import -f -`"));
+	    str_find(text, STR("{{"), 0) < 0 ?
+		"" :
+		"; render templates first, as in `helm template CHART | regent import -f -`"));
 	c->read_failed = true;
 }
 
@@ -111,13 +113,19 @@ kubectl_run(const struct import_options *options, const char *arguments, struct 
 		buf_add(out, block, got);
 	status = pclose(output);
 	if (out->len > KUBECTL_OUTPUT_MAX)
-		return err_set(diag, ERR_LIMIT, "`kubectl %s` printed more than %d MiB; import "
-		    "one namespace at a time", arguments, KUBECTL_OUTPUT_MAX >> 20);
+		return err_set(diag, ERR_LIMIT,
+		    "`kubectl %s` printed more than %d MiB; import one namespace at a time",
+		    arguments, KUBECTL_OUTPUT_MAX >> 20);
 	if (WIFEXITED(status) && WEXITSTATUS(status) == SHELL_NOT_FOUND)
-		return err_set(diag, ERR_IO, "cannot read the cluster without kubectl; install "
-		    "it, or pass manifests with --file");
-	return status == 0 ? OK : err_set(diag, ERR_IO, "`kubectl %s` failed; check the "
-	    "kubeconfig and your permissions, or pass manifests with --file", arguments);
+		return err_set(diag, ERR_IO,
+		    "cannot read the cluster without kubectl; install it, or pass manifests with "
+		    "--file");
+	return status == 0 ?
+	    OK :
+	    err_set(diag, ERR_IO,
+		"`kubectl %s` failed; check the kubeconfig and your permissions, or pass manifests "
+		"with --file",
+		arguments);
 }
 
 static void
@@ -136,12 +144,14 @@ cluster_read(struct import_ctx *c)
 	for (size_t i = 0; (resource = importer_resource(i)) != NULL; i++) {
 		if (strstr(buf_cstr(&served), arena_printf(arena, "\n%s\n", resource)) == NULL)
 			continue;
-		if (kubectl_run(c->options, arena_printf(arena, "get %s -o json%s", resource,
-		    c->options->all_namespaces ? " --all-namespaces" : ""), &list, &diag) != OK)
+		if (kubectl_run(c->options,
+			arena_printf(arena, "get %s -o json%s", resource,
+			    c->options->all_namespaces ? " --all-namespaces" : ""),
+			&list, &diag) != OK)
 			report_error(c, &diag);
 		else
-			add_text(c, resource, str_from(arena_memdup(arena, list.data, list.len),
-			    list.len));
+			add_text(c, resource,
+			    str_from(arena_memdup(arena, list.data, list.len), list.len));
 		buf_clear(&list);
 	}
 	buf_fini(&served);
@@ -152,15 +162,19 @@ static enum exit_code
 import_run(const struct call *call)
 {
 	const struct import_options *o = call->options;
-	struct import_ctx c = { .options = o, .importer = { .arena = call->arena,
-		.as_targets = o->output == OUTPUT_TARGETS, .region = o->region,
-		.agent = o->agent, .namespace = o->namespace } };
+	struct import_ctx c = { .options = o,
+		.importer = { .arena = call->arena,
+		    .as_targets = o->output == OUTPUT_TARGETS,
+		    .region = o->region,
+		    .agent = o->agent,
+		    .namespace = o->namespace } };
 	struct diag diag = { 0 };
 
-	if (o->files.n != 0 && (o->all_namespaces || o->kubeconfig != NULL ||
-	    o->kube_context != NULL))
-		return command_usage(call->command, "--file cannot be combined with "
-		    "--all-namespaces, --kubeconfig or --kube-context");
+	if (o->files.n != 0 &&
+	    (o->all_namespaces || o->kubeconfig != NULL || o->kube_context != NULL))
+		return command_usage(call->command,
+		    "--file cannot be combined with --all-namespaces, --kubeconfig or "
+		    "--kube-context");
 	if (name_check(NAME_ID, str_from_c(o->region), "--region", &diag) != OK ||
 	    name_check(NAME_ID, str_from_c(o->agent), "--agent", &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
@@ -183,12 +197,13 @@ const struct command command_import = {
 	.name = "import",
 	.arguments = "",
 	.summary = "Convert HPAs, KEDA and Istio objects to Regent's",
-	.about = "Reads HorizontalPodAutoscalers, KEDA ScaledObjects and the outlier detection "
-	    "of Istio DestinationRules from files, or from a cluster through kubectl. Prints "
-	    "ScalingTargets and Circuits in observe mode. It changes nothing "
-	    "and needs no controller. Every field that is not translated is named on standard "
-	    "error and in a comment. If an object cannot be imported, the others are printed "
-	    "and the exit status is 1. See regent help kubernetes-migration.",
+	.about =
+	    "Reads HorizontalPodAutoscalers, KEDA ScaledObjects and the outlier detection of Istio "
+	    "DestinationRules from files, or from a cluster through kubectl. Prints ScalingTargets "
+	    "and Circuits in observe mode. It changes nothing and needs no controller. Every field "
+	    "that is not translated is named on standard error and in a comment. If an object "
+	    "cannot be imported, the others are printed and the exit status is 1. See regent help "
+	    "kubernetes-migration.",
 	.options = import_table,
 	.defaults = &(const struct import_options){ .region = "default", .agent = "kubernetes" },
 	.options_size = sizeof(struct import_options),

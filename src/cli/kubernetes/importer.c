@@ -16,7 +16,8 @@ enum {
 };
 
 /* With one of these labels, a deployment tool would adopt or prune the new resource. */
-#define OWNERSHIP_LABELS "app.kubernetes.io/instance|app.kubernetes.io/managed-by|" \
+#define OWNERSHIP_LABELS \
+	"app.kubernetes.io/instance|app.kubernetes.io/managed-by|" \
 	"heritage|*helm.sh/*|*argoproj.io/*|*fluxcd.io/*|*keda.sh/*|*k14s.io/*|" \
 	"applyset.kubernetes.io/*|addonmanager.kubernetes.io/*|applied-by"
 
@@ -34,8 +35,9 @@ static void
 scaled_job_refuse(struct translation *t, struct source_field object)
 {
 	UNUSED(t);
-	source_reject(source_get(object, "kind"), "a ScaledJob creates Jobs, but Regent only "
-	    "resizes workloads; keep it in KEDA, or run the consumer as a Deployment");
+	source_reject(source_get(object, "kind"),
+	    "a ScaledJob creates Jobs, but Regent only resizes workloads; keep it in KEDA, or run "
+	    "the consumer as a Deployment");
 }
 
 static const struct source_kind {
@@ -171,12 +173,14 @@ resource_name(struct run *run, const struct item *item)
 	struct arena *arena = run->importer->arena;
 	const char *name = item->name;
 
-	if (item->kind == CUSTOM_RESOURCE_TARGET && map_put(&run->names,
-	    str_from_c(arena_printf(arena, "%s/%s", item->namespace, name)), run) != NULL) {
+	if (item->kind == CUSTOM_RESOURCE_TARGET &&
+	    map_put(&run->names, str_from_c(arena_printf(arena, "%s/%s", item->namespace, name)),
+		run) != NULL) {
 		name = arena_printf(arena, "%s-" STR_FMT, name,
 		    STR_ARG(value_str(wire_get(item->t.workload, "name"))));
-		if (map_put(&run->names, str_from_c(arena_printf(arena, "%s/%s",
-		    item->namespace, name)), run) != NULL)
+		if (map_put(&run->names,
+			str_from_c(arena_printf(arena, "%s/%s", item->namespace, name)),
+			run) != NULL)
 			source_reject(source_get(item->object, "metadata"),
 			    "the name is in use; rename the object");
 	}
@@ -199,11 +203,15 @@ resource_build(struct run *run, struct item *item)
 	item->resource = OBJECT(arena,
 	    { "apiVersion", value_string_c(CUSTOM_RESOURCE_API_VERSION) },
 	    { "kind", value_string_c(result_kinds[item->kind].kind) },
-	    { "metadata", OBJECT(arena, { "name", value_string_c(resource_name(run, item)) },
-		{ "namespace", item->namespace[0] == '\0' ? VALUE_UNDEF :
-		    value_string_c(item->namespace) }, { "labels", item->labels }) },
-	    { "spec", value_merge(arena, custom_resource_from_spec(arena, t->spec),
-		OBJECT(arena, { "scaleTargetRef", t->workload })) });
+	    { "metadata",
+		OBJECT(arena, { "name", value_string_c(resource_name(run, item)) },
+		    { "namespace",
+			item->namespace[0] == '\0' ? VALUE_UNDEF :
+						     value_string_c(item->namespace) },
+		    { "labels", item->labels }) },
+	    { "spec",
+		value_merge(arena, custom_resource_from_spec(arena, t->spec),
+		    OBJECT(arena, { "scaleTargetRef", t->workload })) });
 }
 
 /* Converts the resource as the agent would, and checks it as a controller would. */
@@ -214,8 +222,8 @@ resource_check(struct run *run, struct item *item)
 	const struct importer *importer = run->importer;
 	struct source_field spec = source_get(item->object, "spec");
 	struct arena *arena = item->t.arena;
-	struct value resource = value_merge(arena, item->resource, value_nest(arena,
-	    STR("metadata/namespace"), value_string_c("default")));
+	struct value resource = value_merge(arena, item->resource,
+	    value_nest(arena, STR("metadata/namespace"), value_string_c("default")));
 	struct diag diag = { 0 };
 	struct state_key parts;
 
@@ -226,8 +234,8 @@ resource_check(struct run *run, struct item *item)
 	    pipeline_check_spec(kind->row, item->spec, &diag) != OK)
 		source_reject(spec, "%s", diag.text);
 	else if (map_has(&run->origins, item->key))
-		source_reject(spec, STR_FMT " was already imported from %s; merge the two by "
-		    "hand", STR_ARG(item->key), (const char *)map_get(&run->origins, item->key));
+		source_reject(spec, STR_FMT " was already imported from %s; merge the two by hand",
+		    STR_ARG(item->key), (const char *)map_get(&run->origins, item->key));
 }
 
 /* Output */
@@ -271,11 +279,11 @@ item_write(struct run *run, const struct item *item)
 
 	if (!importer->as_targets && out->len != 0)
 		buf_add_c(out, "---\n");
-	yaml_output_add_comment(str_from_c(arena_printf(arena, "Imported from %s.",
-	    item->title)), indent, out);
+	yaml_output_add_comment(str_from_c(arena_printf(arena, "Imported from %s.", item->title)),
+	    indent, out);
 	notes_write(item, false, &importer->messages, out, indent);
-	yaml_output_add(importer->as_targets ? OBJECT(arena, { key, item->spec }) :
-	    item->resource, indent, out);
+	yaml_output_add(importer->as_targets ? OBJECT(arena, { key, item->spec }) : item->resource,
+	    indent, out);
 	map_put(&run->origins, str_from_c(key), (char *)item->title);
 	importer->n_imported++;
 	run->n_incomplete += item->t.incomplete;
@@ -287,9 +295,11 @@ object_import(struct run *run, const struct source_kind *kind, struct value obje
 {
 	struct importer *importer = run->importer;
 	struct arena *arena = arena_new();
-	struct item item = { .kind = kind->result, .t = { .arena = arena,
-		.reader.arena = arena, .name_servers = run->name_servers,
-		.keda_hpas = &run->keda_hpas } };
+	struct item item = { .kind = kind->result,
+		.t = { .arena = arena,
+		    .reader.arena = arena,
+		    .name_servers = run->name_servers,
+		    .keda_hpas = &run->keda_hpas } };
 	struct translation *t = &item.t;
 
 	item.object = (struct source_field){ &t->reader, object, "", false };
@@ -344,8 +354,9 @@ summary_write(const struct run *run)
 void
 importer_run(struct importer *importer)
 {
-	struct run run = { .importer = importer, .name_servers =
-		keda_uses_several_servers(importer->objects.items, importer->objects.n) };
+	struct run run = { .importer = importer,
+		.name_servers = keda_uses_several_servers(importer->objects.items,
+		    importer->objects.n) };
 
 	keda_index_hpas(importer->arena, importer->objects.items, importer->objects.n,
 	    &run.keda_hpas);

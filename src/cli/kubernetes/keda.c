@@ -10,11 +10,13 @@
 #define ANNOTATION_PREFIX "autoscaling.keda.sh/"
 
 /* The keys in which triggers without a translation keep their target value. */
-#define TARGET_KEYS "targetValue|threshold|value|targetQueryValue|targetMetricValue|" \
+#define TARGET_KEYS \
+	"targetValue|threshold|value|targetQueryValue|targetMetricValue|" \
 	"queryValue|queueLength|lagThreshold|unprocessedEventThreshold"
 
 /* The keys that only say how to connect, in every trigger that has them. */
-#define CONNECTION_KEYS "username|password|authModes|identityOwner|tls|enableTLS|unsafeSsl|" \
+#define CONNECTION_KEYS \
+	"username|password|authModes|identityOwner|tls|enableTLS|unsafeSsl|" \
 	"timeout|useCachedMetrics|metricName"
 
 enum {
@@ -54,8 +56,9 @@ keda_uses_several_servers(const struct value *objects, size_t n)
 
 		for (uint32_t k = 0; triggers.tag == VALUE_ARRAY && k < triggers.len; k++) {
 			struct value trigger = triggers.items[k];
-			struct str server = server_location(wire_str_or(
-			    wire_get(trigger, "metadata"), "serverAddress", STR("")));
+			struct str server = server_location(wire_str_or(wire_get(trigger,
+									    "metadata"),
+			    "serverAddress", STR("")));
 
 			if (!str_eq_c(wire_str_or(trigger, "type", STR("")), "prometheus"))
 				continue;
@@ -82,8 +85,10 @@ server_translate(struct translation *t, struct source_field address, struct valu
 	if (strchr(url, '?') != NULL)
 		source_reject(address, "its parameters may change the value, and are not sent");
 	if (!t->name_servers && tenant.len == 0) {
-		source_note(address, "the query runs on the controllers' default server; point "
-		    "--prometheus-url (Helm: prometheus.url) at %s", text);
+		source_note(address,
+		    "the query runs on the controllers' default server; point --prometheus-url "
+		    "(Helm: prometheus.url) at %s",
+		    text);
 		return VALUE_UNDEF;
 	}
 	buf_add_c(&identity, text);
@@ -93,16 +98,17 @@ server_translate(struct translation *t, struct source_field address, struct valu
 	buf_fini(&identity);
 	name = arena_printf(t->arena, "%.*s-%02x%02x", (int)MIN(strcspn(text, ".:/"), 32u),
 	    translation_slug(t->arena, text), digest[0], digest[1]);
-	source_note(address, "%s; add %s as \"%s\" to --prometheus-servers (Helm: "
-	    "prometheus.servers), or remove `server` to use the default one", tenant.len != 0 ?
-	    "headers or credentials may select a tenant" : "the input uses several servers",
+	source_note(address,
+	    "%s; add %s as \"%s\" to --prometheus-servers (Helm: prometheus.servers), or remove "
+	    "`server` to use the default one",
+	    tenant.len != 0 ? "headers or credentials may select a tenant" :
+			      "the input uses several servers",
 	    text, name);
 	return value_string_c(name);
 }
 
 static const struct keda_harmless *
-prometheus_read(struct translation *t, struct source_field metadata,
-    struct metric_draft *draft)
+prometheus_read(struct translation *t, struct source_field metadata, struct metric_draft *draft)
 {
 	static const struct keda_harmless harmless = { "authenticationRef|awsRegion", "" };
 	struct source_field headers = source_get(metadata, "customHeaders|cortexOrgID");
@@ -115,8 +121,9 @@ prometheus_read(struct translation *t, struct source_field metadata,
 		query.len--;
 	/* A query for the wrong tenant is empty, which must not look like no load. */
 	if (source_has(headers)) {
-		source_note(headers, "not sent with the query, so an empty result counts as "
-		    "missing instead of 0; use --prometheus-headers, then set ifEmpty");
+		source_note(headers,
+		    "not sent with the query, so an empty result counts as missing instead of 0; "
+		    "use --prometheus-headers, then set ifEmpty");
 		empty_is_zero = false;
 	}
 	draft->name = source_text(source_get(metadata, "metricName"), draft->name);
@@ -133,7 +140,8 @@ resource_read(struct arena *arena, const char *resource, struct source_field met
     struct metric_draft *draft)
 {
 	struct source_field type = source_has(source_get(metadata, "type")) ?
-	    source_get(metadata, "type") : source_get(draft->origin, "metricType");
+	    source_get(metadata, "type") :
+	    source_get(draft->origin, "metricType");
 	const char *container = source_text(source_get(metadata, "containerName"), "");
 	const char *choice = source_text(type, "");
 
@@ -162,8 +170,7 @@ keda_read_metric_type(struct metric_draft *draft)
 /* Keeps the thresholds of a metric that will have no source. Each trigger type has its own
  * name for the activation threshold, such as activationLagThreshold. */
 static void
-thresholds_guess(struct source_field metadata, const char *target_keys,
-    struct metric_draft *draft)
+thresholds_guess(struct source_field metadata, const char *target_keys, struct metric_draft *draft)
 {
 	struct value v = metadata.value;
 
@@ -200,8 +207,9 @@ unused_reject(struct source_field object, bool is_trigger, const struct keda_har
 		    value_eq(field.value, value_string_c("")))
 			source_use(field);
 		else if (!str_eq_c(key, "metadata") || !is_trigger)
-			source_reject(field, "not translated, and may change the value; to get a "
-			    "query as a starting point, import the trigger without it");
+			source_reject(field,
+			    "not translated, and may change the value; to get a query as a "
+			    "starting point, import the trigger without it");
 	}
 }
 
@@ -214,7 +222,8 @@ trigger_read(struct translation *t, struct source_field trigger)
 	struct metric_draft draft = translation_begin_metric(trigger);
 	const char *type = source_text(source_get(trigger, "type"), NULL);
 	struct source_field metadata = strcmp(type, "rabbitmq") == 0 ?
-	    keda_rabbitmq_resolve(trigger) : source_get(trigger, "metadata");
+	    keda_rabbitmq_resolve(trigger) :
+	    source_get(trigger, "metadata");
 	bool is_resource = source_matches("cpu|memory", type), is_cron = strcmp(type, "cron") == 0;
 
 	draft.name = translation_slug(t->arena, type);
@@ -233,8 +242,9 @@ trigger_read(struct translation *t, struct source_field trigger)
 		unused_reject(trigger, true, harmless);
 		unused_reject(source_get(trigger, "metadata"), false, harmless);
 	} else {
-		source_reject(source_get(trigger, "type"), "Regent knows no exporter for this "
-		    "%s trigger; export its value to Prometheus", translation_slug(t->arena, type));
+		source_reject(source_get(trigger, "type"),
+		    "Regent knows no exporter for this %s trigger; export its value to Prometheus",
+		    translation_slug(t->arena, type));
 		thresholds_guess(metadata, TARGET_KEYS, &draft);
 	}
 	return draft;
@@ -258,9 +268,9 @@ trigger_translate(struct keda_served *served, struct source_field trigger, uint3
 			return;
 		}
 		if (!source_matches("cpu|memory", type))
-			source_remark(trigger, "to keep KEDA as the source instead, import from "
-			    "the cluster, where the HPA of an unpaused ScaledObject names the "
-			    "metric");
+			source_remark(trigger,
+			    "to keep KEDA as the source instead, import from the cluster, where "
+			    "the HPA of an unpaused ScaledObject names the metric");
 	}
 	if (failed || strcmp(type, "cron") != 0)
 		translation_add_metric(t, &draft);
@@ -304,17 +314,19 @@ cooldown_translate(struct translation *t, struct source_field cooldown, int64_t 
 
 	if (min != 0) {
 		if (source_has(cooldown))
-			source_note(cooldown, "not needed; it delays only the step to 0 "
-			    "replicas, which this target never takes");
+			source_note(cooldown,
+			    "not needed; it delays only the step to 0 replicas, which this target "
+			    "never takes");
 		return;
 	}
 	cooldown_s = source_integer(cooldown, DEFAULT_COOLDOWN_S, COOLDOWN_MAX_S);
 	translation_set(t, "settings/scale_to_zero_delay",
 	    duration_value(t->arena, cooldown_s * NS_PER_S));
 	if (t->metrics.n != 0)
-		source_note(cooldown, "KEDA starts 1 replica from 0, and stops all when this time "
-		    "has passed; Regent applies stabilization and rate limits to both steps, and "
-		    "scales in to 1 replica while no metric is above its activation threshold");
+		source_note(cooldown,
+		    "KEDA starts 1 replica from 0, and stops all when this time has passed; Regent "
+		    "applies stabilization and rate limits to both steps, and scales in to 1 "
+		    "replica while no metric is above its activation threshold");
 }
 
 /* KEDA scales to zero whatever the CPU and memory use. The default policy does that only
@@ -328,8 +340,9 @@ activations_complete(struct translation *t, struct source_field minimum)
 	for (size_t i = 0; i < t->metrics.n; i++)
 		resources += value_defined(wire_get(metrics[i], "resource"));
 	if (resources != 0 && resources == t->metrics.n)
-		source_note(minimum, "any CPU or memory use keeps one replica outside the "
-		    "schedule; remove those metrics to scale to 0");
+		source_note(minimum,
+		    "any CPU or memory use keeps one replica outside the schedule; remove those "
+		    "metrics to scale to 0");
 	for (size_t i = 0; resources != 0 && i < t->metrics.n; i++)
 		if (value_defined(wire_get(metrics[i], "name")))
 			metrics[i] = value_merge(t->arena, metrics[i],
@@ -347,23 +360,26 @@ bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
 	if (min == 1 && idle_replicas == 0)
 		min = 0;
 	if (idle_replicas != min)
-		source_reject(idle, "a target has one minimum, whether or not it is idle; remove "
-		    "this field, or lower minReplicaCount to 1, or leave this workload to KEDA");
+		source_reject(idle,
+		    "a target has one minimum, whether or not it is idle; remove this field, or "
+		    "lower minReplicaCount to 1, or leave this workload to KEDA");
 	if (min == 0 && !can_wake) {
-		source_note(minimum, "the minimum is 1, as in KEDA, because CPU and memory "
-		    "cannot start a workload; add another metric to scale to 0");
+		source_note(minimum,
+		    "the minimum is 1, as in KEDA, because CPU and memory cannot start a workload; "
+		    "add another metric to scale to 0");
 		min = 1;
 	}
 	if (min == 0)
 		activations_complete(t, minimum);
-	translation_set_bounds(t, min, source_integer(source_get(spec, "maxReplicaCount"),
-	    DEFAULT_MAX_REPLICAS, TRANSLATION_REPLICAS_MAX));
+	translation_set_bounds(t, min,
+	    source_integer(source_get(spec, "maxReplicaCount"), DEFAULT_MAX_REPLICAS,
+		TRANSLATION_REPLICAS_MAX));
 	cooldown_translate(t, source_get(spec, "cooldownPeriod"), min);
 }
 
 static void
-fallback_translate(struct translation *t, struct source_field fallback,
-    struct source_field polling, bool keda_serves)
+fallback_translate(struct translation *t, struct source_field fallback, struct source_field polling,
+    bool keda_serves)
 {
 	struct source_field behavior = source_get(fallback, "behavior");
 	struct source_field threshold = source_get(fallback, "failureThreshold");
@@ -373,20 +389,22 @@ fallback_translate(struct translation *t, struct source_field fallback,
 	int64_t wanted_s = source_integer(threshold, SOURCE_REQUIRED, INT32_MAX), after_s;
 
 	if (!keda_serves && !source_matches("currentReplicas|currentReplicasIfHigher", choice))
-		source_note(behavior, "Regent never scales in without metrics, so a workload "
-		    "above the fallback size keeps its size; use "
-		    "`regent target override --replicas` to lower it");
+		source_note(behavior,
+		    "Regent never scales in without metrics, so a workload above the fallback size "
+		    "keeps its size; use `regent target override --replicas` to lower it");
 	if (source_matches("currentReplicas|currentReplicasIfLower", choice))
 		return;
 	wanted_s *= source_integer(polling, DEFAULT_POLLING_S, INT32_MAX);
 	if (source_has(polling))
-		source_note(polling, "used only for settings.fallback_delay; Regent reads the "
-		    "metrics of all targets at one interval");
+		source_note(polling,
+		    "used only for settings.fallback_delay; Regent reads the metrics of all "
+		    "targets at one interval");
 	after_s = MAX(wanted_s, FALLBACK_MIN_S);
 	after_s = MIN(after_s, FALLBACK_MAX_S);
 	if (after_s != wanted_s)
-		source_note(threshold, "settings.fallback_delay is %s, the nearest value that "
-		    "Regent accepts", DURATION_TEXT(after_s * NS_PER_S));
+		source_note(threshold,
+		    "settings.fallback_delay is %s, the nearest value that Regent accepts",
+		    DURATION_TEXT(after_s * NS_PER_S));
 	translation_set(t, "settings/fallback_replicas", value_int(replicas));
 	translation_set(t, "settings/fallback_delay", duration_value(t->arena, after_s * NS_PER_S));
 }
@@ -398,8 +416,8 @@ pauses_translate(struct translation *t, struct source_field annotations)
 	bool paused = source_bool(source_get(annotations, KEDA_PAUSED), false);
 
 	if (source_has(replicas))
-		translation_set(t, "paused/replicas", value_int(source_integer(replicas,
-		    SOURCE_REQUIRED, TRANSLATION_REPLICAS_MAX)));
+		translation_set(t, "paused/replicas",
+		    value_int(source_integer(replicas, SOURCE_REQUIRED, TRANSLATION_REPLICAS_MAX)));
 	else if (paused)
 		translation_set(t, "paused", value_bool(true));
 }
@@ -432,18 +450,20 @@ keda_translate(struct translation *t, struct source_field object)
 	struct keda_served served = keda_served_begin(t, object);
 	bool can_wake;
 
-	if (strcmp(source_peek(source_get(annotations, KEDA_PAUSED)),
-	    KEDA_PAUSED_FOR_REGENT) == 0) {
+	if (strcmp(source_peek(source_get(annotations, KEDA_PAUSED)), KEDA_PAUSED_FOR_REGENT) ==
+	    0) {
 		t->skipped = "it has left its workload to Regent (" KEDA_HANDOVER ")";
 		return;
 	}
 	translation_set_workload(t, source_get(spec, "scaleTargetRef"));
 	can_wake = triggers_translate(&served, triggers, source_get(advanced, "scalingModifiers"));
 	if (t->schedule.n != 0)
-		source_remark(triggers, "a cron trigger becomes a minimum that starts and ends "
-		    "on time; in KEDA, stabilization and rate limits delay both steps");
-	behavior_translate(t, source_get(source_get(advanced, "horizontalPodAutoscalerConfig"),
-	    "behavior"), annotations);
+		source_remark(triggers,
+		    "a cron trigger becomes a minimum that starts and ends on time; in KEDA, "
+		    "stabilization and rate limits delay both steps");
+	behavior_translate(t,
+	    source_get(source_get(advanced, "horizontalPodAutoscalerConfig"), "behavior"),
+	    annotations);
 	bounds_translate(t, spec, can_wake);
 	if (source_has(source_get(spec, "fallback")))
 		fallback_translate(t, source_get(spec, "fallback"),

@@ -20,55 +20,65 @@ struct label {
 	} form;
 };
 
-#define KAFKA .types = "kafka|apache-kafka", .exporter = "kafka_exporter", \
+#define KAFKA \
+	.types = "kafka|apache-kafka", .exporter = "kafka_exporter", \
 	.query = "sum(max by (topic, partition) (kafka_consumergroup_lag@) >= 0)", \
 	.target_keys = "lagThreshold", .target = 10, .activation_key = "activationLagThreshold", \
 	.harmless = { "authenticationRef|bootstrapServers|sasl|saslTokenProvider|version|" \
-	    "awsRegion|awsEndpoint", "offsetResetPolicy=latest|allowIdleConsumers=false|" \
-	    "excludePersistentLag=false|scaleToZeroOnInvalidOffset=false|" \
-	    "limitToPartitionsWithLag=false|ensureEvenDistributionOfPartitions=false" }, \
+		      "awsRegion|awsEndpoint", \
+		"offsetResetPolicy=latest|allowIdleConsumers=false|" \
+		"excludePersistentLag=false|scaleToZeroOnInvalidOffset=false|" \
+		"limitToPartitionsWithLag=false|ensureEvenDistributionOfPartitions=false" }, \
 	.labels = { { "consumergroup", "consumerGroup", LABEL_REQUIRED }, \
 		{ "topic", "topic", LABEL_OPTIONAL } }
-#define RABBITMQ .types = "rabbitmq", .target_keys = "value|queueLength", .target = 20, \
+#define RABBITMQ \
+	.types = "rabbitmq", .target_keys = "value|queueLength", .target = 20, \
 	.exporter = "RabbitMQ's rabbitmq_prometheus plugin at /metrics/per-object", \
-	.activation_key = "activationValue", .harmless = { "authenticationRef|host|pageSize", \
-	    "operation=sum|excludeUnacknowledged=false" }, \
+	.activation_key = "activationValue", \
+	.harmless = { "authenticationRef|host|pageSize", \
+		"operation=sum|excludeUnacknowledged=false" }, \
 	.labels = { { "queue", "queueName", LABEL_MAYBE_REGEX }, \
 		{ "vhost", "vhostName", LABEL_OPTIONAL } }
-#define RABBITMQ_LENGTH(metric) RABBITMQ, .mode = "QueueLength", \
-	.query = "sum(max by (vhost, queue) (" metric "@))"
-#define REDIS_CONNECTION "authenticationRef|address|addresses|host|hosts|port|ports|" \
+#define RABBITMQ_LENGTH(metric) \
+	RABBITMQ, .mode = "QueueLength", .query = "sum(max by (vhost, queue) (" metric "@))"
+#define REDIS_CONNECTION \
+	"authenticationRef|address|addresses|host|hosts|port|ports|" \
 	"sentinelMaster|sentinelUsername|sentinelPassword"
-#define REDIS_STREAM .types = "redis-streams|redis-cluster-streams|redis-sentinel-streams", \
+#define REDIS_STREAM \
+	.types = "redis-streams|redis-cluster-streams|redis-sentinel-streams", \
 	.exporter = "redis_exporter with --check-single-streams", .target = 5, \
 	.activation_key = "activationLagCount", .harmless = { REDIS_CONNECTION, "lagCount=0" }, \
 	.labels = { { "db", "databaseIndex", LABEL_REDIS_DB }, \
 		{ "stream", "stream", LABEL_REQUIRED }, \
 		{ "group", "consumerGroup", LABEL_OPTIONAL } }
-#define SQS .types = "aws-sqs-queue", .target_keys = "queueLength", .target = 5, \
+#define SQS \
+	.types = "aws-sqs-queue", .target_keys = "queueLength", .target = 5, \
 	.exporter = "cloudwatch_exporter for AWS/SQS with set_timestamp: false", \
-	.activation_key = "activationQueueLength", .harmless = { \
-	    "authenticationRef|awsRegion|awsEndpoint|awsAccessKeyID|awsSecretAccessKey", \
-	    "scaleOnInFlight=true|scaleOnDelayed=false" }, \
+	.activation_key = "activationQueueLength", \
+	.harmless = { "authenticationRef|awsRegion|awsEndpoint|awsAccessKeyID|awsSecretAccessKey", \
+		"scaleOnInFlight=true|scaleOnDelayed=false" }, \
 	.labels = { { "queue_name", "queueURL", LABEL_BASENAME } }, \
-	.caveat = "CloudWatch lags the queue by minutes, so expect a later scale-out; if " \
+	.caveat = \
+	    "CloudWatch lags the queue by minutes, so expect a later scale-out; if " \
 	    "Prometheus scrapes several accounts or regions, add a label that selects this one"
 #define SQS_COUNT(state) "max(aws_sqs_approximate_number_of_messages_" state "_average@)"
-#define SERVICE_BUS .types = "azure-servicebus", .exporter = "servicebus_exporter", \
+#define SERVICE_BUS \
+	.types = "azure-servicebus", .exporter = "servicebus_exporter", \
 	.target_keys = "messageCount|queueLength", .target = 5, \
 	.activation_key = "activationMessageCount", \
 	.harmless = { "authenticationRef|connection|namespace|cloud|endpointSuffix", \
-	    "operation=sum" }
-#define PUBSUB(metric) .types = "gcp-pubsub", .exporter = "stackdriver_exporter", \
+		"operation=sum" }
+#define PUBSUB(metric) \
+	.types = "gcp-pubsub", .exporter = "stackdriver_exporter", \
 	.query = "max(last_over_time(stackdriver_pubsub_subscription_pubsub_googleapis_com_" \
-	    "subscription_" metric "@[10m]))", \
+		 "subscription_" metric "@[10m]))", \
 	.target_keys = "value|subscriptionSize", .target = 10, \
 	.activation_key = "activationValue", \
 	.harmless = { "authenticationRef|credentials|credentialsFromEnvFile", "" }, \
 	.labels = { { "project_id", "subscriptionName", LABEL_PROJECT }, \
 		{ "subscription_id", "subscriptionName", LABEL_BASENAME } }, \
 	.caveat = "Cloud Monitoring lags the queue by minutes; if Prometheus scrapes several " \
-	    "projects, the query must select one by project_id"
+		  "projects, the query must select one by project_id"
 
 /* The first row that matches applies. Patterns are those of source_matches(). */
 static const struct broker {
@@ -85,8 +95,10 @@ static const struct broker {
 	struct keda_harmless harmless;
 } brokers[] = {
 	{ KAFKA, .when = { { "allowIdleConsumers", "[tT]rue" } } },
-	{ KAFKA, .caveat = "KEDA runs at most one replica per partition; for the same, lower the "
-	    "maximum replicas to the number of partitions" },
+	{ KAFKA,
+	    .caveat =
+		"KEDA runs at most one replica per partition; for the same, lower the maximum "
+		"replicas to the number of partitions" },
 
 	/* Over AMQP, KEDA sees only the messages that are ready. */
 	{ RABBITMQ_LENGTH("rabbitmq_queue_messages_ready"), .when = { { "protocol", "amqp" } } },
@@ -96,9 +108,12 @@ static const struct broker {
 	{ RABBITMQ, .mode = "MessageRate",
 	    .query = "sum(rate(rabbitmq_queue_messages_published_total@[1m]))" },
 
-	{ .types = "redis|redis-cluster|redis-sentinel", .query = "max(redis_key_size@)",
+	{ .types = "redis|redis-cluster|redis-sentinel",
+	    .query = "max(redis_key_size@)",
 	    .exporter = "redis_exporter with --check-single-keys",
-	    .target_keys = "listLength", .target = 5, .activation_key = "activationListLength",
+	    .target_keys = "listLength",
+	    .target = 5,
+	    .activation_key = "activationListLength",
 	    .harmless = { REDIS_CONNECTION, "" },
 	    .labels = { { "db", "databaseIndex", LABEL_REDIS_DB },
 		{ "key", "listName", LABEL_REQUIRED } } },
@@ -113,8 +128,8 @@ static const struct broker {
 	    .query = SQS_COUNT("visible") " + " SQS_COUNT("delayed") },
 	{ SQS, .when = { { "scaleOnInFlight", "[fF]alse" } }, .query = SQS_COUNT("visible") },
 	{ SQS, .when = { { "scaleOnDelayed", "[tT]rue" } },
-	    .query = SQS_COUNT("visible") " + " SQS_COUNT("not_visible") " + "
-		SQS_COUNT("delayed") },
+	    .query =
+		SQS_COUNT("visible") " + " SQS_COUNT("not_visible") " + " SQS_COUNT("delayed") },
 	{ SQS, .query = SQS_COUNT("visible") " + " SQS_COUNT("not_visible") },
 
 	{ SERVICE_BUS, .when = { { "topicName", "?*" } },
@@ -128,25 +143,34 @@ static const struct broker {
 	{ PUBSUB("oldest_unacked_message_age"), .mode = "OldestUnackedMessageAge" },
 
 	/* A TriggerAuthentication can replace the account. */
-	{ .types = "nats-jetstream", .exporter = "prometheus-nats-exporter with -jsz=all",
-	    .query = "max(jetstream_consumer_num_pending@) + "
-		"max(jetstream_consumer_num_ack_pending@)",
-	    .target_keys = "lagThreshold", .target = 10, .activation_key = "activationLagThreshold",
+	{ .types = "nats-jetstream",
+	    .exporter = "prometheus-nats-exporter with -jsz=all",
+	    .query =
+		"max(jetstream_consumer_num_pending@) + max(jetstream_consumer_num_ack_pending@)",
+	    .target_keys = "lagThreshold",
+	    .target = 10,
+	    .activation_key = "activationLagThreshold",
 	    .harmless = { "natsServerMonitoringEndpoint|useHttps", "" },
 	    .labels = { { "account", "account", LABEL_OPTIONAL },
 		{ "stream_name", "stream", LABEL_REQUIRED },
 		{ "consumer_name", "consumer", LABEL_REQUIRED } } },
-	{ .types = "pulsar", .exporter = "the Pulsar brokers",
+	{ .types = "pulsar",
+	    .exporter = "the Pulsar brokers",
 	    .query = "sum(pulsar_subscription_back_log@)",
-	    .target_keys = "msgBacklogThreshold|msgBacklog", .target = 10,
+	    .target_keys = "msgBacklogThreshold|msgBacklog",
+	    .target = 10,
 	    .activation_key = "activationMsgBacklogThreshold",
 	    .harmless = { "authenticationRef|adminURL|oauthTokenURI|scope|clientID",
 		"isPartitionedTopic=false" },
 	    .labels = { { "topic", "topic", LABEL_REQUIRED },
 		{ "subscription", "subscription", LABEL_REQUIRED } } },
-	{ .types = "artemis-queue", .exporter = "the Prometheus metrics plugin of Artemis",
-	    .query = "sum(artemis_message_count@)", .target_keys = "queueLength", .target = 10,
-	    .activation_key = "activationQueueLength", .activation = 10,
+	{ .types = "artemis-queue",
+	    .exporter = "the Prometheus metrics plugin of Artemis",
+	    .query = "sum(artemis_message_count@)",
+	    .target_keys = "queueLength",
+	    .target = 10,
+	    .activation_key = "activationQueueLength",
+	    .activation = 10,
 	    .harmless = { "authenticationRef|managementEndpoint|corsHeader", "" },
 	    .labels = { { "broker", "brokerName", LABEL_OPTIONAL },
 		{ "address", "brokerAddress", LABEL_OPTIONAL },
@@ -177,7 +201,9 @@ matcher_add(const struct label *label, struct source_field metadata, struct buf 
 {
 	struct arena *arena = metadata.reader->arena;
 	const char *text = source_text(source_get(metadata, label->key),
-	    label->form == LABEL_OPTIONAL ? "" : label->form == LABEL_REDIS_DB ? "0" : NULL);
+	    label->form == LABEL_OPTIONAL     ? "" :
+		label->form == LABEL_REDIS_DB ? "0" :
+						NULL);
 	bool regex = label->form == LABEL_MAYBE_REGEX &&
 	    source_bool(source_get(metadata, "useRegex"), false);
 
@@ -218,16 +244,17 @@ query_build(const struct broker *broker, struct source_field metadata)
 }
 
 const struct keda_harmless *
-keda_broker_translate(const char *type, struct source_field metadata,
-    struct metric_draft *draft)
+keda_broker_translate(const char *type, struct source_field metadata, struct metric_draft *draft)
 {
 	const struct broker *broker = broker_find(type, metadata);
 	struct arena *arena = metadata.reader->arena;
 
 	if (broker == NULL)
 		return NULL;
-	source_remark(draft->origin, "needs a source: Regent's Prometheus server must scrape "
-	    "%s; until the query has a result, this target will not scale in", broker->exporter);
+	source_remark(draft->origin,
+	    "needs a source: Regent's Prometheus server must scrape %s; until the query has a "
+	    "result, this target will not scale in",
+	    broker->exporter);
 	if (broker->caveat != NULL)
 		source_remark(draft->origin, "%s", broker->caveat);
 	if (broker->mode != NULL)

@@ -103,8 +103,9 @@ cron_read(struct source_field field)
 	struct cron cron = { 0 };
 
 	if (!cron_parse(source_text(field, ""), &cron))
-		source_reject(field, "expected a cron expression with * as day of month and "
-		    "month, because schedules repeat weekly; express dates in a policy or query");
+		source_reject(field,
+		    "expected a cron expression with * as day of month and month, because "
+		    "schedules repeat weekly; express dates in a policy or query");
 	return cron;
 }
 
@@ -112,7 +113,7 @@ static bool
 cron_fires(const struct cron *cron, unsigned minute)
 {
 	return (cron->allowed[MINUTE] >> minute % 60 & cron->allowed[HOUR] >> minute / 60 % 24 &
-	    cron->allowed[WEEKDAY] >> minute / DAY_MINUTES % WEEK_DAYS & 1) != 0;
+		   cron->allowed[WEEKDAY] >> minute / DAY_MINUTES % WEEK_DAYS & 1) != 0;
 }
 
 /* Schedule rows */
@@ -189,8 +190,7 @@ row_build(struct arena *arena, const struct period *period, const char *zone, in
 			days[n++] = value_string_c(day_names[day % WEEK_DAYS]);
 	return OBJECT(arena, { "time_zone", value_string_c(zone) }, { "min", value_int(min) },
 	    { "days", n == WEEK_DAYS ? VALUE_UNDEF : value_array(days, n) },
-	    { "from", time_of_day(arena, period->from) },
-	    { "to", time_of_day(arena, period->to) });
+	    { "from", time_of_day(arena, period->from) }, { "to", time_of_day(arena, period->to) });
 }
 
 void
@@ -208,8 +208,9 @@ keda_cron_translate(struct translation *t, struct source_field metadata)
 		return;
 	periods_find(&start, &end, &periods);
 	if (t->schedule.n + periods.n > ROWS_MAX) {
-		source_reject(metadata, "a schedule has at most %d periods; express this one in "
-		    "a policy or query", ROWS_MAX);
+		source_reject(metadata,
+		    "a schedule has at most %d periods; express this one in a policy or query",
+		    ROWS_MAX);
 		return;
 	}
 	for (size_t i = 0; i < periods.n; i++)

@@ -40,22 +40,27 @@ keda_rabbitmq_resolve(struct source_field trigger)
 	if (strcmp(protocol, "auto") == 0 && source_matches("amqp://*|amqps://*", url))
 		protocol = "amqp";
 	/* KEDA offers these options only over HTTP. */
-	else if (strcmp(protocol, "auto") == 0 && (source_matches("http://*|https://*", url) ||
-	    source_bool(source_get(metadata, "useRegex"), false) ||
-	    source_matches("[tT]rue", source_peek(source_get(metadata, "excludeUnacknowledged"))) ||
-	    strcmp(source_peek(source_get(metadata, "mode")), "MessageRate") == 0))
+	else if (strcmp(protocol, "auto") == 0 &&
+	    (source_matches("http://*|https://*", url) ||
+		source_bool(source_get(metadata, "useRegex"), false) ||
+		source_matches("[tT]rue",
+		    source_peek(source_get(metadata, "excludeUnacknowledged"))) ||
+		strcmp(source_peek(source_get(metadata, "mode")), "MessageRate") == 0))
 		protocol = "http";
 	if (!source_matches("amqp|http", protocol))
-		source_reject(protocol_field, "decides whether unacknowledged messages count, but "
-		    "the trigger does not show it; set it to amqp or http and import again");
+		source_reject(protocol_field,
+		    "decides whether unacknowledged messages count, but the trigger does not show "
+		    "it; set it to amqp or http and import again");
 	/* A TriggerAuthentication can override the URL's virtual host. */
 	if (vhost[0] == '\0' && !source_has(source_get(trigger, "authenticationRef")))
 		vhost = vhost_parse(arena, url, strcmp(protocol, "amqp") == 0);
 	if (vhost[0] == '\0')
-		source_reject(vhost_field, "the trigger does not show the virtual host, which may "
-		    "be in a secret; set it (the default is /) and import again");
-	metadata.value = value_merge(arena, OBJECT(arena, { "protocol", value_string_c(protocol) },
-	    { "vhostName", value_string_c(vhost) }), metadata.value.tag == VALUE_OBJECT ?
-	    metadata.value : value_object_from(NULL, 0));
+		source_reject(vhost_field,
+		    "the trigger does not show the virtual host, which may be in a secret; set it "
+		    "(the default is /) and import again");
+	metadata.value = value_merge(arena,
+	    OBJECT(arena, { "protocol", value_string_c(protocol) },
+		{ "vhostName", value_string_c(vhost) }),
+	    metadata.value.tag == VALUE_OBJECT ? metadata.value : value_object_from(NULL, 0));
 	return metadata;
 }

@@ -6,7 +6,8 @@
 #include "cli/kubernetes/translation.h"
 #include "kubernetes/resources/keda.h"
 
-#define NO_ZERO "; set minReplicaCount to at least 1 without idleReplicaCount, or leave this " \
+#define NO_ZERO \
+	"; set minReplicaCount to at least 1 without idleReplicaCount, or leave this " \
 	"workload to KEDA"
 
 /* The scalers that are active while their metric is above the metadata `key`. Patterns are
@@ -23,13 +24,15 @@ static const struct activation {
 	{ "artemis-queue", .key = "activationQueueLength", .threshold = 10 },
 	{ "aws-cloudwatch|huawei-cloudeye", .key = "activationTargetMetricValue" },
 	{ "aws-dynamodb|azure-app-insights|azure-monitor|elastic-forecast|elasticsearch|"
-	    "gcp-stackdriver|kubernetes-resource|metrics-api|mssql|opensearch|"
-	    "splunk-observability", .key = "activationTargetValue" },
+	  "gcp-stackdriver|kubernetes-resource|metrics-api|mssql|opensearch|"
+	  "splunk-observability",
+	    .key = "activationTargetValue" },
 	{ "aws-dynamodb-streams|aws-kinesis-stream", .key = "activationShardCount" },
 	{ "aws-sqs-queue|azure-queue", .key = "activationQueueLength" },
 	{ "azure-blob", .key = "activationBlobCount" },
 	{ "azure-data-explorer|azure-log-analytics|dynatrace|graphite|loki|new-relic|"
-	    "openstack-metric|prometheus|selenium-grid|sumologic", .key = "activationThreshold" },
+	  "openstack-metric|prometheus|selenium-grid|sumologic",
+	    .key = "activationThreshold" },
 	{ "azure-eventhub", .key = "activationUnprocessedEventThreshold", .is_capped = true },
 	{ "azure-pipelines", .key = "activationTargetPipelinesQueueLength" },
 	{ "azure-servicebus", .key = "activationMessageCount" },
@@ -77,8 +80,10 @@ keda_index_hpas(struct arena *arena, struct value *objects, size_t n, struct map
 			continue;
 		for (uint32_t k = 0; owners.tag == VALUE_ARRAY && k < owners.len; k++)
 			if (str_eq_c(wire_str_or(owners.items[k], "kind", STR("")), "ScaledObject"))
-				map_put(index, owner_key(arena, objects[i],
-				    wire_str_or(owners.items[k], "name", STR(""))), &objects[i]);
+				map_put(index,
+				    owner_key(arena, objects[i],
+					wire_str_or(owners.items[k], "name", STR(""))),
+				    &objects[i]);
 	}
 }
 
@@ -91,7 +96,9 @@ keda_served_begin(struct translation *t, struct source_field object)
 	    owner_key(t->arena, object.value, str_from_c(name)));
 	struct source_field root = { &t->reader, hpa != NULL ? *hpa : VALUE_UNDEF, "HPA", false };
 
-	return (struct keda_served){ .t = t, .name = name, .spec = spec,
+	return (struct keda_served){ .t = t,
+		.name = name,
+		.spec = spec,
 		.hpa_metrics = source_get(source_get(root, "spec"), "metrics"),
 		.reaches_zero = source_has(source_get(spec, "idleReplicaCount")) ||
 		    !source_matches("[1-9]*", source_peek(source_get(spec, "minReplicaCount"))) };
@@ -111,12 +118,13 @@ fallback_check(const struct keda_served *served, const struct metric_draft *draf
 		return;
 	replicas = source_integer(source_get(fallback, "replicas"), 0, TRANSLATION_REPLICAS_MAX);
 	if (source_matches("currentReplicas|currentReplicasIfLower",
-	    source_peek(source_get(fallback, "behavior"))))
+		source_peek(source_get(fallback, "behavior"))))
 		replicas = 1;
 	if (replicas != 0 && (double)replicas * draft->target <= draft->activation)
-		source_reject(fallback, "while a trigger fails, KEDA would serve a value that is "
-		    "not above the activation threshold, so Regent would stop all replicas; "
-		    "remove the fallback, or lower the threshold");
+		source_reject(fallback,
+		    "while a trigger fails, KEDA would serve a value that is not above the "
+		    "activation threshold, so Regent would stop all replicas; remove the fallback, "
+		    "or lower the threshold");
 }
 
 /* An error refuses the whole object, because a metric without a source starts no replica. */
@@ -125,9 +133,12 @@ metric_add(struct keda_served *served, struct metric_draft *draft, const char *m
 {
 	struct translation *t = served->t;
 
-	draft->source = OBJECT(t->arena, { "external", OBJECT(t->arena,
-	    { "metric", value_string_c(metric) }, { "selector", value_string_c(arena_printf(
-		t->arena, "scaledobject.keda.sh/name=%s", served->name)) }) });
+	draft->source = OBJECT(t->arena,
+	    { "external",
+		OBJECT(t->arena, { "metric", value_string_c(metric) },
+		    { "selector",
+			value_string_c(arena_printf(t->arena, "scaledobject.keda.sh/name=%s",
+			    served->name)) }) });
 	if (draft->target == 0)
 		source_reject(draft->origin, "expected a target value above 0");
 	fallback_check(served, draft);
@@ -142,9 +153,9 @@ activation_find(const char *type, struct source_field metadata)
 	for (size_t i = 0; i < ARRAY_LEN(activations); i++) {
 		const struct activation *a = &activations[i];
 
-		if (source_matches(a->types, type) && (a->option == NULL ||
-		    !source_has(source_get(metadata, a->option)) ||
-		    source_matches(a->values, source_peek(source_get(metadata, a->option)))))
+		if (source_matches(a->types, type) &&
+		    (a->option == NULL || !source_has(source_get(metadata, a->option)) ||
+			source_matches(a->values, source_peek(source_get(metadata, a->option)))))
 			return a;
 	}
 	return NULL;
@@ -157,8 +168,9 @@ activation_read(struct arena *arena, const char *type, struct metric_draft *draf
 	const struct activation *a = activation_find(type, metadata);
 
 	if (a == NULL) {
-		source_reject(draft->origin, "the metric of this trigger does not show whether it "
-		    "is active, which decides the steps from and to 0 replicas" NO_ZERO);
+		source_reject(draft->origin,
+		    "the metric of this trigger does not show whether it is active, which decides "
+		    "the steps from and to 0 replicas" NO_ZERO);
 		return;
 	}
 	if (a->at_target)
@@ -168,12 +180,13 @@ activation_read(struct arena *arena, const char *type, struct metric_draft *draf
 	draft->activation = source_quantity(source_get(metadata, a->key), a->threshold);
 	from_env = source_get(metadata, arena_printf(arena, "%sFromEnv", a->key));
 	if (source_has(from_env))
-		source_reject(from_env, "Regent does not read the workload's environment; put "
-		    "the value in %s", a->key);
+		source_reject(from_env,
+		    "Regent does not read the workload's environment; put the value in %s", a->key);
 	if (a->is_capped && draft->activation >= draft->target)
-		source_reject(source_get(metadata, a->key), "KEDA limits the metric to the target "
-		    "value per partition, so it may never exceed this threshold; lower it below "
-		    "the target value, or leave this workload to KEDA");
+		source_reject(source_get(metadata, a->key),
+		    "KEDA limits the metric to the target value per partition, so it may never "
+		    "exceed this threshold; lower it below the target value, or leave this "
+		    "workload to KEDA");
 }
 
 /* Returns the `external` of the HPA's next metric for a trigger, from position `*cursor`. Its
@@ -218,8 +231,8 @@ keda_served_translate_trigger(struct keda_served *served, struct source_field tr
 		draft.target = source_quantity(source_get(target, "averageValue|value"), 0);
 		if (served->reaches_zero)
 			activation_read(served->t->arena, type, &draft);
-		metric_add(served, &draft, source_peek(source_get(source_get(external, "metric"),
-		    "name")));
+		metric_add(served, &draft,
+		    source_peek(source_get(source_get(external, "metric"), "name")));
 	}
 	keda_served_use_trigger(trigger);
 }
@@ -230,8 +243,9 @@ keda_served_use_trigger(struct source_field trigger)
 	struct source_field cached = source_get(trigger, "useCachedMetrics");
 
 	if (source_bool(cached, false))
-		source_note(cached, "a paused ScaledObject has no polling loop, so each of "
-		    "Regent's reads reaches the event source; remove this before you switch");
+		source_note(cached,
+		    "a paused ScaledObject has no polling loop, so each of Regent's reads reaches "
+		    "the event source; remove this before you switch");
 	source_use(trigger);
 }
 
@@ -259,12 +273,13 @@ keda_served_finish(const struct keda_served *served)
 	source_use(source_get(source_get(served->spec, "scaleTargetRef"),
 	    "envSourceContainerName"));
 	if (source_has(fallback))
-		source_remark(fallback, "while a trigger fails, KEDA serves the value that asks "
-		    "for the fallback size, and Regent follows it; the target's own fallback "
-		    "applies while KEDA does not answer");
-	source_remark(source_get(served->spec, "triggers"), "KEDA remains the source of a metric, "
-	    "so keep the ScaledObject; to switch, set the target's mode to enforce, and run "
-	    "`kubectl%s%s annotate --overwrite scaledobject %s " KEDA_HANDOVER " " KEDA_PAUSED
-	    "-replicas-`; to go back, remove that annotation", namespace[0] == '\0' ? "" : " -n ",
-	    namespace, served->name);
+		source_remark(fallback,
+		    "while a trigger fails, KEDA serves the value that asks for the fallback size, "
+		    "and Regent follows it; the target's own fallback applies while KEDA does not "
+		    "answer");
+	source_remark(source_get(served->spec, "triggers"),
+	    "KEDA remains the source of a metric, so keep the ScaledObject; to switch, set the "
+	    "target's mode to enforce, and run `kubectl%s%s annotate --overwrite scaledobject "
+	    "%s " KEDA_HANDOVER " " KEDA_PAUSED "-replicas-`; to go back, remove that annotation",
+	    namespace[0] == '\0' ? "" : " -n ", namespace, served->name);
 }

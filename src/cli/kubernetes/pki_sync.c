@@ -88,9 +88,13 @@ call_api(struct sync *sync, struct k8s_request request, struct value body)
 static enum err
 read_secret(struct sync *sync, struct secret *secret)
 {
-	enum err e = call_api(sync, (struct k8s_request){ .verb = K8S_GET,
-	    .api_version = "v1", .namespace = sync->namespace, .resource = "secrets",
-	    .name = secret->name }, VALUE_UNDEF);
+	enum err e = call_api(sync,
+	    (struct k8s_request){ .verb = K8S_GET,
+		.api_version = "v1",
+		.namespace = sync->namespace,
+		.resource = "secrets",
+		.name = secret->name },
+	    VALUE_UNDEF);
 
 	secret->current = sync->response;
 	return e == ERR_NOTFOUND ? OK : e;
@@ -131,38 +135,44 @@ write_secret(struct sync *sync, struct secret *secret, struct value data, const 
 		OBJECT(sync->arena, { "app.kubernetes.io/name", value_string_c("regent") }) },
 	    { "annotations", OBJECT(sync->arena, { INPUTS, wire_text_c(inputs) }) });
 	bool exists = value_defined(secret->current);
-	enum err e = call_api(sync, (struct k8s_request){
-	    .verb = exists ? K8S_MERGE_PATCH : K8S_CREATE, .api_version = "v1",
-	    .namespace = sync->namespace, .resource = "secrets",
-	    .name = exists ? secret->name : NULL },
+	enum err e = call_api(sync,
+	    (struct k8s_request){ .verb = exists ? K8S_MERGE_PATCH : K8S_CREATE,
+		.api_version = "v1",
+		.namespace = sync->namespace,
+		.resource = "secrets",
+		.name = exists ? secret->name : NULL },
 	    OBJECT(sync->arena, { "metadata", metadata }, { "stringData", data }));
 
 	if (e != OK)
 		return e;
 	secret->current = sync->response;
-	return print_outcome(secret, !exists ? "created" : value_eq(version,
-	    k8s_field(secret->current, "metadata.resourceVersion")) ? "unchanged" : "updated");
+	return print_outcome(secret,
+	    !exists ? "created" :
+		value_eq(version, k8s_field(secret->current, "metadata.resourceVersion")) ?
+		      "unchanged" :
+		      "updated");
 }
 
 /* -- Certificates ---------------------------------------------------------- */
 
 /* Stores a certificate and key from `dir` under the key names that cert-manager uses. */
 static enum err
-upload_key_pair(struct sync *sync, struct secret *secret, const char *dir,
-    const char *cert_name, const char *key_name, const char *inputs)
+upload_key_pair(struct sync *sync, struct secret *secret, const char *dir, const char *cert_name,
+    const char *key_name, const char *inputs)
 {
 	struct buf cert = { 0 }, key = { 0 };
-	enum err e = file_read(arena_printf(sync->arena, "%s/%s", dir, cert_name),
-	    PKI_FILE_MAX, &cert, &sync->diag);
+	enum err e = file_read(arena_printf(sync->arena, "%s/%s", dir, cert_name), PKI_FILE_MAX,
+	    &cert, &sync->diag);
 
 	if (e == OK)
-		e = file_read(arena_printf(sync->arena, "%s/%s", dir, key_name),
-		    PKI_FILE_MAX, &key, &sync->diag);
+		e = file_read(arena_printf(sync->arena, "%s/%s", dir, key_name), PKI_FILE_MAX, &key,
+		    &sync->diag);
 	if (e == OK)
-		e = write_secret(sync, secret, OBJECT(sync->arena,
-		    { "ca.crt", wire_text_c(sync->ca_pem) },
-		    { "tls.crt", value_string(buf_str(&cert)) },
-		    { "tls.key", value_string(buf_str(&key)) }), inputs);
+		e = write_secret(sync, secret,
+		    OBJECT(sync->arena, { "ca.crt", wire_text_c(sync->ca_pem) },
+			{ "tls.crt", value_string(buf_str(&cert)) },
+			{ "tls.key", value_string(buf_str(&key)) }),
+		    inputs);
 	buf_fini(&cert);
 	buf_fini(&key);
 	return e;
@@ -176,9 +186,10 @@ create_ca(struct sync *sync, struct secret *ca)
 	for (size_t i = 0; i < sync->n_secrets; i++)
 		if (sync->secrets[i].kind != SECRET_TOKENS &&
 		    value_defined(sync->secrets[i].current))
-			return err_set(&sync->diag, ERR_CONFLICT, "the CA's Secret %s is "
-			    "missing, and a new CA would invalidate the certificate in %s: "
-			    "restore the CA, or delete all certificate Secrets to start anew",
+			return err_set(&sync->diag, ERR_CONFLICT,
+			    "the CA's Secret %s is missing, and a new CA would invalidate the "
+			    "certificate in %s: restore the CA, or delete all certificate Secrets "
+			    "to start anew",
 			    ca->name, sync->secrets[i].name);
 	e = pki_authority_new(sync->dir, sync->options->cluster, CA_VALID_NS, &sync->diag);
 	return e != OK ? e : upload_key_pair(sync, ca, sync->dir, "ca.pem", "ca-key.pem", NULL);
@@ -203,8 +214,9 @@ load_ca(struct sync *sync)
 		return e;
 	sync->ca_pem = secret_text(sync, &ca, "tls.crt");
 	if (pki_pem_until_ns(sync->ca_pem) <= clock_wall_ns())
-		return err_set(&sync->diag, ERR_INVAL, "tls.crt in the Secret %s has "
-		    "expired or is not a certificate: store a CA from regent auth ca init there",
+		return err_set(&sync->diag, ERR_INVAL,
+		    "tls.crt in the Secret %s has expired or is not a certificate: store a CA from "
+		    "regent auth ca init there",
 		    ca.name);
 	e = write_ca_file(sync, "ca.pem", sync->ca_pem);
 	return e != OK ? e : write_ca_file(sync, "ca-key.pem", secret_text(sync, &ca, "tls.key"));
@@ -233,11 +245,12 @@ sync_certificate(struct sync *sync, struct secret *secret)
 		return print_outcome(secret, "unchanged");
 	if (secret->kind == SECRET_ISSUER) {
 		e = pki_issuer_new(sync->dir, secret->items[0], valid_ns, dir, &sync->diag);
-		return e != OK ? e :
+		return e != OK ?
+		    e :
 		    upload_key_pair(sync, secret, dir, "issuer.pem", "issuer-key.pem", inputs);
 	}
-	e = pki_issue(sync->dir, secret->items[0], secret->items + 1, secret->n_items - 1,
-	    valid_ns, dir, &sync->diag);
+	e = pki_issue(sync->dir, secret->items[0], secret->items + 1, secret->n_items - 1, valid_ns,
+	    dir, &sync->diag);
 	return e != OK ? e : upload_key_pair(sync, secret, dir, "cert.pem", "key.pem", inputs);
 }
 
@@ -276,17 +289,22 @@ sync_front_proxy(struct sync *sync)
 	enum err e = read_secret(sync, &secret);
 
 	if (e == OK)
-		e = call_api(sync, (struct k8s_request){ .verb = K8S_GET,
-		    .api_version = "v1", .namespace = "kube-system", .resource = "configmaps",
-		    .name = "extension-apiserver-authentication" }, VALUE_UNDEF);
+		e = call_api(sync,
+		    (struct k8s_request){ .verb = K8S_GET,
+			.api_version = "v1",
+			.namespace = "kube-system",
+			.resource = "configmaps",
+			.name = "extension-apiserver-authentication" },
+		    VALUE_UNDEF);
 	if (e != OK)
 		return e;
 	ca = k8s_field(sync->response, "data.requestheader-client-ca-file");
 	if (!value_defined(ca))
-		return err_set(&sync->diag, ERR_UNSUPPORTED, "the API server has no front "
-		    "proxy CA: enable its aggregation layer");
-	if (value_from_json(sync->arena, k8s_string(sync->response,
-	    "data.requestheader-allowed-names"), &limits, &names, NULL) == OK &&
+		return err_set(&sync->diag, ERR_UNSUPPORTED,
+		    "the API server has no front proxy CA: enable its aggregation layer");
+	if (value_from_json(sync->arena,
+		k8s_string(sync->response, "data.requestheader-allowed-names"), &limits, &names,
+		NULL) == OK &&
 	    names.tag == VALUE_ARRAY && names.len != 0)
 		name = names.items[0];
 	return write_secret(sync, &secret, OBJECT(sync->arena, { "ca.crt", ca }, { "name", name }),
@@ -330,8 +348,10 @@ sync_all(struct sync *sync)
 	if (e == OK && options->api_service != NULL)
 		e = sync_api_service(sync);
 	if (e == OK && options->ca != NULL && expires_soon(sync, sync->ca_pem))
-		e = err_set(&sync->diag, ERR_STALE, "the CA in the Secret %s expires soon, and "
-		    "all certificates with it: rotate it (see regent help tls)", options->ca);
+		e = err_set(&sync->diag, ERR_STALE,
+		    "the CA in the Secret %s expires soon, and all certificates with it: rotate it "
+		    "(see regent help tls)",
+		    options->ca);
 	return e;
 }
 
@@ -352,8 +372,8 @@ static enum exit_code
 parse_secrets(const struct call *call, struct sync *sync)
 {
 	const struct sync_options *options = call->options;
-	const struct option_list lists[SECRET_KINDS] = { options->certificates,
-		options->issuers, options->tokens };
+	const struct option_list lists[SECRET_KINDS] = { options->certificates, options->issuers,
+		options->tokens };
 	size_t n_signed = options->certificates.n + options->issuers.n;
 
 	if (options->ca == NULL && (n_signed != 0 || options->api_service != NULL))
@@ -367,11 +387,12 @@ parse_secrets(const struct call *call, struct sync *sync)
 
 			*secret = (struct secret){ .kind = kind, .argument = lists[kind].items[i] };
 			if (!parse_secret(call->arena, secret))
-				return command_usage(call->command, "%s: expected SECRET=VALUE, "
-				    "with at most %d hosts", secret->argument, PKI_HOSTS_MAX);
-			if (options->ca != NULL && strcmp(secret->name, options->ca) == 0)
 				return command_usage(call->command,
-				    "%s: this Secret holds the CA", secret->argument);
+				    "%s: expected SECRET=VALUE, with at most %d hosts",
+				    secret->argument, PKI_HOSTS_MAX);
+			if (options->ca != NULL && strcmp(secret->name, options->ca) == 0)
+				return command_usage(call->command, "%s: this Secret holds the CA",
+				    secret->argument);
 		}
 	}
 	return EXIT_OK;
@@ -381,9 +402,12 @@ static enum exit_code
 run_pki_sync(const struct call *call)
 {
 	static const struct k8s_client_config config = { .program = "regent",
-		.token_file = SERVICE_ACCOUNT "/token", .ca_file = SERVICE_ACCOUNT "/ca.crt" };
-	struct sync sync = { .options = call->options, .namespace = call->args[0],
-		.arena = call->arena, .dir = arena_strdup(call->arena, "/tmp/regent-pki-XXXXXX") };
+		.token_file = SERVICE_ACCOUNT "/token",
+		.ca_file = SERVICE_ACCOUNT "/ca.crt" };
+	struct sync sync = { .options = call->options,
+		.namespace = call->args[0],
+		.arena = call->arena,
+		.dir = arena_strdup(call->arena, "/tmp/regent-pki-XXXXXX") };
 	enum exit_code code = parse_secrets(call, &sync);
 	enum err e;
 
@@ -405,8 +429,10 @@ run_pki_sync(const struct call *call)
 	return e == OK ? EXIT_OK : client_error_diag(EXIT_FAILED, &sync.diag);
 }
 
+/* clang-format off */
 #define SYNC_OPTION(name, type, field, argument, help) \
 	{ name, 0, OPTION_##type, offsetof(struct sync_options, field), argument, help, NULL }
+/* clang-format on */
 
 static const struct option sync_table[] = {
 	SYNC_OPTION("ca", TEXT, ca, "SECRET", "Use the CA in this Secret, or create it"),
@@ -435,11 +461,11 @@ const struct command command_auth_cert_sync = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Create and renew a PKI in Kubernetes Secrets",
-	.about = "Runs in a pod, with its service account; the Helm chart runs it at "
-	    "installation and then daily. A certificate is issued if it is missing, if its "
-	    "names or the CA have changed, or if less than a third of --valid remains. An "
-	    "existing CA or token is never replaced. Exits with status 1 if the CA itself "
-	    "expires that soon.",
+	.about =
+	    "Runs in a pod, with its service account; the Helm chart runs it at installation and "
+	    "then daily. A certificate is issued if it is missing, if its names or the CA have "
+	    "changed, or if less than a third of --valid remains. An existing CA or token is never "
+	    "replaced. Exits with status 1 if the CA itself expires that soon.",
 	.options = sync_table,
 	.defaults = &sync_defaults,
 	.options_size = sizeof(struct sync_options),

@@ -57,8 +57,8 @@ source_at(struct source_field collection, uint32_t i)
 	if (v.tag == VALUE_OBJECT)
 		return child(collection, v.pairs[i].val,
 		    member_path(collection, value_str(v.pairs[i].key)));
-	return child(collection, v.items[i], arena_printf(collection.reader->arena,
-	    "%s[%u]", collection.path, (unsigned)i));
+	return child(collection, v.items[i],
+	    arena_printf(collection.reader->arena, "%s[%u]", collection.path, (unsigned)i));
 }
 
 struct source_field
@@ -97,7 +97,7 @@ source_is_unused(struct source_field field)
 }
 
 static void PRINTF_LIKE(3, 0)
-note_add(struct source_field field, bool is_error, const char *fmt, va_list ap)
+    note_add(struct source_field field, bool is_error, const char *fmt, va_list ap)
 {
 	struct source_reader *reader = field.reader;
 	struct source_note note = { field.path, NULL, is_error };
@@ -151,8 +151,7 @@ source_report_unused(struct source_field field, const struct source_advice *advi
 			source_report_unused(source_at(field, i), advice);
 		return;
 	}
-	while (strcmp(advice->patterns, "*") != 0 &&
-	    !source_matches(advice->patterns, field.path))
+	while (strcmp(advice->patterns, "*") != 0 && !source_matches(advice->patterns, field.path))
 		advice++;
 	if (advice->text != NULL)
 		source_note(field, "%s", advice->text);
@@ -176,11 +175,13 @@ source_peek(struct source_field field)
 	char scratch[VALUE_NUMBER_TEXT];
 	struct value v = field.value;
 	struct str text = v.tag == VALUE_STRING ? value_str(v) :
-	    value_is_number(v) ? value_number_text(v, scratch) : STR("");
+	    value_is_number(v)			? value_number_text(v, scratch) :
+						  STR("");
 
 	if (value_is_bool(v))
 		return v.tag == VALUE_TRUE ? "true" : "false";
-	return text.len == 0 || memchr(text.p, '\0', text.len) != NULL ? "" :
+	return text.len == 0 || memchr(text.p, '\0', text.len) != NULL ?
+	    "" :
 	    arena_strndup(field.reader->arena, text.p, text.len);
 }
 

@@ -43,8 +43,9 @@ translation_set_workload(struct translation *t, struct source_field ref)
 	/* Defaults are left out. They also replace the removed versions of `apps`. */
 	t->workload = OBJECT(t->arena, { "name", value_string_c(name) },
 	    { "kind", strcmp(kind, "Deployment") == 0 ? VALUE_UNDEF : value_string_c(kind) },
-	    { "apiVersion", source_matches("apps/*|extensions/*", version) ? VALUE_UNDEF :
-		value_string_c(version) });
+	    { "apiVersion",
+		source_matches("apps/*|extensions/*", version) ? VALUE_UNDEF :
+								 value_string_c(version) });
 }
 
 const char *
@@ -63,8 +64,10 @@ translation_slug(struct arena *arena, const char *text)
 struct metric_draft
 translation_begin_metric(struct source_field origin)
 {
-	return (struct metric_draft){ .origin = origin, .first_note = origin.reader->notes.n,
-		.name = "", .source = value_object_from(NULL, 0),
+	return (struct metric_draft){ .origin = origin,
+		.first_note = origin.reader->notes.n,
+		.name = "",
+		.source = value_object_from(NULL, 0),
 		.target_key = "per_replica" };
 }
 
@@ -101,9 +104,10 @@ unique_name(struct translation *t, const char *wanted)
 {
 	const char *slug = translation_slug(t->arena, wanted), *name = slug;
 
-	for (unsigned i = 2; entry_find(t, str_from_c(name)) != NULL ||
-	    metric_name_is_builtin(str_from_c(name)) ||
-	    source_matches("cpu_usage|memory_usage", name); i++)
+	for (unsigned i = 2;
+	     entry_find(t, str_from_c(name)) != NULL || metric_name_is_builtin(str_from_c(name)) ||
+	     source_matches("cpu_usage|memory_usage", name);
+	     i++)
 		name = arena_printf(t->arena, "%s_%u", slug, i);
 	return name;
 }
@@ -114,11 +118,12 @@ entry_build(struct translation *t, const struct metric_draft *draft, const char 
 	struct arena *arena = t->arena;
 	bool is_resource = value_defined(wire_get(draft->source, "resource"));
 
-	return value_merge(arena, draft->source, OBJECT(arena,
-	    { "name", is_resource ? VALUE_UNDEF : value_string_c(name) },
-	    { draft->target_key, value_number_from_double(arena, draft->target) },
-	    { "activation", draft->activation > 0 ?
-		value_number_from_double(arena, draft->activation) : VALUE_UNDEF }));
+	return value_merge(arena, draft->source,
+	    OBJECT(arena, { "name", is_resource ? VALUE_UNDEF : value_string_c(name) },
+		{ draft->target_key, value_number_from_double(arena, draft->target) },
+		{ "activation",
+		    draft->activation > 0 ? value_number_from_double(arena, draft->activation) :
+					    VALUE_UNDEF }));
 }
 
 static void
@@ -126,9 +131,10 @@ draft_drop_source(struct translation *t, struct metric_draft *draft, const char 
 {
 	for (size_t i = draft->first_note; i < t->reader.notes.n; i++)
 		t->reader.notes.items[i].is_error = false;
-	source_remark(draft->origin, "the metric \"%s\" has no source, so this target will not "
-	    "scale in; give it a query%s, or remove it", name,
-	    draft->target > 0 ? "" : " and a real target value");
+	source_remark(draft->origin,
+	    "the metric \"%s\" has no source, so this target will not scale in; give it a query%s, "
+	    "or remove it",
+	    name, draft->target > 0 ? "" : " and a real target value");
 	draft->source = value_object_from(NULL, 0);
 	if (strcmp(draft->target_key, "per_replica") != 0)
 		draft->target_key = "value";
@@ -145,8 +151,8 @@ translation_add_metric(struct translation *t, struct metric_draft *draft)
 	struct diag diag = { 0 };
 
 	if (t->metrics.n == SPEC_METRICS_MAX) {
-		source_reject(draft->origin, "a target has at most %d metrics; combine some "
-		    "in one query", SPEC_METRICS_MAX);
+		source_reject(draft->origin,
+		    "a target has at most %d metrics; combine some in one query", SPEC_METRICS_MAX);
 		return;
 	}
 	if (!translation_failed_since(t, draft->first_note) &&

@@ -113,8 +113,8 @@ void keda_served_finish(const struct keda_served *served);
 
 /* Sets the query and thresholds of a broker's trigger, and returns its harmless fields.
  * Returns NULL, using no field, if no standard exporter has the metric. */
-const struct keda_harmless *keda_broker_translate(const char *type,
-    struct source_field metadata, struct metric_draft *draft);
+const struct keda_harmless *keda_broker_translate(const char *type, struct source_field metadata,
+    struct metric_draft *draft);
 
 /* Returns the metadata of a RabbitMQ trigger with the `vhostName` and `protocol` that
  * apply. Rejects one of them if it is not in the trigger itself. */

@@ -11,10 +11,9 @@
 enum { FLOW_BYTES_MAX = 72, COMMENT_COLUMNS = 100 };
 
 /* These keys come first, and the others follow in alphabetical order. */
-static const char *const leading_keys[] = { "apiVersion", "kind", "metadata", "name",
-	"namespace", "type", "description", "scaleTargetRef", "service", "mode",
-	"min", "max", "resource", "container", "pods",
-	"object", "external", "query" };
+static const char *const leading_keys[] = { "apiVersion", "kind", "metadata", "name", "namespace",
+	"type", "description", "scaleTargetRef", "service", "mode", "min", "max", "resource",
+	"container", "pods", "object", "external", "query" };
 
 static size_t
 key_rank(struct value key)
@@ -36,8 +35,8 @@ is_printable(uint32_t rune)
 static bool
 is_plain(struct str text)
 {
-	static const char *const keywords[] = { "y", "n", "yes", "no", "on", "off", "true",
-		"false", "null" };
+	static const char *const keywords[] = { "y", "n", "yes", "no", "on", "off", "true", "false",
+		"null" };
 
 	for (size_t i = 0; i < ARRAY_LEN(keywords); i++)
 		if (text.len == strlen(keywords[i]) &&
@@ -144,8 +143,8 @@ add_block(struct value v, unsigned indent, bool after_dash, struct buf *out)
 	size_t cursor = 0;
 
 	for (uint32_t i = 0; i < v.len; i++) {
-		const struct value_pair *pair = v.tag == VALUE_OBJECT ?
-		    next_pair(v, &cursor) : NULL;
+		const struct value_pair *pair = v.tag == VALUE_OBJECT ? next_pair(v, &cursor) :
+									NULL;
 
 		buf_printf(out, "%*s", i == 0 && after_dash ? 1 : (int)indent, "");
 		if (pair == NULL) {
@@ -159,8 +158,8 @@ add_block(struct value v, unsigned indent, bool after_dash, struct buf *out)
 		if (add_inline(pair->val, out))
 			continue;
 		buf_add_byte(out, '\n');
-		add_block(pair->val, pair->val.tag == VALUE_OBJECT ? indent + 2 : indent,
-		    false, out);
+		add_block(pair->val, pair->val.tag == VALUE_OBJECT ? indent + 2 : indent, false,
+		    out);
 	}
 }
 

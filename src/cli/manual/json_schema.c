@@ -23,7 +23,7 @@ static const struct {
 	[SPEC_NUMBER] = { "\"type\": \"number\"", "minimum", "maximum" },
 	[SPEC_POSITIVE] = { "\"type\": \"number\"", "exclusiveMinimum" },
 	[SPEC_SHARE] = { "\"type\": [\"string\", \"number\"], \"pattern\": \"^[0-9.]+%$\"",
-		"minimum", "maximum" },
+	    "minimum", "maximum" },
 	[SPEC_DURATION] = { STRING ", \"pattern\": \"" DURATION_PATTERN "\"" },
 	[SPEC_TEXT] = { STRING, NULL, "maxLength" },
 	[SPEC_NAME] = { STRING ", \"pattern\": \"^" NAME "$\"" },
@@ -33,8 +33,8 @@ static const struct {
 	[SPEC_OBJECT] = { "\"type\": \"object\"" },
 	[SPEC_SETTINGS] = { MAP_OF "false" },
 	[SPEC_MAP] = { MAP_OF "false" },
-	[SPEC_BOOL_OR_MAP] = { "\"type\": [\"boolean\", \"object\"], "
-		"\"additionalProperties\": false" },
+	[SPEC_BOOL_OR_MAP] = { "\"type\": [\"boolean\", \"object\"], \"additionalProperties\": "
+			       "false" },
 };
 
 /* An actuator has either `agent` or `labels`, and `plugin` only with `resource`. */
@@ -82,11 +82,13 @@ add_metric_form(unsigned source_bit, struct buf *out)
 static void
 add_call_duration(const struct call_field *f, struct buf *out)
 {
-	buf_printf(out, "\"%s\": {\"description\": \"%s; at most %s\", "
-	    "\"pattern\": \"" DURATION_PATTERN "\", \"type\": ", f->name, f->description,
-	    DURATION_TEXT((int64_t)f->max * NS_PER_MS));
-	buf_add_c(out, f->min > 0 ? "\"string\"" :
-	    "[\"string\", \"integer\"], \"minimum\": 0, \"maximum\": 0");
+	buf_printf(out,
+	    "\"%s\": {\"description\": \"%s; at most %s\", \"pattern\": \"" DURATION_PATTERN
+	    "\", \"type\": ",
+	    f->name, f->description, DURATION_TEXT((int64_t)f->max * NS_PER_MS));
+	buf_add_c(out,
+	    f->min > 0 ? "\"string\"" :
+			 "[\"string\", \"integer\"], \"minimum\": 0, \"maximum\": 0");
 	if (f->group[0] != '\0')
 		buf_printf(out, ", \"default\": \"%s\"",
 		    DURATION_TEXT((int64_t)f->fallback * NS_PER_MS));
@@ -110,11 +112,10 @@ add_call_field(const struct call_field *f, struct buf *out)
 		add_call_duration(f, out);
 		return;
 	}
-	buf_printf(out, "\"%s\": {\"description\": \"%s\", \"type\": %s", f->name,
-	    f->description, call_types[f->type]);
+	buf_printf(out, "\"%s\": {\"description\": \"%s\", \"type\": %s", f->name, f->description,
+	    call_types[f->type]);
 	if (number->type == CALL_FIELD_INTEGER || number->type == CALL_FIELD_NUMBER)
-		buf_printf(out, ", \"minimum\": %.0f, \"maximum\": %.0f", number->min,
-		    number->max);
+		buf_printf(out, ", \"minimum\": %.0f, \"maximum\": %.0f", number->min, number->max);
 	if (f->type == CALL_FIELD_FLAG)
 		buf_printf(out, ", \"default\": %s", f->fallback != 0 ? "true" : "false");
 	else if (f->group[0] != '\0' && f->type != CALL_FIELD_CONDITIONS && f->fallback >= 0)
@@ -172,7 +173,8 @@ add_value(struct writer *w, const struct spec_field *f)
 	if (f->type == SPEC_SETTINGS && w->with_settings) {
 		buf_add_c(out, ", \"properties\": ");
 		value_to_json(value_get(settings_schema(w->arena, setting_table(w->kind)),
-		    value_string_c("properties")), JSON_COMPACT, out);
+				  value_string_c("properties")),
+		    JSON_COMPACT, out);
 	}
 	if (f->fields != NULL)
 		add_map(w, f);
@@ -232,8 +234,10 @@ spec_schema(struct arena *arena, struct str kind, bool with_settings)
 	if (!row_enum_parse(ROW_ENUM_object, kind, &index))
 		return VALUE_UNDEF;
 	w.kind = (enum row_object)index;
-	buf_printf(&w.out, "{\"$schema\": \"http://json-schema.org/draft-07/schema#\", "
-	    "\"title\": \"Regent " STR_FMT " spec\", ", STR_ARG(kind));
+	buf_printf(&w.out,
+	    "{\"$schema\": \"http://json-schema.org/draft-07/schema#\", \"title\": "
+	    "\"Regent " STR_FMT " spec\", ",
+	    STR_ARG(kind));
 	add_value(&w, spec_root(w.kind));
 	buf_add_c(&w.out, "}");
 	MUST(value_from_json(arena, buf_str(&w.out), NULL, &schema, NULL) == OK);

@@ -18,8 +18,7 @@ struct str
 markdown_next_line(struct str *text)
 {
 	const char *end = memchr(text->p, '\n', text->len);
-	struct str line = str_from(text->p,
-	    end == NULL ? text->len : (size_t)(end - text->p));
+	struct str line = str_from(text->p, end == NULL ? text->len : (size_t)(end - text->p));
 	size_t used = line.len + (end != NULL);
 
 	*text = str_from(text->p + used, text->len - used);
@@ -49,8 +48,7 @@ plain_text(struct arena *arena, cmark_node *node)
 	const char *literal = cmark_node_get_literal(node);
 	char *text = arena_strdup(arena, literal != NULL ? literal : "");
 
-	for (node = cmark_node_first_child(node); node != NULL;
-	     node = cmark_node_next(node))
+	for (node = cmark_node_first_child(node); node != NULL; node = cmark_node_next(node))
 		text = arena_printf(arena, "%s%s", text, plain_text(arena, node));
 	return text;
 }
@@ -82,18 +80,19 @@ adapt_link(const struct renderer *r, cmark_node *link)
 	if (strstr(url, "://") != NULL)
 		return;
 	if (r->form == MARKUP_HTML && target != NULL) {
-		MUST(cmark_node_set_url(link, arena_printf(r->arena, "#%s%s%s",
-		    target->name, fragment != NULL ? "/" : "",
-		    fragment != NULL ? fragment + 1 : "")));
+		MUST(cmark_node_set_url(link,
+		    arena_printf(r->arena, "#%s%s%s", target->name, fragment != NULL ? "/" : "",
+			fragment != NULL ? fragment + 1 : "")));
 		return;
 	}
 	while ((child = cmark_node_first_child(link)) != NULL)
 		MUST(cmark_node_insert_before(link, child));
 	if (target != NULL && target != r->topic)
-		MUST(cmark_node_insert_before(link, new_leaf(CMARK_NODE_TEXT,
-		    r->form == MARKUP_MAN ?
-		    arena_printf(r->arena, " (regent-%s(7))", target->name) :
-		    arena_printf(r->arena, " (regent help %s)", target->name))));
+		MUST(cmark_node_insert_before(link,
+		    new_leaf(CMARK_NODE_TEXT,
+			r->form == MARKUP_MAN ?
+			    arena_printf(r->arena, " (regent-%s(7))", target->name) :
+			    arena_printf(r->arena, " (regent help %s)", target->name))));
 	cmark_node_free(link);
 }
 
@@ -118,8 +117,9 @@ adapt_heading(const struct renderer *r, cmark_node *heading)
 
 	if (r->form == MARKUP_HTML) {
 		MUST(cmark_node_prepend_child(heading,
-		    new_leaf(CMARK_NODE_HTML_INLINE, arena_printf(r->arena,
-			"<a id=\"%s/%s\"></a>", r->topic->name, slugify(text)))));
+		    new_leaf(CMARK_NODE_HTML_INLINE,
+			arena_printf(r->arena, "<a id=\"%s/%s\"></a>", r->topic->name,
+			    slugify(text)))));
 	} else if (r->form == MARKUP_MAN) {
 		/* The title is in NAME, so second-level headings are sections. */
 		MUST(cmark_node_set_heading_level(heading, MAX(level - 1, 1)));
@@ -139,8 +139,7 @@ indent_code_block(cmark_node *block)
 	while (text.len > 0) {
 		struct str line = markdown_next_line(&text);
 
-		buf_printf(&indented, "%s" STR_FMT "\n",
-		    line.len > 0 ? "    " : "", STR_ARG(line));
+		buf_printf(&indented, "%s" STR_FMT "\n", line.len > 0 ? "    " : "", STR_ARG(line));
 	}
 	MUST(cmark_node_set_literal(block, buf_cstr(&indented)));
 	buf_fini(&indented);
@@ -152,8 +151,7 @@ static void
 row_to_paragraph(const struct renderer *r, cmark_node *header, cmark_node *row,
     cmark_node *paragraph)
 {
-	bool labeled = cmark_gfm_extensions_get_table_columns(
-	    cmark_node_parent(row)) > 2;
+	bool labeled = cmark_gfm_extensions_get_table_columns(cmark_node_parent(row)) > 2;
 	cmark_node *label = cmark_node_first_child(header), *child;
 
 	for (cmark_node *cell = cmark_node_first_child(row); cell != NULL;
@@ -163,9 +161,10 @@ row_to_paragraph(const struct renderer *r, cmark_node *header, cmark_node *row,
 		if (cmark_node_previous(cell) != NULL && labeled)
 			append(paragraph, cmark_node_new(CMARK_NODE_LINEBREAK));
 		if (cmark_node_previous(cell) != NULL)
-			append(paragraph, new_leaf(CMARK_NODE_TEXT,
-			    arena_printf(r->arena, "%s: ",
-				labeled ? plain_text(r->arena, label) : "")));
+			append(paragraph,
+			    new_leaf(CMARK_NODE_TEXT,
+				arena_printf(r->arena,
+				    "%s: ", labeled ? plain_text(r->arena, label) : "")));
 		while ((child = cmark_node_first_child(cell)) != NULL)
 			append(paragraph, child);
 	}
@@ -180,8 +179,7 @@ table_to_list(const struct renderer *r, cmark_node *table)
 
 	cmark_node_own(table); /* Text nodes borrow from the cells, freed below. */
 	MUST(cmark_node_set_list_tight(list, 1));
-	for (cmark_node *row = cmark_node_next(header); row != NULL;
-	     row = cmark_node_next(row))
+	for (cmark_node *row = cmark_node_next(header); row != NULL; row = cmark_node_next(row))
 		row_to_paragraph(r, header, row,
 		    append(append(list, cmark_node_new(CMARK_NODE_ITEM)),
 			cmark_node_new(CMARK_NODE_PARAGRAPH)));
@@ -196,8 +194,7 @@ adapt(const struct renderer *r, cmark_node *node)
 	cmark_node_type type = cmark_node_get_type(node);
 	cmark_node *next;
 
-	for (cmark_node *child = cmark_node_first_child(node); child != NULL;
-	     child = next) {
+	for (cmark_node *child = cmark_node_first_child(node); child != NULL; child = next) {
 		next = cmark_node_next(child);
 		adapt(r, child);
 	}
@@ -207,8 +204,7 @@ adapt(const struct renderer *r, cmark_node *node)
 		adapt_heading(r, node);
 	else if (type == CMARK_NODE_CODE_BLOCK && r->form == MARKUP_TEXT)
 		indent_code_block(node);
-	else if (r->form != MARKUP_HTML &&
-	    strcmp(cmark_node_get_type_string(node), "table") == 0)
+	else if (r->form != MARKUP_HTML && strcmp(cmark_node_get_type_string(node), "table") == 0)
 		table_to_list(r, node);
 }
 
@@ -222,8 +218,7 @@ add_roff(struct buf *out, const char *text)
 	for (const char *at = text; *at != '\0'; at++) {
 		bool line_start = at == text || at[-1] == '\n';
 
-		if (line_start && (strncmp(at, ".nf\n", 4) == 0 ||
-		    strncmp(at, ".fi\n", 4) == 0))
+		if (line_start && (strncmp(at, ".nf\n", 4) == 0 || strncmp(at, ".fi\n", 4) == 0))
 			in_code = at[1] == 'n';
 		else if (line_start && in_code && (*at == '.' || *at == '\''))
 			buf_add_c(out, "\\&");
@@ -237,8 +232,8 @@ add_roff(struct buf *out, const char *text)
 }
 
 void
-markdown_render(const struct manual *manual, const struct topic *topic,
-    struct str markdown, enum markup_form form, struct buf *out)
+markdown_render(const struct manual *manual, const struct topic *topic, struct str markdown,
+    enum markup_form form, struct buf *out)
 {
 	struct renderer r = { arena_new(), manual, topic, form };
 	cmark_parser *parser = cmark_parser_new(CMARK_OPT_DEFAULT);
@@ -246,8 +241,7 @@ markdown_render(const struct manual *manual, const struct topic *topic,
 	char *text;
 
 	cmark_gfm_core_extensions_ensure_registered();
-	MUST(cmark_parser_attach_syntax_extension(parser,
-	    cmark_find_syntax_extension("table")));
+	MUST(cmark_parser_attach_syntax_extension(parser, cmark_find_syntax_extension("table")));
 	cmark_parser_feed(parser, markdown.p, markdown.len);
 	document = cmark_parser_finish(parser);
 	adapt(&r, document);
@@ -256,8 +250,7 @@ markdown_render(const struct manual *manual, const struct topic *topic,
 	else if (form == MARKUP_MAN)
 		text = cmark_render_man(document, CMARK_OPT_DEFAULT, 0);
 	else
-		text = cmark_render_plaintext(document, CMARK_OPT_DEFAULT,
-		    MARKUP_COLUMNS);
+		text = cmark_render_plaintext(document, CMARK_OPT_DEFAULT, MARKUP_COLUMNS);
 	if (form == MARKUP_MAN)
 		add_roff(out, text);
 	else

@@ -10,6 +10,7 @@
 
 /* -- Schemas -------------------------------------------------------------- */
 
+/* clang-format off */
 #define KEYWORDS(FIELD) \
 	FIELD(type, ANY, OPTIONAL, "JSON type") \
 	FIELD(description, STR, OPTIONAL, "documentation") \
@@ -23,10 +24,10 @@
 	FIELD(additionalProperties, ANY, OPTIONAL, "schema of other keys") \
 	FIELD(items, ANY, OPTIONAL, "schema of array items") \
 	FIELD(anyOf, LIST, OPTIONAL, "alternative schemas")
+/* clang-format on */
 WIRE_STRUCT(keywords, KEYWORDS)
 
-static void add_members(const char *path, const char *note, struct value schema,
-    struct buf *out);
+static void add_members(const char *path, const char *note, struct value schema, struct buf *out);
 
 /* Appends a description and ends the line. Descriptions are plain text with `code`
  * spans, so other Markdown syntax is escaped. */
@@ -59,25 +60,21 @@ add_type(const struct keywords *keywords, struct buf *out)
 {
 	static const struct {
 		const char *type, *text;
-	} types[] = { { "string", "string" }, { "integer", "integer" },
-		{ "number", "number" }, { "boolean", "boolean" },
-		{ "array", "list" }, { "object", "map" } };
-	struct value names = keywords->type.tag == VALUE_STRING ?
-	    value_array(&keywords->type, 1) : keywords->type;
+	} types[] = { { "string", "string" }, { "integer", "integer" }, { "number", "number" },
+		{ "boolean", "boolean" }, { "array", "list" }, { "object", "map" } };
+	struct value names = keywords->type.tag == VALUE_STRING ? value_array(&keywords->type, 1) :
+								  keywords->type;
 
 	for (uint32_t k = 0; k < names.len && !value_defined(keywords->choices); k++)
 		for (size_t i = 0; i < ARRAY_LEN(types); i++)
 			if (str_eq_c(value_str(names.items[k]), types[i].type))
 				buf_printf(out, "%s%s", k == 0 ? "" : " or ", types[i].text);
-	for (uint32_t i = 0; value_defined(keywords->choices) && i < keywords->choices.len;
-	     i++) {
-		buf_add_c(out, i == 0 ? "" :
-		    i + 1 == keywords->choices.len ? " or " : ", ");
+	for (uint32_t i = 0; value_defined(keywords->choices) && i < keywords->choices.len; i++) {
+		buf_add_c(out, i == 0 ? "" : i + 1 == keywords->choices.len ? " or " : ", ");
 		add_json(keywords->choices.items[i], out);
 	}
 	if (value_defined(keywords->minimum)) {
-		buf_add_c(out, value_defined(keywords->maximum) ? ", " :
-		    ", at least ");
+		buf_add_c(out, value_defined(keywords->maximum) ? ", " : ", at least ");
 		add_json(keywords->minimum, out);
 	}
 	if (value_defined(keywords->maximum)) {
@@ -89,8 +86,8 @@ add_type(const struct keywords *keywords, struct buf *out)
 /* Appends one property, if it has a description, and then its children. `note` marks
  * this property as required (NULL: optional); `child_note` marks required children. */
 static void
-add_member(const char *path, const char *note, const char *child_note,
-    struct value schema, struct buf *out)
+add_member(const char *path, const char *note, const char *child_note, struct value schema,
+    struct buf *out)
 {
 	struct keywords keywords;
 
@@ -105,8 +102,7 @@ add_member(const char *path, const char *note, const char *child_note,
 			buf_add_c(out, "; default ");
 			add_json(keywords.fallback, out);
 		}
-		buf_printf(out, "%s%s): ", note != NULL ? "; " : "",
-		    note != NULL ? note : "");
+		buf_printf(out, "%s%s): ", note != NULL ? "; " : "", note != NULL ? note : "");
 		add_description(keywords.description, out);
 	}
 	add_members(path, child_note, schema, out);
@@ -115,43 +111,39 @@ add_member(const char *path, const char *note, const char *child_note,
 static bool
 is_required(const struct keywords *keywords, struct value name)
 {
-	for (uint32_t i = 0; value_defined(keywords->required) &&
-	     i < keywords->required.len; i++)
+	for (uint32_t i = 0; value_defined(keywords->required) && i < keywords->required.len; i++)
 		if (value_eq(keywords->required.items[i], name))
 			return true;
 	return false;
 }
 
 static void
-add_members(const char *path, const char *note, struct value schema,
-    struct buf *out)
+add_members(const char *path, const char *note, struct value schema, struct buf *out)
 {
 	struct buf name = { 0 };
 	struct keywords keywords;
 
 	keywords_read(schema, &keywords);
-	for (uint32_t i = 0; value_defined(keywords.properties) &&
-	     i < keywords.properties.len; i++) {
+	for (uint32_t i = 0; value_defined(keywords.properties) && i < keywords.properties.len;
+	     i++) {
 		struct value key = keywords.properties.pairs[i].key;
 
 		buf_clear(&name);
-		buf_printf(&name, "%s%s" STR_FMT, path,
-		    path[0] == '\0' ? "" : ".", STR_ARG(value_str(key)));
-		add_member(buf_cstr(&name), is_required(&keywords, key) ? note : NULL,
-		    note, keywords.properties.pairs[i].val, out);
+		buf_printf(&name, "%s%s" STR_FMT, path, path[0] == '\0' ? "" : ".",
+		    STR_ARG(value_str(key)));
+		add_member(buf_cstr(&name), is_required(&keywords, key) ? note : NULL, note,
+		    keywords.properties.pairs[i].val, out);
 	}
 	buf_clear(&name);
 	if (keywords.additionalProperties.tag == VALUE_OBJECT) {
 		buf_printf(&name, "%s.NAME", path);
-		add_member(buf_cstr(&name), NULL, note, keywords.additionalProperties,
-		    out);
+		add_member(buf_cstr(&name), NULL, note, keywords.additionalProperties, out);
 	}
 	if (value_defined(keywords.items)) {
 		buf_printf(&name, "%s[]", path);
 		add_member(buf_cstr(&name), NULL, note, keywords.items, out);
 	}
-	for (uint32_t i = 0; value_defined(keywords.anyOf) && i < keywords.anyOf.len;
-	     i++)
+	for (uint32_t i = 0; value_defined(keywords.anyOf) && i < keywords.anyOf.len; i++)
 		add_members(path, note, keywords.anyOf.items[i], out);
 	buf_fini(&name);
 }
@@ -178,8 +170,8 @@ add_schema(struct str name, struct buf *out)
 	for (size_t i = 0; i < ARRAY_LEN(schemas); i++) {
 		if (!str_eq_c(name, schemas[i].table))
 			continue;
-		MUST(value_from_json(arena, topic_file_text(schemas[i].file),
-		    NULL, &schema, NULL) == OK);
+		MUST(value_from_json(arena, topic_file_text(schemas[i].file), NULL, &schema,
+			 NULL) == OK);
 		path = schemas[i].path;
 		note = schemas[i].note;
 	}
@@ -231,8 +223,7 @@ struct entry {
 #define SUFFIX_COUNTER "_total"
 #define SUFFIX_HISTOGRAM "_bucket"
 static const struct entry metrics[] = {
-#define X(id, name, type, labels, help) \
-	{ name SUFFIX_##type, #type, labels, help },
+#define X(id, name, type, labels, help) { name SUFFIX_##type, #type, labels, help },
 #include "base/telemetry.def"
 #undef X
 };
@@ -313,13 +304,16 @@ static const struct entry source_rule[] = { COLLECTOR_KEYS_RULE(FIELD) };
 /* The fields of each message, ended by an entry without a name. */
 static const struct entry messages[WIRE__COUNT][WIRE_FIELDS_MAX + 1] = {
 #define MESSAGE(ident, name, channel, description) [WIRE_##ident] = {
-#define END },
+#define END \
+	} \
+	,
 #include "api/wire/message.def"
 #undef MESSAGE
 #undef END
 };
 #undef FIELD
 
+/* clang-format off */
 static const struct {
 	const char *name;
 	const struct entry *entries;
@@ -334,13 +328,13 @@ static const struct {
 	LIST(opa_keys), LIST(opa_unsupported),
 #undef LIST
 };
+/* clang-format on */
 
 /* Appends one list item: "* `NAME` (KIND; DETAIL): DESCRIPTION". */
 static void
 add_entry(const struct entry *entry, struct buf *out)
 {
-	const char *separator = entry->kind[0] != '\0' && entry->detail[0] != '\0' ?
-	    "; " : "";
+	const char *separator = entry->kind[0] != '\0' && entry->detail[0] != '\0' ? "; " : "";
 
 	buf_printf(out, "* `%s`", entry->name);
 	if (entry->kind[0] != '\0' || entry->detail[0] != '\0')
@@ -357,8 +351,9 @@ add_compared(struct buf *out)
 
 	for (size_t i = 0; i < table->n_fields; i++)
 		add_entry(&(struct entry){ table->fields[i].name,
-		    table->fields[i].type == ROW_ANY ? "JSON" : "integer", "",
-		    table->fields[i].description }, out);
+			      table->fields[i].type == ROW_ANY ? "JSON" : "integer", "",
+			      table->fields[i].description },
+		    out);
 }
 
 static void
@@ -370,7 +365,8 @@ add_limits(struct buf *out)
 		buf_clear(&text);
 		buf_printf(&text, "%s. %s", l->what, l->effect);
 		add_entry(&(struct entry){ l->name, limit_report_text(l->report), "",
-		    buf_cstr(&text) }, out);
+			      buf_cstr(&text) },
+		    out);
 	}
 	buf_fini(&text);
 }
@@ -387,8 +383,7 @@ reference_table_add(struct str name, struct buf *out)
 		return true;
 	}
 	if (str_eq_c(name, "feed_publish") || str_eq_c(name, "feed_tick")) {
-		enum wire_type type = str_eq_c(name, "feed_tick") ? WIRE_TICK :
-		    WIRE_PUBLISH;
+		enum wire_type type = str_eq_c(name, "feed_tick") ? WIRE_TICK : WIRE_PUBLISH;
 
 		for (size_t i = 0; messages[type][i].name != NULL; i++)
 			add_entry(&messages[type][i], out);

@@ -38,9 +38,9 @@ struct sections {
 static bool
 is_stop_word(struct str word)
 {
-	static const char *const words[] = { "an", "and", "are", "can", "do",
-		"does", "for", "how", "if", "in", "is", "it", "my", "of", "on",
-		"or", "the", "to", "what", "when", "which", "why", "with" };
+	static const char *const words[] = { "an", "and", "are", "can", "do", "does", "for", "how",
+		"if", "in", "is", "it", "my", "of", "on", "or", "the", "to", "what", "when",
+		"which", "why", "with" };
 
 	for (size_t i = 0; i < ARRAY_LEN(words); i++)
 		if (str_eq_c(word, words[i]))
@@ -52,8 +52,8 @@ is_stop_word(struct str word)
 static struct str
 stem(struct str word)
 {
-	static const char *const suffixes[] = { "ions", "ion", "ing", "ies", "ed",
-		"es", "e", "s", "y" };
+	static const char *const suffixes[] = { "ions", "ion", "ing", "ies", "ed", "es", "e", "s",
+		"y" };
 
 	for (size_t i = 0; i < ARRAY_LEN(suffixes); i++) {
 		struct str suffix = str_from_c(suffixes[i]);
@@ -132,16 +132,13 @@ score_section(const struct query *query, struct section *section)
 {
 	for (size_t i = 0; i < query->n; i++) {
 		struct str term = query->terms[i];
-		size_t frequency = count_term(section->markdown, term,
-		    FREQUENCY_MAX);
-		size_t in_title = count_term(str_from_c(section->topic->title),
-		    term, 1);
+		size_t frequency = count_term(section->markdown, term, FREQUENCY_MAX);
+		size_t in_title = count_term(str_from_c(section->topic->title), term, 1);
 
 		section->n_terms += frequency + in_title > 0;
 		section->score += frequency + in_title * WEIGHT_TITLE +
 		    count_term(section->heading, term, 1) * WEIGHT_HEADING;
-		if (i > 0 && are_adjacent(section->markdown, query->terms[i - 1],
-		    term))
+		if (i > 0 && are_adjacent(section->markdown, query->terms[i - 1], term))
 			section->score += WEIGHT_ADJACENT;
 	}
 	/* A guide explains more than the usage text of a command does. */
@@ -163,7 +160,8 @@ split_topic(struct arena *arena, const struct topic *topic, struct sections *all
 		in_fence ^= str_starts_with(line, STR("```"));
 		if (!in_fence && str_starts_with(line, STR("#"))) {
 			size_t skip = strspn(line.p, "# ");
-			struct section section = { .topic = topic, .markdown = line,
+			struct section section = { .topic = topic,
+				.markdown = line,
 				.heading = str_from(line.p + skip, line.len - skip) };
 
 			avec_push(arena, &all->list, section);
@@ -205,8 +203,8 @@ has_all_terms(struct str line, const struct query *query)
 
 /* Appends a section. Of a long table in which some rows match, only those are shown. */
 static void
-add_section(const struct manual *manual, const struct query *query,
-    const struct section *section, struct buf *out)
+add_section(const struct manual *manual, const struct query *query, const struct section *section,
+    struct buf *out)
 {
 	size_t n_rows = 0, n_matching = 0;
 	struct buf markdown = { 0 };
@@ -220,14 +218,12 @@ add_section(const struct manual *manual, const struct query *query,
 	for (struct str text = section->markdown; text.len > 0;) {
 		struct str line = markdown_next_line(&text);
 
-		if (n_rows <= TABLE_ROWS_MAX || n_matching == 0 ||
-		    !is_table_row(line) || has_all_terms(line, query))
+		if (n_rows <= TABLE_ROWS_MAX || n_matching == 0 || !is_table_row(line) ||
+		    has_all_terms(line, query))
 			buf_printf(&markdown, STR_FMT "\n", STR_ARG(line));
 	}
-	buf_printf(out, "[%s: regent help %s]\n", section->topic->title,
-	    section->topic->name);
-	markdown_render(manual, section->topic, buf_str(&markdown), MARKUP_TEXT,
-	    out);
+	buf_printf(out, "[%s: regent help %s]\n", section->topic->title, section->topic->name);
+	markdown_render(manual, section->topic, buf_str(&markdown), MARKUP_TEXT, out);
 	buf_fini(&markdown);
 }
 
@@ -245,21 +241,19 @@ manual_search(const struct manual *manual, const char *text, struct buf *out)
 	for (i = 0; i < all.list.n; i++)
 		score_section(&query, &all.list.items[i]);
 	if (all.list.n > 0)
-		qsort(all.list.items, all.list.n, sizeof(*all.list.items),
-		    compare_sections);
+		qsort(all.list.items, all.list.n, sizeof(*all.list.items), compare_sections);
 	for (i = 0; i < MIN(all.list.n, SECTIONS_SHOWN + SECTIONS_LISTED); i++) {
 		const struct section *section = &all.list.items[i];
 
 		if (2 * section->n_terms <= query.n)
 			break; /* A match needs more than half of the terms. */
 		if (i > 0 && i <= SECTIONS_SHOWN)
-			buf_add_c(out, i < SECTIONS_SHOWN ? "\n" :
-			    "\nMore matches:\n");
+			buf_add_c(out, i < SECTIONS_SHOWN ? "\n" : "\nMore matches:\n");
 		if (i < SECTIONS_SHOWN)
 			add_section(manual, &query, section, out);
 		else
-			buf_printf(out, "  regent help %-19s  " STR_FMT "\n",
-			    section->topic->name, STR_ARG(section->heading));
+			buf_printf(out, "  regent help %-19s  " STR_FMT "\n", section->topic->name,
+			    STR_ARG(section->heading));
 	}
 	arena_free(arena);
 	return i > 0;

@@ -47,8 +47,9 @@ parse_entry(struct arena *arena, struct str line, const char *group)
 	while (name[-1] != '/' && name[-1] != '(')
 		name--;
 	*title_end = *name_end = '\0';
-	return (struct topic){ .name = name, .group = group, .title = title,
-		.summary = name_end + strlen(".md): ") };
+	return (struct topic){
+		.name = name, .group = group, .title = title, .summary = name_end + strlen(".md): ")
+	};
 }
 
 /* Returns the topics without their text. */
@@ -117,8 +118,8 @@ manual_load(struct arena *arena, struct str command_reference)
 		struct topic *topic = &manual->topics.items[i];
 
 		buf_clear(&text);
-		preprocess(topic_file_text(arena_printf(arena, "%s.md",
-		    topic->name)), command_reference, &text);
+		preprocess(topic_file_text(arena_printf(arena, "%s.md", topic->name)),
+		    command_reference, &text);
 		topic->markdown = str_from_c(arena_strdup(arena, buf_cstr(&text)));
 	}
 	buf_fini(&text);
@@ -154,22 +155,21 @@ manual_add_topic_list(const struct manual *manual, struct buf *out)
 }
 
 void
-manual_add_text(const struct manual *manual, const struct topic *topic,
-    struct buf *out)
+manual_add_text(const struct manual *manual, const struct topic *topic, struct buf *out)
 {
 	markdown_render(manual, topic, topic->markdown, MARKUP_TEXT, out);
 }
 
 void
-manual_add_man(const struct manual *manual, const struct topic *topic,
-    struct buf *out)
+manual_add_man(const struct manual *manual, const struct topic *topic, struct buf *out)
 {
 	struct str body = topic->markdown;
 
 	markdown_next_line(&body); /* The title goes into the page header. */
-	buf_printf(out, ".TH regent\\-%s 7 \"\" \"Regent %s\" \"%s\"\n"
-	    ".SH NAME\nregent\\-%s \\- ", topic->name, REGENT_VERSION,
-	    topic->title, topic->name);
+	buf_printf(out,
+	    ".TH regent\\-%s 7 \"\" \"Regent %s\" \"%s\"\n"
+	    ".SH NAME\nregent\\-%s \\- ",
+	    topic->name, REGENT_VERSION, topic->title, topic->name);
 	markup_escape(str_from_c(topic->summary), MARKUP_MAN, out);
 	buf_add_c(out, "\n.SH DESCRIPTION\n");
 	markdown_render(manual, topic, body, MARKUP_MAN, out);
@@ -181,7 +181,8 @@ add_navigation(const struct manual *manual, struct buf *out)
 {
 	const char *group = NULL;
 
-	buf_add_c(out, "<nav>\n<strong>Regent " REGENT_VERSION " manual</strong>\n"
+	buf_add_c(out,
+	    "<nav>\n<strong>Regent " REGENT_VERSION " manual</strong>\n"
 	    "<input type=\"search\" id=\"query\" placeholder=\"Search (press /)\" "
 	    "aria-label=\"Search the manual\">\n");
 	for (size_t i = 0; i < manual->topics.n; i++) {
@@ -200,7 +201,8 @@ add_navigation(const struct manual *manual, struct buf *out)
 void
 manual_add_html(const struct manual *manual, struct buf *out)
 {
-	buf_add_c(out, "<!DOCTYPE html>\n<html lang=\"en\">\n"
+	buf_add_c(out,
+	    "<!DOCTYPE html>\n<html lang=\"en\">\n"
 	    "<meta charset=\"utf-8\">\n"
 	    "<meta name=\"viewport\" content=\"width=device-width\">\n"
 	    "<title>Regent manual</title>\n<style>\n");

@@ -39,8 +39,7 @@ struct manual {
 
 /* Loads all topics into `arena`. `command_reference` is the Markdown for the table
  * "commands"; it is copied. */
-const struct manual *manual_load(struct arena *arena,
-    struct str command_reference);
+const struct manual *manual_load(struct arena *arena, struct str command_reference);
 
 /* Returns the topic with this name or alias, or NULL. */
 const struct topic *manual_find(const struct manual *manual, const char *name);
@@ -49,25 +48,21 @@ const struct topic *manual_find(const struct manual *manual, const char *name);
 void manual_add_topic_list(const struct manual *manual, struct buf *out);
 
 /* Appends a topic as wrapped plain text. */
-void manual_add_text(const struct manual *manual, const struct topic *topic,
-    struct buf *out);
+void manual_add_text(const struct manual *manual, const struct topic *topic, struct buf *out);
 
 /* Appends a topic as the man page regent-NAME(7). */
-void manual_add_man(const struct manual *manual, const struct topic *topic,
-    struct buf *out);
+void manual_add_man(const struct manual *manual, const struct topic *topic, struct buf *out);
 
 /* Appends the whole manual as a self-contained HTML file with navigation and search. */
 void manual_add_html(const struct manual *manual, struct buf *out);
 
 /* Appends the sections that best match the words of `query`, as plain text, and lists
  * further matches. Returns false, appending nothing, if no section matches. */
-bool manual_search(const struct manual *manual, const char *query,
-    struct buf *out);
+bool manual_search(const struct manual *manual, const char *query, struct buf *out);
 
 /* Appends a generated table as a Markdown list. Returns false for an unknown name. */
 bool reference_table_add(struct str name, struct buf *out);
 
 /* Returns the JSON Schema of a "target" or "circuit" spec, allocated in `arena`, or
  * undefined for any other kind. `with_settings` also describes the keys of `settings`. */
-struct value spec_schema(struct arena *arena, struct str kind,
-    bool with_settings);
+struct value spec_schema(struct arena *arena, struct str kind, bool with_settings);

@@ -32,13 +32,15 @@ static const struct option add_table[] = { CLIENT_OPTIONS,
 	    "Use this message format; auto infers it from the URL", formats },
 	OPTION_REGION_OR_ALL, OPTION_NEW_REGION(AT(new_region)), OPTION_NOTE, { 0 } };
 
+/* clang-format off */
 #define OPTION_RECEIVER_REGION \
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION", \
 	    "Select the receiver that was added with this region", NULL }
+/* clang-format on */
 
 static const struct option test_table[] = { CLIENT_OPTIONS, OPTION_RECEIVER_REGION, { 0 } };
-static const struct option delete_table[] = { CLIENT_OPTIONS, OPTION_RECEIVER_REGION,
-	OPTION_NOTE, { 0 } };
+static const struct option delete_table[] = { CLIENT_OPTIONS, OPTION_RECEIVER_REGION, OPTION_NOTE,
+	{ 0 } };
 static const struct option list_table[] = { CLIENT_OPTIONS, OPTION_REGION_OR_ALL,
 	CLIENT_OPTION_STALE, { 0 } };
 
@@ -79,8 +81,9 @@ run_notify_add(const struct call *call)
 		return command_usage(call->command, "--webhook is required");
 	for (size_t i = 0; i < options->on.n; i++) {
 		if (!is_category(options->on.items[i]))
-			return command_usage(call->command, "--on: unknown category \"%s\"; the "
-			    "categories are:" CATEGORY_WORDS, options->on.items[i]);
+			return command_usage(call->command,
+			    "--on: unknown category \"%s\"; the categories are:" CATEGORY_WORDS,
+			    options->on.items[i]);
 		on[i] = value_string_c(options->on.items[i]);
 	}
 	url = str_from_c(options->webhook);
@@ -89,23 +92,27 @@ run_notify_add(const struct call *call)
 	while (url.len != 0 && isspace((unsigned char)url.p[url.len - 1]))
 		url.len--;
 	if (code == EXIT_OK)
-		code = resource_call(call, "notify add", FIELDS(
-		    { "name", value_string_c(name) }, { "webhook", value_string(url) },
-		    { "format", wire_text_c(options->format ? formats[options->format] : NULL) },
-		    { "on", options->on.given ? value_array(on, options->on.n) : VALUE_UNDEF }), &result);
+		code = resource_call(call, "notify add",
+		    FIELDS({ "name", value_string_c(name) }, { "webhook", value_string(url) },
+			{ "format",
+			    wire_text_c(options->format ? formats[options->format] : NULL) },
+			{ "on", options->on.given ? value_array(on, options->on.n) : VALUE_UNDEF }),
+		    &result);
 	if (code != EXIT_OK)
 		return code;
 	format = wire_str_or(result, "format", STR(""));
-	return print_result(call, result, arena_printf(call->arena, "Saved receiver %s (format "
-	    STR_FMT "). Check it with: regent notify test %s%s%s", name, STR_ARG(format), name,
-	    region == NULL ? "" : " --region ", region == NULL ? "" : region));
+	return print_result(call, result,
+	    arena_printf(call->arena,
+		"Saved receiver %s (format " STR_FMT "). Check it with: regent notify test %s%s%s",
+		name, STR_ARG(format), name, region == NULL ? "" : " --region ",
+		region == NULL ? "" : region));
 }
 
 static enum exit_code
 call_for_name(const struct call *call, struct value *ret)
 {
-	return resource_call(call, call->command->name, FIELDS(
-	    { "name", value_string_c(call->args[0]) }), ret);
+	return resource_call(call, call->command->name,
+	    FIELDS({ "name", value_string_c(call->args[0]) }), ret);
 }
 
 static enum exit_code
@@ -114,8 +121,10 @@ run_notify_test(const struct call *call)
 	struct value result;
 	enum exit_code code = call_for_name(call, &result);
 
-	return code != EXIT_OK ? code : print_result(call, result, arena_printf(call->arena,
-	    "Delivered (%u).", (unsigned)wire_u64_or(result, "status", 0)));
+	return code != EXIT_OK ? code :
+				 print_result(call, result,
+				     arena_printf(call->arena, "Delivered (%u).",
+					 (unsigned)wire_u64_or(result, "status", 0)));
 }
 
 static enum exit_code
@@ -124,8 +133,10 @@ run_notify_delete(const struct call *call)
 	struct value result;
 	enum exit_code code = call_for_name(call, &result);
 
-	return code != EXIT_OK ? code : print_result(call, result, arena_printf(call->arena,
-	    "Deleted receiver %s.", call->args[0]));
+	return code != EXIT_OK ?
+	    code :
+	    print_result(call, result,
+		arena_printf(call->arena, "Deleted receiver %s.", call->args[0]));
 }
 
 static enum exit_code
@@ -153,19 +164,20 @@ const struct command command_notify_add = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Send notifications of incidents to a webhook",
-	.about = "The leader posts one message when an incident starts and one when it ends, "
-	    "and retries until the webhook accepts them. The webhook can belong to a chat "
-	    "service, to Alertmanager or to your own program. An existing receiver with this "
-	    "name and region is replaced. See `regent help notifications`.",
+	.about =
+	    "The leader posts one message when an incident starts and one when it ends, and "
+	    "retries until the webhook accepts them. The webhook can belong to a chat service, to "
+	    "Alertmanager or to your own program. An existing receiver with this name and region "
+	    "is replaced. See `regent help notifications`.",
 	.options = add_table,
 	.defaults = &add_defaults,
 	.options_size = sizeof(struct add_options),
 	.run = run_notify_add,
 };
 
-RESOURCE_COMMAND(notify_test, "notify test", "NAME", 1,
-    "Send a test message to a receiver", test_table);
+RESOURCE_COMMAND(notify_test, "notify test", "NAME", 1, "Send a test message to a receiver",
+    test_table);
 RESOURCE_COMMAND(notify_list, "notify list", "", 0,
     "List receivers with their last delivery and error", list_table);
-RESOURCE_COMMAND(notify_delete, "notify delete", "NAME", 1,
-    "Remove a notification receiver", delete_table);
+RESOURCE_COMMAND(notify_delete, "notify delete", "NAME", 1, "Remove a notification receiver",
+    delete_table);

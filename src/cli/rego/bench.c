@@ -28,8 +28,7 @@ struct bench_options {
 	struct policy_unused unused;
 };
 
-static const char *const bench_formats[] = { "pretty", "json", "gobench",
-	NULL };
+static const char *const bench_formats[] = { "pretty", "json", "gobench", NULL };
 static const char *const bench_targets[] = { "rego", NULL };
 
 #define NO_CONFIG "not supported: the --e2e server uses no configuration file"
@@ -37,46 +36,41 @@ static const char *const bench_targets[] = { "rego", NULL };
 #define AT(field) offsetof(struct bench_options, field)
 static const struct option bench_table[] = {
 	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
-	    "Load policies and data from a file or directory (repeatable)",
-	    NULL },
+	    "Load policies and data from a file or directory (repeatable)", NULL },
 	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
 	    "Load a bundle from a directory or .tar.gz file (repeatable)", NULL },
 	{ "input", 'i', OPTION_TEXT, AT(input), "FILE",
 	    "Read the input document from a JSON or YAML file", NULL },
 	{ "stdin-input", 'I', OPTION_FLAG, AT(stdin_input), NULL,
 	    "Read the input document from standard input", NULL },
-	{ "stdin", 0, OPTION_FLAG, AT(stdin_query), NULL,
-	    "Read the query from standard input", NULL },
-	{ "package", 0, OPTION_TEXT, AT(package), "PACKAGE",
-	    "Evaluate the query in this package", NULL },
-	{ "import", 0, OPTION_LIST, AT(imports), "REF",
-	    "Add an import to the query (repeatable)", NULL },
-	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "Set the output format", bench_formats },
-	{ "count", 0, OPTION_NUMBER, AT(count), "N",
-	    "Repeat the benchmark N times (default 1)", NULL },
+	{ "stdin", 0, OPTION_FLAG, AT(stdin_query), NULL, "Read the query from standard input",
+	    NULL },
+	{ "package", 0, OPTION_TEXT, AT(package), "PACKAGE", "Evaluate the query in this package",
+	    NULL },
+	{ "import", 0, OPTION_LIST, AT(imports), "REF", "Add an import to the query (repeatable)",
+	    NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT", "Set the output format",
+	    bench_formats },
+	{ "count", 0, OPTION_NUMBER, AT(count), "N", "Repeat the benchmark N times (default 1)",
+	    NULL },
 	{ "benchmem", 0, OPTION_FLAG, AT(memory), NULL,
-	    "Report memory use: arena bytes and heap allocations per "
-	    "evaluation (default true)",
+	    "Report memory use: arena bytes and heap allocations per evaluation (default true)",
 	    NULL },
 	{ "metrics", 0, OPTION_FLAG, AT(metrics), NULL,
 	    "Report the distribution of evaluation times (default true)", NULL },
 	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
 	    "Treat an undefined result as an error (default true)", NULL },
-	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
-	    bench_targets },
-	{ "partial", 'p', OPTION_FLAG, AT(partial), NULL,
-	    "Benchmark partial evaluation", NULL },
+	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL, bench_targets },
+	{ "partial", 'p', OPTION_FLAG, AT(partial), NULL, "Benchmark partial evaluation", NULL },
 	{ "unknowns", 'u', OPTION_LIST, AT(unknowns), "REF",
-	    "Treat this reference as unknown in partial evaluation "
-	    "(repeatable, default input)", NULL },
-	{ "e2e", 0, OPTION_FLAG, AT(e2e), NULL,
-	    "Benchmark end to end against a local HTTP server", NULL },
+	    "Treat this reference as unknown in partial evaluation (repeatable, default input)",
+	    NULL },
+	{ "e2e", 0, OPTION_FLAG, AT(e2e), NULL, "Benchmark end to end against a local HTTP server",
+	    NULL },
 	POLICY_UNSUPPORTED("config-file", 'c', NO_CONFIG),
 	POLICY_UNUSED("shutdown-grace-period", 0, struct bench_options, unused),
 	POLICY_UNUSED("shutdown-wait-period", 0, struct bench_options, unused),
-	POLICY_UNUSED_FLAG("optimize-store-for-read-speed",
-	    struct bench_options, unused),
+	POLICY_UNUSED_FLAG("optimize-store-for-read-speed", struct bench_options, unused),
 	POLICY_SCHEMA(struct bench_options, schema),
 	POLICY_OPTIONS(struct bench_options, policy),
 	POLICY_CAPABILITIES(struct bench_options, policy),
@@ -151,10 +145,10 @@ static MUST_CHECK enum err
 prepare(struct bench *b)
 {
 	const struct bench_options *options = b->options;
-	enum rego_version version =
-	    compatible_version(options->policy.compatible);
+	enum rego_version version = compatible_version(options->policy.compatible);
 	struct policy_paths paths = policy_paths_from(options);
-	struct rego_options opts = { .host = true, .package = options->package,
+	struct rego_options opts = { .host = true,
+		.package = options->package,
 		.imports = options->imports.items,
 		.n_imports = options->imports.n,
 		.capabilities = b->capabilities,
@@ -167,17 +161,14 @@ prepare(struct bench *b)
 	paths.capabilities = b->capabilities;
 	e = read_texts(b, &b->text);
 	if (e == OK)
-		e = policy_schemas(b->call->arena, options->schema, &opts,
-		    &b->errors);
+		e = policy_schemas(b->call->arena, options->schema, &opts, &b->errors);
 	if (e == OK)
 		e = policy_read(b->call->arena, &paths, &load, &b->errors);
 	load_set_conflict_check(&load, &opts);
 	if (e == OK)
-		e = rego_compile(load.sources.items, load.sources.n, &opts,
-		    &b->policy, &b->errors);
+		e = rego_compile(load.sources.items, load.sources.n, &opts, &b->policy, &b->errors);
 	if (e == OK)
-		e = rego_prepare(b->policy, b->text, &opts, &b->query,
-		    &b->errors);
+		e = rego_prepare(b->policy, b->text, &opts, &b->query, &b->errors);
 	if (e == OK)
 		b->eval.data = load.data;
 	return e;
@@ -196,8 +187,7 @@ evaluate(void *data, struct measure_stats *stats)
 	arena_reset(b->arena);
 	b->eval.now_ns = clock_wall_ns();
 	e = b->options->partial ?
-	    tool_partial_eval(b->query, &opts, &b->eval, b->arena, &rest,
-		&b->errors) :
+	    tool_partial_eval(b->query, &opts, &b->eval, b->arena, &rest, &b->errors) :
 	    rego_eval(b->query, &b->eval, b->arena, &results, &b->errors);
 	stats->bytes += arena_bytes(b->arena);
 	if (e == OK && results.n + rest.queries.list.n == 0 && b->options->fail) {
@@ -210,9 +200,8 @@ evaluate(void *data, struct measure_stats *stats)
 /* -- End-to-end benchmark ------------------------------------------------- */
 
 static enum err
-read_served(const struct call *call, struct arena *arena,
-    struct policy_bundles *bundles, struct load *ret,
-    struct rego_errors *errors)
+read_served(const struct call *call, struct arena *arena, struct policy_bundles *bundles,
+    struct load *ret, struct rego_errors *errors)
 {
 	const struct policy_paths paths = policy_paths_from(call->options);
 
@@ -236,9 +225,7 @@ start_server(const struct bench *b, const char *socket)
 	IGNORE_RESULT(prctl(PR_SET_PDEATHSIG, SIGTERM));
 	null_fd = open("/dev/null", O_WRONLY);
 	IGNORE_RESULT(dup2(null_fd, STDERR_FILENO));
-	_exit((int)serve_run(b->call, &opts,
-	    &b->options->policy, read_served,
-	    &watch));
+	_exit((int)serve_run(b->call, &opts, &b->options->policy, read_served, &watch));
 }
 
 /* Returns true if the query is a plain reference such as data.a.b. */
@@ -284,30 +271,24 @@ build_request(const struct bench *b, const char *socket)
 		if (*p == '.')
 			*p = '/';
 	if (value_defined(b->eval.input))
-		body[n++] = (struct value_pair){ value_string_c("input"),
-			b->eval.input };
+		body[n++] = (struct value_pair){ value_string_c("input"), b->eval.input };
 	if (!document)
-		body[n++] = (struct value_pair){ value_string_c("query"),
-			value_string(b->text) };
+		body[n++] = (struct value_pair){ value_string_c("query"), value_string(b->text) };
 	if (b->options->unknowns.n > 0)
-		body[n++] = (struct value_pair){ value_string_c("unknowns"),
-			unknowns_value(b) };
+		body[n++] = (struct value_pair){ value_string_c("unknowns"), unknowns_value(b) };
 	value_to_json(value_object_from(body, n), 0, &text);
-	request[0] = (struct value_pair){ value_string_c("method"),
-		value_string_c("POST") };
+	request[0] = (struct value_pair){ value_string_c("method"), value_string_c("POST") };
 	request[1] = (struct value_pair){ value_string_c("raw_body"),
-		value_string(str_from(arena_strndup(arena, text.data, text.len),
-		    text.len)) };
-	request[2] = (struct value_pair){ value_string_c("timeout"),
-		value_int(0) };
+		value_string(str_from(arena_strndup(arena, text.data, text.len), text.len)) };
+	request[2] = (struct value_pair){ value_string_c("timeout"), value_int(0) };
 	request[3] = (struct value_pair){ value_string_c("url"),
-		value_string_c(arena_printf(arena,
-		    "unix://localhost/v1/%s?socket=%s%s",
-		    document ? path : b->options->partial ? "compile" : "query",
+		value_string_c(arena_printf(arena, "unix://localhost/v1/%s?socket=%s%s",
+		    document		    ? path :
+			b->options->partial ? "compile" :
+					      "query",
 		    socket, b->options->metrics ? "&metrics" : "")) };
 	buf_fini(&text);
-	return value_object_sorted(arena_memdup(arena, request,
-				       sizeof(request)),
+	return value_object_sorted(arena_memdup(arena, request, sizeof(request)),
 	    ARRAY_LEN(request));
 }
 
@@ -318,13 +299,12 @@ record_response(struct bench *b, struct str body, struct measure_stats *stats)
 	struct value response = VALUE_UNDEF, metrics, result;
 	int64_t n;
 
-	IGNORE_RESULT(value_from_json(b->arena, body, &json_limits_default,
-	    &response, NULL));
+	IGNORE_RESULT(value_from_json(b->arena, body, &json_limits_default, &response, NULL));
 	metrics = value_get(response, value_string_c("metrics"));
 	for (size_t i = 0; metrics.tag == VALUE_OBJECT && i < metrics.len; i++)
 		if (value_to_int64(metrics.pairs[i].val, &n))
-			measure_add(stats, b->call->arena,
-			    value_str(metrics.pairs[i].key), (uint64_t)n);
+			measure_add(stats, b->call->arena, value_str(metrics.pairs[i].key),
+			    (uint64_t)n);
 	result = value_get(response, value_string_c("result"));
 	if (b->options->partial)
 		result = value_get(result, value_string_c("queries"));
@@ -347,8 +327,7 @@ send_request(void *data, struct measure_stats *stats)
 	if (net->send(net->ctx, &call, &reply, &diag) != OK)
 		rego_error_add(&b->errors, REGO_OK, NULL, "%s", diag.text);
 	else if (reply.status != 200)
-		rego_error_add(&b->errors, REGO_OK, NULL, STR_FMT,
-		    STR_ARG(reply.body));
+		rego_error_add(&b->errors, REGO_OK, NULL, STR_FMT, STR_ARG(reply.body));
 	else
 		return record_response(b, reply.body, stats);
 	return ERR_EVAL;
@@ -363,14 +342,12 @@ await_server(struct bench *b, pid_t pid)
 	int status;
 
 	while (access(buf_cstr(&b->socket), F_OK) != 0) {
-		if (clock_mono_ns() > until ||
-		    waitpid(pid, &status, WNOHANG) != 0) {
+		if (clock_mono_ns() > until || waitpid(pid, &status, WNOHANG) != 0) {
 			rego_error_add(&b->errors, REGO_OK, NULL,
 			    "the benchmark server did not start");
 			return ERR_IO;
 		}
-		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS *
-					  NS_PER_MS },
+		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec = START_POLL_MS * NS_PER_MS },
 		    NULL));
 	}
 	return send_request(b, &unused);
@@ -382,7 +359,8 @@ run_all(struct bench *b)
 	const struct bench_options *options = b->options;
 	const struct measure_options opts = { .memory = options->memory,
 		.histogram = !options->metrics ? NULL :
-		    options->partial ? "timer_rego_partial_eval_ns" : MEASURE_TIMER };
+		    options->partial	       ? "timer_rego_partial_eval_ns" :
+						 MEASURE_TIMER };
 	struct buf out = { 0 };
 	struct measure_stats measured;
 	enum err e = OK;
@@ -391,8 +369,8 @@ run_all(struct bench *b)
 		e = measure(options->e2e ? send_request : evaluate, b, &measured);
 		if (e != OK)
 			break;
-		measure_print(&measured, &opts, options->format,
-		    "BenchmarkRegentEval", b->call->arena, &out);
+		measure_print(&measured, &opts, options->format, "BenchmarkRegentEval",
+		    b->call->arena, &out);
 		command_print(&out);
 	}
 	buf_fini(&out);
@@ -447,20 +425,19 @@ static enum exit_code
 bench_run(const struct call *call)
 {
 	const struct bench_options *options = call->options;
-	struct bench b = { .call = call, .options = options,
+	struct bench b = { .call = call,
+		.options = options,
 		.errors = { .arena = call->arena },
 		.eval.seed = rng_os_u64() };
 	enum exit_code code = EXIT_OK;
 	struct diag diag = { 0 };
 	enum err e;
 
-	if (policy_capabilities(call->arena, &options->policy,
-	    &b.capabilities, &diag) != OK)
+	if (policy_capabilities(call->arena, &options->policy, &b.capabilities, &diag) != OK)
 		return command_usage(&command_policy_bench, "%s", diag.text);
 	b.eval.host = policy_host(b.capabilities, NULL);
 	if (options->stdin_query == (call->n_args == 1))
-		return command_usage(&command_policy_bench,
-		    "specify query argument or --stdin");
+		return command_usage(&command_policy_bench, "specify query argument or --stdin");
 	b.arena = arena_new();
 	e = prepare(&b);
 	if (e == OK)
@@ -478,8 +455,7 @@ const struct command command_policy_bench = {
 	.arguments = "QUERY",
 	.args_max = 1,
 	.summary = "Benchmark a Rego query",
-	.about = "The query is prepared once and then evaluated repeatedly for "
-	    "about one second.",
+	.about = "The query is prepared once and then evaluated repeatedly for about one second.",
 	.options = bench_table,
 	.defaults = &bench_defaults,
 	.options_size = sizeof(struct bench_options),

@@ -48,8 +48,7 @@ measure(measure_fn *once, void *data, struct measure_stats *ret)
 }
 
 void
-measure_add(struct measure_stats *m, struct arena *arena, struct str name,
-    uint64_t value)
+measure_add(struct measure_stats *m, struct arena *arena, struct str name, uint64_t value)
 {
 	size_t i = 0;
 
@@ -76,15 +75,15 @@ distribution(struct times *times, const char *name, struct arena *arena,
 	struct times_stats figures = times_summarize(times);
 
 	for (size_t i = 0; i < TIMES__STATISTICS; i++)
-		out[i] = (struct figure){ arena_printf(arena,
-		    "histogram_%s_%s", name, times_names[i]),
+		out[i] = (struct figure){ arena_printf(arena, "histogram_%s_%s", name,
+					      times_names[i]),
 			figures.values[i] };
 	return TIMES__STATISTICS;
 }
 
 static size_t
-timer(const struct measure_stats *m, const struct measure_options *opts,
-    struct arena *arena, struct figure *out)
+timer(const struct measure_stats *m, const struct measure_options *opts, struct arena *arena,
+    struct figure *out)
 {
 	if (opts->timer == NULL)
 		return 0;
@@ -97,48 +96,47 @@ timer(const struct measure_stats *m, const struct measure_options *opts,
 static const char *
 format_number(struct arena *arena, double x)
 {
-	int digits = x == 0 || x >= 99.95 ? 0 : x >= 9.995 ? 1 :
-	    x >= 0.9995 ? 2 : x >= 0.09995 ? 3 : x >= 0.009995 ? 4 :
-	    x >= 0.0009995 ? 5 : 6;
+	int digits = x == 0 || x >= 99.95 ? 0 :
+	    x >= 9.995			  ? 1 :
+	    x >= 0.9995			  ? 2 :
+	    x >= 0.09995		  ? 3 :
+	    x >= 0.009995		  ? 4 :
+	    x >= 0.0009995		  ? 5 :
+					    6;
 
 	/* Pad the number so that decimal points line up. */
-	return arena_printf(arena, "%*.*f", 10 + digits + (digits > 0), digits,
-	    x);
+	return arena_printf(arena, "%*.*f", 10 + digits + (digits > 0), digits, x);
 }
 
 static void
 add_json(const struct measure_stats *m, const struct measure_options *opts,
-    const struct figure *figures, size_t n, struct arena *arena,
-    struct buf *json)
+    const struct figure *figures, size_t n, struct arena *arena, struct buf *json)
 {
-	buf_printf(json, "{\"N\":%llu,\"T\":%llu,\"Bytes\":0,"
+	buf_printf(json,
+	    "{\"N\":%llu,\"T\":%llu,\"Bytes\":0,"
 	    "\"MemAllocs\":%llu,\"MemBytes\":%llu,\"Extra\":{",
 	    (unsigned long long)m->times.n, (unsigned long long)m->total_ns,
 	    (unsigned long long)(opts->memory ? m->allocs : 0),
 	    (unsigned long long)(opts->memory ? m->bytes : 0));
 	for (size_t i = 0; i < n; i++) {
-		buf_printf(json, "%s\"%s\":", i > 0 ? "," : "",
-		    figures[i].name);
-		value_to_json(value_number_from_double(arena, figures[i].value),
-		    0, json);
+		buf_printf(json, "%s\"%s\":", i > 0 ? "," : "", figures[i].name);
+		value_to_json(value_number_from_double(arena, figures[i].value), 0, json);
 	}
 	buf_add_c(json, "}}");
 }
 
 void
-measure_json(const struct measure_stats *measured,
-    const struct measure_options *opts, struct arena *arena, struct buf *out)
+measure_json(const struct measure_stats *measured, const struct measure_options *opts,
+    struct arena *arena, struct buf *out)
 {
 	struct figure figure;
 
-	add_json(measured, opts, &figure, timer(measured, opts, arena, &figure),
-	    arena, out);
+	add_json(measured, opts, &figure, timer(measured, opts, arena, &figure), arena, out);
 }
 
 static void
 print_json(const struct measure_stats *m, const struct measure_options *opts,
-    const struct figure *figures, size_t n, struct arena *arena,
-    struct buf *out)
+    const struct figure *figures, size_t n, struct arena *arena, struct buf *out)
 {
 	struct buf json = { 0 };
 
@@ -149,16 +147,13 @@ print_json(const struct measure_stats *m, const struct measure_options *opts,
 }
 
 static void
-print_gobench(const struct measure_stats *m, const struct measure_options *opts,
-    const char *name, const struct figure *figures, size_t n,
-    struct arena *arena, struct buf *out)
+print_gobench(const struct measure_stats *m, const struct measure_options *opts, const char *name,
+    const struct figure *figures, size_t n, struct arena *arena, struct buf *out)
 {
-	buf_printf(out, "%s\t%8llu\t%s ns/op", name,
-	    (unsigned long long)m->times.n,
+	buf_printf(out, "%s\t%8llu\t%s ns/op", name, (unsigned long long)m->times.n,
 	    format_number(arena, (double)m->total_ns / (double)m->times.n));
 	for (size_t i = 0; i < n; i++)
-		buf_printf(out, "\t%s %s", format_number(arena, figures[i].value),
-		    figures[i].name);
+		buf_printf(out, "\t%s %s", format_number(arena, figures[i].value), figures[i].name);
 	if (opts->memory)
 		buf_printf(out, "\t%8llu B/op\t%8llu allocs/op",
 		    (unsigned long long)(m->bytes / m->times.n),
@@ -171,8 +166,8 @@ struct row {
 };
 
 static void
-add_rule(const char *left, const char *middle, const char *right, size_t names,
-    size_t texts, struct buf *out)
+add_rule(const char *left, const char *middle, const char *right, size_t names, size_t texts,
+    struct buf *out)
 {
 	buf_add_c(out, left);
 	for (size_t i = 0; i < names + 2; i++)
@@ -185,22 +180,17 @@ add_rule(const char *left, const char *middle, const char *right, size_t names,
 
 static void
 print_pretty(const struct measure_stats *m, const struct measure_options *opts,
-    const struct figure *figures, size_t n, struct arena *arena,
-    struct buf *out)
+    const struct figure *figures, size_t n, struct arena *arena, struct buf *out)
 {
 	struct row rows[FIGURES_MAX + 4];
 	size_t n_rows = 0, names = 0, texts = 0;
 
-#define ROW(label, ...) \
-	rows[n_rows++] = (struct row){ label, \
-	    arena_printf(arena, __VA_ARGS__) }
+#define ROW(label, ...) rows[n_rows++] = (struct row){ label, arena_printf(arena, __VA_ARGS__) }
 	ROW("samples", "%llu", (unsigned long long)m->times.n);
-	ROW("ns/op", "%s",
-	    format_number(arena, (double)m->total_ns / (double)m->times.n));
+	ROW("ns/op", "%s", format_number(arena, (double)m->total_ns / (double)m->times.n));
 	if (opts->memory) {
 		ROW("B/op", "%llu", (unsigned long long)(m->bytes / m->times.n));
-		ROW("allocs/op", "%llu",
-		    (unsigned long long)(m->allocs / m->times.n));
+		ROW("allocs/op", "%llu", (unsigned long long)(m->allocs / m->times.n));
 	}
 	for (size_t i = 0; i < n; i++)
 		ROW(figures[i].name, "%s", format_number(arena, figures[i].value));
@@ -212,15 +202,14 @@ print_pretty(const struct measure_stats *m, const struct measure_options *opts,
 	}
 	add_rule("┌", "┬", "┐", names, texts, out);
 	for (size_t i = 0; i < n_rows; i++)
-		buf_printf(out, "│ %-*s │ %*s │\n", (int)names, rows[i].name,
-		    (int)texts, rows[i].text);
+		buf_printf(out, "│ %-*s │ %*s │\n", (int)names, rows[i].name, (int)texts,
+		    rows[i].text);
 	add_rule("└", "┴", "┘", names, texts, out);
 }
 
 void
 measure_print(struct measure_stats *measured, const struct measure_options *opts,
-    enum measure_format format, const char *name, struct arena *arena,
-    struct buf *out)
+    enum measure_format format, const char *name, struct arena *arena, struct buf *out)
 {
 	struct figure figures[FIGURES_MAX];
 	size_t n = 0;
@@ -230,8 +219,8 @@ measure_print(struct measure_stats *measured, const struct measure_options *opts
 	else if (measured->n_series == 0)
 		n = distribution(&measured->times, opts->histogram, arena, figures);
 	for (size_t i = 0; opts->histogram != NULL && i < measured->n_series; i++)
-		n += distribution(&measured->series[i].times, measured->series[i].name,
-		    arena, figures + n);
+		n += distribution(&measured->series[i].times, measured->series[i].name, arena,
+		    figures + n);
 	switch (format) {
 	case MEASURE_JSON:
 		print_json(measured, opts, figures, n, arena, out);

@@ -36,18 +36,16 @@ struct measure_stats {
 typedef enum err measure_fn(void *data, struct measure_stats *stats);
 /* Calls `once` in growing batches until a batch takes one second, and stores
  * that batch's statistics. Stops at the first error and returns it. */
-MUST_CHECK enum err measure(measure_fn *once, void *data,
-    struct measure_stats *ret);
+MUST_CHECK enum err measure(measure_fn *once, void *data, struct measure_stats *ret);
 /* Adds a sample to the series `name`. A new name is copied to `arena`. Series
  * beyond MEASURE_SERIES_MAX are dropped. */
-void measure_add(struct measure_stats *measured, struct arena *arena,
-    struct str name, uint64_t value);
+void measure_add(struct measure_stats *measured, struct arena *arena, struct str name,
+    uint64_t value);
 
 /* Appends the results as compact JSON, without histograms. */
-void measure_json(const struct measure_stats *measured,
-    const struct measure_options *opts, struct arena *arena, struct buf *out);
+void measure_json(const struct measure_stats *measured, const struct measure_options *opts,
+    struct arena *arena, struct buf *out);
 /* Appends the results in `format`. `name` is the name for gobench, such as
  * "BenchmarkX". */
-void measure_print(struct measure_stats *measured,
-    const struct measure_options *opts, enum measure_format format,
-    const char *name, struct arena *arena, struct buf *out);
+void measure_print(struct measure_stats *measured, const struct measure_options *opts,
+    enum measure_format format, const char *name, struct arena *arena, struct buf *out);

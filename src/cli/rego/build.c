@@ -25,30 +25,24 @@ static const char *const plan_formats[] = { "json", NULL };
 
 #define AT(field) offsetof(struct build_options, field)
 static const struct option build_table[] = {
-	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "Load the paths as bundles", NULL },
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL, "Load the paths as bundles", NULL },
 	{ "output", 'o', OPTION_TEXT, AT(output), "FILE",
-	    "Write the bundle to this file, or - for standard output "
-	    "(default bundle.tar.gz)",
+	    "Write the bundle to this file, or - for standard output (default bundle.tar.gz)",
 	    NULL },
-	{ "revision", 'r', OPTION_TEXT, AT(revision), "TEXT",
-	    "Set the revision in the manifest", NULL },
+	{ "revision", 'r', OPTION_TEXT, AT(revision), "TEXT", "Set the revision in the manifest",
+	    NULL },
 	{ "entrypoint", 'e', OPTION_LIST, AT(entrypoints), "PATH",
-	    "Declare a rule or package as an entrypoint, such as authz/allow "
-	    "(repeatable)",
-	    NULL },
+	    "Declare a rule or package as an entrypoint, such as authz/allow (repeatable)", NULL },
 	{ "prune-unused", 0, OPTION_FLAG, AT(prune), NULL,
 	    "Accept this flag for OPA compatibility; it has no effect", NULL },
 	{ "follow-symlinks", 0, OPTION_FLAG, AT(links), NULL,
 	    "Follow symbolic links in bundle directories", NULL },
 	{ "optimize", 'O', OPTION_NUMBER, AT(optimize), "LEVEL",
-	    "Set the optimization level: 1 inlines the data that the "
-	    "entrypoints read; 2 also inlines rules and specializes them for "
-	    "each data key that the input can select",
+	    "Set the optimization level: 1 inlines the data that the entrypoints read; 2 also "
+	    "inlines rules and specializes them for each data key that the input can select",
 	    NULL },
 	{ "target", 't', OPTION_CHOICE, AT(target), "TARGET",
-	    "Set the build target; only rego is supported",
-	    targets },
+	    "Set the build target; only rego is supported", targets },
 	SIGNING_SIGN_OPTIONS(struct build_options, signing),
 	SIGNING_ALG(struct build_options, signing),
 	SIGNING_VERIFY_OPTIONS(struct build_options, signing),
@@ -58,8 +52,7 @@ static const struct option build_table[] = {
 	POLICY_UNUSED_FLAG("wasm-include-print", struct build_options, unused),
 	POLICY_UNUSED("partial-namespace", 0, struct build_options, unused),
 	{ "format", 0, OPTION_CHOICE, AT(format), "FORMAT", NULL, plan_formats },
-	POLICY_UNSUPPORTED("plan-addons", 0,
-	    "not supported; use opa build"),
+	POLICY_UNSUPPORTED("plan-addons", 0, "not supported; use opa build"),
 	{ 0 },
 };
 #undef AT
@@ -84,8 +77,7 @@ struct builder {
 static void
 set_manifest(struct builder *b, const char *key, struct value v)
 {
-	b->manifest = value_object_with(b->arena, b->manifest,
-	    value_string_c(key), v);
+	b->manifest = value_object_with(b->arena, b->manifest, value_string_c(key), v);
 }
 
 static enum rego_version
@@ -127,11 +119,11 @@ warn_ignored_manifests(const struct builder *b)
 	for (size_t i = 0; i < b->call->n_args; i++) {
 		const char *path = b->call->args[i];
 
-		if (access(arena_printf(b->arena, "%s/.manifest", path),
-		    F_OK) != 0)
+		if (access(arena_printf(b->arena, "%s/.manifest", path), F_OK) != 0)
 			continue;
-		buf_printf(&out, "Warning: .manifest file found in \"%s\" but "
-		    "-b flag not specified. Manifest will be ignored.\n",
+		buf_printf(&out,
+		    "Warning: .manifest file found in \"%s\" but -b flag not specified. Manifest "
+		    "will be ignored.\n",
 		    path);
 	}
 	command_print_error(&out);
@@ -142,7 +134,8 @@ static MUST_CHECK enum err
 read_files(struct builder *b)
 {
 	const struct policy_paths paths = { .data = b->call->args,
-		.n_data = b->call->n_args, .options = &b->options->policy,
+		.n_data = b->call->n_args,
+		.options = &b->options->policy,
 		.capabilities = b->capabilities };
 	struct value root = value_string_c("");
 	struct load load;
@@ -152,8 +145,8 @@ read_files(struct builder *b)
 	b->error_prefix = "load error: ";
 	e = policy_read(b->arena, &paths, &load, &b->errors);
 	if (e == OK)
-		e = rego_check_syntax(load.sources.items, load.sources.n,
-		    b->capabilities, &b->errors);
+		e = rego_check_syntax(load.sources.items, load.sources.n, b->capabilities,
+		    &b->errors);
 	if (e != OK)
 		return e;
 	for (size_t i = 0; i < load.sources.n; i++) {
@@ -164,8 +157,7 @@ read_files(struct builder *b)
 	if (value_defined(load.data))
 		b->data = load.data;
 	set_manifest(b, "revision", value_string_c(""));
-	set_manifest(b, "roots",
-	    value_array(arena_memdup(b->arena, &root, sizeof(root)), 1));
+	set_manifest(b, "roots", value_array(arena_memdup(b->arena, &root, sizeof(root)), 1));
 	set_manifest(b, "rego_version", value_int(default_version(b)));
 	return OK;
 }
@@ -173,8 +165,7 @@ read_files(struct builder *b)
 /* Reads one bundle. A single bundle keeps its paths; with several, each gets
  * its own prefix. */
 static MUST_CHECK enum err
-read_bundle(struct builder *b, const char *path, bool standalone,
-    const struct bundle_options *opts)
+read_bundle(struct builder *b, const char *path, bool standalone, const struct bundle_options *opts)
 {
 	const char *prefix = "";
 	struct bundle bundle;
@@ -184,24 +175,22 @@ read_bundle(struct builder *b, const char *path, bool standalone,
 
 	if (access(path, F_OK) != 0)
 		return err_set(&b->diag, ERR_NOTFOUND,
-		    "load error: error reading \"%s\": stat %s: "
-		    "no such file or directory", path, path);
+		    "load error: error reading \"%s\": stat %s: no such file or directory", path,
+		    path);
 	if (bundle_read_with(b->arena, path, opts, &bundle, &inner) != OK) {
 		diag_format(&inner, text, sizeof(text));
-		return err_set(&b->diag, ERR_REFUSED,
-		    "load error: bundle %s: %s", path, text);
+		return err_set(&b->diag, ERR_REFUSED, "load error: bundle %s: %s", path, text);
 	}
 	if (!standalone &&
-	    bundle_assign_prefix(b->arena, &b->places, path, &prefix,
-		&b->diag) != OK)
+	    bundle_assign_prefix(b->arena, &b->places, path, &prefix, &b->diag) != OK)
 		return ERR_REFUSED;
 	for (size_t i = 0; i < bundle.n_sources; i++) {
 		struct rego_source source = bundle.sources[i];
 
 		avec_push(b->arena, &b->bundle_paths,
 		    bundle_path_in(b->arena, prefix, source.file));
-		source.file = load_clean_path(b->arena, arena_printf(b->arena,
-		    "%s/%s/%s", path, bundle.folder, source.file));
+		source.file = load_clean_path(b->arena,
+		    arena_printf(b->arena, "%s/%s/%s", path, bundle.folder, source.file));
 		if (!bundle.version_stated[i])
 			source.version = default_version(b);
 		avec_push(b->arena, &b->sources, source);
@@ -209,8 +198,7 @@ read_bundle(struct builder *b, const char *path, bool standalone,
 	avec_push(b->arena, &b->bundles, bundle);
 	b->error_prefix = "";
 	return policy_check_bundle(b->arena, "load error: ", path, &bundle,
-	    b->sources.items + first, b->sources.n - first, b->capabilities,
-	    &b->errors);
+	    b->sources.items + first, b->sources.n - first, b->capabilities, &b->errors);
 }
 
 /* -- Merging bundles ------------------------------------------------------ */
@@ -228,12 +216,11 @@ merge_roots(struct builder *b)
 			const char *root = bundle->roots[k], *other = NULL;
 
 			for (size_t m = 0; m < i && other == NULL; m++)
-				other = bundle_overlaps(&b->bundles.items[m],
-				    root);
+				other = bundle_overlaps(&b->bundles.items[m], root);
 			if (other != NULL)
 				return err_set(&b->diag, ERR_REFUSED,
-				    "bundle merge failed: manifest has "
-				    "overlapped roots: '%s' and '%s'",
+				    "bundle merge failed: manifest has overlapped roots: '%s' and "
+				    "'%s'",
 				    other, root);
 			avec_push(b->arena, &roots, value_string_c(root));
 		}
@@ -259,8 +246,7 @@ merge_versions(struct builder *b)
 
 		if ((int64_t)source->version != common)
 			versions = value_object_with(b->arena, versions,
-			    value_string_c(arena_printf(b->arena, "/%s",
-			    b->bundle_paths.items[i])),
+			    value_string_c(arena_printf(b->arena, "/%s", b->bundle_paths.items[i])),
 			    value_int(source->version));
 	}
 	set_manifest(b, "file_rego_versions", versions);
@@ -287,8 +273,7 @@ merge(struct builder *b)
 	enum err e;
 
 	for (size_t i = 0; i < b->bundles.n; i++)
-		b->data = value_merge(b->arena, b->data,
-		    b->bundles.items[i].data);
+		b->data = value_merge(b->arena, b->data, b->bundles.items[i].data);
 	if (b->bundles.n == 1)
 		b->manifest = b->bundles.items[0].manifest;
 	else if (all_generated(b))
@@ -315,14 +300,11 @@ read_bundles(struct builder *b)
 	struct buf warnings = { 0 };
 	enum err e;
 
-	roots_warn_above(b->arena, b->call->args, b->call->n_args, &opts,
-	    &warnings);
+	roots_warn_above(b->arena, b->call->args, b->call->n_args, &opts, &warnings);
 	command_print_error(&warnings);
 	buf_fini(&warnings);
-	e = signing_verifier(b->arena, &b->options->signing, &opts.verifier,
-	    &b->diag);
-	names = arena_memdup(b->arena, b->call->args,
-	    b->call->n_args * sizeof(*names));
+	e = signing_verifier(b->arena, &b->options->signing, &opts.verifier, &b->diag);
+	names = arena_memdup(b->arena, b->call->args, b->call->n_args * sizeof(*names));
 	qsort(names, b->call->n_args, sizeof(*names), str_sort_c);
 	for (size_t i = 0; i < b->call->n_args; i++)
 		if (i == 0 || strcmp(names[i], names[n - 1]) != 0)
@@ -337,10 +319,9 @@ read_bundles(struct builder *b)
 static struct rego_options
 compile_options(const struct builder *b)
 {
-	return (struct rego_options){ .host = true,
-		.capabilities = b->capabilities,
-		.data = b->data,
-		.data_last = true };
+	return (struct rego_options){
+		.host = true, .capabilities = b->capabilities, .data = b->data, .data_last = true
+	};
 }
 
 static MUST_CHECK enum err
@@ -351,11 +332,9 @@ check(struct builder *b)
 	enum err e;
 
 	b->error_prefix = "";
-	e = rego_compile(b->sources.items, b->sources.n, &opts, &policy,
-	    &b->errors);
+	e = rego_compile(b->sources.items, b->sources.n, &opts, &policy, &b->errors);
 	for (size_t i = 0; i < b->bundles.n && e == OK; i++)
-		e = bundle_check_entries(&b->bundles.items[i], policy,
-		    &b->diag);
+		e = bundle_check_entries(&b->bundles.items[i], policy, &b->diag);
 	rego_policy_unref(policy);
 	return e;
 }
@@ -375,8 +354,7 @@ optimize(struct builder *b)
 		return OK;
 	row_manifest_read(b->manifest, &manifest);
 	opts.roots = manifest.roots;
-	return tool_optimize(b->arena, b->sources.items, b->sources.n, &opts,
-	    &b->errors, &b->diag);
+	return tool_optimize(b->arena, b->sources.items, b->sources.n, &opts, &b->errors, &b->diag);
 }
 
 /* -- Writing -------------------------------------------------------------- */
@@ -400,17 +378,16 @@ format(struct builder *b, struct rego_source *source)
 		.oldest = source->version,
 		.newest = source->version,
 		.quote_keywords = b->capabilities != NULL &&
-		    !features_have(&b->capabilities->features,
-			FEATURE_KEYWORDS_IN_REFS, source->version == REGO_V2),
+		    !features_have(&b->capabilities->features, FEATURE_KEYWORDS_IN_REFS,
+			source->version == REGO_V2),
 	};
 	struct rego_errors errors = { .arena = b->arena };
 	struct rego_source formatted = *source;
 	struct buf text = { 0 };
-	enum err e = format_source(b->arena, source->file, source->text,
-	    source->version, &opts, &text, &errors);
+	enum err e = format_source(b->arena, source->file, source->text, source->version, &opts,
+	    &text, &errors);
 
-	formatted.text = str_from(arena_strndup(b->arena, buf_cstr(&text), text.len),
-	    text.len);
+	formatted.text = str_from(arena_strndup(b->arena, buf_cstr(&text), text.len), text.len);
 	if (e == OK && rego_check_syntax(&formatted, 1, b->capabilities, &errors) == OK)
 		*source = formatted;
 	else
@@ -506,8 +483,10 @@ static enum exit_code
 build_run(const struct call *call)
 {
 	const struct build_options *options = call->options;
-	struct builder b = { .call = call, .options = options,
-		.arena = call->arena, .errors = { .arena = call->arena } };
+	struct builder b = { .call = call,
+		.options = options,
+		.arena = call->arena,
+		.errors = { .arena = call->arena } };
 	bool keys = options->signing.verification_key != NULL ||
 	    options->signing.signing_key != NULL;
 	enum err e;
@@ -515,16 +494,14 @@ build_run(const struct call *call)
 	if (options->target != 0)
 		return command_usage(&command_policy_build,
 		    "--target %s is not supported; use opa build", targets[options->target]);
-	if (policy_capabilities(call->arena, &options->policy,
-	    &b.capabilities, &b.diag) != OK)
+	if (policy_capabilities(call->arena, &options->policy, &b.capabilities, &b.diag) != OK)
 		return command_usage(&command_policy_build, "%s", b.diag.text);
 	b.data = b.manifest = value_object_from(NULL, 0);
 	if (keys && !options->bundle)
-		e = err_set(&b.diag, ERR_INVAL, "enable bundle mode (ie. "
-		    "--bundle) to verify or sign bundle files or "
+		e = err_set(&b.diag, ERR_INVAL,
+		    "enable bundle mode (ie. --bundle) to verify or sign bundle files or "
 		    "directories");
-	else if (options->signing.claims != NULL &&
-	    options->signing.signing_key == NULL)
+	else if (options->signing.claims != NULL && options->signing.signing_key == NULL)
 		e = err_set(&b.diag, ERR_INVAL, SIGNING_KEY_MISSING);
 	else
 		e = options->bundle ? read_bundles(&b) : read_files(&b);
@@ -544,10 +521,9 @@ const struct command command_policy_build = {
 	.args_max = SIZE_MAX,
 	.summary = "Build a bundle from policies and data",
 	.about =
-	    "Compiles the policies and data in all paths and writes them as "
-	    "one .tar.gz bundle with a manifest. With -b, the paths are "
-	    "bundles, and their manifests are kept and merged. Builds are "
-	    "reproducible: the same input gives the same bytes.",
+	    "Compiles the policies and data in all paths and writes them as one .tar.gz bundle "
+	    "with a manifest. With -b, the paths are bundles, and their manifests are kept and "
+	    "merged. Builds are reproducible: the same input gives the same bytes.",
 	.options = build_table,
 	.defaults = &build_defaults,
 	.options_size = sizeof(struct build_options),

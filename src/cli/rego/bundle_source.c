@@ -7,19 +7,23 @@ bundle_source_check_reply(const struct http_reply *reply, struct diag *diag)
 {
 	if (reply->e != OK)
 		return err_set(diag, ERR_IO, "%s", reply->text);
-	return reply->status == 200 ? OK : err_set(diag, ERR_IO,
-	    "download failed with HTTP status %u%s", reply->status,
-	    reply->status / 100 == 3 && reply->status != 304 ?
-	    ": too many redirects, or one to an insecure or invalid URL" : "");
+	return reply->status == 200 ?
+	    OK :
+	    err_set(diag, ERR_IO, "download failed with HTTP status %u%s", reply->status,
+		reply->status / 100 == 3 && reply->status != 304 ?
+		    ": too many redirects, or one to an insecure or invalid URL" :
+		    "");
 }
 
 enum err
-bundle_source_download(struct arena *arena, const struct bundle_source *source,
-    unsigned timeout_ms, struct str *ret, struct diag *diag)
+bundle_source_download(struct arena *arena, const struct bundle_source *source, unsigned timeout_ms,
+    struct str *ret, struct diag *diag)
 {
 	const struct http_reply reply = http_call_blocking(source->service,
-	    &(struct http_call_options){ .url = source->url, .reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
-		.timeout_ms = timeout_ms }, arena);
+	    &(struct http_call_options){ .url = source->url,
+		.reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
+		.timeout_ms = timeout_ms },
+	    arena);
 	enum err e = bundle_source_check_reply(&reply, diag);
 
 	if (e == OK)
@@ -29,8 +33,7 @@ bundle_source_download(struct arena *arena, const struct bundle_source *source,
 
 static enum err
 read_with_key(struct arena *arena, const struct bundle_source *source,
-    const struct signing_options *key, struct str archive, struct bundle *ret,
-    struct diag *diag)
+    const struct signing_options *key, struct str archive, struct bundle *ret, struct diag *diag)
 {
 	struct bundle_options options = { .delta = true, .empty = true };
 	enum err e;
@@ -39,15 +42,13 @@ read_with_key(struct arena *arena, const struct bundle_source *source,
 	e = signing_verifier(arena, key, &options.verifier, diag);
 	if (e != OK)
 		return e;
-	return source->path != NULL ?
-	    bundle_read_with(arena, source->path, &options, ret, diag) :
-	    bundle_read_archive_with(arena, archive, &options, ret, diag);
+	return source->path != NULL ? bundle_read_with(arena, source->path, &options, ret, diag) :
+				      bundle_read_archive_with(arena, archive, &options, ret, diag);
 }
 
 enum err
 bundle_source_read(struct arena *arena, const struct bundle_source *source,
-    const struct signing_options *flags, struct str archive, struct bundle *ret,
-    struct diag *diag)
+    const struct signing_options *flags, struct str archive, struct bundle *ret, struct diag *diag)
 {
 	struct diag other;
 	enum err e = ERR_REFUSED;
@@ -58,7 +59,7 @@ bundle_source_read(struct arena *arena, const struct bundle_source *source,
 			return e;
 	}
 	for (size_t i = 0; i < source->keys.n && e != OK; i++)
-		e = read_with_key(arena, source, &source->keys.items[i], archive,
-		    ret, source->must_be_signed ? diag : &other);
+		e = read_with_key(arena, source, &source->keys.items[i], archive, ret,
+		    source->must_be_signed ? diag : &other);
 	return e;
 }

@@ -6,18 +6,15 @@
 enum { BUNDLE_DOWNLOAD_MS = 300 * 1000 };
 
 /* Returns ERR_IO with the reason unless `reply` contains a bundle. */
-MUST_CHECK enum err bundle_source_check_reply(const struct http_reply *reply,
-    struct diag *diag);
+MUST_CHECK enum err bundle_source_check_reply(const struct http_reply *reply, struct diag *diag);
 
 /* Downloads a bundle into `arena`, blocking for at most `timeout_ms`. Returns
  * ERR_IO if the download fails. */
-MUST_CHECK enum err bundle_source_download(struct arena *arena,
-    const struct bundle_source *source, unsigned timeout_ms, struct str *ret,
-    struct diag *diag);
+MUST_CHECK enum err bundle_source_download(struct arena *arena, const struct bundle_source *source,
+    unsigned timeout_ms, struct str *ret, struct diag *diag);
 
 /* Reads `archive`, or the source's local path, into `arena` and verifies its
  * signature. Without a `signing` section, a key in `flags` is required instead.
  * Fails like bundle_read_dir(). Thread-safe. */
-MUST_CHECK enum err bundle_source_read(struct arena *arena,
-    const struct bundle_source *source, const struct signing_options *flags,
-    struct str archive, struct bundle *ret, struct diag *diag);
+MUST_CHECK enum err bundle_source_read(struct arena *arena, const struct bundle_source *source,
+    const struct signing_options *flags, struct str archive, struct bundle *ret, struct diag *diag);

@@ -15,21 +15,19 @@ static const char *const check_formats[] = { "pretty", "json", NULL };
 
 #define AT(field) offsetof(struct check_options, field)
 static const struct option check_table[] = {
-	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "Load the paths as bundles", NULL },
-	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "Set the error output format", check_formats },
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL, "Load the paths as bundles", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT", "Set the error output format",
+	    check_formats },
 	POLICY_MAX_ERRORS(struct check_options, max_errors),
 	{ "v0-v1", 0, OPTION_FLAG, AT(both), NULL,
 	    "Check that the policies are valid in both Rego v0 and v1", NULL },
 	{ "rego-v1", 0, OPTION_FLAG, AT(both), NULL, NULL, NULL },
-	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
-	    "Enable strict mode", NULL },
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL, "Enable strict mode", NULL },
 	POLICY_SCHEMA(struct check_options, schema),
 	{ "region", 'r', OPTION_TEXT, AT(region), "REGION",
-	    "Check metric names against the gauges and queries of this "
-	    "region's targets (needs a controller: REGENT_SOCKET, "
-	    "REGENT_SERVER or the context)", NULL },
+	    "Check metric names against the gauges and queries of this region's targets (needs a "
+	    "controller: REGENT_SOCKET, REGENT_SERVER or the context)",
+	    NULL },
 	POLICY_OPTIONS(struct check_options, policy),
 	POLICY_CAPABILITIES(struct check_options, policy),
 	POLICY_VERIFY(struct check_options, policy),
@@ -40,8 +38,7 @@ static const struct option check_table[] = {
 /* Checks that the modules also parse as Rego v0. A bundle's declared version
  * takes precedence. */
 static enum err
-check_v0(struct arena *arena, const struct policy_paths *paths,
-    struct rego_errors *errors)
+check_v0(struct arena *arena, const struct policy_paths *paths, struct rego_errors *errors)
 {
 	struct policy_options options = *paths->options;
 	struct policy_paths old = *paths;
@@ -51,11 +48,11 @@ check_v0(struct arena *arena, const struct policy_paths *paths,
 	options.compatible[REGO_V0] = true;
 	old.options = &options;
 	e = policy_read(arena, &old, &load, errors);
-	for (size_t i = 0;
-	     e == OK && paths->n_bundles == 0 && i < load.sources.n; i++)
+	for (size_t i = 0; e == OK && paths->n_bundles == 0 && i < load.sources.n; i++)
 		load.sources.items[i].also_v1 = true;
-	return e != OK ? e : rego_check_syntax(load.sources.items,
-	    load.sources.n, paths->capabilities, errors);
+	return e != OK ?
+	    e :
+	    rego_check_syntax(load.sources.items, load.sources.n, paths->capabilities, errors);
 }
 
 /* Checks the bundles' entry points, and the call settings of policies for Regent. */
@@ -89,12 +86,15 @@ check_run(const struct call *call)
 	struct policy_bundles bundles = { 0 };
 	struct policy_paths paths = { .options = &policy_options,
 		.loaded_bundles = &bundles,
-		.only_rego = !options->bundle, .roots = POLICY_ROOTS_MERGED };
-	struct rego_options opts = { .strict = options->strict, .only_check = true,
-		.borrow = true, .print = true, .host = true,
+		.only_rego = !options->bundle,
+		.roots = POLICY_ROOTS_MERGED };
+	struct rego_options opts = { .strict = options->strict,
+		.only_check = true,
+		.borrow = true,
+		.print = true,
+		.host = true,
 		.errors_max = options->max_errors };
-	struct rego_errors errors = { .arena = call->arena,
-		.limit = options->max_errors };
+	struct rego_errors errors = { .arena = call->arena, .limit = options->max_errors };
 	struct rego_policy *policy = NULL;
 	struct buf out = { 0 };
 	struct diag diag = { 0 };
@@ -102,8 +102,7 @@ check_run(const struct call *call)
 	enum exit_code code;
 	enum err e;
 
-	if (policy_capabilities(call->arena, &options->policy,
-	    &opts.capabilities, &diag) != OK)
+	if (policy_capabilities(call->arena, &options->policy, &opts.capabilities, &diag) != OK)
 		return command_usage(&command_policy_check, "%s", diag.text);
 	arena_use_small_blocks(call->arena);
 	paths.capabilities = opts.capabilities;
@@ -122,14 +121,12 @@ check_run(const struct call *call)
 	/* Explicit schemas or capabilities mean that the policies do not take
 	 * Regent's inputs. */
 	if (e == OK && options->schema == NULL && opts.capabilities == NULL) {
-		code = input_schemas_add(call->arena, &paths, options->region,
-		    &opts);
+		code = input_schemas_add(call->arena, &paths, options->region, &opts);
 		if (code != EXIT_OK)
 			return code;
 	}
 	if (e == OK)
-		e = rego_compile(load.sources.items, load.sources.n, &opts,
-		    &policy, &errors);
+		e = rego_compile(load.sources.items, load.sources.n, &opts, &policy, &errors);
 	if (e == OK)
 		e = check_entry_points(policy, &bundles, &opts, &errors);
 	rego_policy_unref(policy);
@@ -150,10 +147,10 @@ const struct command command_policy_check = {
 	.args_min = 1,
 	.args_max = SIZE_MAX,
 	.summary = "Check Rego files for syntax and compile errors",
-	.about = "The packages that decide targets and circuits (scaling and "
-	    "circuit_breaker, or those named in .manifest) are type-checked "
-	    "against Regent's input schemas; see regent help input. --schema "
-	    "replaces those schemas.",
+	.about =
+	    "The packages that decide targets and circuits (scaling and circuit_breaker, or those "
+	    "named in .manifest) are type-checked against Regent's input schemas; see regent help "
+	    "input. --schema replaces those schemas.",
 	.options = check_table,
 	.options_size = sizeof(struct check_options),
 	.run = check_run,

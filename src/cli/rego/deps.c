@@ -15,10 +15,9 @@ static const char *const deps_formats[] = { "pretty", "json", NULL };
 static const struct option deps_table[] = {
 	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
 	    "Load policies from a file or directory (repeatable)", NULL },
-	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
-	    "Load a bundle (repeatable)", NULL },
-	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "Set the output format", deps_formats },
+	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH", "Load a bundle (repeatable)", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT", "Set the output format",
+	    deps_formats },
 	POLICY_OPTIONS(struct deps_options, policy),
 	{ 0 },
 };
@@ -29,9 +28,11 @@ deps_run(const struct call *call)
 {
 	const struct deps_options *options = call->options;
 	const struct policy_paths paths = { .options = &options->policy,
-		.data = options->data.items, .n_data = options->data.n,
+		.data = options->data.items,
+		.n_data = options->data.n,
 		.bundles = options->bundles.items,
-		.n_bundles = options->bundles.n, .roots = POLICY_ROOTS_ANY };
+		.n_bundles = options->bundles.n,
+		.roots = POLICY_ROOTS_ANY };
 	struct rego_errors errors = { .arena = call->arena };
 	bool loading = true;
 	struct buf out = { 0 };
@@ -41,12 +42,11 @@ deps_run(const struct call *call)
 
 	e = policy_read(call->arena, &paths, &load, &errors);
 	if (e == OK)
-		e = tool_deps(load.sources.items, load.sources.n,
-		    str_from_c(call->args[0]), &deps, &loading, &errors);
+		e = tool_deps(load.sources.items, load.sources.n, str_from_c(call->args[0]), &deps,
+		    &loading, &errors);
 	if (e != OK) {
 		if (loading)
-			policy_format_errors(&errors, options->bundles.n > 0,
-			    &out);
+			policy_format_errors(&errors, options->bundles.n > 0, &out);
 		else
 			report_errors(&errors, false, &out);
 		command_print_error(&out);
@@ -67,8 +67,8 @@ const struct command command_policy_deps = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "List the documents that a query depends on",
-	.about = "Base documents come from data and input. Virtual documents "
-	    "are computed by rules.",
+	.about =
+	    "Base documents come from data and input. Virtual documents are computed by rules.",
 	.options = deps_table,
 	.options_size = sizeof(struct deps_options),
 	.run = deps_run,

@@ -13,9 +13,9 @@ struct eval_options {
 	const char *input;
 	const char *package;
 	struct option_list imports;
-	bool stdin_input, stdin_query, fail, fail_defined, strict_errors,
-	    show_errors, strict, metrics, instrument, dump_ir, dump_code, explain_why,
-	    partial, shallow, nondeterministic;
+	bool stdin_input, stdin_query, fail, fail_defined, strict_errors, show_errors, strict,
+	    metrics, instrument, dump_ir, dump_code, explain_why, partial, shallow,
+	    nondeterministic;
 	struct option_list unknowns, no_inline;
 	unsigned format, target, explain;
 	bool var_values, profile, coverage, no_index, no_early_exit;
@@ -28,48 +28,45 @@ struct eval_options {
 };
 
 /* The values of enum report_format in order, followed by "source". */
-static const char *const eval_formats[] = { "json", "pretty", "raw", "values",
-	"bindings", "discard", "source", NULL };
+static const char *const eval_formats[] = { "json", "pretty", "raw", "values", "bindings",
+	"discard", "source", NULL };
 enum { FORMAT_SOURCE = REPORT_DISCARD + 1 }; /* for partial evaluation only */
 
 static const char *const eval_targets[] = { "rego", NULL };
 
 /* The values of enum trace_mode, in order. */
-static const char *const eval_explains[] = { "off", "notes", "fails", "full",
-	"debug", NULL };
+static const char *const eval_explains[] = { "off", "notes", "fails", "full", "debug", NULL };
 
 #define AT(field) offsetof(struct eval_options, field)
 static const struct option eval_table[] = {
 	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
-	    "Load policies and data from a file or directory (repeatable)",
-	    NULL },
+	    "Load policies and data from a file or directory (repeatable)", NULL },
 	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
-	    "Load a bundle from a directory or .tar.gz file (repeatable)",
-	    NULL },
+	    "Load a bundle from a directory or .tar.gz file (repeatable)", NULL },
 	{ "input", 'i', OPTION_TEXT, AT(input), "FILE",
 	    "Read the input document from a JSON or YAML file", NULL },
 	{ "stdin-input", 'I', OPTION_FLAG, AT(stdin_input), NULL,
 	    "Read the input document from standard input", NULL },
-	{ "stdin", 0, OPTION_FLAG, AT(stdin_query), NULL,
-	    "Read the query from standard input", NULL },
-	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "Set the output format", eval_formats },
-	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
-	    "Exit with status 1 if the result is undefined", NULL },
+	{ "stdin", 0, OPTION_FLAG, AT(stdin_query), NULL, "Read the query from standard input",
+	    NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT", "Set the output format",
+	    eval_formats },
+	{ "fail", 0, OPTION_FLAG, AT(fail), NULL, "Exit with status 1 if the result is undefined",
+	    NULL },
 	{ "fail-defined", 0, OPTION_FLAG, AT(fail_defined), NULL,
 	    "Exit with status 1 if the result is defined", NULL },
 	{ "strict-builtin-errors", 0, OPTION_FLAG, AT(strict_errors), NULL,
 	    "Treat the first built-in function error as fatal", NULL },
 	{ "show-builtin-errors", 0, OPTION_FLAG, AT(show_errors), NULL,
 	    "Report all built-in function errors without failing", NULL },
-	{ "package", 0, OPTION_TEXT, AT(package), "PACKAGE",
-	    "Evaluate the query in this package", NULL },
-	{ "import", 0, OPTION_LIST, AT(imports), "REF",
-	    "Add an import to the query (repeatable)", NULL },
-	{ "explain", 0, OPTION_CHOICE, AT(explain), "MODE",
-	    "Print an evaluation trace", eval_explains },
-	{ "var-values", 0, OPTION_FLAG, AT(var_values), NULL,
-	    "Show variable values in the trace", NULL },
+	{ "package", 0, OPTION_TEXT, AT(package), "PACKAGE", "Evaluate the query in this package",
+	    NULL },
+	{ "import", 0, OPTION_LIST, AT(imports), "REF", "Add an import to the query (repeatable)",
+	    NULL },
+	{ "explain", 0, OPTION_CHOICE, AT(explain), "MODE", "Print an evaluation trace",
+	    eval_explains },
+	{ "var-values", 0, OPTION_FLAG, AT(var_values), NULL, "Show variable values in the trace",
+	    NULL },
 	{ "disable-indexing", 0, OPTION_FLAG, AT(no_index), NULL,
 	    "Disable rule indexing in traces and profiles", NULL },
 	{ "disable-early-exit", 0, OPTION_FLAG, AT(no_early_exit), NULL,
@@ -77,40 +74,31 @@ static const struct option eval_table[] = {
 	{ "profile", 0, OPTION_FLAG, AT(profile), NULL,
 	    "Report evaluation counts and times per expression", NULL },
 	{ "profile-sort", 0, OPTION_COMMA_LIST, AT(profile_sort), "KEY,...",
-	    "Sort the profile by total_time_ns, num_eval, num_redo, "
-	    "num_gen_expr, file or line",
+	    "Sort the profile by total_time_ns, num_eval, num_redo, num_gen_expr, file or line",
 	    NULL },
 	{ "profile-limit", 0, OPTION_NUMBER, AT(profile_limit), "N",
 	    "Show at most N profile rows (default 10)", NULL },
-	{ "coverage", 0, OPTION_FLAG, AT(coverage), NULL,
-	    "Report policy coverage", NULL },
+	{ "coverage", 0, OPTION_FLAG, AT(coverage), NULL, "Report policy coverage", NULL },
 	{ "coverage-runs", 0, OPTION_COMMA_LIST, AT(coverage_runs), "KIND,...",
-	    "Report why code was not covered: index_excluded, early_exit, or "
-	    "an empty list",
+	    "Report why code was not covered: index_excluded, early_exit, or an empty list", NULL },
+	{ "metrics", 0, OPTION_FLAG, AT(metrics), NULL, "Report the time spent in each phase",
 	    NULL },
-	{ "metrics", 0, OPTION_FLAG, AT(metrics), NULL,
-	    "Report the time spent in each phase", NULL },
 	{ "instrument", 0, OPTION_FLAG, AT(instrument), NULL,
-	    "Report metrics for built-in calls and document reads too (implies "
-	    "--metrics)",
-	    NULL },
+	    "Report metrics for built-in calls and document reads too (implies --metrics)", NULL },
 	{ "count", 0, OPTION_NUMBER, AT(count), "N",
-	    "Repeat the evaluation N times and report the distribution of "
-	    "metrics and profile times",
+	    "Repeat the evaluation N times and report the distribution of metrics and profile "
+	    "times",
 	    NULL },
-	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL, "Enable strict mode",
-	    NULL },
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL, "Enable strict mode", NULL },
 	{ "timeout", 0, OPTION_DURATION, AT(timeout), "DURATION",
 	    "Cancel the evaluation after this duration", NULL },
 	POLICY_SCHEMA(struct eval_options, schema),
 	POLICY_OPTIONS(struct eval_options, policy),
 	POLICY_CAPABILITIES(struct eval_options, policy),
 	POLICY_VERIFY(struct eval_options, policy),
-	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
-	    eval_targets },
+	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL, eval_targets },
 #define UNUSED_FLAG(name) POLICY_UNUSED_FLAG(name, struct eval_options, unused)
-#define UNUSED_TEXT(name, letter) \
-	POLICY_UNUSED(name, letter, struct eval_options, unused)
+#define UNUSED_TEXT(name, letter) POLICY_UNUSED(name, letter, struct eval_options, unused)
 	UNUSED_FLAG("optimize-store-for-read-speed"),
 	UNUSED_TEXT("pretty-limit", 0), /* OPA does not truncate for it either */
 	UNUSED_TEXT("entrypoint", 'e'),
@@ -120,28 +108,24 @@ static const struct option eval_table[] = {
 	{ "partial", 'p', OPTION_FLAG, AT(partial), NULL,
 	    "Perform partial evaluation and print the residual query", NULL },
 	{ "unknowns", 'u', OPTION_LIST, AT(unknowns), "REF",
-	    "Treat this reference as unknown, such as input.user (repeatable, "
-	    "default input)",
+	    "Treat this reference as unknown, such as input.user (repeatable, default input)",
 	    NULL },
 	{ "disable-inlining", 0, OPTION_LIST, AT(no_inline), "REF",
-	    "Do not inline this document in partial evaluation (repeatable)",
-	    NULL },
+	    "Do not inline this document in partial evaluation (repeatable)", NULL },
 	{ "shallow-inlining", 0, OPTION_FLAG, AT(shallow), NULL,
 	    "Do not inline rules that depend on unknowns", NULL },
 	{ "nondeterminstic-builtins", 0, OPTION_FLAG, AT(nondeterministic), NULL,
-	    "Evaluate nondeterministic built-ins (time, random numbers, "
-	    "http.send) during partial evaluation",
+	    "Evaluate nondeterministic built-ins (time, random numbers, http.send) during partial "
+	    "evaluation",
 	    NULL },
 	{ "why", 0, OPTION_FLAG, AT(explain_why), NULL,
-	    "Show which conditions of a rule succeed or fail, with their "
-	    "values, instead of the result",
+	    "Show which conditions of a rule succeed or fail, with their values, instead of the "
+	    "result",
 	    NULL },
 	{ "dump-ir", 0, OPTION_FLAG, AT(dump_ir), NULL,
-	    "Print the query plan (IR) next to the source instead of evaluating",
-	    NULL },
+	    "Print the query plan (IR) next to the source instead of evaluating", NULL },
 	{ "dump-code", 0, OPTION_FLAG, AT(dump_code), NULL,
-	    "Print the bytecode next to the source instead of evaluating",
-	    NULL },
+	    "Print the bytecode next to the source instead of evaluating", NULL },
 	{ 0 },
 };
 #undef AT
@@ -178,8 +162,7 @@ print_diag(const struct diag *diag, const char *prefix)
 	struct buf text = { 0 };
 
 	if (diag->row != 0)
-		buf_printf(&text, "%s%u:%u: %s\n", prefix, diag->row, diag->col,
-		    diag->text);
+		buf_printf(&text, "%s%u:%u: %s\n", prefix, diag->row, diag->col, diag->text);
 	else
 		buf_printf(&text, "%s%s\n", prefix, diag->text);
 	command_print_error(&text);
@@ -249,8 +232,7 @@ is_profiled(const struct eval_options *options)
 static bool
 is_traced(const struct eval_options *options)
 {
-	return options->explain != TRACE_OFF || is_profiled(options) ||
-	    options->coverage;
+	return options->explain != TRACE_OFF || is_profiled(options) || options->coverage;
 }
 
 /* Dispatches a trace event to the enabled tracers. */
@@ -264,8 +246,7 @@ on_trace(void *ctx, const struct trace_event *event)
 	if (is_profiled(ev->options))
 		ev->profile.sink.event(ev->profile.sink.ctx, event);
 	if (ev->options->coverage)
-		ev->cover.sets[COVER_PLAIN].sink.event(
-		    ev->cover.sets[COVER_PLAIN].sink.ctx, event);
+		ev->cover.sets[COVER_PLAIN].sink.event(ev->cover.sets[COVER_PLAIN].sink.ctx, event);
 }
 
 /* Runs the extra coverage passes that find code skipped by indexing or early
@@ -284,8 +265,7 @@ run_coverage_passes(struct evaluation *ev)
 		eval.meter = NULL;
 		eval.print = NULL;
 		eval.builtin_errors = NULL;
-		IGNORE_RESULT(rego_eval(ev->query, &eval, ev->call->arena, &results,
-		    &errors));
+		IGNORE_RESULT(rego_eval(ev->query, &eval, ev->call->arena, &results, &errors));
 	}
 }
 
@@ -293,8 +273,7 @@ static enum err
 compile(struct evaluation *ev, struct str query)
 {
 	const struct eval_options *options = ev->options;
-	enum rego_version version =
-	    compatible_version(options->policy.compatible);
+	enum rego_version version = compatible_version(options->policy.compatible);
 	const struct policy_paths paths = {
 		.data = options->data.items,
 		.n_data = options->data.n,
@@ -312,8 +291,7 @@ compile(struct evaluation *ev, struct str query)
 		.host = true,
 		.trace = is_traced(options),
 		.watch = &watch,
-		.package = options->package == NULL ||
-			options->package[0] == '\0' ?
+		.package = options->package == NULL || options->package[0] == '\0' ?
 		    NULL :
 		    options->package,
 		.imports = options->imports.items,
@@ -337,15 +315,14 @@ compile(struct evaluation *ev, struct str query)
 	ev->watch.only_query = ev->load.sources.n == 0 && paths.n_bundles == 0;
 	load_set_conflict_check(&ev->load, &opts);
 	if (e == OK)
-		e = rego_compile(ev->load.sources.items, ev->load.sources.n,
-		    &opts, &ev->policy, &ev->errors);
+		e = rego_compile(ev->load.sources.items, ev->load.sources.n, &opts, &ev->policy,
+		    &ev->errors);
 	opts.strict = false; /* strict mode applies only to modules */
 	opts.watch = NULL;
 	ev->compile_opts = opts;
 	opts.watch = &watch;
 	if (e == OK)
-		e = rego_prepare(ev->policy, query, &opts, &ev->query,
-		    &ev->errors);
+		e = rego_prepare(ev->policy, query, &opts, &ev->query, &ev->errors);
 	if (e == OK)
 		ev->eval.data = ev->load.data;
 	return e;
@@ -362,8 +339,7 @@ prepare(struct evaluation *ev)
 	if (e != OK)
 		return e;
 	if (is_blank(query)) {
-		rego_error_add(&ev->errors, REGO_OK, NULL,
-		    "cannot evaluate empty query");
+		rego_error_add(&ev->errors, REGO_OK, NULL, "cannot evaluate empty query");
 		return ERR_SYNTAX;
 	}
 	ev->text = query;
@@ -374,8 +350,7 @@ static enum err
 fail_with_first_builtin_error(struct evaluation *ev)
 {
 	ev->errors.list.n = 0;
-	avec_push(ev->call->arena, &ev->errors.list,
-	    ev->builtin_errors.list.items[0]);
+	avec_push(ev->call->arena, &ev->errors.list, ev->builtin_errors.list.items[0]);
 	ev->builtin_errors.list.n = 0;
 	ev->results = (struct rego_results){ 0 };
 	return ERR_EVAL;
@@ -389,10 +364,10 @@ add_stacks(struct evaluation *ev)
 	struct rego_policy *policy = NULL;
 
 	ev->compile_opts.trace = true;
-	if (rego_compile(ev->load.sources.items, ev->load.sources.n,
-		&ev->compile_opts, &policy, &errors) == OK)
-		trace_add_stacks(policy, ev->text, &ev->compile_opts, &ev->eval,
-		    &ev->errors, &ev->builtin_errors);
+	if (rego_compile(ev->load.sources.items, ev->load.sources.n, &ev->compile_opts, &policy,
+		&errors) == OK)
+		trace_add_stacks(policy, ev->text, &ev->compile_opts, &ev->eval, &ev->errors,
+		    &ev->builtin_errors);
 	rego_policy_unref(policy);
 }
 
@@ -415,7 +390,8 @@ begin_eval(struct evaluation *ev)
 	ev->eval.print = &ev->printed;
 	trace_log_init(&ev->log, ev->call->arena, ev->options->var_values);
 	profile_init(&ev->profile, ev->call->arena);
-	ev->sink = (struct rego_trace){ .event = on_trace, .ctx = ev,
+	ev->sink = (struct rego_trace){ .event = on_trace,
+		.ctx = ev,
 		.vars = ev->options->var_values,
 		.no_index = ev->options->no_index,
 		.no_early_exit = ev->options->no_early_exit };
@@ -441,11 +417,9 @@ run_query(struct evaluation *ev)
 		stopwatch_instrument(&ev->watch, &ev->eval);
 	stopwatch_start(&ev->watch);
 	e = options->partial ?
-	    tool_partial_eval(ev->query, &opts, &ev->eval, arena, &ev->residual,
-		&ev->errors) :
+	    tool_partial_eval(ev->query, &opts, &ev->eval, arena, &ev->residual, &ev->errors) :
 	    rego_eval(ev->query, &ev->eval, arena, &ev->results, &ev->errors);
-	stopwatch_lap(&ev->watch,
-	    options->partial ? "rego_partial_eval" : "rego_query_eval");
+	stopwatch_lap(&ev->watch, options->partial ? "rego_partial_eval" : "rego_query_eval");
 	profile_end(&ev->profile);
 	return e;
 }
@@ -476,8 +450,7 @@ static void
 join_errors(struct evaluation *ev)
 {
 	for (size_t i = 0; i < ev->builtin_errors.list.n; i++)
-		avec_push(ev->call->arena, &ev->errors.list,
-		    ev->builtin_errors.list.items[i]);
+		avec_push(ev->call->arena, &ev->errors.list, ev->builtin_errors.list.items[i]);
 }
 
 /* Appends a hint for an undefined result if an input field seems to be misspelled. */
@@ -494,8 +467,8 @@ add_hint(struct evaluation *ev, struct buf *out)
 static struct report_part
 coverage(struct evaluation *ev)
 {
-	struct cover_report report = cover_report(&ev->cover,
-	    ev->load.sources.items, ev->load.sources.n);
+	struct cover_report report = cover_report(&ev->cover, ev->load.sources.items,
+	    ev->load.sources.n);
 	struct arena *arena = ev->call->arena;
 	struct table table = { .arena = arena };
 	struct buf json = { 0 }, pretty = { 0 };
@@ -503,8 +476,7 @@ coverage(struct evaluation *ev)
 	table_column(&table, (struct str){ 0 });
 	table_cell(&table, STR("Overall Coverage"));
 	table_column(&table, (struct str){ 0 });
-	table_cell(&table,
-	    str_from_c(arena_printf(arena, "%.02f", report.percent)));
+	table_cell(&table, str_from_c(arena_printf(arena, "%.02f", report.percent)));
 	table_print(&table, &pretty);
 	buf_add_str(&json, report.json);
 	return report_part_new(arena, "coverage", &json, &pretty);
@@ -517,8 +489,7 @@ add_parts(struct evaluation *ev, struct report *report)
 	const struct eval_options *options = ev->options;
 
 	if (options->metrics || options->instrument || is_profiled(options))
-		report->parts[report->n_parts++] = stopwatch_report(&ev->watch,
-		    ev->call->arena);
+		report->parts[report->n_parts++] = stopwatch_report(&ev->watch, ev->call->arena);
 	if (ev->query == NULL && options->coverage) {
 		ev->load.sources.n = 0;
 		report->parts[report->n_parts++] = coverage(ev);
@@ -526,14 +497,12 @@ add_parts(struct evaluation *ev, struct report *report)
 	if (ev->query == NULL)
 		return;
 	if (options->explain != TRACE_OFF)
-		trace_report(&ev->log, (enum trace_mode)options->explain,
-		    options->var_values, report);
+		trace_report(&ev->log, (enum trace_mode)options->explain, options->var_values,
+		    report);
 	if (is_profiled(options))
-		report->parts[report->n_parts++] = profile_report(
-		    &ev->profile, options->profile_sort.items,
-		    options->profile_sort.n,
-		    options->profile_limit == NOT_GIVEN ? PROFILE_LINES :
-		    options->profile_limit);
+		report->parts[report->n_parts++] = profile_report(&ev->profile,
+		    options->profile_sort.items, options->profile_sort.n,
+		    options->profile_limit == NOT_GIVEN ? PROFILE_LINES : options->profile_limit);
 	if (options->coverage)
 		report->parts[report->n_parts++] = coverage(ev);
 }
@@ -556,8 +525,10 @@ static enum exit_code
 print_result(struct evaluation *ev, bool failed)
 {
 	const struct eval_options *options = ev->options;
-	struct report report = { .errors = &ev->errors, .query = ev->query,
-		.results = ev->results, .arena = ev->call->arena };
+	struct report report = { .errors = &ev->errors,
+		.query = ev->query,
+		.results = ev->results,
+		.arena = ev->call->arena };
 	struct buf out = { 0 }, errors = { 0 };
 	bool defined = ev->results.n > 0 || ev->residual.queries.list.n > 0;
 
@@ -566,11 +537,9 @@ print_result(struct evaluation *ev, bool failed)
 		report.replacement = residual_part(ev);
 	if (options->format != FORMAT_SOURCE)
 		add_parts(ev, &report);
-	report_write(&report,
-	    options->format == FORMAT_SOURCE ? REPORT_PRETTY : options->format,
+	report_write(&report, options->format == FORMAT_SOURCE ? REPORT_PRETTY : options->format,
 	    &out, &errors);
-	if (!failed && !defined && options->format == REPORT_PRETTY &&
-	    !options->partial)
+	if (!failed && !defined && options->format == REPORT_PRETTY && !options->partial)
 		add_hint(ev, &errors);
 	command_print_data(&out);
 	command_print_error(&errors);
@@ -617,34 +586,30 @@ check_options(const struct call *call, struct evaluation *ev)
 		return command_usage(&command_policy_eval,
 		    "--fail and --fail-defined are mutually exclusive");
 	if (options->stdin_input && options->stdin_query)
-		return command_usage(&command_policy_eval, "--stdin and --stdin-input "
-		    "are mutually exclusive");
+		return command_usage(&command_policy_eval,
+		    "--stdin and --stdin-input are mutually exclusive");
 	if (options->stdin_input && options->input != NULL)
-		return command_usage(&command_policy_eval, "--stdin-input and --input "
-		    "are mutually exclusive");
-	if (options->partial ? options->format > REPORT_PRETTY &&
-		    options->format != FORMAT_SOURCE :
+		return command_usage(&command_policy_eval,
+		    "--stdin-input and --input are mutually exclusive");
+	if (options->partial ? options->format > REPORT_PRETTY && options->format != FORMAT_SOURCE :
 			       options->format == FORMAT_SOURCE)
 		return command_usage(&command_policy_eval,
-		    "--format %s is not supported for %s evaluation",
-		    eval_formats[options->format],
+		    "--format %s is not supported for %s evaluation", eval_formats[options->format],
 		    options->partial ? "partial" : "full");
 	if (options->count == 0)
-		return command_usage(&command_policy_eval,
-		    "--count must be at least 1");
+		return command_usage(&command_policy_eval, "--count must be at least 1");
 	if (options->strict_errors && options->show_errors)
-		return command_usage(&command_policy_eval, "--strict-builtin-errors "
-		    "and --show-builtin-errors are mutually exclusive");
+		return command_usage(&command_policy_eval,
+		    "--strict-builtin-errors and --show-builtin-errors are mutually exclusive");
 	for (size_t i = 0; i < options->profile_sort.n; i++)
 		if (!profile_is_key(options->profile_sort.items[i]))
-			return command_usage(&command_policy_eval, "--profile-sort: "
-			    "unknown key %s", options->profile_sort.items[i]);
+			return command_usage(&command_policy_eval, "--profile-sort: unknown key %s",
+			    options->profile_sort.items[i]);
 	if (options->coverage_runs.given &&
-	    cover_select_passes(&ev->cover, options->coverage_runs.items,
-		options->coverage_runs.n, &diag) != OK)
+	    cover_select_passes(&ev->cover, options->coverage_runs.items, options->coverage_runs.n,
+		&diag) != OK)
 		return command_usage(&command_policy_eval, "%s", diag.text);
-	if (policy_capabilities(call->arena, &options->policy,
-	    &ev->capabilities, &diag) != OK)
+	if (policy_capabilities(call->arena, &options->policy, &ev->capabilities, &diag) != OK)
 		return command_usage(&command_policy_eval, "%s", diag.text);
 	ev->host = *policy_host(ev->capabilities, NULL);
 	return EXIT_OK;
@@ -653,7 +618,8 @@ check_options(const struct call *call, struct evaluation *ev)
 static void
 evaluation_init(struct evaluation *ev, const struct call *call)
 {
-	*ev = (struct evaluation){ .call = call, .options = call->options,
+	*ev = (struct evaluation){ .call = call,
+		.options = call->options,
 		.errors = { .arena = call->arena },
 		.builtin_errors = { .arena = call->arena, .limit = SIZE_MAX },
 		.watch = { .arena = call->arena } };
@@ -726,17 +692,16 @@ eval_run(const struct call *call)
 	return code;
 }
 
-static const struct eval_options eval_defaults = {
-	.profile_limit = NOT_GIVEN, .count = 1 };
+static const struct eval_options eval_defaults = { .profile_limit = NOT_GIVEN, .count = 1 };
 
 const struct command command_policy_eval = {
 	.name = "policy eval",
 	.arguments = "QUERY",
 	.args_max = 1,
 	.summary = "Evaluate a Rego query",
-	.about = "QUERY is Rego, such as 'data.scaling' or 'x := "
-	    "input.replicas; x > 3'. The default output is JSON that "
-	    "includes source locations and variable bindings.",
+	.about =
+	    "QUERY is Rego, such as 'data.scaling' or 'x := input.replicas; x > 3'. The default "
+	    "output is JSON that includes source locations and variable bindings.",
 	.options = eval_table,
 	.defaults = &eval_defaults,
 	.options_size = sizeof(struct eval_options),

@@ -32,31 +32,26 @@ static const struct option exec_table[] = {
 	{ "bundle", 'b', OPTION_LIST, AT(bundles), "PATH",
 	    "Load a bundle from a directory or .tar.gz file (repeatable)", NULL },
 	{ "data", 'd', OPTION_LIST, AT(data), "PATH",
-	    "Load policies and data from a file or directory (repeatable)",
-	    NULL },
+	    "Load policies and data from a file or directory (repeatable)", NULL },
 	{ "decision", 0, OPTION_TEXT, AT(decision), "PATH",
-	    "Evaluate the rule or package at this path (default system/main)",
+	    "Evaluate the rule or package at this path (default system/main)", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT", "Set the output format",
+	    exec_formats },
+	{ "fail", 0, OPTION_FLAG, AT(fail), NULL, "Exit with status 1 if any result is undefined",
 	    NULL },
-	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "Set the output format", exec_formats },
-	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
-	    "Exit with status 1 if any result is undefined", NULL },
 	{ "fail-defined", 0, OPTION_FLAG, AT(fail_defined), NULL,
 	    "Exit with status 1 if any result is defined", NULL },
 	{ "fail-non-empty", 0, OPTION_FLAG, AT(fail_non_empty), NULL,
-	    "Exit with status 1 if any result is defined and is not an empty "
-	    "set or array", NULL },
+	    "Exit with status 1 if any result is defined and is not an empty set or array", NULL },
 	{ "stdin-input", 'I', OPTION_FLAG, AT(stdin_input), NULL,
-	    "Read an input document from standard input, up to the first empty "
-	    "line", NULL },
+	    "Read an input document from standard input, up to the first empty line", NULL },
 	{ "timeout", 0, OPTION_DURATION, AT(timeout), "DURATION",
 	    "Cancel all evaluations after this duration", NULL },
 	POLICY_OPTIONS(struct exec_options, policy),
 	POLICY_CAPABILITIES(struct exec_options, policy),
 	POLICY_VERIFY(struct exec_options, policy),
 	OPA_CONFIG_OPTIONS(struct exec_options, config,
-	    "bundles, the default decision and the decision log",
-	    "default_decision=authz/allow"),
+	    "bundles, the default decision and the decision log", "default_decision=authz/allow"),
 	POLICY_UNUSED_LOG(struct exec_options, unused),
 	{ 0 },
 };
@@ -98,10 +93,9 @@ generate_uuid(char out[UUID_SIZE])
 {
 	uint64_t a = rng_os_u64(), b = rng_os_u64();
 
-	snprintf(out, UUID_SIZE, "%08x-%04x-4%03x-%04x-%012llx",
-	    (unsigned)(a >> 32), (unsigned)(a >> 16 & 0xffff),
-	    (unsigned)(a & 0xfff), (unsigned)(b >> 48 & 0x3fff) | 0x8000,
-	    (unsigned long long)(b & 0xffffffffffff));
+	snprintf(out, UUID_SIZE, "%08x-%04x-4%03x-%04x-%012llx", (unsigned)(a >> 32),
+	    (unsigned)(a >> 16 & 0xffff), (unsigned)(a & 0xfff),
+	    (unsigned)(b >> 48 & 0x3fff) | 0x8000, (unsigned long long)(b & 0xffffffffffff));
 }
 
 static void
@@ -125,13 +119,13 @@ end_result(struct executor *x)
 }
 
 static void
-add_error(struct executor *x, const char *path, const char *code,
-    const char *text, const struct ast_loc *loc)
+add_error(struct executor *x, const char *path, const char *code, const char *text,
+    const struct ast_loc *loc)
 {
 	begin_result(x, NULL, path);
 	if (x->options->format == EXEC_PRETTY) {
-		buf_printf(&x->out, "%s%s%s", code != NULL ? code : "",
-		    code != NULL ? ": " : "", text);
+		buf_printf(&x->out, "%s%s%s", code != NULL ? code : "", code != NULL ? ": " : "",
+		    text);
 		end_result(x);
 		return;
 	}
@@ -143,8 +137,7 @@ add_error(struct executor *x, const char *path, const char *code,
 	if (loc != NULL && loc->file != NULL) {
 		buf_add_c(&x->out, ",\"location\":{\"file\":");
 		add_string(loc->file, &x->out);
-		buf_printf(&x->out, ",\"row\":%u,\"col\":%u}", loc->row,
-		    loc->col);
+		buf_printf(&x->out, ",\"row\":%u,\"col\":%u}", loc->row, loc->col);
 	}
 	buf_add_byte(&x->out, '}');
 	end_result(x);
@@ -185,24 +178,22 @@ decide(struct executor *x, const char *path, struct value input)
 		.host = x->host,
 		.batch = x->batch };
 	char id[UUID_SIZE];
-	struct opa_decision decision = { .path = str_from_c(x->decision),
-		.input = input, .id = id };
+	struct opa_decision decision = {
+		.path = str_from_c(x->decision), .input = input, .id = id
+	};
 
 	generate_uuid(id);
-	if (rego_eval_value(x->query, &eval, x->arena, &decision.result, &errors) !=
-	    OK) {
+	if (rego_eval_value(x->query, &eval, x->arena, &decision.result, &errors) != OK) {
 		const struct rego_error *error = &errors.list.items[0];
 
-		add_error(x, path, rego_code_text(error->code), error->text,
-		    &error->loc);
-		decision.error = arena_printf(x->arena, "%s: %s",
-		    rego_code_text(error->code), error->text);
+		add_error(x, path, rego_code_text(error->code), error->text, &error->loc);
+		decision.error = arena_printf(x->arena, "%s: %s", rego_code_text(error->code),
+		    error->text);
 		x->n_errors += options->fail_defined || options->fail_non_empty;
 	} else if (value_defined(decision.result)) {
 		add_value(x, id, path, decision.result);
 	} else {
-		const char *text = arena_printf(x->arena,
-		    "%s decision was undefined", x->decision);
+		const char *text = arena_printf(x->arena, "%s decision was undefined", x->decision);
 
 		add_error(x, path, UNDEFINED, text, NULL);
 		decision.error = arena_printf(x->arena, UNDEFINED ": %s", text);
@@ -256,8 +247,9 @@ exec_stdin(struct executor *x)
 	if (text.len > 0 && load_input(x->arena, text, &input, &diag) != OK)
 		return fail(diag.text);
 	if (input.tag == VALUE_NULL)
-		return fail("cannot execute on empty input; please enter "
-		    "valid json or yaml when using the --stdin-input flag");
+		return fail(
+		    "cannot execute on empty input; please enter valid json or yaml when using the "
+		    "--stdin-input flag");
 	decide(x, "--stdin-input", input);
 	return EXIT_OK;
 }
@@ -269,8 +261,7 @@ exec_file(struct executor *x, const char *path)
 	struct diag diag = { 0 };
 	struct value input;
 
-	if (!str_ends_with(name, STR(".json")) &&
-	    !str_ends_with(name, STR(".yaml")) &&
+	if (!str_ends_with(name, STR(".json")) && !str_ends_with(name, STR(".yaml")) &&
 	    !str_ends_with(name, STR(".yml")))
 		return;
 	arena_reset(x->arena);
@@ -280,8 +271,7 @@ exec_file(struct executor *x, const char *path)
 		return;
 	}
 	add_error(x, path, NULL, diag.text, NULL);
-	x->n_errors += x->options->fail || x->options->fail_defined ||
-	    x->options->fail_non_empty;
+	x->n_errors += x->options->fail || x->options->fail_defined || x->options->fail_non_empty;
 }
 
 static int
@@ -310,17 +300,14 @@ exec_path(struct executor *x, const char *root)
 
 		if (entry->fts_info == FTS_ERR || entry->fts_info == FTS_NS ||
 		    entry->fts_info == FTS_DNR)
-			code = fail(arena_printf(x->call->arena,
-			    "exec error: lstat %s: %s", path,
+			code = fail(arena_printf(x->call->arena, "exec error: lstat %s: %s", path,
 			    load_errno_text(x->call->arena, entry->fts_errno)));
-		else if (entry->fts_level > LOAD_DEPTH_MAX ||
-		    ++n > LOAD_FILES_MAX)
+		else if (entry->fts_level > LOAD_DEPTH_MAX || ++n > LOAD_FILES_MAX)
 			code = fail(arena_printf(x->call->arena,
 			    "%s: too many files or directories", root));
-		else if (entry->fts_info != FTS_D &&
-		    entry->fts_info != FTS_DP)
-			exec_file(x, strncmp(path, "./", 2) == 0 &&
-			    entry->fts_level > 0 ? path + 2 : path);
+		else if (entry->fts_info != FTS_D && entry->fts_info != FTS_DP)
+			exec_file(x,
+			    strncmp(path, "./", 2) == 0 && entry->fts_level > 0 ? path + 2 : path);
 	}
 	IGNORE_RESULT(fts_close(fts));
 	return code;
@@ -329,8 +316,7 @@ exec_path(struct executor *x, const char *root)
 /* -- Policies ------------------------------------------------------------- */
 
 static void
-add_bundle(struct executor *x, const char *name, const char *path,
-    struct str archive)
+add_bundle(struct executor *x, const char *name, const char *path, struct str archive)
 {
 	avec_push(x->call->arena, &x->names, name);
 	avec_push(x->call->arena, &x->paths, path);
@@ -338,12 +324,12 @@ add_bundle(struct executor *x, const char *name, const char *path,
 }
 
 static enum err
-fetch_bundle(struct executor *x, const struct bundle_source *source,
-    struct diag *diag)
+fetch_bundle(struct executor *x, const struct bundle_source *source, struct diag *diag)
 {
 	struct arena *arena = x->call->arena;
 	const char *path = arena_printf(arena, "bundles/%s", source->name);
-	unsigned timeout_ms = x->options->timeout <= 0 ? BUNDLE_DOWNLOAD_MS :
+	unsigned timeout_ms = x->options->timeout <= 0 ?
+	    BUNDLE_DOWNLOAD_MS :
 	    (unsigned)MIN(x->options->timeout / NS_PER_MS + 1, INT32_MAX);
 	struct str archive = { 0 };
 	struct diag cause = { 0 };
@@ -353,12 +339,11 @@ fetch_bundle(struct executor *x, const struct bundle_source *source,
 	if (source->path == NULL)
 		e = bundle_source_download(arena, source, timeout_ms, &archive, &cause);
 	if (e == OK && source->keys.n > 0)
-		e = bundle_source_read(arena, source, &x->options->policy.signing,
-		    archive, &verified, &cause);
+		e = bundle_source_read(arena, source, &x->options->policy.signing, archive,
+		    &verified, &cause);
 	if (e != OK)
 		return err_set(diag, e, "%s: %s", path, cause.text);
-	add_bundle(x, source->name, source->path != NULL ? source->path : path,
-	    archive);
+	add_bundle(x, source->name, source->path != NULL ? source->path : path, archive);
 	return OK;
 }
 
@@ -368,18 +353,17 @@ configure(struct executor *x, struct diag *diag)
 {
 	const struct option_list *local = &x->options->bundles;
 	struct opa_settings *config = &x->config;
-	enum err e = opa_settings_read(x->call->arena, &x->options->config, config,
-	    diag);
+	enum err e = opa_settings_read(x->call->arena, &x->options->config, config, diag);
 
 	if (e != OK)
 		return e;
 	if (config->upload.to != NULL)
-		return err_set(diag, ERR_INVAL, "decision_logs: exec cannot "
-		    "upload to a service; set decision_logs.console=true");
+		return err_set(diag, ERR_INVAL,
+		    "decision_logs: exec cannot upload to a service; set "
+		    "decision_logs.console=true");
 	if (config->status.console || config->status.service != NULL ||
 	    config->envoy.address != NULL)
-		return err_set(diag, ERR_INVAL, "%s: unsupported key; it needs "
-		    "regent run --server",
+		return err_set(diag, ERR_INVAL, "%s: unsupported key; it needs regent run --server",
 		    config->envoy.address != NULL ? "plugins" : "status");
 	for (size_t i = 0; i < config->bundles.n && e == OK; i++)
 		e = fetch_bundle(x, &config->bundles.items[i], diag);
@@ -399,16 +383,14 @@ name_modules(const struct executor *x, struct load *load)
 			size_t len = strlen(bundles[k]);
 			const char *file = load->sources.items[i].file;
 
-			if (strncmp(file, bundles[k], len) == 0 &&
-			    file[len] == '/')
+			if (strncmp(file, bundles[k], len) == 0 && file[len] == '/')
 				load->sources.items[i].file = file + len;
 		}
 }
 
 /* Starts the decision logger. The mask and drop policies apply as in a server. */
 static void
-open_log(struct executor *x, const struct load *load,
-    const struct policy_bundles *read)
+open_log(struct executor *x, const struct load *load, const struct policy_bundles *read)
 {
 	struct opa_settings *config = &x->config;
 	struct rego_errors errors = { .arena = x->call->arena };
@@ -431,14 +413,17 @@ open_log(struct executor *x, const struct load *load,
 	log_init("regent", LOG_TEXT, LOG_INFO);
 	config->console.metrics = metrics_new();
 	MUST(uv_loop_init(&x->loop) == 0);
-	MUST(decision_log_new(&x->loop, &config->console, &config->log.logger,
-	    &diag) == OK);
-	x->opa = opa_new(&(struct opa_config){ .net = x->host->net,
-	    .runtime = x->host->runtime, .log = config->log });
-	MUST(opa_load(x->opa, &(struct opa_parts){ .data = load->data,
-	    .sources = load->sources.items, .n_sources = load->sources.n,
-	    .bundles = bundles.items, .n_bundles = bundles.n,
-	    .policy = x->policy }, &errors) == OK);
+	MUST(decision_log_new(&x->loop, &config->console, &config->log.logger, &diag) == OK);
+	x->opa = opa_new(&(struct opa_config){
+	    .net = x->host->net, .runtime = x->host->runtime, .log = config->log });
+	MUST(opa_load(x->opa,
+		 &(struct opa_parts){ .data = load->data,
+		     .sources = load->sources.items,
+		     .n_sources = load->sources.n,
+		     .bundles = bundles.items,
+		     .n_bundles = bundles.n,
+		     .policy = x->policy },
+		 &errors) == OK);
 }
 
 static void
@@ -459,17 +444,19 @@ prepare(struct executor *x, struct rego_errors *errors)
 	const struct exec_options *options = x->options;
 	struct policy_bundles read = { 0 };
 	struct policy_paths paths = { .data = options->data.items,
-		.n_data = options->data.n, .bundles = x->paths.items,
+		.n_data = options->data.n,
+		.bundles = x->paths.items,
 		.n_bundles = x->paths.n,
-		.archives = x->archives.items, .loaded_bundles = &read,
+		.archives = x->archives.items,
+		.loaded_bundles = &read,
 		.options = &options->policy };
 	struct rego_options opts = { .host = true };
 	struct diag diag = { 0 };
 	struct load load;
 	enum err e;
 
-	if (policy_capabilities(x->call->arena, &options->policy,
-	    &opts.capabilities, &diag) != OK) {
+	if (policy_capabilities(x->call->arena, &options->policy, &opts.capabilities, &diag) !=
+	    OK) {
 		rego_error_add(errors, REGO_OK, NULL, "%s", diag.text);
 		return ERR_INVAL;
 	}
@@ -481,12 +468,11 @@ prepare(struct executor *x, struct rego_errors *errors)
 	name_modules(x, &load);
 	x->data = load.data;
 	load_set_conflict_check(&load, &opts);
-	e = rego_compile(load.sources.items, load.sources.n, &opts, &x->policy,
-	    errors);
+	e = rego_compile(load.sources.items, load.sources.n, &opts, &x->policy, errors);
 	if (e == OK)
-		e = rego_prepare(x->policy, str_from_c(opa_config_query(
-		    x->call->arena, str_from_c(x->decision))), &opts, &x->query,
-		    errors);
+		e = rego_prepare(x->policy,
+		    str_from_c(opa_config_query(x->call->arena, str_from_c(x->decision))), &opts,
+		    &x->query, errors);
 	if (e == OK)
 		x->batch = rego_batch_new(x->policy);
 	if (e == OK && x->config.log.console)
@@ -540,11 +526,13 @@ run_all(struct executor *x)
 	print_results(x);
 	if (x->n_failures + x->n_errors == 0)
 		return EXIT_OK;
-	return fail(arena_printf(x->call->arena, "exec error: there were %zu "
-	    "failures and %zu errors counted in the results list, and "
-	    "--fail%s is set", x->n_failures, x->n_errors,
-	    options->fail ? "" : options->fail_defined ? "-defined" :
-	    "-non-empty"));
+	return fail(arena_printf(x->call->arena,
+	    "exec error: there were %zu failures and %zu errors counted in the results list, and "
+	    "--fail%s is set",
+	    x->n_failures, x->n_errors,
+	    options->fail	      ? "" :
+		options->fail_defined ? "-defined" :
+					"-non-empty"));
 }
 
 static enum exit_code
@@ -557,16 +545,15 @@ exec_run(const struct call *call)
 	enum exit_code code;
 
 	if (call->n_args == 0 && !options->stdin_input)
-		return fail("requires at least 1 path arg, or the "
-		    "--stdin-input flag");
+		return fail("requires at least 1 path arg, or the --stdin-input flag");
 	if (options->fail + options->fail_defined + options->fail_non_empty > 1)
-		return fail("exec error: --fail, --fail-defined and "
-		    "--fail-non-empty are mutually exclusive");
+		return fail("exec error: --fail, --fail-defined and --fail-non-empty are mutually "
+			    "exclusive");
 	if (configure(&x, &diag) != OK)
-		return fail(arena_printf(call->arena, "config error: %s",
-		    diag.text));
+		return fail(arena_printf(call->arena, "config error: %s", diag.text));
 	x.decision = options->decision != NULL ? options->decision :
-	    x.config.decision != NULL ? x.config.decision : "/system/main";
+	    x.config.decision != NULL	       ? x.config.decision :
+						 "/system/main";
 	if (strlen(x.decision) > DECISION_MAX)
 		return command_usage(&command_policy_exec, "--decision is too long");
 	x.arena = arena_new();
@@ -588,11 +575,11 @@ const struct command command_policy_exec = {
 	.arguments = "[PATH...]",
 	.args_max = SIZE_MAX,
 	.summary = "Evaluate a decision for each of many input files",
-	.about = "Each .json, .yaml and .yml file in the paths is an input "
-	    "document. Directories are searched recursively.\n\nThe "
-	    "configuration is that of `regent run --server` (see regent help "
-	    "opa-server), without status, plugins and decision log uploads. "
-	    "Each bundle is downloaded once.",
+	.about =
+	    "Each .json, .yaml and .yml file in the paths is an input document. Directories are "
+	    "searched recursively.\n\nThe "
+	    "configuration is that of `regent run --server` (see regent help opa-server), without "
+	    "status, plugins and decision log uploads. Each bundle is downloaded once.",
 	.options = exec_table,
 	.options_size = sizeof(struct exec_options),
 	.run = exec_run,

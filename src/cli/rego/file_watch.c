@@ -25,8 +25,7 @@ static MUST_CHECK enum err
 add_dir(struct watch *watch, const char *path, struct diag *diag)
 {
 	if (watch->n >= WATCH_FOLDERS_MAX)
-		return err_set(diag, ERR_LIMIT, "--watch: too many directories "
-		    "(at most %d)",
+		return err_set(diag, ERR_LIMIT, "--watch: too many directories (at most %d)",
 		    WATCH_FOLDERS_MAX);
 	/* A directory that has disappeared is a change, not an error. */
 	if (inotify_add_watch(watch->fd, path, CHANGES) < 0 && errno != ENOENT)
@@ -39,8 +38,7 @@ static MUST_CHECK enum err
 add_path(struct watch *watch, const char *path, struct diag *diag)
 {
 	char *name = mem_strdup(path);
-	FTS *fts = fts_open((char *[]){ name, NULL }, FTS_LOGICAL | FTS_NOCHDIR,
-	    NULL);
+	FTS *fts = fts_open((char *[]){ name, NULL }, FTS_LOGICAL | FTS_NOCHDIR, NULL);
 	enum err e = fts != NULL ? OK : err_errno(diag, path);
 	FTSENT *entry;
 
@@ -57,8 +55,7 @@ add_path(struct watch *watch, const char *path, struct diag *diag)
 }
 
 enum err
-watch_new(const char *const *paths, size_t n, struct watch **ret,
-    struct diag *diag)
+watch_new(const char *const *paths, size_t n, struct watch **ret, struct diag *diag)
 {
 	struct watch *watch = mem_zalloc(sizeof(*watch));
 	struct str prefix;
@@ -112,8 +109,7 @@ watch_has_changed(struct watch *watch)
 bool
 watch_wait(struct watch *watch, struct buf *message)
 {
-	struct pollfd fds[] = { { .fd = watch->fd, .events = POLLIN },
-		{ .events = POLLIN } };
+	struct pollfd fds[] = { { .fd = watch->fd, .events = POLLIN }, { .events = POLLIN } };
 	struct signalfd_siginfo signal;
 	sigset_t stop_signals, old_mask;
 	bool interrupted;

@@ -28,12 +28,10 @@ static const struct fmt_options fmt_defaults = { .check_result = true };
 static const struct option fmt_table[] = {
 	{ "write", 'w', OPTION_FLAG, AT(write), NULL,
 	    "Overwrite the files instead of printing the result", NULL },
-	{ "list", 'l', OPTION_FLAG, AT(list), NULL,
-	    "List the files that would change", NULL },
-	{ "diff", 'd', OPTION_FLAG, AT(diff), NULL,
-	    "Print a colored diff of the changes", NULL },
-	{ "fail", 0, OPTION_FLAG, AT(fail), NULL,
-	    "Exit with status 2 if a file would change", NULL },
+	{ "list", 'l', OPTION_FLAG, AT(list), NULL, "List the files that would change", NULL },
+	{ "diff", 'd', OPTION_FLAG, AT(diff), NULL, "Print a colored diff of the changes", NULL },
+	{ "fail", 0, OPTION_FLAG, AT(fail), NULL, "Exit with status 2 if a file would change",
+	    NULL },
 	{ "check-result", 0, OPTION_FLAG, AT(check_result), NULL,
 	    "Verify that the formatted output parses (default true)", NULL },
 	{ "v0-v1", 0, OPTION_FLAG, AT(v0_v1), NULL,
@@ -43,8 +41,7 @@ static const struct option fmt_table[] = {
 	    "Remove imports of rego.v1 and future.keywords", NULL },
 	COMPATIBLE_OPTIONS(struct fmt_options, compatible),
 	{ "capabilities", 0, OPTION_TEXT, AT(capabilities), "FILE",
-	    "Format for this capabilities file or OPA version",
-	    NULL },
+	    "Format for this capabilities file or OPA version", NULL },
 	{ 0 },
 };
 #undef AT
@@ -77,8 +74,8 @@ read_version(const char *text, bool *ret_quote)
 	if (end[0] != '.' || !isdigit((unsigned char)end[1]))
 		return false;
 	minor = strtoul(end + 1, &end, 10);
-	if (end[0] != '.' || !isdigit((unsigned char)end[1]) ||
-	    major > OPA_MAJOR || (major == OPA_MAJOR && minor > OPA_MINOR))
+	if (end[0] != '.' || !isdigit((unsigned char)end[1]) || major > OPA_MAJOR ||
+	    (major == OPA_MAJOR && minor > OPA_MINOR))
 		return false;
 	*ret_quote = major < KEYWORDS_IN_REFS_MAJOR ||
 	    (major == KEYWORDS_IN_REFS_MAJOR && minor < KEYWORDS_IN_REFS_MINOR);
@@ -94,8 +91,7 @@ read_capabilities(struct fmt *fmt, struct arena *arena, const char *path)
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 	bool ok = file_read(path, CAPABILITIES_MAX, &text, &diag) == OK &&
-	    capabilities_read(arena, buf_str(&text), &capabilities, &diag)
-	    == OK;
+	    capabilities_read(arena, buf_str(&text), &capabilities, &diag) == OK;
 
 	if (ok) {
 		fmt->features = capabilities->features;
@@ -118,8 +114,7 @@ drop_name(struct buf *path, size_t root)
 
 	while (len > root && path->data[len - 1] != '/')
 		len--;
-	if (path->len == root ||
-	    (path->len - len == 2 && memcmp(path->data + len, "..", 2) == 0))
+	if (path->len == root || (path->len - len == 2 && memcmp(path->data + len, "..", 2) == 0))
 		return false;
 	path->len = len > root ? len - 1 : root;
 	return true;
@@ -161,8 +156,8 @@ path_error(struct fmt *fmt, const char *call, const char *path)
 {
 	const char *text = strerror(errno);
 
-	buf_printf(&fmt->errors, "%s %s: %c%s\n", call, path,
-	    tolower((unsigned char)text[0]), text + 1);
+	buf_printf(&fmt->errors, "%s %s: %c%s\n", call, path, tolower((unsigned char)text[0]),
+	    text + 1);
 	return EXIT_FAILED;
 }
 
@@ -185,12 +180,10 @@ add_errors(struct rego_errors *errors, struct buf *out)
 /* Appends the formatted text to `ret`. On failure, appends the errors and
  * returns false. */
 static bool
-format(struct fmt *fmt, struct arena *arena, const char *file, struct str text,
-    struct buf *ret)
+format(struct fmt *fmt, struct arena *arena, const char *file, struct str text, struct buf *ret)
 {
 	struct rego_errors errors = { .arena = arena, .limit = SIZE_MAX };
-	enum err e = format_source(arena, file, text, fmt->read_as,
-	    &fmt->format, ret, &errors);
+	enum err e = format_source(arena, file, text, fmt->read_as, &fmt->format, ret, &errors);
 
 	if (e == ERR_INVAL)
 		buf_printf(ret, "%s: ", file);
@@ -200,19 +193,18 @@ format(struct fmt *fmt, struct arena *arena, const char *file, struct str text,
 }
 
 static bool
-result_is_valid(struct fmt *fmt, struct arena *arena, const char *file,
-    struct str text)
+result_is_valid(struct fmt *fmt, struct arena *arena, const char *file, struct str text)
 {
 	struct rego_errors errors = { .arena = arena, .limit = SIZE_MAX };
-	const struct rego_source source = { "formatted", text,
-		fmt->format.oldest };
+	const struct rego_source source = { "formatted", text, fmt->format.oldest };
 
 	if (rego_check_syntax(&source, 1, NULL, &errors) == OK)
 		return true;
-	buf_printf(&fmt->errors, "%s was successfully formatted, but the "
-	    "result is invalid: ", file);
+	buf_printf(&fmt->errors,
+	    "%s was successfully formatted, but the result is invalid: ", file);
 	add_errors(&errors, &fmt->errors);
-	buf_add_c(&fmt->errors, "\n\nTo inspect the formatted Rego, you "
+	buf_add_c(&fmt->errors,
+	    "\n\nTo inspect the formatted Rego, you "
 	    "can turn off this check with --check-result=false.\n");
 	return false;
 }
@@ -241,15 +233,13 @@ write_file(struct fmt *fmt, const char *path, struct str text)
 	e = policy_overwrite_file(fd, text, &diag);
 	if (e == OK)
 		return EXIT_OK;
-	buf_printf(&fmt->errors, "failed writing formatted contents: %s\n",
-	    diag.text);
+	buf_printf(&fmt->errors, "failed writing formatted contents: %s\n", diag.text);
 	return EXIT_ERROR;
 }
 
 /* Lists, diffs, writes or prints a formatted file, depending on the flags. */
 static enum exit_code
-finish_file(struct fmt *fmt, const char *path, struct str text,
-    struct str formatted)
+finish_file(struct fmt *fmt, const char *path, struct str text, struct str formatted)
 {
 	const struct fmt_options *options = fmt->options;
 	bool changed = !str_eq(text, formatted);
@@ -282,15 +272,13 @@ format_file(struct fmt *fmt, const char *path)
 	enum exit_code code = EXIT_ERROR;
 
 	if (file_read(path, LOAD_BYTES_MAX, &text, &diag) != OK)
-		buf_printf(&fmt->errors, "failed to open file: %s\n",
-		    diag.text);
+		buf_printf(&fmt->errors, "failed to open file: %s\n", diag.text);
 	else if (!format(fmt, arena, path, buf_str(&text), &formatted))
-		buf_printf(&fmt->errors, "failed to format Rego source "
-		    "file: " STR_FMT "\n", STR_ARG(buf_str(&formatted)));
-	else if (!fmt->options->check_result || result_is_valid(fmt, arena,
-	    path, buf_str(&formatted)))
-		code = finish_file(fmt, path, buf_str(&text),
-		    buf_str(&formatted));
+		buf_printf(&fmt->errors, "failed to format Rego source file: " STR_FMT "\n",
+		    STR_ARG(buf_str(&formatted)));
+	else if (!fmt->options->check_result ||
+	    result_is_valid(fmt, arena, path, buf_str(&formatted)))
+		code = finish_file(fmt, path, buf_str(&text), buf_str(&formatted));
 	buf_fini(&text);
 	buf_fini(&formatted);
 	arena_free(arena);
@@ -301,8 +289,7 @@ format_file(struct fmt *fmt, const char *path)
 static int
 is_not_dot_entry(const struct dirent *entry)
 {
-	return strcmp(entry->d_name, ".") != 0 &&
-	    strcmp(entry->d_name, "..") != 0;
+	return strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0;
 }
 
 static int
@@ -313,8 +300,7 @@ name_cmp(const struct dirent **a, const struct dirent **b)
 
 /* Formats a file, or the *.rego files below a directory in name order. */
 static enum exit_code
-format_path(struct fmt *fmt, struct arena *arena, const char *path,
-    unsigned depth)
+format_path(struct fmt *fmt, struct arena *arena, const char *path, unsigned depth)
 {
 	enum exit_code code = EXIT_OK;
 	struct dirent **entries;
@@ -324,17 +310,16 @@ format_path(struct fmt *fmt, struct arena *arena, const char *path,
 	if (lstat(path, &info) != 0)
 		return path_error(fmt, "lstat", path);
 	if (!S_ISDIR(info.st_mode))
-		return str_ends_with(str_from_c(path), STR(".rego")) ?
-		    format_file(fmt, path) : EXIT_OK;
+		return str_ends_with(str_from_c(path), STR(".rego")) ? format_file(fmt, path) :
+								       EXIT_OK;
 	errno = ELOOP;
-	n = depth > FMT_DEPTH_MAX ? -1 :
-	    scandir(path, &entries, is_not_dot_entry, name_cmp);
+	n = depth > FMT_DEPTH_MAX ? -1 : scandir(path, &entries, is_not_dot_entry, name_cmp);
 	if (n < 0)
 		return path_error(fmt, "open", path);
 	for (int i = 0; i < n; i++) {
 		if (code == EXIT_OK)
-			code = format_path(fmt, arena, join_path(arena, path,
-			    entries[i]->d_name), depth + 1);
+			code = format_path(fmt, arena, join_path(arena, path, entries[i]->d_name),
+			    depth + 1);
 		free(entries[i]);
 	}
 	free(entries);
@@ -385,10 +370,10 @@ fmt_run(const struct call *call)
 	enum exit_code code = EXIT_OK;
 
 	choose_versions(&fmt);
-	if (options->capabilities != NULL && !read_capabilities(&fmt,
-	    call->arena, options->capabilities))
-		return command_usage(call->command, "--capabilities: no such "
-		    "file or capabilities version found: %s",
+	if (options->capabilities != NULL &&
+	    !read_capabilities(&fmt, call->arena, options->capabilities))
+		return command_usage(call->command,
+		    "--capabilities: no such file or capabilities version found: %s",
 		    options->capabilities);
 	if (call->n_args == 0)
 		code = format_stdin(&fmt, call->arena);
@@ -405,12 +390,12 @@ const struct command command_policy_fmt = {
 	.arguments = "[PATH...]",
 	.args_max = SIZE_MAX,
 	.summary = "Format Rego files",
-	.about = "Without a path, formats standard input. Directories are "
-	    "searched recursively for *.rego files. The style is not "
-	    "configurable and matches opa fmt.\nWith --v0-v1, the result has "
-	    "the same meaning in Rego v0 and v1. The exit status is 1 if the "
-	    "input cannot be read, and 2 if a file cannot be formatted or "
-	    "--fail is triggered.",
+	.about =
+	    "Without a path, formats standard input. Directories are searched recursively for "
+	    "*.rego files. The style is not configurable and matches opa fmt.\nWith --v0-v1, the "
+	    "result has "
+	    "the same meaning in Rego v0 and v1. The exit status is 1 if the input cannot be read, "
+	    "and 2 if a file cannot be formatted or --fail is triggered.",
 	.options = fmt_table,
 	.defaults = &fmt_defaults,
 	.options_size = sizeof(struct fmt_options),

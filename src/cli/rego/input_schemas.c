@@ -15,8 +15,7 @@ schema_read(struct arena *arena, const char *file)
 {
 	struct value schema;
 
-	MUST(value_from_json(arena, topic_file_text(file), NULL, &schema,
-	    NULL) == OK);
+	MUST(value_from_json(arena, topic_file_text(file), NULL, &schema, NULL) == OK);
 	return schema;
 }
 
@@ -28,19 +27,18 @@ add_names(struct arena *arena, struct value names, struct value *properties)
 	static const struct value any = { .tag = VALUE_TRUE };
 
 	for (uint32_t i = 0; value_defined(names) && i < names.len; i++)
-		*properties = value_object_with(arena, *properties,
-		    names.pairs[i].key, any);
+		*properties = value_object_with(arena, *properties, names.pairs[i].key, any);
 }
 
 /* Returns a copy of `v` with the value at `path` replaced by `to`. */
 static struct value
-put_at(struct arena *arena, struct value v, const char *const *path,
-    struct value to)
+put_at(struct arena *arena, struct value v, const char *const *path, struct value to)
 {
 	struct value key = value_string_c(path[0] == NULL ? "" : path[0]);
 
-	return path[0] == NULL ? to : value_object_with(arena, v, key,
-	    put_at(arena, value_get(v, key), path + 1, to));
+	return path[0] == NULL ?
+	    to :
+	    value_object_with(arena, v, key, put_at(arena, value_get(v, key), path + 1, to));
 }
 
 /* Returns the schema restricted to the standard metrics and those of the
@@ -50,11 +48,9 @@ with_metrics(struct arena *arena, struct value schema, struct value rows)
 {
 	static const char *const metric_paths[][7] = {
 		{ "properties", "metrics", NULL },
-		{ "properties", "window", "properties", "short", "properties",
-		    "metrics", NULL },
+		{ "properties", "window", "properties", "short", "properties", "metrics", NULL },
 	};
-	static const char *const any_of[] = { "properties", "metrics", "anyOf",
-		NULL };
+	static const char *const any_of[] = { "properties", "metrics", "anyOf", NULL };
 	static const char *const inner[] = { "properties", NULL };
 	struct value known = value_path_c(schema, any_of).items[0];
 	struct value names = value_path_c(known, inner);
@@ -75,14 +71,13 @@ with_metrics(struct arena *arena, struct value schema, struct value rows)
 /* Restricts the schema to the region's metrics. A region without targets leaves
  * it unchanged. */
 static enum exit_code
-fetch_region_metrics(struct arena *arena, const struct client_options *options,
-    const char *region, struct value *schema)
+fetch_region_metrics(struct arena *arena, const struct client_options *options, const char *region,
+    struct value *schema)
 {
-	struct wire_field args[] = { { "region", value_string_c(region) },
-		{ NULL, VALUE_UNDEF } };
+	struct wire_field args[] = { { "region", value_string_c(region) }, { NULL, VALUE_UNDEF } };
 	struct client_rows rows;
-	enum exit_code code = client_list(options, arena, "target list",
-	    wire_object(arena, args), 0, &rows);
+	enum exit_code code = client_list(options, arena, "target list", wire_object(arena, args),
+	    0, &rows);
 
 	if (code == EXIT_OK && rows.all.len != 0)
 		*schema = with_metrics(arena, *schema, rows.all);
@@ -99,8 +94,7 @@ struct inputs {
 /* Assigns a schema to a package. A package that serves both targets and
  * circuits gets the empty schema. */
 static void
-add_input(struct arena *arena, struct inputs *inputs, const char *package,
-    struct value schema)
+add_input(struct arena *arena, struct inputs *inputs, const char *package, struct value schema)
 {
 	for (size_t i = 0; i < inputs->list.n; i++) {
 		struct rego_input *other = &inputs->list.items[i];
@@ -111,13 +105,11 @@ add_input(struct arena *arena, struct inputs *inputs, const char *package,
 			other->schema = value_object_from(NULL, 0);
 		return;
 	}
-	avec_push(arena, &inputs->list,
-	    ((struct rego_input){ package, schema }));
+	avec_push(arena, &inputs->list, ((struct rego_input){ package, schema }));
 }
 
 static void
-add_bundle(struct arena *arena, struct inputs *inputs,
-    const struct bundle *bundle)
+add_bundle(struct arena *arena, struct inputs *inputs, const struct bundle *bundle)
 {
 	add_input(arena, inputs, bundle->scaling, inputs->scaling);
 	add_input(arena, inputs, bundle->circuit, inputs->circuit);
@@ -140,21 +132,20 @@ add_dir(struct arena *arena, struct inputs *inputs, const char *path)
 /* Loads the schemas. If `region` is not NULL, contacts the controller that
  * `options` selects. */
 static enum exit_code
-inputs_init(struct inputs *inputs, struct arena *arena,
-    const struct client_options *options, const char *region)
+inputs_init(struct inputs *inputs, struct arena *arena, const struct client_options *options,
+    const char *region)
 {
 	*inputs = (struct inputs){
 		.scaling = schema_read(arena, "scaling-input.json"),
 		.circuit = schema_read(arena, "circuit-input.json"),
 	};
-	return region == NULL ?
-	    EXIT_OK :
-	    fetch_region_metrics(arena, options, region, &inputs->scaling);
+	return region == NULL ? EXIT_OK :
+				fetch_region_metrics(arena, options, region, &inputs->scaling);
 }
 
 enum exit_code
-input_schemas_add(struct arena *arena, const struct policy_paths *paths,
-    const char *region, struct rego_options *opts)
+input_schemas_add(struct arena *arena, const struct policy_paths *paths, const char *region,
+    struct rego_options *opts)
 {
 	const struct client_options options = { .region = region };
 	struct inputs inputs;
@@ -166,8 +157,7 @@ input_schemas_add(struct arena *arena, const struct policy_paths *paths,
 		add_dir(arena, &inputs, paths->data[i]);
 	if (inputs.list.n == 0) {
 		add_input(arena, &inputs, "data.scaling", inputs.scaling);
-		add_input(arena, &inputs, "data.circuit_breaker",
-		    inputs.circuit);
+		add_input(arena, &inputs, "data.circuit_breaker", inputs.circuit);
 	}
 	opts->inputs = inputs.list.items;
 	opts->n_inputs = inputs.list.n;
@@ -175,13 +165,10 @@ input_schemas_add(struct arena *arena, const struct policy_paths *paths,
 }
 
 enum exit_code
-input_schemas_check_bundle(struct arena *arena,
-    const struct client_options *options, const char *region,
-    const struct bundle *bundle, struct buf *out)
+input_schemas_check_bundle(struct arena *arena, const struct client_options *options,
+    const char *region, const struct bundle *bundle, struct buf *out)
 {
-	struct rego_options opts = {
-		.print = true, .host = true, .data = bundle->data
-	};
+	struct rego_options opts = { .print = true, .host = true, .data = bundle->data };
 	struct rego_errors errors = { .arena = arena, .limit = ERRORS_MAX };
 	struct rego_errors plain_errors = errors;
 	struct rego_policy *policy = NULL;
@@ -193,14 +180,13 @@ input_schemas_check_bundle(struct arena *arena,
 	add_bundle(arena, &inputs, bundle);
 	opts.inputs = inputs.list.items;
 	opts.n_inputs = inputs.list.n;
-	if (rego_compile(bundle->sources, bundle->n_policies, &opts, &policy,
-		&errors) != OK) {
+	if (rego_compile(bundle->sources, bundle->n_policies, &opts, &policy, &errors) != OK) {
 		opts.n_inputs = 0;
-		if (rego_compile(bundle->sources, bundle->n_policies, &opts,
-			&policy, &plain_errors) == OK) {
+		if (rego_compile(bundle->sources, bundle->n_policies, &opts, &policy,
+			&plain_errors) == OK) {
 			buf_add_c(out,
-			    "Warning: the policies refer to unknown input "
-			    "fields, which are always undefined:\n");
+			    "Warning: the policies refer to unknown input fields, which are always "
+			    "undefined:\n");
 			policy_format_errors(&errors, true, out);
 		}
 	}

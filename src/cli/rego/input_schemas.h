@@ -10,13 +10,11 @@
  * metric name is accepted unless it resembles a standard one. Otherwise the
  * region's targets are fetched from a controller, and only their gauges and
  * queries are added. The schemas are allocated in `arena`. */
-enum exit_code input_schemas_add(struct arena *arena,
-    const struct policy_paths *paths, const char *region,
-    struct rego_options *opts);
+enum exit_code input_schemas_add(struct arena *arena, const struct policy_paths *paths,
+    const char *region, struct rego_options *opts);
 
 /* Appends the input type errors of `bundle` for `region`, formatted as by
  * `regent check`. Appends nothing if the bundle also fails to compile without
  * schemas, because the controller reports that. */
-enum exit_code input_schemas_check_bundle(struct arena *arena,
-    const struct client_options *options, const char *region,
-    const struct bundle *bundle, struct buf *out);
+enum exit_code input_schemas_check_bundle(struct arena *arena, const struct client_options *options,
+    const char *region, const struct bundle *bundle, struct buf *out);

@@ -45,8 +45,7 @@ const char *const compatible_versions[] = { "v0", "v1", "v2", NULL };
 enum rego_version
 compatible_version(const bool compatible[])
 {
-	return compatible[REGO_V0] ? REGO_V0 :
-	    compatible[REGO_V2] ? REGO_V2 : REGO_V1;
+	return compatible[REGO_V0] ? REGO_V0 : compatible[REGO_V2] ? REGO_V2 : REGO_V1;
 }
 
 enum err
@@ -67,8 +66,10 @@ policy_capabilities(struct arena *arena, const struct policy_options *options,
 	if (e != OK && tool_capabilities_for_release(name, &text))
 		e = capabilities_read(arena, buf_str(&text), ret, diag);
 	buf_fini(&text);
-	return e == OK ? OK : err_set(diag, ERR_INVAL, "--capabilities: no "
-	    "such file or capabilities version found: %s", name);
+	return e == OK ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		"--capabilities: no such file or capabilities version found: %s", name);
 }
 
 static struct value
@@ -82,7 +83,8 @@ runtime_document(struct arena *arena, const struct opa_settings *settings)
 		struct str text = str_from_c(*entry + len + ((*entry)[len] == '='));
 		const struct value_pair pair = {
 			value_string(utf8_to_valid(arena, str_from(*entry, len))),
-			value_string(utf8_to_valid(arena, text)) };
+			value_string(utf8_to_valid(arena, text))
+		};
 
 		avec_push(arena, &env, pair);
 	}
@@ -95,8 +97,7 @@ runtime_document(struct arena *arena, const struct opa_settings *settings)
 }
 
 const struct rego_host *
-policy_host(const struct rego_capabilities *capabilities,
-    const struct opa_settings *settings)
+policy_host(const struct rego_capabilities *capabilities, const struct opa_settings *settings)
 {
 	static struct fetch *fetch;
 	static struct rego_host host;
@@ -106,8 +107,7 @@ policy_host(const struct rego_capabilities *capabilities,
 	arena = arena_new();
 	host.runtime = runtime_document(arena, settings);
 	fetch_free(fetch);
-	fetch = fetch_new(capabilities != NULL ? capabilities->hosts :
-						 VALUE_UNDEF);
+	fetch = fetch_new(capabilities != NULL ? capabilities->hosts : VALUE_UNDEF);
 	if (settings != NULL && settings->cache_bytes != 0)
 		fetch_set_cache(fetch, settings->cache_bytes);
 	host.net = fetch_net(fetch);
@@ -164,25 +164,22 @@ policy_overwrite_file(int fd, struct str text, struct diag *diag)
 }
 
 static enum err
-add_diag(const char *prefix, const char *path, const struct diag *diag,
-    struct rego_errors *errors)
+add_diag(const char *prefix, const char *path, const struct diag *diag, struct rego_errors *errors)
 {
 	char text[DIAG_TEXT_MAX + DIAG_FILE_MAX + 32];
 
 	diag_format(diag, text, sizeof(text));
-	rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: %s", prefix, path,
-	    text);
+	rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: %s", prefix, path, text);
 	return ERR_SYNTAX;
 }
 
 /* Applies a delta bundle to the data of the preceding bundles. */
 static enum err
-apply_patch(struct arena *arena, const char *path, struct value patch,
-    struct load *load, struct rego_errors *errors)
+apply_patch(struct arena *arena, const char *path, struct value patch, struct load *load,
+    struct rego_errors *errors)
 {
 	struct diag diag = { 0 };
-	struct value data = value_defined(load->data) ? load->data :
-	    value_object_from(NULL, 0);
+	struct value data = value_defined(load->data) ? load->data : value_object_from(NULL, 0);
 
 	if (bundle_patch(arena, patch, &data, &diag) != OK)
 		return add_diag("", path, &diag, errors);
@@ -208,17 +205,15 @@ name_in_bundle(struct arena *arena, const char *path, const char *file)
 
 static enum err
 reject_package(struct arena *arena, const char *prefix, const char *path,
-    const struct bundle *bundle, const char *file, const char *package,
-    struct rego_errors *errors)
+    const struct bundle *bundle, const char *file, const char *package, struct rego_errors *errors)
 {
 	struct buf roots = { 0 };
 
 	for (size_t i = 0; i < bundle->n_roots; i++)
 		buf_printf(&roots, "%s%s", i > 0 ? " " : "", bundle->roots[i]);
-	rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: manifest roots "
-	    "[%s] do not permit 'package %s' in module '%s'", prefix, path,
-	    buf_cstr(&roots), package + strlen("data."),
-	    name_in_bundle(arena, path, file));
+	rego_error_add(errors, REGO_OK, NULL,
+	    "%sbundle %s: manifest roots [%s] do not permit 'package %s' in module '%s'", prefix,
+	    path, buf_cstr(&roots), package + strlen("data."), name_in_bundle(arena, path, file));
 	buf_fini(&roots);
 	return ERR_SYNTAX;
 }
@@ -231,23 +226,22 @@ policy_check_bundle(struct arena *arena, const char *prefix, const char *path,
 	const char **packages = arena_array(arena, n, sizeof(*packages));
 
 	for (size_t i = 0; i < n; i++) {
-		struct rego_errors module_errors = { .arena = arena,
-			.limit = errors->limit };
+		struct rego_errors module_errors = { .arena = arena, .limit = errors->limit };
 		struct buf text = { 0 };
 
-		if (rego_read_package(&sources[i], capabilities, &packages[i],
-		    &module_errors) == OK)
+		if (rego_read_package(&sources[i], capabilities, &packages[i], &module_errors) ==
+		    OK)
 			continue;
 		report_errors(&module_errors, false, &text);
-		rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: %.*s",
-		    prefix, path, (int)(text.len - 1), text.data);
+		rego_error_add(errors, REGO_OK, NULL, "%sbundle %s: %.*s", prefix, path,
+		    (int)(text.len - 1), text.data);
 		buf_fini(&text);
 		return ERR_SYNTAX;
 	}
 	for (size_t i = 0; i < n; i++)
 		if (!bundle_covers_package(bundle, packages[i]))
-			return reject_package(arena, prefix, path, bundle,
-			    sources[i].file, packages[i], errors);
+			return reject_package(arena, prefix, path, bundle, sources[i].file,
+			    packages[i], errors);
 	return OK;
 }
 
@@ -255,48 +249,45 @@ policy_check_bundle(struct arena *arena, const char *prefix, const char *path,
  * version from the flags. */
 static enum err
 read_bundle(struct arena *arena, const char *path, struct str archive,
-    const struct policy_paths *paths, struct load *load,
-    struct root_claims *claims, struct rego_errors *errors)
+    const struct policy_paths *paths, struct load *load, struct root_claims *claims,
+    struct rego_errors *errors)
 {
 	const char *prefix = paths->bundle_named ?
 	    arena_printf(arena, "%s%s: ", paths->bundle_error, path) :
-	    paths->bundle_error != NULL ? paths->bundle_error : "";
+	    paths->bundle_error != NULL ? paths->bundle_error :
+					  "";
 	size_t first = load->sources.n;
 	struct stat info;
 	const struct policy_options *options = paths->options;
-	struct bundle_options opts = { .delta = true, .empty = true,
+	struct bundle_options opts = { .delta = true,
+		.empty = true,
 		.ignore = options->ignore.items,
 		.n_ignore = options->ignore.n };
 	struct bundle bundle;
 	struct diag diag = { 0 };
 
-	if (signing_verifier(arena, &options->signing, &opts.verifier, &diag) !=
-	    OK)
+	if (signing_verifier(arena, &options->signing, &opts.verifier, &diag) != OK)
 		return add_diag(prefix, path, &diag, errors);
 	opts.unverified = opts.verifier == NULL;
-	if ((archive.p != NULL ?
-	    bundle_read_archive_with(arena, archive, &opts, &bundle, &diag) :
-	    bundle_read_with(arena, path, &opts, &bundle, &diag)) != OK) {
+	if ((archive.p != NULL ? bundle_read_archive_with(arena, archive, &opts, &bundle, &diag) :
+				 bundle_read_with(arena, path, &opts, &bundle, &diag)) != OK) {
 		if (archive.p != NULL || stat(path, &info) == 0)
 			return add_diag(prefix, path, &diag, errors);
-		rego_error_add(errors, REGO_OK, NULL,
-		    "%serror reading \"%s\": stat %s: %s", prefix, path, path,
-		    load_errno_text(arena, errno));
+		rego_error_add(errors, REGO_OK, NULL, "%serror reading \"%s\": stat %s: %s", prefix,
+		    path, path, load_errno_text(arena, errno));
 		return ERR_SYNTAX;
 	}
 	for (size_t i = 0; i < bundle.n_sources; i++) {
 		struct rego_source source = bundle.sources[i];
 
-		source.file = load_clean_path(arena, arena_printf(arena,
-		    "%s/%s/%s", path, bundle.folder, source.file));
+		source.file = load_clean_path(arena,
+		    arena_printf(arena, "%s/%s/%s", path, bundle.folder, source.file));
 		if (!bundle.version_stated[i])
-			source.version =
-			    compatible_version(options->compatible);
+			source.version = compatible_version(options->compatible);
 		avec_push(arena, &load->sources, source);
 	}
-	if (policy_check_bundle(arena, prefix, path, &bundle,
-	    load->sources.items + first, load->sources.n - first,
-	    paths->capabilities, errors) != OK)
+	if (policy_check_bundle(arena, prefix, path, &bundle, load->sources.items + first,
+		load->sources.n - first, paths->capabilities, errors) != OK)
 		return ERR_SYNTAX;
 	if (value_defined(bundle.patch))
 		return apply_patch(arena, path, bundle.patch, load, errors);
@@ -310,8 +301,8 @@ read_bundle(struct arena *arena, const char *path, struct str archive,
 
 /* Loads the bundles, after all other paths, and checks their roots. */
 static enum err
-read_bundles(struct arena *arena, const struct policy_paths *paths,
-    struct load *load, struct rego_errors *errors)
+read_bundles(struct arena *arena, const struct policy_paths *paths, struct load *load,
+    struct rego_errors *errors)
 {
 	struct root_claims claims = { 0 };
 	const char *conflict = NULL;
@@ -324,8 +315,8 @@ read_bundles(struct arena *arena, const struct policy_paths *paths,
 			k++;
 		if (k == i)
 			e = read_bundle(arena, paths->bundles[i],
-			    paths->archives != NULL ? paths->archives[i] :
-			    (struct str){ 0 }, paths, load, &claims, errors);
+			    paths->archives != NULL ? paths->archives[i] : (struct str){ 0 }, paths,
+			    load, &claims, errors);
 	}
 	if (e != OK)
 		return e;
@@ -336,8 +327,7 @@ read_bundles(struct arena *arena, const struct policy_paths *paths,
 	if (conflict == NULL)
 		return OK;
 	rego_error_add(errors, REGO_OK, NULL, "%s%s",
-	    paths->activation_error != NULL ? paths->activation_error : "",
-	    conflict);
+	    paths->activation_error != NULL ? paths->activation_error : "", conflict);
 	return ERR_REFUSED;
 }
 
@@ -351,47 +341,43 @@ add_syntax_errors(struct arena *arena, const struct load *load,
 	size_t next = 0;
 
 	for (size_t i = 0; i <= load->sources.n; i++) {
-		while (next < errors->list.n && (i == load->sources.n ||
-			(next < load->error_positions.n &&
-			    load->error_positions.items[next] <= i)))
+		while (next < errors->list.n &&
+		    (i == load->sources.n ||
+			(next < load->error_positions.n && load->error_positions.items[next] <= i)))
 			avec_push(arena, &all.list, errors->list.items[next++]);
 		if (i < load->sources.n)
-			IGNORE_RESULT(rego_check_syntax(&load->sources.items[i], 1,
-			    capabilities, &all));
+			IGNORE_RESULT(rego_check_syntax(&load->sources.items[i], 1, capabilities,
+			    &all));
 	}
 	*errors = all;
 }
 
 void
-policy_format_errors(const struct rego_errors *errors, bool bundle,
-    struct buf *out)
+policy_format_errors(const struct rego_errors *errors, bool bundle, struct buf *out)
 {
 	/* A bundle error is printed on its own, without the list header. */
-	if (bundle && errors->list.n == 1 &&
-	    errors->list.items[0].code == REGO_OK)
+	if (bundle && errors->list.n == 1 && errors->list.items[0].code == REGO_OK)
 		buf_printf(out, "%s\n", errors->list.items[0].text);
 	else
 		report_errors(errors, report_is_loading(errors), out);
 }
 
 enum err
-policy_read(struct arena *arena, const struct policy_paths *paths,
-    struct load *ret, struct rego_errors *errors)
+policy_read(struct arena *arena, const struct policy_paths *paths, struct load *ret,
+    struct rego_errors *errors)
 {
-	enum rego_version version =
-	    compatible_version(paths->options->compatible);
+	enum rego_version version = compatible_version(paths->options->compatible);
 	struct load load = { .ignore = paths->options->ignore.items,
 		.n_ignore = paths->options->ignore.n,
 		.only_rego = paths->only_rego };
 	enum err result = OK;
 
 	for (size_t i = 0; i < paths->n_data; i++)
-		if (load_path(arena, paths->data[i], version, &load, errors) !=
-		    OK)
+		if (load_path(arena, paths->data[i], version, &load, errors) != OK)
 			result = ERR_SYNTAX;
 	if (result == OK && paths->n_bundles > 0)
-		result = rego_check_syntax(load.sources.items, load.sources.n,
-		    paths->capabilities, errors);
+		result = rego_check_syntax(load.sources.items, load.sources.n, paths->capabilities,
+		    errors);
 	else if (result != OK)
 		add_syntax_errors(arena, &load, paths->capabilities, errors);
 	load.has_bundle_data = paths->n_bundles > 0;

@@ -14,6 +14,7 @@
  * their own. */
 enum { COMPATIBLE_MAX = REGO_V2 + 1 };
 extern const char *const compatible_versions[];
+/* clang-format off */
 #define COMPATIBLE_OPTIONS(type, field) \
 	{ "compatible", 0, OPTION_PICK, offsetof(type, field), "VERSION", \
 	    "Parse policies like this major version of OPA", \
@@ -22,6 +23,7 @@ extern const char *const compatible_versions[];
 	    NULL, "Use Rego v0 (same as --compatible=v0)", NULL }, \
 	{ "v1-compatible", 0, OPTION_FLAG, offsetof(type, field[REGO_V1]), \
 	    NULL, NULL, NULL }
+/* clang-format on */
 /* Returns the selected Rego version. The precedence is v0, v2, v1, and the
  * default is v1. */
 enum rego_version compatible_version(const bool compatible[]);
@@ -34,6 +36,7 @@ struct policy_options {
 	struct signing_options signing; /* bundle verification; see POLICY_VERIFY */
 };
 
+/* clang-format off */
 /* Option table rows for the member `field` of the options struct `type`. */
 #define POLICY_OPTIONS(type, field) \
 	COMPATIBLE_OPTIONS(type, field.compatible), \
@@ -70,6 +73,7 @@ struct policy_options {
 /* Option table row for an OPA flag that Regent rejects. */
 #define POLICY_UNSUPPORTED(name, letter, reason) \
 	{ name, letter, OPTION_UNSUPPORTED, 0, NULL, reason, NULL }
+/* clang-format on */
 
 /* Handling of bundles whose roots overlap. */
 enum policy_roots {
@@ -83,6 +87,7 @@ struct policy_unused {
 	const char *text;
 	bool flag;
 };
+/* clang-format off */
 #define POLICY_UNUSED_FLAG(name, type, field) \
 	{ name, 0, OPTION_FLAG, offsetof(type, field.flag), NULL, NULL, NULL }
 #define POLICY_UNUSED(name, letter, type, field) \
@@ -93,6 +98,7 @@ struct policy_unused {
 	POLICY_UNUSED("log-level", 'l', type, field), \
 	POLICY_UNUSED("log-format", 0, type, field), \
 	POLICY_UNUSED("log-timestamp-format", 0, type, field)
+/* clang-format on */
 
 struct policy_bundles {
 	VEC(struct bundle) list;
@@ -118,15 +124,13 @@ struct policy_paths {
 
 /* Loads all files and bundles in `paths`. Adds errors to `errors` and returns
  * ERR_SYNTAX, or ERR_REFUSED if bundle roots overlap. */
-MUST_CHECK enum err policy_read(struct arena *arena,
-    const struct policy_paths *paths, struct load *ret,
-    struct rego_errors *errors);
+MUST_CHECK enum err policy_read(struct arena *arena, const struct policy_paths *paths,
+    struct load *ret, struct rego_errors *errors);
 
 /* Resolves --capabilities as a file, or else as an OPA version. Sets `*ret` to
  * NULL without the flag. Returns ERR_INVAL if it is neither. */
-MUST_CHECK enum err policy_capabilities(struct arena *arena,
-    const struct policy_options *options, const struct rego_capabilities **ret,
-    struct diag *diag);
+MUST_CHECK enum err policy_capabilities(struct arena *arena, const struct policy_options *options,
+    const struct rego_capabilities **ret, struct diag *diag);
 
 struct opa_settings;
 
@@ -138,26 +142,23 @@ const struct rego_host *policy_host(const struct rego_capabilities *capabilities
 
 /* Loads the JSON Schemas at `path` into `opts`. Does nothing if `path` is NULL
  * or empty. */
-MUST_CHECK enum err policy_schemas(struct arena *arena, const char *path,
-    struct rego_options *opts, struct rego_errors *errors);
+MUST_CHECK enum err policy_schemas(struct arena *arena, const char *path, struct rego_options *opts,
+    struct rego_errors *errors);
 
 /* Checks that the bundle's modules parse and that their packages lie within its
  * roots. Adds the first error, starting with `prefix`, and returns ERR_SYNTAX. */
-MUST_CHECK enum err policy_check_bundle(struct arena *arena, const char *prefix,
-    const char *path, const struct bundle *bundle,
-    const struct rego_source *sources, size_t n,
+MUST_CHECK enum err policy_check_bundle(struct arena *arena, const char *prefix, const char *path,
+    const struct bundle *bundle, const struct rego_source *sources, size_t n,
     const struct rego_capabilities *capabilities, struct rego_errors *errors);
 
 /* Appends errors in the format of `opa check` and `opa test`. `bundle` is true
  * if the paths were loaded as bundles. */
-void policy_format_errors(const struct rego_errors *errors, bool bundle,
-    struct buf *out);
+void policy_format_errors(const struct rego_errors *errors, bool bundle, struct buf *out);
 
 /* Overwrites the file `fd` with `text` in place and closes it, which preserves
  * its owner and hard links. Space is reserved first, so a full disk leaves the
  * old contents intact. */
-MUST_CHECK enum err policy_overwrite_file(int fd, struct str text,
-    struct diag *diag);
+MUST_CHECK enum err policy_overwrite_file(int fd, struct str text, struct diag *diag);
 
 /* Starts a timer and returns a flag that becomes true after `ns` nanoseconds.
  * Replaces any previous timer, since it uses SIGALRM. If `ns` is 0, stops the

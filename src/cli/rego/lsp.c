@@ -12,8 +12,7 @@ struct lsp_options {
 
 #define AT(field) offsetof(struct lsp_options, field)
 static const struct option lsp_table[] = {
-	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL,
-	    "Also report strict mode errors", NULL },
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL, "Also report strict mode errors", NULL },
 	COMPATIBLE_OPTIONS(struct lsp_options, compatible),
 	{ "stdio", 0, OPTION_FLAG, AT(stdio), NULL, NULL, NULL },
 	{ 0 },
@@ -38,9 +37,7 @@ lsp_run(const struct call *call)
 	const struct policy_paths paths = {
 		.data = &here, .n_data = 1, .loaded_bundles = &bundles
 	};
-	struct rego_options opts = {
-		.print = true, .host = true, .strict = options->strict
-	};
+	struct rego_options opts = { .print = true, .host = true, .strict = options->strict };
 	struct buf out = { 0 };
 	struct lsp *lsp;
 	char block[1 << 16];
@@ -66,11 +63,9 @@ const struct command command_policy_lsp = {
 	.name = "policy lsp",
 	.arguments = "",
 	.summary = "Run the Rego language server (LSP)",
-	.about =
-	    "Implements the Language Server Protocol over standard input and "
-	    "output for the editor's workspace: diagnostics, completion, "
-	    "hover, go to definition, find references, rename and "
-	    "formatting. See regent help editors for setup.",
+	.about = "Implements the Language Server Protocol over standard input and output for the "
+		 "editor's workspace: diagnostics, completion, hover, go to definition, find "
+		 "references, rename and formatting. See regent help editors for setup.",
 	.options = lsp_table,
 	.options_size = sizeof(struct lsp_options),
 	.run = lsp_run,

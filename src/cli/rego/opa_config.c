@@ -21,13 +21,11 @@ expand_env(struct arena *arena, const char *text)
 	struct buf out = { 0 };
 	const char *begin, *end;
 
-	while ((begin = strstr(text, "${")) != NULL &&
-	    (end = strchr(begin, '}')) != NULL) {
+	while ((begin = strstr(text, "${")) != NULL && (end = strchr(begin, '}')) != NULL) {
 		const char *value = getenv(arena_strndup(arena, begin + 2,
 		    (size_t)(end - begin - 2)));
 
-		buf_add(&out, text,
-		    (size_t)((value != NULL ? begin : end + 1) - text));
+		buf_add(&out, text, (size_t)((value != NULL ? begin : end + 1) - text));
 		buf_add_c(&out, value != NULL ? value : "");
 		text = end + 1;
 	}
@@ -36,8 +34,7 @@ expand_env(struct arena *arena, const char *text)
 }
 
 static enum err
-read_text(struct arena *arena, const char *path, struct str *ret,
-    struct diag *diag)
+read_text(struct arena *arena, const char *path, struct str *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	struct diag cause = { 0 };
@@ -51,8 +48,7 @@ read_text(struct arena *arena, const char *path, struct str *ret,
 }
 
 static enum err
-read_trimmed(struct arena *arena, const char *path, struct str *ret,
-    struct diag *diag)
+read_trimmed(struct arena *arena, const char *path, struct str *ret, struct diag *diag)
 {
 	struct str text = { 0 };
 	enum err e = read_text(arena, path, &text, diag);
@@ -101,8 +97,8 @@ parse_scalar(struct str text)
 
 /* Parses one KEY=VALUE at `*at` and merges it into `config`. */
 static enum err
-set_one(struct arena *arena, const char **at, bool from_file,
-    struct value *config, struct diag *diag)
+set_one(struct arena *arena, const char **at, bool from_file, struct value *config,
+    struct diag *diag)
 {
 	const char *option = from_file ? "--set-file" : "--set";
 	struct str parts[KEY_PARTS_MAX], text;
@@ -116,12 +112,10 @@ set_one(struct arena *arena, const char **at, bool from_file,
 	/* Errors never include the value, which may be a secret. */
 	if (**at == '[')
 		return err_set(diag, ERR_INVAL,
-		    "%s %s[: list indexes are not "
-		    "supported; use %s.NAME",
-		    option, parts[n - 1].p, parts[n - 1].p);
+		    "%s %s[: list indexes are not supported; use %s.NAME", option, parts[n - 1].p,
+		    parts[n - 1].p);
 	if (**at != '=' || parts[n - 1].len == 0)
-		return err_set(diag, ERR_INVAL, "%s %s: expected KEY=VALUE", option,
-		    parts[0].p);
+		return err_set(diag, ERR_INVAL, "%s %s: expected KEY=VALUE", option, parts[0].p);
 	(*at)++;
 	text = next_token(arena, at, ",");
 	*at += **at == ',';
@@ -137,14 +131,13 @@ set_one(struct arena *arena, const char **at, bool from_file,
 }
 
 static enum err
-set_all(struct arena *arena, const struct option_list *list, bool from_file,
-    struct value *config, struct diag *diag)
+set_all(struct arena *arena, const struct option_list *list, bool from_file, struct value *config,
+    struct diag *diag)
 {
 	enum err e = OK;
 
 	for (size_t i = 0; i < list->n; i++) {
-		const char *at = from_file ? list->items[i] :
-		    expand_env(arena, list->items[i]).p;
+		const char *at = from_file ? list->items[i] : expand_env(arena, list->items[i]).p;
 
 		while (e == OK && *at != '\0')
 			e = set_one(arena, &at, from_file, config, diag);
@@ -166,18 +159,15 @@ name_services(struct arena *arena, struct value *config, struct diag *diag)
 		struct value name = opa_member(list.items[i], "name");
 
 		if (name.tag != VALUE_STRING)
-			return err_set(diag, ERR_INVAL,
-			    "services/%u/name: missing", i);
+			return err_set(diag, ERR_INVAL, "services/%u/name: missing", i);
 		named = value_object_with(arena, named, name, list.items[i]);
 	}
-	*config = value_object_with(arena, *config, value_string_c("services"),
-	    named);
+	*config = value_object_with(arena, *config, value_string_c("services"), named);
 	return OK;
 }
 
 static enum err
-read_file(struct arena *arena, const char *path, struct value *config,
-    struct diag *diag)
+read_file(struct arena *arena, const char *path, struct value *config, struct diag *diag)
 {
 	struct str text = { 0 };
 	enum err e = read_text(arena, path, &text, diag);
@@ -185,13 +175,12 @@ read_file(struct arena *arena, const char *path, struct value *config,
 	struct value v = VALUE_NIL;
 
 	if (e == OK && text.len > 0)
-		e = load_value(arena, "config.yaml",
-		    expand_env(arena, text.p), &v, diag);
+		e = load_value(arena, "config.yaml", expand_env(arena, text.p), &v, diag);
 	if (e != OK || v.tag == VALUE_NULL)
 		return e;
 	if (v.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "%s: expected an object, got %s",
-		    path, value_type_name(v));
+		return err_set(diag, ERR_INVAL, "%s: expected an object, got %s", path,
+		    value_type_name(v));
 	v = value_to_json_value(arena, v);
 	for (uint32_t i = 0; i < v.len; i++)
 		if (v.pairs[i].val.tag != VALUE_NULL) /* skip empty sections */
@@ -201,8 +190,7 @@ read_file(struct arena *arena, const char *path, struct value *config,
 }
 
 enum err
-opa_config_read(struct arena *arena,
-    const struct opa_config_options *options, struct value *ret,
+opa_config_read(struct arena *arena, const struct opa_config_options *options, struct value *ret,
     struct diag *diag)
 {
 	struct value config = value_object_from(NULL, 0);
@@ -231,8 +219,7 @@ opa_config_query(struct arena *arena, struct str path)
 
 		if (len > 0) {
 			buf_add_byte(&query, '[');
-			value_to_rego(value_string(str_from(path.p, len)),
-			    &query);
+			value_to_rego(value_string(str_from(path.p, len)), &query);
 			buf_add_byte(&query, ']');
 		}
 		len += slash >= 0;

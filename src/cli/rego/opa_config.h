@@ -10,6 +10,7 @@ struct opa_config_options {
 	struct option_list set, set_files;
 };
 
+/* clang-format off */
 /* Option table rows for the member `field` of `type`. `topics` and the
  * KEY=VALUE `example` are string literals for the help. */
 #define OPA_CONFIG_OPTIONS(type, field, topics, example) \
@@ -24,14 +25,14 @@ struct opa_config_options {
 		    "Set configuration values from the contents of files", \
 		    NULL \
 	}
+/* clang-format on */
 
 /* Returns the configuration as an object. --set overrides the file, and
  * --set-file overrides both. ${NAME} in the file and in --set expands to an
  * environment variable. A list of services is converted to a map by name.
  * Returns ERR_INVAL or a file error. */
-MUST_CHECK enum err opa_config_read(struct arena *arena,
-    const struct opa_config_options *options, struct value *ret,
-    struct diag *diag);
+MUST_CHECK enum err opa_config_read(struct arena *arena, const struct opa_config_options *options,
+    struct value *ret, struct diag *diag);
 
 /* Converts a decision path such as "/p/allow" to the query data["p"]["allow"]. */
 const char *opa_config_query(struct arena *arena, struct str path);

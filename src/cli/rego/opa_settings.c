@@ -24,8 +24,7 @@ struct reader {
 	struct diag *diag;
 };
 
-static void PRINTF_LIKE(2, 3)
-fail(struct reader *r, const char *fmt, ...)
+static void PRINTF_LIKE(2, 3) fail(struct reader *r, const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;
@@ -45,7 +44,7 @@ text_or(struct reader *r, struct value v, const char *fallback)
 	if (v.tag == VALUE_INT)
 		return arena_printf(r->arena, "%lld", (long long)v.i);
 	return v.tag != VALUE_STRING || v.len == 0 ? fallback :
-	    arena_strndup(r->arena, v.text, v.len);
+						     arena_strndup(r->arena, v.text, v.len);
 }
 
 static uint64_t
@@ -60,8 +59,15 @@ number_or(struct value v, uint64_t fallback)
 
 static const struct key {
 	const char *path;
-	enum { KEY_string, KEY_scalar, KEY_number, KEY_boolean, KEY_list,
-		KEY_ignored, KEY_rejected } type;
+	enum {
+		KEY_string,
+		KEY_scalar,
+		KEY_number,
+		KEY_boolean,
+		KEY_list,
+		KEY_ignored,
+		KEY_rejected
+	} type;
 	const char *advice;
 } keys[] = {
 #define KEY(path, type, description) { path, KEY_##type, NULL },
@@ -81,8 +87,7 @@ expected_type(const struct key *key, struct value v)
 	case KEY_scalar:
 		return v.tag == VALUE_STRING || v.tag == VALUE_INT ? NULL : "a string";
 	case KEY_number:
-		return v.tag == VALUE_INT && v.i >= 0 ? NULL :
-		    "a number without sign or fraction";
+		return v.tag == VALUE_INT && v.i >= 0 ? NULL : "a number without sign or fraction";
 	case KEY_boolean:
 		return value_is_bool(v) ? NULL : "true or false";
 	case KEY_list:
@@ -95,15 +100,13 @@ expected_type(const struct key *key, struct value v)
 }
 
 static void
-check_value(struct reader *r, const struct key *key, const char *path,
-    struct value v)
+check_value(struct reader *r, const struct key *key, const char *path, struct value v)
 {
 	/* Turning off an unsupported feature is no error. */
 	if (key->type == KEY_rejected && v.tag != VALUE_FALSE)
 		fail(r, "%s: unsupported key; %s", path, key->advice);
 	else if (expected_type(key, v) != NULL)
-		fail(r, "%s: expected %s, got %s", path, expected_type(key, v),
-		    value_type_name(v));
+		fail(r, "%s: expected %s, got %s", path, expected_type(key, v), value_type_name(v));
 	else if (key->type == KEY_number && v.i > SECONDS_MAX &&
 	    str_ends_with(str_from_c(key->path), STR("_seconds")))
 		fail(r, "%s: must be at most %d", path, SECONDS_MAX);
@@ -131,12 +134,10 @@ find_key(struct str prefix, struct str name, size_t *ret_len)
 
 /* The longest key of the table limits the recursion. */
 static void
-check_object(struct reader *r, struct str prefix, const char *parent,
-    struct value object)
+check_object(struct reader *r, struct str prefix, const char *parent, struct value object)
 {
 	if (object.tag != VALUE_OBJECT)
-		fail(r, "%s: expected an object, got %s", parent,
-		    value_type_name(object));
+		fail(r, "%s: expected an object, got %s", parent, value_type_name(object));
 	for (uint32_t i = 0; r->e == OK && i < object.len; i++) {
 		struct str name = value_str(object.pairs[i].key);
 		struct value v = object.pairs[i].val;
@@ -157,12 +158,11 @@ check_object(struct reader *r, struct str prefix, const char *parent,
 /* -- Services ------------------------------------------------------------- */
 
 static void
-add_header(struct reader *r, const char *name, struct http_service *service,
-    const char *line)
+add_header(struct reader *r, const char *name, struct http_service *service, const char *line)
 {
 	if (strpbrk(line, "\r\n") != NULL)
-		fail(r, "services/%s: header %.*s must be a single line of text",
-		    name, (int)strcspn(line, ":\r\n"), line);
+		fail(r, "services/%s: header %.*s must be a single line of text", name,
+		    (int)strcspn(line, ":\r\n"), line);
 	else if (service->n_headers == ARRAY_LEN(service->headers))
 		fail(r, "services/%s: more than %zu headers", name, service->n_headers);
 	else
@@ -180,16 +180,17 @@ read_credentials(struct reader *r, const char *name, struct value section,
 	service->certificate = text_or(r, GET(section, "client_tls", "cert"), NULL);
 	service->key = text_or(r, GET(section, "client_tls", "private_key"), NULL);
 	if (token != NULL && service->token_file != NULL)
-		fail(r, "services/%s/credentials/bearer: token and token_path "
-		    "are mutually exclusive", name);
+		fail(r,
+		    "services/%s/credentials/bearer: token and token_path are mutually exclusive",
+		    name);
 	if (strpbrk(service->scheme, "\r\n") != NULL)
 		fail(r, "services/%s/credentials/bearer/scheme: must be a single line", name);
 	if ((service->certificate == NULL) != (service->key == NULL))
-		fail(r, "services/%s/credentials/client_tls: needs both cert "
-		    "and private_key", name);
+		fail(r, "services/%s/credentials/client_tls: needs both cert and private_key",
+		    name);
 	if (token != NULL)
-		add_header(r, name, service, arena_printf(r->arena,
-		    "Authorization: %s %s", service->scheme, token));
+		add_header(r, name, service,
+		    arena_printf(r->arena, "Authorization: %s %s", service->scheme, token));
 }
 
 /* Reads the service that the section `user` at `path` names, or the only one. */
@@ -205,14 +206,14 @@ read_service(struct reader *r, const char *path, struct value user)
 	if (name[0] == '\0')
 		fail(r, "%s/service: missing", path);
 	for (uint32_t i = 0; i < headers.len; i++)
-		add_header(r, name, service, arena_printf(r->arena, "%s: %s",
-		    text_or(r, headers.pairs[i].key, ""),
-		    text_or(r, headers.pairs[i].val, "")));
+		add_header(r, name, service,
+		    arena_printf(r->arena, "%s: %s", text_or(r, headers.pairs[i].key, ""),
+			text_or(r, headers.pairs[i].val, "")));
 	read_credentials(r, name, GET(section, "credentials"), service);
 	service->ca_file = text_or(r, GET(section, "tls", "ca_cert"), NULL);
 	service->skip_verify = GET(section, "allow_insecure_tls").tag == VALUE_TRUE;
-	service->silence_s = (unsigned)number_or(
-	    GET(section, "response_header_timeout_seconds"), SILENCE_S);
+	service->silence_s = (unsigned)number_or(GET(section, "response_header_timeout_seconds"),
+	    SILENCE_S);
 	service->url = text_or(r, GET(section, "url"), "");
 	if (service->url[0] == '\0')
 		fail(r, "services/%s/url: missing", name);
@@ -230,8 +231,7 @@ read_receiver(struct reader *r, const char *name)
 	bool implied = value_defined(section) && GET(r->config, "services").len > 0 &&
 	    GET(section, "console").tag != VALUE_TRUE;
 
-	return implied || GET(section, "service").len > 0 ?
-	    read_service(r, name, section) : NULL;
+	return implied || GET(section, "service").len > 0 ? read_service(r, name, section) : NULL;
 }
 
 static const char *
@@ -242,13 +242,13 @@ join_url(struct reader *r, const char *base, const char *resource)
 	while (len > 0 && base[len - 1] == '/')
 		len--;
 	resource += strspn(resource, "/");
-	return arena_printf(r->arena, "%.*s%s%s", len, base,
-	    resource[0] != '\0' ? "/" : "", resource);
+	return arena_printf(r->arena, "%.*s%s%s", len, base, resource[0] != '\0' ? "/" : "",
+	    resource);
 }
 
 static void
-read_delays(struct reader *r, const char *path, struct value section,
-    uint64_t default_s, uint64_t *min_ms, uint64_t *max_ms)
+read_delays(struct reader *r, const char *path, struct value section, uint64_t default_s,
+    uint64_t *min_ms, uint64_t *max_ms)
 {
 	*min_ms = 1000 * number_or(GET(section, "min_delay_seconds"), default_s);
 	*max_ms = 1000 * number_or(GET(section, "max_delay_seconds"), 2 * default_s);
@@ -275,13 +275,11 @@ read_signing(struct reader *r, struct value signing, struct bundle_source *sourc
 			continue;
 		key.verification_key = text_or(r, GET(v, "key"), NULL);
 		key.alg = text_or(r, GET(v, "algorithm"), NULL);
-		key.scope = text_or(r, GET(signing, "scope"),
-		    text_or(r, GET(v, "scope"), NULL));
+		key.scope = text_or(r, GET(signing, "scope"), text_or(r, GET(v, "scope"), NULL));
 		/* The name of an unset variable would be a guessable HMAC secret. */
-		if (key.verification_key == NULL ||
-		    strncmp(key.verification_key, "${", 2) == 0)
-			fail(r, "keys/%s/key: missing, or its environment "
-			    "variable is not set", name);
+		if (key.verification_key == NULL || strncmp(key.verification_key, "${", 2) == 0)
+			fail(r, "keys/%s/key: missing, or its environment variable is not set",
+			    name);
 		avec_push(r->arena, &source->keys, key);
 	}
 	source->must_be_signed = signing.tag == VALUE_OBJECT;
@@ -297,12 +295,12 @@ read_bundle(struct reader *r, const char *name, struct value section)
 	const char *trigger = text_or(r, GET(section, "trigger"), "periodic");
 	struct bundle_source source = { .name = name,
 		.periodic = strcmp(trigger, "periodic") == 0,
-		.long_poll_s = (unsigned)number_or(GET(section, "polling",
-		    "long_polling_timeout_seconds"), 0) };
+		.long_poll_s = (unsigned)
+		    number_or(GET(section, "polling", "long_polling_timeout_seconds"), 0) };
 
 	read_signing(r, GET(section, "signing"), &source);
-	read_delays(r, path, GET(section, "polling"), POLL_DELAY_S,
-	    &source.delay_min_ms, &source.delay_max_ms);
+	read_delays(r, path, GET(section, "polling"), POLL_DELAY_S, &source.delay_min_ms,
+	    &source.delay_max_ms);
 	if (str_starts_with(str_from_c(resource), STR("file://"))) {
 		source.path = load_url_path(r->arena, str_from_c(resource));
 		if (source.path == NULL)
@@ -312,8 +310,8 @@ read_bundle(struct reader *r, const char *name, struct value section)
 	source.service = read_service(r, path, section);
 	source.url = join_url(r, source.service->url, resource);
 	if (GET(section, "persist").tag == VALUE_TRUE)
-		source.saved_in = arena_printf(r->arena, "%s/%s", text_or(r,
-		    GET(r->config, "persistence_directory"), ".opa"), path);
+		source.saved_in = arena_printf(r->arena, "%s/%s",
+		    text_or(r, GET(r->config, "persistence_directory"), ".opa"), path);
 	return source;
 }
 
@@ -334,16 +332,14 @@ read_decision_logs(struct reader *r, struct opa_settings *s)
 		.console = GET(section, "console").tag == VALUE_TRUE,
 		.mask = read_query(r, GET(section, "mask_decision")),
 		.drop = read_query(r, GET(section, "drop_decision")) };
-	s->console = (struct decision_log_config){
-		.to = s->log.console ? "-" : NULL, .stream = STDERR_FILENO };
+	s->console = (struct decision_log_config){ .to = s->log.console ? "-" : NULL,
+		.stream = STDERR_FILENO };
 	s->upload = (struct decision_log_config){ .service = service,
 		.to = service != NULL ? service->url : NULL,
 		.resource = text_or(r, GET(section, "resource"), NULL),
 		.directory = text_or(r, GET(r->config, "persistence_directory"), NULL),
-		.spool_mib = number_or(GET(reporting, "buffer_size_limit_bytes"),
-		    SPOOL_MAX) >> 20,
-		.upload_max = number_or(GET(reporting, "upload_size_limit_bytes"),
-		    UPLOAD_MAX) };
+		.spool_mib = number_or(GET(reporting, "buffer_size_limit_bytes"), SPOOL_MAX) >> 20,
+		.upload_max = number_or(GET(reporting, "upload_size_limit_bytes"), UPLOAD_MAX) };
 	if (s->upload.upload_max == 0)
 		fail(r, "decision_logs/reporting/upload_size_limit_bytes: must not be 0");
 	read_delays(r, "decision_logs/reporting", reporting, UPLOAD_DELAY_S,
@@ -382,8 +378,8 @@ redact(struct reader *r, struct value v, unsigned depth)
 
 	if (v.tag == VALUE_STRING) {
 		/* The prefix turns a resource with a query into a URL. */
-		const char *prefix = str_find(value_str(v), STR("://"), 0) < 0 ?
-		    "http://host/" : "";
+		const char *prefix = str_find(value_str(v), STR("://"), 0) < 0 ? "http://host/" :
+										 "";
 		char *text = arena_printf(r->arena, "%s" STR_FMT, prefix, STR_ARG(value_str(v)));
 
 		return depth > 2 && redact_urls(text) ? value_string_c(text + strlen(prefix)) : v;
@@ -394,8 +390,9 @@ redact(struct reader *r, struct value v, unsigned depth)
 		struct value_pair pair = { v.pairs[i].key, redact(r, v.pairs[i].val, depth + 1) };
 		struct str name = value_str(pair.key);
 
-		if (depth < 2 || !(str_eq_c(name, "credentials") ||
-		    str_eq_c(name, "headers") || str_eq_c(name, "key")))
+		if (depth < 2 ||
+		    !(str_eq_c(name, "credentials") || str_eq_c(name, "headers") ||
+			str_eq_c(name, "key")))
 			avec_push(r->arena, &kept, pair);
 	}
 	return value_object_sorted(kept.items, kept.n);
@@ -418,8 +415,8 @@ opa_settings_read(struct arena *arena, const struct opa_config_options *options,
 	if (bundles.len > OPA_BUNDLES_MAX)
 		fail(&r, "bundles: more than %d", OPA_BUNDLES_MAX);
 	for (uint32_t i = 0; i < bundles.len && r.e == OK; i++) {
-		struct bundle_source source = read_bundle(&r,
-		    text_or(&r, bundles.pairs[i].key, ""), bundles.pairs[i].val);
+		struct bundle_source source = read_bundle(&r, text_or(&r, bundles.pairs[i].key, ""),
+		    bundles.pairs[i].val);
 
 		avec_push(arena, &s.bundles, source);
 	}
@@ -427,8 +424,9 @@ opa_settings_read(struct arena *arena, const struct opa_config_options *options,
 	read_status(&r, &s.status);
 	read_envoy(&r, &s.envoy);
 	s.decision = text_or(&r, GET(r.config, "default_decision"), NULL);
-	s.cache_bytes = (size_t)number_or(GET(r.config, "caching",
-	    "inter_query_builtin_cache", "max_size_bytes"), 0);
+	s.cache_bytes = (size_t)number_or(GET(r.config, "caching", "inter_query_builtin_cache",
+					      "max_size_bytes"),
+	    0);
 	s.document = redact(&r, r.config, 0);
 	if (r.e == OK)
 		*ret = s;

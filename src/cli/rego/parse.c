@@ -17,11 +17,12 @@ static const char *const parse_formats[] = { "pretty", "json", NULL };
 
 #define AT(field) offsetof(struct parse_options, field)
 static const struct option parse_table[] = {
-	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "Set the output format", parse_formats },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT", "Set the output format",
+	    parse_formats },
 	{ "json-include", 0, OPTION_TEXT, AT(include), "LIST",
-	    "Include or exclude (with a minus) locations and comments in JSON, "
-	    "such as locations,-comments (default comments)", NULL },
+	    "Include or exclude (with a minus) locations and comments in JSON, such as "
+	    "locations,-comments (default comments)",
+	    NULL },
 	COMPATIBLE_OPTIONS(struct parse_options, compatible),
 	{ 0 },
 };
@@ -48,16 +49,14 @@ read_include(const char *list, struct tool_ast_options *show)
 }
 
 static enum err
-read_source(struct arena *arena, const char *path, struct str *ret,
-    struct rego_errors *errors)
+read_source(struct arena *arena, const char *path, struct str *ret, struct rego_errors *errors)
 {
 	struct diag diag = { 0 };
 	char cause[128];
 
 	errno = 0;
 	if (access(path, R_OK) != 0) {
-		IGNORE_RESULT(snprintf(cause, sizeof(cause), "%s",
-		    strerror(errno)));
+		IGNORE_RESULT(snprintf(cause, sizeof(cause), "%s", strerror(errno)));
 		cause[0] |= 0x20; /* lowercase, as in Go's error texts */
 		rego_error_add(errors, REGO_OK, NULL, "open %s: %s", path, cause);
 		return ERR_SYNTAX;

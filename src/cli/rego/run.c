@@ -32,15 +32,12 @@ static const char *const run_formats[] = { "pretty", "json", NULL };
 
 #define AT(field) offsetof(struct run_options, field)
 static const struct option run_table[] = {
-	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "Load the paths as bundles", NULL },
-	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "Set the output format", run_formats },
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL, "Load the paths as bundles", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT", "Set the output format",
+	    run_formats },
 	{ "history", 'H', OPTION_TEXT, AT(history), "FILE",
-	    "Store the REPL history in this file (default ~/.regent_history)",
-	    NULL },
-	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL,
-	    "Reload the files when they change", NULL },
+	    "Store the REPL history in this file (default ~/.regent_history)", NULL },
+	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL, "Reload the files when they change", NULL },
 	POLICY_MAX_ERRORS(struct run_options, max_errors),
 	POLICY_OPTIONS(struct run_options, policy),
 	POLICY_VERIFY(struct run_options, policy),
@@ -79,14 +76,12 @@ struct shell {
 /* -- Files ---------------------------------------------------------------- */
 
 static MUST_CHECK enum err
-read_files(const struct call *call, struct arena *arena,
-    struct policy_bundles *bundles, struct load *ret,
-    struct rego_errors *errors)
+read_files(const struct call *call, struct arena *arena, struct policy_bundles *bundles,
+    struct load *ret, struct rego_errors *errors)
 {
 	const struct run_options *options = call->options;
 	struct policy_options policy = options->policy;
-	struct policy_paths paths = { .options = &policy,
-		.loaded_bundles = bundles };
+	struct policy_paths paths = { .options = &policy, .loaded_bundles = bundles };
 	enum err e;
 
 	if (options->skip_verify)
@@ -96,8 +91,7 @@ read_files(const struct call *call, struct arena *arena,
 	else
 		paths.data = call->args, paths.n_data = call->n_args;
 	e = policy_read(arena, &paths, ret, errors);
-	return e != OK ? e : rego_check_syntax(ret->sources.items,
-	    ret->sources.n, NULL, errors);
+	return e != OK ? e : rego_check_syntax(ret->sources.items, ret->sources.n, NULL, errors);
 }
 
 /* Recreate the watch to include new directories. */
@@ -135,8 +129,7 @@ reload(struct shell *shell)
 	e = read_files(shell->call, arena, NULL, load, &errors);
 	if (e == OK)
 		e = repl_reload(shell->session, load, &errors);
-	buf_printf(&out, "# %s (took ",
-	    e == OK ? "reloaded files" : "reload error");
+	buf_printf(&out, "# %s (took ", e == OK ? "reloaded files" : "reload error");
 	report_duration((uint64_t)(clock_mono_ns() - start), &out);
 	buf_add_c(&out, e == OK ? ")\n" : "): ");
 	if (e != OK)
@@ -176,8 +169,10 @@ print_banner(void)
 {
 	struct buf out = { 0 };
 
-	buf_printf(&out, "Regent %s\n\nRun 'help' to see a list of commands."
-	    "\n\n", REGENT_VERSION);
+	buf_printf(&out,
+	    "Regent %s\n\nRun 'help' to see a list of commands."
+	    "\n\n",
+	    REGENT_VERSION);
 	command_print(&out);
 	buf_fini(&out);
 }
@@ -193,8 +188,7 @@ run_plain(struct shell *shell)
 
 	while (running && c != EOF) {
 		buf_clear(&line);
-		while ((c = getchar()) != EOF && c != '\n' &&
-		    line.len <= REPL_STATEMENT_MAX)
+		while ((c = getchar()) != EOF && c != '\n' && line.len <= REPL_STATEMENT_MAX)
 			buf_add_byte(&line, (char)c);
 		if (c != EOF || line.len > 0)
 			running = handle_line(shell, buf_str(&line), false);
@@ -295,12 +289,11 @@ complete(EditLine *editor, int key)
 	if (word.len == 0)
 		return el_insertstr(editor, "\t") == 0 ? CC_REFRESH : CC_ERROR;
 	arena_reset(shell->arena);
-	n = repl_complete(shell->session, word, begin == line->buffer,
-	    shell->arena, names, ARRAY_LEN(names));
+	n = repl_complete(shell->session, word, begin == line->buffer, shell->arena, names,
+	    ARRAY_LEN(names));
 	len = n == 0 ? 0 : common_prefix_len(names, n);
 	if (len > word.len) {
-		const char *more = arena_strndup(shell->arena,
-		    names[0] + word.len, len - word.len);
+		const char *more = arena_strndup(shell->arena, names[0] + word.len, len - word.len);
 
 		return el_insertstr(editor, more) == 0 ? CC_REFRESH : CC_ERROR;
 	}
@@ -335,8 +328,7 @@ read_statement(struct shell *shell, struct buf *text)
 	buf_clear(text);
 	for (;;) {
 		int n;
-		const char *line = read_line(shell,
-		    text->len == 0 ? "> " : "| ", &n);
+		const char *line = read_line(shell, text->len == 0 ? "> " : "| ", &n);
 
 		if (shell->canceled) {
 			buf_clear(text);
@@ -362,8 +354,7 @@ confirm_exit(struct shell *shell)
 
 	new_line();
 	line = read_line(shell, "Do you want to exit ([y]/n)? ", &n);
-	return !shell->canceled &&
-	    (line == NULL || (line[0] != 'n' && line[0] != 'N'));
+	return !shell->canceled && (line == NULL || (line[0] != 'n' && line[0] != 'N'));
 }
 
 static void
@@ -411,11 +402,9 @@ run_terminal(struct shell *shell, const char *path)
 	el_set(shell->editor, EL_EDITOR, "emacs");
 	el_set(shell->editor, EL_SIGNAL, 1);
 	el_set(shell->editor, EL_HIST, history, shell->history);
-	el_set(shell->editor, EL_ADDFN, "regent-complete", "Complete a name",
-	    complete);
+	el_set(shell->editor, EL_ADDFN, "regent-complete", "Complete a name", complete);
 	el_set(shell->editor, EL_BIND, "^I", "regent-complete", NULL);
-	el_set(shell->editor, EL_ADDFN, "regent-drop", "Cancel the line",
-	    cancel_line);
+	el_set(shell->editor, EL_ADDFN, "regent-drop", "Cancel the line", cancel_line);
 	el_set(shell->editor, EL_BIND, "^C", "regent-drop", NULL);
 	el_set(shell->editor, EL_ADDFN, "regent-stop", "Suspend the REPL", suspend);
 	el_set(shell->editor, EL_BIND, "^Z", "regent-stop", NULL);
@@ -458,8 +447,7 @@ history_path(const struct call *call)
 
 	if (options->history != NULL)
 		return options->history[0] == '\0' ? NULL : options->history;
-	return home == NULL ? NULL :
-	    arena_printf(call->arena, "%s/.regent_history", home);
+	return home == NULL ? NULL : arena_printf(call->arena, "%s/.regent_history", home);
 }
 
 static enum exit_code
@@ -467,19 +455,16 @@ run_repl(struct shell *shell)
 {
 	const struct call *call = shell->call;
 	const struct run_options *options = call->options;
-	struct rego_errors errors = { .arena = call->arena,
-		.limit = options->max_errors };
+	struct rego_errors errors = { .arena = call->arena, .limit = options->max_errors };
 	struct load load = { 0 };
 	enum exit_code code;
 	enum err e;
 
 	e = read_files(call, call->arena, NULL, &load, &errors);
 	if (e != OK)
-		return print_errors(e == ERR_REFUSED ?
-		    "initialization error: " : "load error: ", &errors,
-		    options->bundle);
-	shell->session = repl_new(&load,
-	    compatible_version(options->policy.compatible));
+		return print_errors(e == ERR_REFUSED ? "initialization error: " : "load error: ",
+		    &errors, options->bundle);
+	shell->session = repl_new(&load, compatible_version(options->policy.compatible));
 	repl_set_json(shell->session, options->format == RUN_JSON);
 	repl_set_host(shell->session, policy_host(NULL, NULL));
 	if (repl_check(shell->session, &errors) != OK) {
@@ -488,8 +473,7 @@ run_repl(struct shell *shell)
 	}
 	shell->arena = arena_new();
 	print_banner();
-	code = isatty(STDIN_FILENO) ?
-	    run_terminal(shell, history_path(call)) : run_plain(shell);
+	code = isatty(STDIN_FILENO) ? run_terminal(shell, history_path(call)) : run_plain(shell);
 	arena_free(shell->arena);
 	repl_free(shell->session);
 	arena_free(shell->loaded);
@@ -504,11 +488,11 @@ run_run(const struct call *call)
 	struct diag diag = { 0 };
 	enum exit_code code;
 
-	if (options->watch &&
-	    watch_new(call->args, call->n_args, &shell.watch, &diag) != OK)
+	if (options->watch && watch_new(call->args, call->n_args, &shell.watch, &diag) != OK)
 		return command_usage(&command_policy_run, "%s", diag.text);
-	code = options->serve.on ? serve_run(call, &options->serve,
-	    &options->policy, read_files, &shell.watch) : run_repl(&shell);
+	code = options->serve.on ?
+	    serve_run(call, &options->serve, &options->policy, read_files, &shell.watch) :
+	    run_repl(&shell);
 	watch_free(shell.watch);
 	return code;
 }
@@ -519,19 +503,16 @@ const struct command command_policy_run = {
 	.args_max = SIZE_MAX,
 	.summary = "Start a Rego REPL or an OPA-compatible server",
 	.about =
-	    "The REPL loads the policies and data in the paths, then evaluates "
-	    "queries and stores rules: x := 1 defines a rule and x queries "
-	    "it. repl.input:FILE loads a file as the input document. On a "
-	    "terminal, line editing, history and Tab completion are "
+	    "The REPL loads the policies and data in the paths, then evaluates queries and stores "
+	    "rules: x := 1 defines a rule and x queries it. repl.input:FILE loads a file as the "
+	    "input document. On a terminal, line editing, history and Tab completion are "
 	    "available. Type help to list the REPL commands.\n\nWith "
-	    "--server, the paths are served as by `opa run --server`. "
-	    "Clients of OPA's REST API can query /v1/data/PATH and modify "
-	    "data and policies; modifications are kept in memory only. With "
-	    "--watch, changed files are reloaded and replace the clients' "
-	    "modifications. --set decision_logs.console=true logs each "
-	    "decision to standard error in OPA's format. --config-file "
-	    "accepts OPA's configuration of bundle services, decision logs, "
-	    "status reports and the Envoy plugin; see regent help opa-server.",
+	    "--server, the paths are served as by `opa run --server`. Clients of OPA's REST API "
+	    "can query /v1/data/PATH and modify data and policies; modifications are kept in "
+	    "memory only. With --watch, changed files are reloaded and replace the clients' "
+	    "modifications. --set decision_logs.console=true logs each decision to standard error "
+	    "in OPA's format. --config-file accepts OPA's configuration of bundle services, "
+	    "decision logs, status reports and the Envoy plugin; see regent help opa-server.",
 	.options = run_table,
 	.options_size = sizeof(struct run_options),
 	.defaults = &(const struct run_options){ .serve.shutdown_grace_s = SERVE_GRACE_S },

@@ -88,10 +88,8 @@ load(struct server *s, struct rego_errors *errors)
 	}
 	list = arena_array(arena, bundles.list.n, sizeof(*list));
 	for (size_t i = 0; i < bundles.list.n; i++)
-		list[i] = (struct opa_bundle){ s->call->args[i],
-			bundles.list.items[i].revision,
-			bundles.list.items[i].roots,
-			bundles.list.items[i].n_roots };
+		list[i] = (struct opa_bundle){ s->call->args[i], bundles.list.items[i].revision,
+			bundles.list.items[i].roots, bundles.list.items[i].n_roots };
 	parts.sources = found.sources.items;
 	parts.n_sources = found.sources.n;
 	parts.data = found.data;
@@ -123,16 +121,14 @@ reload(void *data)
 
 	if (watch_has_changed(*s->watch)) {
 		/* Recreate the watch to include new directories. */
-		if (watch_new(s->call->args, s->call->n_args, &next, &diag) ==
-		    OK) {
+		if (watch_new(s->call->args, s->call->n_args, &next, &diag) == OK) {
 			watch_free(*s->watch);
 			*s->watch = next;
 		}
 		if (load(s, &errors) == OK)
 			log_info("reloaded files");
 		else
-			print_errors("cannot reload files: ",
-			    &errors);
+			print_errors("cannot reload files: ", &errors);
 	}
 	arena_free(errors.arena);
 }
@@ -146,8 +142,9 @@ on_reloaded(void *data)
 static uint64_t
 tls_stamp(const struct serve_options *options)
 {
-	return file_stamp(options->tls_cert, file_stamp(options->tls_key,
-	    options->tls_ca != NULL ? file_stamp(options->tls_ca, 0) : 0));
+	return file_stamp(options->tls_cert,
+	    file_stamp(options->tls_key,
+		options->tls_ca != NULL ? file_stamp(options->tls_ca, 0) : 0));
 }
 
 /* Reads the TLS files, and passes them to the listeners that are open. */
@@ -180,23 +177,20 @@ watch_files(uv_timer_t *timer)
 	struct server *s = timer->data;
 	struct diag diag = { 0 };
 
-	if (s->options->tls_cert != NULL &&
-	    file_watch_poll(&s->tls_watch, tls_stamp(s->options))) {
+	if (s->options->tls_cert != NULL && file_watch_poll(&s->tls_watch, tls_stamp(s->options))) {
 		if (load_tls(s, &diag) == OK)
 			log_info("reloaded TLS files");
 		else
 			log_error("cannot reload TLS files: error=%s", diag.text);
 	}
 	if (s->reload_pool != NULL && !s->reloading)
-		s->reloading = net_pool_submit(s->reload_pool, reload, on_reloaded,
-		    s) == OK;
+		s->reloading = net_pool_submit(s->reload_pool, reload, on_reloaded, s) == OK;
 }
 
 /* -- Listening ------------------------------------------------------------ */
 
 static void
-handle_api(void *owner, const struct http_request *request,
-    struct http_response *ret)
+handle_api(void *owner, const struct http_request *request, struct http_response *ret)
 {
 	struct server *s = owner;
 
@@ -224,23 +218,23 @@ render_metrics(void *owner, struct http_response *ret)
 }
 
 static void
-handle_probe(void *owner, const struct http_request *request,
-    struct http_response *ret)
+handle_probe(void *owner, const struct http_request *request, struct http_response *ret)
 {
 	struct server *s = owner;
 
 	opa_serve(s->probes, s->opa, STR(""), request, ret);
 }
 
-#define ACCESS_ADVICE "set --authentication=tls, --authorization=basic or " \
+#define ACCESS_ADVICE \
+	"set --authentication=tls, --authorization=basic or " \
 	"--http-tokens, or open the whole API to any client with --insecure"
 
 static void
 refuse_api(void *owner, const struct http_request *request, struct http_response *ret)
 {
 	UNUSED(request);
-	opa_serve_error(ret, 403, "unauthorized", "this address serves only the "
-	    "default decision: " ACCESS_ADVICE);
+	opa_serve_error(ret, 403, "unauthorized",
+	    "this address serves only the default decision: " ACCESS_ADVICE);
 	count_response(owner, ret);
 }
 
@@ -305,8 +299,7 @@ peer_role(void *owner, const struct pki_identity *identity)
 /* Selects TLS as OPA does: for https://, and with --tls-cert-file for every TCP
  * address without a scheme. Restricts the routes if nothing controls remote access. */
 static MUST_CHECK enum err
-select_tls(struct server *s, const char *address,
-    struct http_config *config, struct diag *diag)
+select_tls(struct server *s, const char *address, struct http_config *config, struct diag *diag)
 {
 	struct http_listener_config *listener = &config->listener;
 	const struct serve_options *options = s->options;
@@ -316,10 +309,11 @@ select_tls(struct server *s, const char *address,
 
 	if (e != OK)
 		return e;
-	if (https && (net_address_is_unix(&parsed) ||
-	    (options->tls_cert == NULL && s->pki == NULL)))
-		return err_set(diag, ERR_INVAL, "%s: HTTPS needs a TCP address, "
-		    "--tls-cert-file and --tls-private-key-file", address);
+	if (https &&
+	    (net_address_is_unix(&parsed) || (options->tls_cert == NULL && s->pki == NULL)))
+		return err_set(diag, ERR_INVAL,
+		    "%s: HTTPS needs a TCP address, --tls-cert-file and --tls-private-key-file",
+		    address);
 	listener->always_tls = https;
 	if (options->tls_cert == NULL || net_address_is_unix(&parsed) ||
 	    strncmp(address, "http://", 7) == 0)
@@ -330,8 +324,8 @@ select_tls(struct server *s, const char *address,
 	    options->authentication == AUTHENTICATION_TLS || options->authorization != 0 ||
 	    (options->tokens != NULL && options->tokens[0] != '\0'))
 		return OK;
-	log_warn("serving only the default decision and /health: address=%s advice=%s",
-	    address, ACCESS_ADVICE);
+	log_warn("serving only the default decision and /health: address=%s advice=%s", address,
+	    ACCESS_ADVICE);
 	config->routes = webhook_routes;
 	config->n_routes = ARRAY_LEN(webhook_routes);
 	return OK;
@@ -352,16 +346,14 @@ listen_at(struct server *s, const char *address, bool diagnostic, struct diag *d
 		.body_max = diagnostic ? 0 : BODY_MAX,
 		.metrics = s->metrics,
 		.routes = diagnostic ? diagnostic_routes : serve_routes,
-		.n_routes = diagnostic ? ARRAY_LEN(diagnostic_routes) :
-		    ARRAY_LEN(serve_routes),
+		.n_routes = diagnostic ? ARRAY_LEN(diagnostic_routes) : ARRAY_LEN(serve_routes),
 		.listener.owner = s,
 	};
 	struct http_server **server = &s->servers[s->n_servers];
 	enum err e;
 
 	if (s->n_servers == ADDRESSES_MAX)
-		return err_set(diag, ERR_LIMIT, "too many addresses (at most %d)",
-		    ADDRESSES_MAX);
+		return err_set(diag, ERR_LIMIT, "too many addresses (at most %d)", ADDRESSES_MAX);
 	e = select_tls(s, address, &config, diag);
 	if (e == OK)
 		e = http_server_new(&s->loop, &config, server, diag);
@@ -397,8 +389,8 @@ listen_all(struct server *s, struct diag *diag)
 	for (size_t i = 0; i < diagnostic->n && e == OK; i++)
 		e = listen_at(s, diagnostic->items[i], true, diag);
 	if (e == OK && envoy->address != NULL)
-		e = envoy_plugin_new(&s->loop, listen_address(s->call->arena,
-		    envoy->address), envoy, s->opa, THREADS, &s->envoy, diag);
+		e = envoy_plugin_new(&s->loop, listen_address(s->call->arena, envoy->address),
+		    envoy, s->opa, THREADS, &s->envoy, diag);
 	return e;
 }
 
@@ -416,8 +408,9 @@ on_signal(uv_signal_t *handle, int number)
 static void
 open_loop(struct server *s)
 {
-	const struct opa_owner owner = { .count = count_response,
-		.metrics = render_metrics, .owner = s };
+	const struct opa_owner owner = {
+		.count = count_response, .metrics = render_metrics, .owner = s
+	};
 
 	MUST(signal(SIGPIPE, SIG_IGN) != SIG_ERR);
 	MUST(uv_loop_init(&s->loop) == 0);
@@ -504,8 +497,9 @@ open_logs(struct server *s, struct opa_log *log, struct diag *diag)
 		upload->directory = s->temporary = mkdtemp(arena_printf(s->call->arena,
 		    "%s/regent-XXXXXX", parent != NULL ? parent : "/tmp"));
 		if (s->temporary == NULL)
-			return err_errno(diag, "decision_logs: set persistence_directory, "
-			    "because a temporary directory cannot be created");
+			return err_errno(diag,
+			    "decision_logs: set persistence_directory, because a temporary "
+			    "directory cannot be created");
 	}
 	upload->metrics = s->settings.console.metrics = s->metrics;
 	e = decision_log_new(&s->loop, upload, &s->uploader, diag);
@@ -534,8 +528,10 @@ serve(struct server *s, const struct policy_options *policy)
 		.decision_ids = options->decision_ids,
 		.identifies = options->authentication == AUTHENTICATION_TOKEN,
 		.authorizes = options->authorization != 0,
-		.net = host->net, .runtime = host->runtime,
-		.default_decision = s->settings.decision, .log = s->settings.log };
+		.net = host->net,
+		.runtime = host->runtime,
+		.default_decision = s->settings.decision,
+		.log = s->settings.log };
 	struct rego_errors errors = { .arena = s->call->arena };
 	struct diag diag = { 0 };
 
@@ -549,8 +545,8 @@ serve(struct server *s, const struct policy_options *policy)
 		return EXIT_FAILED;
 	}
 	s->reporter = status_reporter_new(&s->loop, &s->settings, s->opa);
-	s->poller = bundle_poller_new(&s->loop, &(struct bundle_poller_config){
-	    &s->settings, policy, s->opa, on_status, s });
+	s->poller = bundle_poller_new(&s->loop,
+	    &(struct bundle_poller_config){ &s->settings, policy, s->opa, on_status, s });
 	on_status(s);
 	if (options->ready_s > 0 && !run_until(s, is_ready, options->ready_s)) {
 		log_error("bundles were not activated in time: names=%s",
@@ -578,16 +574,16 @@ find_conflict(const struct server *s)
 		return "--pki-dir cannot be combined with --tls-cert-file or --min-tls-version";
 	if (options->authentication == AUTHENTICATION_TLS &&
 	    (options->tls_cert == NULL || options->tls_ca == NULL))
-		return "--authentication=tls needs --tls-cert-file, "
-		    "--tls-private-key-file and --tls-ca-cert-file";
+		return "--authentication=tls needs --tls-cert-file, --tls-private-key-file and "
+		       "--tls-ca-cert-file";
 	if (envoy != NULL && strncmp(envoy, "https://", 8) == 0)
 		return "plugins/envoy_ext_authz_grpc/addr: the plugin does not support TLS";
 	if (*s->watch != NULL && s->settings.bundles.n > 0)
 		return "--watch cannot be combined with bundles in the configuration";
 	for (size_t i = 0; i < s->settings.bundles.n; i++)
 		if (!s->settings.bundles.items[i].periodic)
-			return arena_printf(s->call->arena, "bundles/%s/trigger: "
-			    "must be periodic", s->settings.bundles.items[i].name);
+			return arena_printf(s->call->arena, "bundles/%s/trigger: must be periodic",
+			    s->settings.bundles.items[i].name);
 	return NULL;
 }
 
@@ -595,24 +591,26 @@ enum exit_code
 serve_run(const struct call *call, const struct serve_options *options,
     const struct policy_options *policy, serve_read_fn *read, struct watch **watch)
 {
-	struct server s = { .call = call, .options = options, .read = read,
-		.watch = watch };
+	struct server s = { .call = call, .options = options, .read = read, .watch = watch };
 	struct diag diag = { 0 };
 	const char *error;
 	enum exit_code code;
 
 	log_init("regent", LOG_TEXT, LOG_INFO);
-	error = opa_settings_read(call->arena, &options->config, &s.settings,
-	    &diag) != OK ? diag.text : find_conflict(&s);
+	error = opa_settings_read(call->arena, &options->config, &s.settings, &diag) != OK ?
+	    diag.text :
+	    find_conflict(&s);
 	if (error != NULL)
 		return command_usage(call->command, "%s", error);
 	s.metrics = metrics_new();
 	metric_set(s.metrics, METRIC_INFO, "regent", REGENT_VERSION, 1);
 	log_output_start();
-	fd_budget_init(0, (const unsigned[FD_CONSUMER__COUNT]){
-	    [FD_HTTP_SERVER] = (unsigned)(MAX(options->addresses.n, (size_t)1) +
-		options->diagnostic_addresses.n),
-	    [FD_GRPC_SERVER] = s.settings.envoy.address != NULL, [FD_HTTP_CLIENT] = 1 });
+	fd_budget_init(0,
+	    (const unsigned[FD_CONSUMER__COUNT]){
+		[FD_HTTP_SERVER] = (unsigned)(MAX(options->addresses.n, (size_t)1) +
+		    options->diagnostic_addresses.n),
+		[FD_GRPC_SERVER] = s.settings.envoy.address != NULL,
+		[FD_HTTP_CLIENT] = 1 });
 	open_loop(&s);
 	code = serve(&s, policy);
 	close_loop(&s);

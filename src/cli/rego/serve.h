@@ -24,6 +24,7 @@ extern const char *const serve_tls_versions[];
 extern const char *const serve_authentications[];
 extern const char *const serve_authorizations[];
 
+/* clang-format off */
 /* Option table rows for the member `field` of the options struct `type`. */
 #define SERVE_OPTIONS(type, field) \
 	{ "server", 's', OPTION_FLAG, offsetof(type, field.on), NULL, \
@@ -80,15 +81,14 @@ extern const char *const serve_authorizations[];
 	    "NAME,...", "Accept these names in the Host header", NULL }, \
 	{ "insecure", 0, OPTION_FLAG, offsetof(type, field.insecure), NULL, \
 	    "Serve remote clients without TLS or authentication", NULL }
+/* clang-format on */
 
 /* Loads the paths on the command line into `arena`. With --watch it is also
  * called on a worker thread. */
 typedef enum err serve_read_fn(const struct call *call, struct arena *arena,
-    struct policy_bundles *bundles, struct load *ret,
-    struct rego_errors *errors);
+    struct policy_bundles *bundles, struct load *ret, struct rego_errors *errors);
 
 /* Serves until SIGINT or SIGTERM. If `*watch` is not NULL, reloads the files
  * when they change and may replace `*watch`; the caller frees it. */
-enum exit_code serve_run(const struct call *call,
-    const struct serve_options *options, const struct policy_options *policy,
-    serve_read_fn *read, struct watch **watch);
+enum exit_code serve_run(const struct call *call, const struct serve_options *options,
+    const struct policy_options *policy, serve_read_fn *read, struct watch **watch);

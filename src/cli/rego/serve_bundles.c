@@ -52,16 +52,16 @@ static void
 prepare_sources(struct polled_bundle *b)
 {
 	struct bundle *bundle = &b->update.bundle;
-	struct rego_source *sources = arena_array(b->update.arena,
-	    bundle->n_sources, sizeof(*sources));
+	struct rego_source *sources = arena_array(b->update.arena, bundle->n_sources,
+	    sizeof(*sources));
 
 	for (size_t i = 0; i < bundle->n_sources; i++) {
 		sources[i] = bundle->sources[i];
-		sources[i].file = arena_printf(b->update.arena, "%s/%s",
-		    b->source->name, sources[i].file);
+		sources[i].file = arena_printf(b->update.arena, "%s/%s", b->source->name,
+		    sources[i].file);
 		if (!bundle->version_stated[i])
-			sources[i].version = compatible_version(
-			    b->poller->config.policy->compatible);
+			sources[i].version =
+			    compatible_version(b->poller->config.policy->compatible);
 	}
 	bundle->sources = sources;
 }
@@ -76,17 +76,16 @@ activate(struct polled_bundle *b)
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 
-	if (bundle_source_read(u->arena, b->source, &config->policy->signing,
-	    u->archive, &u->bundle, &diag) != OK) {
+	if (bundle_source_read(u->arena, b->source, &config->policy->signing, u->archive,
+		&u->bundle, &diag) != OK) {
 		diag_format(&diag, reason, sizeof(reason));
 		u->error = arena_strdup(u->arena, reason);
 		return;
 	}
 	prepare_sources(b);
-	if (policy_check_bundle(u->arena, "", b->source->name, &u->bundle,
-	    u->bundle.sources, u->bundle.n_sources, NULL, &errors) == OK &&
-	    opa_activate(config->opa, b->source->name, u->etag, &u->bundle,
-	    &errors) == OK)
+	if (policy_check_bundle(u->arena, "", b->source->name, &u->bundle, u->bundle.sources,
+		u->bundle.n_sources, NULL, &errors) == OK &&
+	    opa_activate(config->opa, b->source->name, u->etag, &u->bundle, &errors) == OK)
 		return;
 	policy_format_errors(&errors, true, &text);
 	u->error = arena_strndup(u->arena, text.data, text.len - 1);
@@ -108,14 +107,11 @@ activate_and_save(void *data)
 	struct diag diag = { 0 };
 
 	activate(b);
-	if (u->error != NULL || b->source->saved_in == NULL ||
-	    value_defined(u->bundle.patch))
+	if (u->error != NULL || b->source->saved_in == NULL || value_defined(u->bundle.patch))
 		return;
 	if (file_make_dirs(b->source->saved_in, &diag) != OK ||
-	    file_write_atomic(saved_path(b), u->archive.p, u->archive.len,
-	    &diag) != OK)
-		log_error("cannot save bundle: name=%s error=%s", b->source->name,
-		    diag.text);
+	    file_write_atomic(saved_path(b), u->archive.p, u->archive.len, &diag) != OK)
+		log_error("cannot save bundle: name=%s error=%s", b->source->name, diag.text);
 }
 
 static void
@@ -135,8 +131,7 @@ record_activation(struct polled_bundle *b)
 	b->delta = value_defined(u->bundle.patch);
 	b->size = u->archive.len;
 	b->activated_ns = clock_wall_ns();
-	log_info("activated bundle: name=%s revision=%s", b->source->name,
-	    u->bundle.revision);
+	log_info("activated bundle: name=%s revision=%s", b->source->name, u->bundle.revision);
 }
 
 /* Activates the saved copy, verified like a download. Returns true on success. */
@@ -157,8 +152,8 @@ restore(struct polled_bundle *b)
 	if (e == OK && b->update.error == NULL)
 		record_activation(b);
 	else if (e != ERR_NOTFOUND)
-		log_warn("cannot load saved bundle: name=%s error=%s",
-		    b->source->name, e == OK ? b->update.error : diag.text);
+		log_warn("cannot load saved bundle: name=%s error=%s", b->source->name,
+		    e == OK ? b->update.error : diag.text);
 	buf_fini(&archive);
 	arena_free(b->update.arena);
 	return b->activated_ns != 0;
@@ -186,8 +181,8 @@ static void
 finish(struct polled_bundle *b, const char *error)
 {
 	if (error != NULL && !str_eq_c(buf_str(&b->error), error))
-		log_error("cannot load bundle, will retry: name=%s error=%s",
-		    b->source->name, error);
+		log_error("cannot load bundle, will retry: name=%s error=%s", b->source->name,
+		    error);
 	set_text(&b->error, error != NULL ? error : "");
 	b->failures = error != NULL ? b->failures + 1 : 0;
 	/* A local file is loaded once, as in OPA. */
@@ -248,9 +243,12 @@ poll_bundle(void *data)
 	unsigned wait_s = b->source->long_poll_s;
 	const char *headers[] = { "Prefer: modes=snapshot,delta", NULL, NULL };
 	const struct http_call_options request = { .url = b->source->url,
-		.headers = headers, .reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
+		.headers = headers,
+		.reply_max = BUNDLE_ARCHIVE_BYTES_MAX,
 		.timeout_ms = BUNDLE_DOWNLOAD_MS + wait_s * 1000,
-		.silence_s = wait_s, .fn = on_reply, .owner = b };
+		.silence_s = wait_s,
+		.fn = on_reply,
+		.owner = b };
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
 
@@ -261,8 +259,7 @@ poll_bundle(void *data)
 	b->requested_ns = clock_wall_ns();
 	if (b->source->path != NULL)
 		start_activation(b, STR(""), STR(""));
-	else if (http_service_call(b->poller->client, b->source->service,
-	    &request, &diag) != OK)
+	else if (http_service_call(b->poller->client, b->source->service, &request, &diag) != OK)
 		finish(b, diag.text);
 	arena_free(arena);
 }
@@ -328,8 +325,7 @@ bundle_poller_missing(const struct bundle_poller *poller, struct arena *arena)
 		const char *name = poller->bundles[i].source->name;
 
 		if (poller->bundles[i].activated_ns == 0)
-			names = names == NULL ? name :
-			    arena_printf(arena, "%s, %s", names, name);
+			names = names == NULL ? name : arena_printf(arena, "%s, %s", names, name);
 	}
 	return names;
 }

@@ -16,18 +16,15 @@ struct bundle_poller_config { /* The pointers must outlive the poller. */
 struct bundle_poller;
 
 /* Activates the saved bundles, and starts polling once the loop runs. */
-struct bundle_poller *bundle_poller_new(uv_loop_t *loop,
-    const struct bundle_poller_config *config);
+struct bundle_poller *bundle_poller_new(uv_loop_t *loop, const struct bundle_poller_config *config);
 
 /* Waits for pending activations and frees the poller. Accepts NULL. */
 void bundle_poller_free(struct bundle_poller *poller);
 
 /* Returns the names of the bundles that have never been active, in `arena`, or
  * NULL if there are none. */
-const char *bundle_poller_missing(const struct bundle_poller *poller,
-    struct arena *arena);
+const char *bundle_poller_missing(const struct bundle_poller *poller, struct arena *arena);
 
 /* Returns the `bundles` object of OPA's status report in `arena`, or undefined
  * without bundles. */
-struct value bundle_poller_status(const struct bundle_poller *poller,
-    struct arena *arena);
+struct value bundle_poller_status(const struct bundle_poller *poller, struct arena *arena);

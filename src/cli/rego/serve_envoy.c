@@ -38,16 +38,18 @@ decide(void *data)
 
 	if (atomic_load(&check->canceled))
 		return;
-	e = (plugin->settings->skip_body ? opa_envoy_parse_head : opa_envoy_parse_request)(
-	    check->arena, check->message, &decision.input, &diag);
+	e = (plugin->settings->skip_body ?
+		opa_envoy_parse_head :
+		opa_envoy_parse_request)(check->arena, check->message, &decision.input, &diag);
 	if (e != OK) {
-		opa_log_decision(plugin->opa, &(struct opa_decision){
-		    .path = decision.path, .error = diag.text });
+		opa_log_decision(plugin->opa,
+		    &(struct opa_decision){ .path = decision.path, .error = diag.text });
 		check->result = opa_envoy_denial(e);
 		return;
 	}
 	opa_decide(plugin->opa, check->arena, &check->canceled, &decision);
-	e = decision.error != NULL ? err_set(&diag, ERR_EVAL, "%s", decision.error) :
+	e = decision.error != NULL ?
+	    err_set(&diag, ERR_EVAL, "%s", decision.error) :
 	    opa_envoy_parse_result(check->arena, decision.result, &check->result, &diag);
 	if (e != OK) {
 		log_warn("cannot authorize request: decision=%s error=%s",
@@ -135,21 +137,24 @@ on_health(struct grpc_call *call, struct str message)
 }
 
 static const struct grpc_method methods[] = {
-	{ .path = "/envoy.service.auth.v3.Authorization/Check", .permission = HTTP_CALL,
-	    .on_message = on_check, .on_cancel = on_cancel,
+	{ .path = "/envoy.service.auth.v3.Authorization/Check",
+	    .permission = HTTP_CALL,
+	    .on_message = on_check,
+	    .on_cancel = on_cancel,
 	    .on_oversized = on_oversized },
 	GRPC_HEALTH(on_health),
 };
 
 enum err
-envoy_plugin_new(uv_loop_t *loop, const char *address,
-    const struct envoy_settings *settings, struct opa *opa, unsigned n_threads,
-    struct envoy_plugin **ret, struct diag *diag)
+envoy_plugin_new(uv_loop_t *loop, const char *address, const struct envoy_settings *settings,
+    struct opa *opa, unsigned n_threads, struct envoy_plugin **ret, struct diag *diag)
 {
 	struct envoy_plugin *plugin = mem_zalloc(sizeof(*plugin));
 	const struct grpc_config config = {
 		.listener = { .address = address, .insecure = true, .owner = plugin },
-		.methods = methods, .n_methods = ARRAY_LEN(methods) };
+		.methods = methods,
+		.n_methods = ARRAY_LEN(methods)
+	};
 	enum err e = grpc_server_new(loop, &config, &plugin->server, diag);
 
 	if (e != OK) {
@@ -160,8 +165,7 @@ envoy_plugin_new(uv_loop_t *loop, const char *address,
 	plugin->loop = loop;
 	plugin->opa = opa;
 	plugin->pool = net_pool_new(loop, n_threads, OPA_JOBS_MAX);
-	log_info("listening for Envoy: address=%s decision=%s", address,
-	    settings->decision);
+	log_info("listening for Envoy: address=%s decision=%s", address, settings->decision);
 	*ret = plugin;
 	return OK;
 }

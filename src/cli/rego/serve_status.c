@@ -19,8 +19,7 @@ on_uploaded(void *owner, const struct http_reply *reply)
 	bool failed = reply->e != OK || reply->status / 100 != 2;
 
 	if (failed && !reporter->failing)
-		log_warn("cannot upload status: status=%u error=%s", reply->status,
-		    reply->text);
+		log_warn("cannot upload status: status=%u error=%s", reply->status, reply->text);
 	reporter->failing = failed;
 	reporter->in_flight = false;
 	upload(reporter);
@@ -29,12 +28,13 @@ on_uploaded(void *owner, const struct http_reply *reply)
 static void
 upload(struct status_reporter *reporter)
 {
-	static const char *const headers[] = { "Content-Type: application/json",
-		"Expect:", NULL };
+	static const char *const headers[] = { "Content-Type: application/json", "Expect:", NULL };
 	const struct status_settings *status = &reporter->settings->status;
 	const struct http_call_options request = { .url = status->url,
-		.body = buf_str(&reporter->waiting), .headers = headers,
-		.fn = on_uploaded, .owner = reporter };
+		.body = buf_str(&reporter->waiting),
+		.headers = headers,
+		.fn = on_uploaded,
+		.owner = reporter };
 	struct diag diag = { 0 };
 	enum err e;
 
@@ -57,8 +57,7 @@ print_report(struct arena *arena, struct value report)
 	opa_set_member(arena, &report, "level", value_string_c("info"));
 	opa_set_member(arena, &report, "msg", value_string_c("Status Log"));
 	opa_set_member(arena, &report, "time", value_string_c(now));
-	opa_set_member(arena, &report, "type",
-	    value_string_c("openpolicyagent.org/status"));
+	opa_set_member(arena, &report, "type", value_string_c("openpolicyagent.org/status"));
 	value_to_json(report, JSON_COMPACT, &line);
 	buf_add_byte(&line, '\n');
 	command_print_error(&line);
@@ -83,8 +82,8 @@ plugin_states(struct arena *arena, const struct opa_settings *s, bool ready)
 	for (size_t i = 0; i < ARRAY_LEN(plugins); i++)
 		if (plugins[i].enabled)
 			opa_set_member(arena, &all, plugins[i].name,
-			    value_nest(arena, STR("state"), value_string_c(
-			    plugins[i].ready ? "OK" : "NOT_READY")));
+			    value_nest(arena, STR("state"),
+				value_string_c(plugins[i].ready ? "OK" : "NOT_READY")));
 	return all;
 }
 
@@ -98,8 +97,7 @@ status_report(struct status_reporter *reporter, const struct bundle_poller *poll
 
 	opa_set_member(arena, &report, "labels", opa_labels(reporter->opa, arena));
 	opa_set_member(arena, &report, "bundles", bundle_poller_status(poller, arena));
-	opa_set_member(arena, &report, "plugins",
-	    plugin_states(arena, reporter->settings, ready));
+	opa_set_member(arena, &report, "plugins", plugin_states(arena, reporter->settings, ready));
 	opa_set_status(reporter->opa, &(struct opa_status){ report, missing });
 	if (reporter->settings->status.console)
 		print_report(arena, report);
@@ -113,8 +111,7 @@ status_report(struct status_reporter *reporter, const struct bundle_poller *poll
 }
 
 struct status_reporter *
-status_reporter_new(uv_loop_t *loop, const struct opa_settings *settings,
-    struct opa *opa)
+status_reporter_new(uv_loop_t *loop, const struct opa_settings *settings, struct opa *opa)
 {
 	struct status_reporter *reporter = mem_zalloc(sizeof(*reporter));
 

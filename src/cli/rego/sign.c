@@ -10,8 +10,8 @@ struct sign_options {
 
 #define AT(field) offsetof(struct sign_options, field)
 static const struct option sign_table[] = {
-	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "Load the paths as bundles (required)", NULL },
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL, "Load the paths as bundles (required)",
+	    NULL },
 	SIGNING_SIGN_OPTIONS(struct sign_options, signing),
 	SIGNING_ALG(struct sign_options, signing),
 	{ "output-file-path", 'o', OPTION_TEXT, AT(output), "DIR",
@@ -36,12 +36,10 @@ sign(const struct call *call, struct diag *diag)
 	buf_fini(&warnings);
 	e = signing_signer(call->arena, &options->signing, &signer, diag);
 	if (e == OK)
-		e = bundle_sign_paths(call->args, call->n_args, signer, &text,
-		    diag);
+		e = bundle_sign_paths(call->args, call->n_args, signer, &text, diag);
 	if (e == OK)
-		e = file_write(arena_printf(call->arena,
-		    "%s/.signatures.json", options->output), text.data,
-		    text.len, diag);
+		e = file_write(arena_printf(call->arena, "%s/.signatures.json", options->output),
+		    text.data, text.len, diag);
 	buf_fini(&text);
 	return e;
 }
@@ -55,8 +53,8 @@ sign_run(const struct call *call)
 	if (options->signing.signing_key == NULL)
 		return command_usage(&command_policy_sign, SIGNING_KEY_MISSING);
 	if (!options->bundle)
-		return command_usage(&command_policy_sign, "enable bundle mode (ie. "
-		    "--bundle) to sign bundle files or directories");
+		return command_usage(&command_policy_sign,
+		    "enable bundle mode (ie. --bundle) to sign bundle files or directories");
 	return sign(call, &diag) == OK ? EXIT_OK : signing_failed(&diag);
 }
 
@@ -66,10 +64,10 @@ const struct command command_policy_sign = {
 	.args_min = 1,
 	.args_max = SIZE_MAX,
 	.summary = "Sign a bundle and write .signatures.json",
-	.about = "The signature lists each file of the bundles with its "
-	    "SHA-256 hash and its path relative to the directory that "
-	    "contains .manifest, so it stays valid if that directory moves. "
-	    "Files above that directory are not signed and produce a warning.",
+	.about =
+	    "The signature lists each file of the bundles with its SHA-256 hash and its path "
+	    "relative to the directory that contains .manifest, so it stays valid if that "
+	    "directory moves. Files above that directory are not signed and produce a warning.",
 	.options = sign_table,
 	.defaults = &sign_defaults,
 	.options_size = sizeof(struct sign_options),

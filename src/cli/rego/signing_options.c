@@ -12,8 +12,7 @@ enum {
 
 /* Reads the file `key` if it exists. Otherwise the argument itself is the key. */
 static MUST_CHECK enum err
-read_key(struct arena *arena, const char *key, struct str *ret,
-    struct diag *diag)
+read_key(struct arena *arena, const char *key, struct str *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	enum err e;
@@ -23,8 +22,7 @@ read_key(struct arena *arena, const char *key, struct str *ret,
 		return OK;
 	e = file_read(key, KEY_BYTES_MAX, &text, diag);
 	if (e == OK)
-		*ret = str_from(arena_strndup(arena, text.data, text.len),
-		    text.len);
+		*ret = str_from(arena_strndup(arena, text.data, text.len), text.len);
 	buf_fini(&text);
 	return e;
 }
@@ -62,8 +60,7 @@ signing_verifier(struct arena *arena, const struct signing_options *options,
 }
 
 static MUST_CHECK enum err
-read_claims(struct arena *arena, const char *path, struct value *ret,
-    struct diag *diag)
+read_claims(struct arena *arena, const char *path, struct value *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	struct diag inner = { 0 };
@@ -73,20 +70,18 @@ read_claims(struct arena *arena, const char *path, struct value *ret,
 	if (e == OK) {
 		e = value_from_json(arena, buf_str(&text), NULL, ret, &inner);
 		if (e != OK)
-			e = err_at(diag, e, path, inner.row, inner.col, "%s",
-			    inner.text);
+			e = err_at(diag, e, path, inner.row, inner.col, "%s", inner.text);
 	}
 	buf_fini(&text);
 	if (e == OK && ret->tag != VALUE_OBJECT)
-		e = err_at(diag, ERR_SYNTAX, path, 1, 1,
-		    "the claims must be a JSON object");
+		e = err_at(diag, ERR_SYNTAX, path, 1, 1, "the claims must be a JSON object");
 	return e;
 }
 
 /* Adds the claims of --region and --expires, which OPA ignores. */
 static MUST_CHECK enum err
-add_restrictions(struct arena *arena, const struct signing_options *options,
-    struct value *claims, struct diag *diag)
+add_restrictions(struct arena *arena, const struct signing_options *options, struct value *claims,
+    struct diag *diag)
 {
 	struct value *regions = arena_array(arena, options->regions.n, sizeof(*regions));
 	int64_t ns, from_s = 0;
@@ -106,8 +101,9 @@ add_restrictions(struct arena *arena, const struct signing_options *options,
 	if (clock_parse_duration(options->expires, &ns))
 		from_s = clock_wall_ns() / NS_PER_S;
 	else if (!clock_parse_rfc3339(str_from_c(options->expires), &ns))
-		return err_set(diag, ERR_INVAL, "--expires must be a duration such as "
-		    "90d or a time such as 2030-01-31T18:00:00Z, not %s",
+		return err_set(diag, ERR_INVAL,
+		    "--expires must be a duration such as 90d or a time such as "
+		    "2030-01-31T18:00:00Z, not %s",
 		    options->expires);
 	*claims = value_object_with(arena, *claims, value_string_c("exp"),
 	    value_int(from_s + ns / NS_PER_S));
@@ -118,13 +114,12 @@ enum err
 signing_signer(struct arena *arena, const struct signing_options *options,
     const struct bundle_signer **ret, struct diag *diag)
 {
-	struct bundle_signer signer = { .alg = signing_alg(options),
-		.claims = VALUE_UNDEF };
+	struct bundle_signer signer = { .alg = signing_alg(options), .claims = VALUE_UNDEF };
 	enum err e;
 
 	*ret = NULL;
-	if (options->signing_key == NULL && (options->claims != NULL ||
-	    options->regions.given || options->expires != NULL))
+	if (options->signing_key == NULL &&
+	    (options->claims != NULL || options->regions.given || options->expires != NULL))
 		return err_set(diag, ERR_REFUSED, SIGNING_KEY_MISSING);
 	if (options->signing_key == NULL)
 		return OK;
@@ -142,8 +137,7 @@ signing_signer(struct arena *arena, const struct signing_options *options,
 const char *
 signing_key_id(const struct signing_options *options)
 {
-	return options->verification_key_id == NULL ? "default" :
-	    options->verification_key_id;
+	return options->verification_key_id == NULL ? "default" : options->verification_key_id;
 }
 
 enum exit_code

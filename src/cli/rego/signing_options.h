@@ -16,6 +16,7 @@ struct signing_options {
 	const char *expires;
 };
 
+/* clang-format off */
 /* Option table rows for the member `field` of the options struct `type`. */
 #define SIGNING_ALG(type, field) \
 	{ "signing-alg", 0, OPTION_TEXT, offsetof(type, field.alg), "ALG", \
@@ -47,22 +48,22 @@ struct signing_options {
 	    "until this RFC 3339 time", NULL }, \
 	{ "signing-plugin", 0, OPTION_UNSUPPORTED, 0, NULL, \
 	    "not supported: regent has no plugins", NULL }
+/* clang-format on */
 
-#define SIGNING_KEY_MISSING "specify the secret (HMAC) or path of the PEM " \
+#define SIGNING_KEY_MISSING \
+	"specify the secret (HMAC) or path of the PEM " \
 	"file containing the private key (RSA and ECDSA)"
 
 /* Builds a verifier in `arena` from the flags. Sets `*ret` to NULL without
  * --verification-key. Fails if the key file cannot be read. */
-MUST_CHECK enum err signing_verifier(struct arena *arena,
-    const struct signing_options *options, const struct bundle_verifier **ret,
-    struct diag *diag);
+MUST_CHECK enum err signing_verifier(struct arena *arena, const struct signing_options *options,
+    const struct bundle_verifier **ret, struct diag *diag);
 
 /* Builds a signer in `arena` from the flags. Sets `*ret` to NULL without
  * --signing-key. Returns ERR_REFUSED for claims without a key, ERR_SYNTAX for
  * invalid claims, or a file error. */
-MUST_CHECK enum err signing_signer(struct arena *arena,
-    const struct signing_options *options, const struct bundle_signer **ret,
-    struct diag *diag);
+MUST_CHECK enum err signing_signer(struct arena *arena, const struct signing_options *options,
+    const struct bundle_signer **ret, struct diag *diag);
 
 /* Returns --signing-alg, or "RS256". */
 const char *signing_alg(const struct signing_options *options);

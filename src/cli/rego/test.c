@@ -8,65 +8,50 @@
 
 static const char *const test_formats[] = { "pretty", "json", "gobench", NULL };
 /* The values of enum trace_mode, in order. The empty first one is the default of -v. */
-static const char *const test_explains[] = { "", "notes", "fails", "full",
-	"debug", NULL };
+static const char *const test_explains[] = { "", "notes", "fails", "full", "debug", NULL };
 static const char *const test_targets[] = { "rego", NULL };
 static const char *const test_sorts[] = { "none", "duration", NULL };
 
 #define AT(field) offsetof(struct test_options, field)
 static const struct option test_table[] = {
-	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL,
-	    "Load the paths as bundles", NULL },
+	{ "bundle", 'b', OPTION_FLAG, AT(bundle), NULL, "Load the paths as bundles", NULL },
 	{ "verbose", 'v', OPTION_FLAG, AT(verbose), NULL,
 	    "List every test, including those that pass", NULL },
 	{ "run", 'r', OPTION_TEXT, AT(run), "REGEX",
-	    "Run only tests whose path (data.pkg.test_x) matches this regular "
-	    "expression",
-	    NULL },
-	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT",
-	    "Set the output format", test_formats },
+	    "Run only tests whose path (data.pkg.test_x) matches this regular expression", NULL },
+	{ "format", 'f', OPTION_CHOICE, AT(format), "FORMAT", "Set the output format",
+	    test_formats },
 	{ "count", 0, OPTION_NUMBER, AT(count), "N",
 	    "Repeat the tests N times, stopping at the first failure", NULL },
 	{ "parallel", 'p', OPTION_NUMBER, AT(parallel), "N",
-	    "Run N tests in parallel (default: one, then one per CPU after 20 "
-	    "ms)",
-	    NULL },
-	{ "bench", 0, OPTION_FLAG, AT(bench), NULL,
-	    "Benchmark the tests that pass", NULL },
+	    "Run N tests in parallel (default: one, then one per CPU after 20 ms)", NULL },
+	{ "bench", 0, OPTION_FLAG, AT(bench), NULL, "Benchmark the tests that pass", NULL },
 	{ "benchmem", 0, OPTION_FLAG, AT(bench_memory), NULL,
 	    "Report memory use in benchmarks (default true)", NULL },
-	{ "sort", 0, OPTION_CHOICE, AT(sort), "ORDER",
-	    "Sort the results in JSON output", test_sorts },
+	{ "sort", 0, OPTION_CHOICE, AT(sort), "ORDER", "Sort the results in JSON output",
+	    test_sorts },
 	{ "timeout", 0, OPTION_DURATION, AT(timeout), "DURATION",
-	    "Cancel a test after this duration (default 5s, or 30s with --bench)",
-	    NULL },
+	    "Cancel a test after this duration (default 5s, or 30s with --bench)", NULL },
 	POLICY_MAX_ERRORS(struct test_options, max_errors),
-	{ "coverage", 'c', OPTION_FLAG, AT(coverage), NULL,
-	    "Report policy coverage", NULL },
+	{ "coverage", 'c', OPTION_FLAG, AT(coverage), NULL, "Report policy coverage", NULL },
 	{ "coverage-runs", 0, OPTION_COMMA_LIST, AT(coverage_runs), "KIND,...",
-	    "Report why code was not covered: index_excluded, early_exit, or "
-	    "an empty list",
-	    NULL },
+	    "Report why code was not covered: index_excluded, early_exit, or an empty list", NULL },
 	{ "threshold", 0, OPTION_TEXT, AT(threshold), "PERCENT",
-	    "Exit with status 2 if line coverage is below this percentage",
-	    NULL },
+	    "Exit with status 2 if line coverage is below this percentage", NULL },
 	{ "explain", 0, OPTION_CHOICE, AT(explain), "MODE",
-	    "Print a trace for failed tests (implies --verbose)",
-	    test_explains },
+	    "Print a trace for failed tests (implies --verbose)", test_explains },
 	{ "var-values", 0, OPTION_FLAG, AT(var_values), NULL,
 	    "Show the failing expression with its variable values", NULL },
-	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL,
-	    test_targets },
+	{ "target", 't', OPTION_CHOICE, AT(target), "NAME", NULL, test_targets },
 	{ "fail-on-empty", 0, OPTION_FLAG, AT(fail_on_empty), NULL,
 	    "Exit with status 1 if no test ran", NULL },
-	{ "exit-zero-on-skipped", 'z', OPTION_FLAG, AT(exit_zero_on_skipped),
-	    NULL, "Exit with status 0 even if tests are skipped", NULL },
+	{ "exit-zero-on-skipped", 'z', OPTION_FLAG, AT(exit_zero_on_skipped), NULL,
+	    "Exit with status 0 even if tests are skipped", NULL },
 	{ "strict-builtin-errors", 0, OPTION_FLAG, AT(strict_errors), NULL,
 	    "Treat built-in function errors as test errors", NULL },
-	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL,
-	    "Rerun the tests whenever a file changes", NULL },
-	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL, "Enable strict mode",
+	{ "watch", 'w', OPTION_FLAG, AT(watch), NULL, "Rerun the tests whenever a file changes",
 	    NULL },
+	{ "strict", 'S', OPTION_FLAG, AT(strict), NULL, "Enable strict mode", NULL },
 	POLICY_SCHEMA(struct test_options, schema),
 	POLICY_OPTIONS(struct test_options, policy),
 	POLICY_CAPABILITIES(struct test_options, policy),
@@ -75,8 +60,7 @@ static const struct option test_table[] = {
 };
 #undef AT
 
-static const struct test_options test_defaults = { .count = 1,
-	.bench_memory = true };
+static const struct test_options test_defaults = { .count = 1, .bench_memory = true };
 
 bool
 test_is_verbose(const struct test_options *options)
@@ -87,15 +71,13 @@ test_is_verbose(const struct test_options *options)
 double
 test_threshold(const struct test_options *options)
 {
-	return options->threshold != NULL ? strtod(options->threshold, NULL) :
-					    0;
+	return options->threshold != NULL ? strtod(options->threshold, NULL) : 0;
 }
 
 bool
 test_is_covering(const struct test_options *options)
 {
-	return options->coverage || options->coverage_runs.given ||
-	    test_threshold(options) > 0;
+	return options->coverage || options->coverage_runs.given || test_threshold(options) > 0;
 }
 
 bool
@@ -107,8 +89,7 @@ test_shows_values(const struct test_options *options)
 bool
 test_is_traced(const struct test_options *options)
 {
-	return test_is_verbose(options) || options->var_values ||
-	    test_is_covering(options);
+	return test_is_verbose(options) || options->var_values || test_is_covering(options);
 }
 
 struct rego_options
@@ -117,7 +98,9 @@ test_compile_options(const struct run *run)
 	const struct test_options *options = run->options;
 
 	return (struct rego_options){ .strict = options->strict,
-		.print = !options->bench, .host = true, .borrow = true,
+		.print = !options->bench,
+		.host = true,
+		.borrow = true,
 		.trace = test_is_traced(options) && !options->bench,
 		.test_values = options->var_values && !options->bench,
 		.errors_max = options->max_errors,
@@ -159,12 +142,10 @@ report_coverage(struct run *run)
 		command_print_error(&run->first_failure);
 		return EXIT_FAILED;
 	}
-	report = cover_report(&run->cover, run->load.sources.items,
-	    run->load.sources.n);
+	report = cover_report(&run->cover, run->load.sources.items, run->load.sources.n);
 	if (report.percent < test_threshold(options)) {
-		buf_printf(&text, "Code coverage threshold not met: got %.2f "
-		    "instead of %.2f\n", report.percent,
-		    test_threshold(options));
+		buf_printf(&text, "Code coverage threshold not met: got %.2f instead of %.2f\n",
+		    report.percent, test_threshold(options));
 		if (test_is_verbose(options) && report.missing.len > 0) {
 			buf_add_c(&text, "Lines not covered:");
 			buf_add_str(&text, report.missing);
@@ -178,8 +159,7 @@ report_coverage(struct run *run)
 	buf_add_byte(&text, '\n');
 	command_print(&text);
 	buf_fini(&text);
-	return run->n_skipped > 0 && !options->exit_zero_on_skipped ?
-	    EXIT_ERROR : EXIT_OK;
+	return run->n_skipped > 0 && !options->exit_zero_on_skipped ? EXIT_ERROR : EXIT_OK;
 }
 
 static enum exit_code
@@ -251,23 +231,20 @@ compile(struct run *run, struct rego_errors *errors)
 	enum err e;
 
 	if (options->bundle)
-		paths.bundles = run->call->args,
-		paths.n_bundles = run->call->n_args;
+		paths.bundles = run->call->args, paths.n_bundles = run->call->n_args;
 	else
 		paths.data = run->call->args, paths.n_data = run->call->n_args;
 	e = policy_read(run->call->arena, &paths, &run->load, errors);
 	if (e == OK)
-		e = policy_schemas(run->call->arena, options->schema, &opts,
-		    errors);
+		e = policy_schemas(run->call->arena, options->schema, &opts, errors);
 	if (e != OK)
 		return e;
 	run->eval.data = run->load.data;
 	load_set_conflict_check(&run->load, &opts);
-	e = test_compile(run->load.sources.items, run->load.sources.n, &opts,
-	    &run->policy, errors);
+	e = test_compile(run->load.sources.items, run->load.sources.n, &opts, &run->policy, errors);
 	if (e == OK)
-		e = pipeline_tester_new(run->policy, "data.scaling",
-		    "data.circuit_breaker", &run->tester, errors);
+		e = pipeline_tester_new(run->policy, "data.scaling", "data.circuit_breaker",
+		    &run->tester, errors);
 	if (e == OK) {
 		run->host = sim_tester_host(run->tester);
 		add_process_host(run);
@@ -291,22 +268,17 @@ check_options(const struct test_options *options, enum exit_code *ret)
 {
 	*ret = EXIT_FAILED;
 	if (options->format == TEST_GOBENCH && !options->bench) {
-		print_stderr("cannot use output format gobench without running "
-		    "benchmarks (--bench)\n");
+		print_stderr(
+		    "cannot use output format gobench without running benchmarks (--bench)\n");
 		*ret = EXIT_OK;
-	} else if (options->threshold != NULL &&
-	    !is_number(options->threshold)) {
-		*ret = command_usage(&command_policy_test, "--threshold must be a "
-		    "number, not %s", options->threshold);
-	} else if (!(test_threshold(options) >= 0 &&
-	    test_threshold(options) <= 100)) {
+	} else if (options->threshold != NULL && !is_number(options->threshold)) {
+		*ret = command_usage(&command_policy_test, "--threshold must be a number, not %s",
+		    options->threshold);
+	} else if (!(test_threshold(options) >= 0 && test_threshold(options) <= 100)) {
 		print_stderr("Code coverage threshold must be between 0 and 100\n");
 	} else if (options->bench && test_is_covering(options)) {
-		print_stderr(
-		    "coverage reporting is not supported when benchmarking "
-		    "tests\n"
-		    "coverage reporting is not supported when benchmarking "
-		    "tests\n");
+		print_stderr("coverage reporting is not supported when benchmarking tests\n"
+			     "coverage reporting is not supported when benchmarking tests\n");
 	} else {
 		return true;
 	}
@@ -318,14 +290,12 @@ static enum exit_code
 run_tests(const struct call *call)
 {
 	struct run run = { .call = call, .options = call->options };
-	struct rego_errors errors = { .arena = call->arena,
-		.limit = run.options->max_errors };
+	struct rego_errors errors = { .arena = call->arena, .limit = run.options->max_errors };
 	struct diag diag = { 0 };
 	enum exit_code code = EXIT_OK;
 	enum err e;
 
-	if (policy_capabilities(call->arena, &run.options->policy,
-	    &run.capabilities, &diag) != OK)
+	if (policy_capabilities(call->arena, &run.options->policy, &run.capabilities, &diag) != OK)
 		return command_usage(&command_policy_test, "%s", diag.text);
 	cover_init(&run.cover, call->arena);
 	if (run.options->coverage_runs.given &&
@@ -335,20 +305,16 @@ run_tests(const struct call *call)
 	run.eval.seed = (uint64_t)clock_wall_ns();
 	run.eval.strict_errors = run.options->strict_errors;
 	e = compile(&run, &errors);
-	if (run.options->sort != SORT_NONE &&
-	    run.options->format != TEST_JSON &&
-	    !test_is_covering(run.options) &&
-	    (e == OK || !report_is_loading(&errors)))
-		print_stderr(
-		    "warning: --sort is only supported with JSON format\n");
+	if (run.options->sort != SORT_NONE && run.options->format != TEST_JSON &&
+	    !test_is_covering(run.options) && (e == OK || !report_is_loading(&errors)))
+		print_stderr("warning: --sort is only supported with JSON format\n");
 	if (e != OK)
 		code = print_errors(&run, &errors);
 	else if (run.options->run != NULL &&
 	    test_filter_new(run.options->run, &run.filter, &diag) != OK)
 		code = print_error_line(diag.text);
 	else
-		for (uint64_t i = 0; i < run.options->count &&
-		    code == EXIT_OK; i++)
+		for (uint64_t i = 0; i < run.options->count && code == EXIT_OK; i++)
 			code = run_all(&run);
 	test_filter_free(run.filter);
 	pipeline_tester_free(run.tester);
@@ -411,21 +377,18 @@ const struct command command_policy_test = {
 	.args_max = SIZE_MAX,
 	.summary = "Run Rego tests",
 	.about =
-	    "A test is a rule whose name starts with test_. It passes if it is "
-	    "true. Rules that start with todo_test_ are "
-	    "skipped.\n\nregent.pipeline(target, series) runs data.scaling "
-	    "and the guards over a series of ticks. target is a spec as for "
-	    "regent target put, plus desired, the initial replica count. "
-	    "series is an array of {\"time\", \"input\"}. The result is an "
-	    "array of {\"proposed\", \"desired\", \"trace\"}. With \"kind\": "
-	    "\"circuit\", it runs data.circuit_breaker and the result "
-	    "includes {\"proposed\", \"state\", \"reason\", \"opens\", "
-	    "\"permits\", \"trace\"}; see "
+	    "A test is a rule whose name starts with test_. It passes if it is true. Rules that "
+	    "start with todo_test_ are skipped.\n\nregent.pipeline(target, series) runs "
+	    "data.scaling "
+	    "and the guards over a series of ticks. target is a spec as for regent target put, "
+	    "plus desired, the initial replica count. series is an array of {\"time\", \"input\"}. "
+	    "The result is an array of {\"proposed\", \"desired\", \"trace\"}. With \"kind\": "
+	    "\"circuit\", it runs data.circuit_breaker and the result includes {\"proposed\", "
+	    "\"state\", \"reason\", \"opens\", \"permits\", \"trace\"}; see "
 	    "policies/README.md.\n\nregent.simulate(scenario) runs a "
-	    "scenario against the policies under test, as regent policy simulate "
-	    "does, and returns the call outcomes and decisions; see regent "
-	    "help scenarios. Put tests that call either function in "
-	    "*_pipeline_test.rego files, so that opa test --ignore can skip "
+	    "scenario against the policies under test, as regent policy simulate does, and returns "
+	    "the call outcomes and decisions; see regent help scenarios. Put tests that call "
+	    "either function in *_pipeline_test.rego files, so that opa test --ignore can skip "
 	    "them.",
 	.options = test_table,
 	.defaults = &test_defaults,

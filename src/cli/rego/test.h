@@ -94,8 +94,7 @@ struct rego_options test_compile_options(const struct run *run);
 /* -- Running (test_run.c) ------------------------------------------------- */
 
 /* Runs the `n` tests, in parallel where possible, and reports them in order. */
-void test_run_all(struct run *run, const struct test_case *const *tests,
-    size_t n);
+void test_run_all(struct run *run, const struct test_case *const *tests, size_t n);
 
 /* -- Reporting (test_report.c) -------------------------------------------- */
 

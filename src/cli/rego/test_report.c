@@ -4,9 +4,9 @@
 
 #include "cli/rego/test.h"
 
-static const char *const outcome_names[] = { [TEST_PASS] = "PASS",
-	[TEST_FAIL] = "FAIL", [TEST_SKIP] = "SKIPPED",
-	[TEST_ERROR] = "ERROR" };
+static const char *const outcome_names[] = {
+	[TEST_PASS] = "PASS", [TEST_FAIL] = "FAIL", [TEST_SKIP] = "SKIPPED", [TEST_ERROR] = "ERROR"
+};
 
 /* -- Output --------------------------------------------------------------- */
 
@@ -24,8 +24,7 @@ write_output(struct str text, struct buf *out)
 {
 	bool at_start = true;
 
-	while (text.len > 0 &&
-	    (text.p[text.len - 1] == '\n' || text.p[text.len - 1] == ' '))
+	while (text.len > 0 && (text.p[text.len - 1] == '\n' || text.p[text.len - 1] == ' '))
 		text.len--;
 	buf_add_byte(out, '\n');
 	for (size_t i = 0; i < text.len; i++) {
@@ -56,8 +55,8 @@ write_error(const struct test_result *result, struct buf *out)
 		size_t len = strcspn(line, "\n");
 
 		/* Continuation lines are already indented. */
-		buf_printf(out, "%s%.*s\n",
-		    *line == ' ' || *line == '\t' ? "" : "  ", (int)len, line);
+		buf_printf(out, "%s%.*s\n", *line == ' ' || *line == '\t' ? "" : "  ", (int)len,
+		    line);
 		line += len + (line[len] == '\n');
 	}
 	buf_fini(&text);
@@ -101,8 +100,8 @@ trace_mode(const struct test_options *options)
 /* Appends each failed case below its parent keys. `path` holds the `depth`
  * lines of those keys. The test's key nesting bounds the recursion. */
 static void
-add_failed_cases(const struct run *run, const struct trace_log *log,
-    struct value cases, struct str path, int depth, struct buf *out)
+add_failed_cases(const struct run *run, const struct trace_log *log, struct value cases,
+    struct str path, int depth, struct buf *out)
 {
 	for (uint32_t i = 0; i < cases.len; i++) {
 		struct value val = cases.pairs[i].val;
@@ -115,14 +114,13 @@ add_failed_cases(const struct run *run, const struct trace_log *log,
 		buf_printf(&here, "%*s" STR_FMT ": FAIL\n", 2 + 2 * depth, "",
 		    STR_ARG(value_str(cases.pairs[i].key)));
 		if (inner)
-			add_failed_cases(run, log, val, buf_str(&here),
-			    depth + 1, out);
+			add_failed_cases(run, log, val, buf_str(&here), depth + 1, out);
 		else
 			buf_add_str(out, buf_str(&here));
 		if (!inner && test_shows_values(run->options)) {
 			buf_printf(out, "%*s\n", 4 + 2 * depth, "");
-			trace_print_fail(trace_last_fail(log,
-			    cases.pairs[i].key), (size_t)(4 + 2 * depth), out);
+			trace_print_fail(trace_last_fail(log, cases.pairs[i].key),
+			    (size_t)(4 + 2 * depth), out);
 		}
 		buf_fini(&here);
 	}
@@ -142,25 +140,20 @@ record_failure(struct run *run, const struct test_execution *done)
 	report_duration(done->ns, &name);
 	buf_add_byte(&name, ')');
 	if (test_is_verbose(options)) {
-		struct trace_items items = trace_log_select(result->log,
-		    trace_mode(options));
+		struct trace_items items = trace_log_select(result->log, trace_mode(options));
 
 		buf_add_byte(&details, '\n');
 		trace_print(&items, test_shows_values(options), 2, &details);
 	}
 	if (value_defined(result->cases)) {
 		buf_add_byte(&details, '\n');
-		add_failed_cases(run, result->log, result->cases,
-		    (struct str){ 0 }, 0, &details);
+		add_failed_cases(run, result->log, result->cases, (struct str){ 0 }, 0, &details);
 	} else if (test_shows_values(options)) {
 		buf_add_byte(&details, '\n');
-		trace_print_fail(trace_last_fail(result->log, VALUE_UNDEF), 0,
-		    &details);
+		trace_print_fail(trace_last_fail(result->log, VALUE_UNDEF), 0, &details);
 	}
-	failure.name = str_from(arena_strndup(arena, name.data, name.len),
-	    name.len);
-	failure.details = str_from(arena_strndup(arena, details.data,
-	    details.len), details.len);
+	failure.name = str_from(arena_strndup(arena, name.data, name.len), name.len);
+	failure.details = str_from(arena_strndup(arena, details.data, details.len), details.len);
 	avec_push(arena, &run->failures, failure);
 	buf_fini(&name);
 	buf_fini(&details);
@@ -188,16 +181,15 @@ write_benchmark(struct run *run, const struct test_execution *done)
 			bool is_separator = c == '.' || c == '_';
 
 			if (!is_separator)
-				buf_add_byte(&camel, at_start ?
-				    (char)toupper((unsigned char)c) : c);
+				buf_add_byte(&camel,
+				    at_start ? (char)toupper((unsigned char)c) : c);
 			at_start = is_separator;
 		}
 		buf_fini(&name);
 		name = camel;
 	}
 	run->dirty = true;
-	measure_print(&measured, &opts, MEASURE_GOBENCH, buf_cstr(&name),
-	    done->arena, &run->out);
+	measure_print(&measured, &opts, MEASURE_GOBENCH, buf_cstr(&name), done->arena, &run->out);
 	buf_fini(&name);
 }
 
@@ -214,13 +206,12 @@ write_result(struct run *run, const struct test_execution *done)
 	}
 	if (result->outcome == TEST_PASS && !test_is_verbose(run->options))
 		return;
-	if (run->last_file != NULL &&
-	    strcmp(run->last_file, test->rule.file) != 0)
+	if (run->last_file != NULL && strcmp(run->last_file, test->rule.file) != 0)
 		buf_add_byte(out, '\n');
 	run->last_file = test->rule.file;
 	run->dirty = true;
-	buf_printf(out, "%s:%u:\n%s.%s: %s", test->rule.file, test->rule.row,
-	    test->rule.package, test->name, outcome_names[result->outcome]);
+	buf_printf(out, "%s:%u:\n%s.%s: %s", test->rule.file, test->rule.row, test->rule.package,
+	    test->name, outcome_names[result->outcome]);
 	if (!test->skip) {
 		buf_add_c(out, " (");
 		report_duration(done->ns, out);
@@ -254,8 +245,8 @@ test_report_failure(struct run *run, const struct test_execution *done)
 	if (done->result.outcome != TEST_FAIL)
 		return;
 	if (first->len == 0) {
-		buf_printf(first, "%s.%s: %s (", done->test->rule.package,
-		    done->test->name, outcome_names[done->result.outcome]);
+		buf_printf(first, "%s.%s: %s (", done->test->rule.package, done->test->name,
+		    outcome_names[done->result.outcome]);
 		report_duration(done->ns, first);
 		buf_add_c(first, ")\n");
 		if (value_defined(done->result.cases))
@@ -291,17 +282,15 @@ write_failures(struct run *run)
 void
 test_report_summary(struct run *run)
 {
-	static const enum test_outcome order[] = { TEST_PASS, TEST_FAIL,
-		TEST_SKIP, TEST_ERROR };
+	static const enum test_outcome order[] = { TEST_PASS, TEST_FAIL, TEST_SKIP, TEST_ERROR };
 
 	write_failures(run);
 	if (run->dirty)
 		write_separator(&run->out);
 	for (size_t i = 0; i < ARRAY_LEN(order); i++)
 		if (run->counts[order[i]] > 0)
-			buf_printf(&run->out, "%s: %zu/%zu\n",
-			    outcome_names[order[i]], run->counts[order[i]],
-			    run->n);
+			buf_printf(&run->out, "%s: %zu/%zu\n", outcome_names[order[i]],
+			    run->counts[order[i]], run->n);
 }
 
 /* -- JSON output ---------------------------------------------------------- */
@@ -311,18 +300,16 @@ static void
 add_base64(struct str s, struct buf *out)
 {
 	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-	    "abcdefghijklmnopqrstuvwxyz0123456789+/";
+				      "abcdefghijklmnopqrstuvwxyz0123456789+/";
 
 	for (size_t i = 0; i < s.len; i += 3) {
 		uint32_t word = 0;
 		size_t n = MIN(s.len - i, 3);
 
 		for (size_t k = 0; k < 3; k++)
-			word = word << 8 |
-			    (k < n ? (unsigned char)s.p[i + k] : 0);
+			word = word << 8 | (k < n ? (unsigned char)s.p[i + k] : 0);
 		for (size_t k = 0; k < 4; k++)
-			buf_add_byte(out,
-			    k > n ? '=' : letters[word >> (18 - 6 * k) & 63]);
+			buf_add_byte(out, k > n ? '=' : letters[word >> (18 - 6 * k) & 63]);
 	}
 }
 
@@ -330,8 +317,7 @@ add_base64(struct str s, struct buf *out)
 static void
 add_json_field(const char *name, struct buf *out)
 {
-	buf_printf(out, "%s\"%s\":", out->data[out->len - 1] == '{' ? "" : ",",
-	    name);
+	buf_printf(out, "%s\"%s\":", out->data[out->len - 1] == '{' ? "" : ",", name);
 }
 
 static void
@@ -367,11 +353,9 @@ add_json_cases(struct value cases, struct buf *out)
 
 /* Appends the benchmark result, which is all zeros if the test was not measured. */
 static void
-add_json_measured(const struct run *run, const struct test_execution *done,
-    struct buf *out)
+add_json_measured(const struct run *run, const struct test_execution *done, struct buf *out)
 {
-	const struct measure_options opts = { .memory = true,
-		.timer = MEASURE_TIMER };
+	const struct measure_options opts = { .memory = true, .timer = MEASURE_TIMER };
 
 	if (!run->options->bench)
 		return;
@@ -379,14 +363,14 @@ add_json_measured(const struct run *run, const struct test_execution *done,
 	if (done->measured != NULL)
 		measure_json(done->measured, &opts, done->arena, out);
 	else
-		buf_add_c(out, "{\"N\":0,\"T\":0,\"Bytes\":0,\"MemAllocs\":0,"
+		buf_add_c(out,
+		    "{\"N\":0,\"T\":0,\"Bytes\":0,\"MemAllocs\":0,"
 		    "\"MemBytes\":0,\"Extra\":null}");
 }
 
 /* Appends the trace for --verbose and --explain, unless it is empty. */
 static void
-add_json_trace(const struct run *run, const struct test_execution *done,
-    struct buf *out)
+add_json_trace(const struct run *run, const struct test_execution *done, struct buf *out)
 {
 	struct trace_items items;
 
@@ -410,10 +394,8 @@ add_json(struct run *run, const struct test_execution *done)
 
 	buf_add_c(out, "{\"location\":{\"file\":");
 	value_to_json(value_string_c(test->rule.file), JSON_HTML_ESCAPE, out);
-	buf_printf(out, ",\"row\":%u,\"col\":%u},\"package\":", test->rule.row,
-	    test->rule.col);
-	value_to_json(value_string_c(test->rule.package), JSON_HTML_ESCAPE,
-	    out);
+	buf_printf(out, ",\"row\":%u,\"col\":%u},\"package\":", test->rule.row, test->rule.col);
+	value_to_json(value_string_c(test->rule.package), JSON_HTML_ESCAPE, out);
 	buf_add_c(out, ",\"name\":");
 	value_to_json(value_string_c(test->name), JSON_HTML_ESCAPE, out);
 	if (result->outcome == TEST_FAIL)
@@ -435,8 +417,7 @@ add_json(struct run *run, const struct test_execution *done)
 	if (value_defined(result->cases) && result->cases.len > 0)
 		add_json_cases(result->cases, out);
 	buf_add_byte(out, '}');
-	item.text = str_from(arena_strndup(arena, text.data, text.len),
-	    text.len);
+	item.text = str_from(arena_strndup(arena, text.data, text.len), text.len);
 	avec_push(arena, &run->json, item);
 	buf_fini(&text);
 }
@@ -456,8 +437,7 @@ test_report_json(struct run *run)
 	struct buf json = { 0 };
 
 	if (run->options->sort == SORT_DURATION && run->json.n > 0)
-		qsort(run->json.items, run->json.n, sizeof(*run->json.items),
-		    slowest_first);
+		qsort(run->json.items, run->json.n, sizeof(*run->json.items), slowest_first);
 	buf_add_byte(&json, '[');
 	for (size_t i = 0; i < run->json.n; i++) {
 		if (i > 0)

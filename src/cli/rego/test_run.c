@@ -23,14 +23,14 @@ static int64_t
 test_timeout(const struct test_options *options)
 {
 	return options->timeout > 0 ? options->timeout :
-	    options->bench ? 30 * NS_PER_S : 5 * NS_PER_S;
+	    options->bench	    ? 30 * NS_PER_S :
+				      5 * NS_PER_S;
 }
 
 /* -- One test ------------------------------------------------------------- */
 
 static void
-begin(const struct run *run, const struct test_case *test,
-    struct test_execution *done)
+begin(const struct run *run, const struct test_case *test, struct test_execution *done)
 {
 	done->test = test;
 	done->arena = arena_new();
@@ -42,8 +42,7 @@ begin(const struct run *run, const struct test_case *test,
 }
 
 static struct rego_eval
-eval_for_test(const struct run *run, const struct test_execution *done,
-    const atomic_bool *cancel)
+eval_for_test(const struct run *run, const struct test_execution *done, const atomic_bool *cancel)
 {
 	struct rego_eval eval = run->eval;
 
@@ -73,15 +72,13 @@ run_plain(struct run *run, struct test_execution *done, const atomic_bool *cance
 {
 	struct rego_eval eval = eval_for_test(run, done, cancel);
 	const struct rego_trace *cover = &run->cover.sets[COVER_PLAIN].sink;
-	struct listeners listeners = { done->log.sink,
-		{ cover, &done->log.sink } };
+	struct listeners listeners = { done->log.sink, { cover, &done->log.sink } };
 	int64_t start = clock_mono_ns();
 
 	listeners.sink.event = on_event;
 	listeners.sink.ctx = &listeners;
 	if (test_is_covering(run->options))
-		eval.trace = test_is_verbose(run->options) ? &listeners.sink :
-							     cover;
+		eval.trace = test_is_verbose(run->options) ? &listeners.sink : cover;
 	else if (test_is_traced(run->options))
 		eval.trace = &done->log.sink;
 	done->result = test_run(done->arena, run->policy, done->test, &eval);
@@ -117,11 +114,10 @@ measure_one(struct run *run, struct test_execution *done)
 	struct benchmark m = { .eval = eval_for_test(run, done, NULL),
 		.arena = arena_new(),
 		.errors = { .arena = done->arena } };
-	struct measure_stats *measured = arena_alloc(done->arena,
-	    sizeof(*measured));
+	struct measure_stats *measured = arena_alloc(done->arena, sizeof(*measured));
 
-	if (rego_prepare(run->policy, str_from_c(done->test->rule.path), NULL,
-	    &m.query, &m.errors) == OK &&
+	if (rego_prepare(run->policy, str_from_c(done->test->rule.path), NULL, &m.query,
+		&m.errors) == OK &&
 	    measure(evaluate, &m, measured) == OK)
 		done->measured = measured;
 	rego_query_free(m.query);
@@ -141,8 +137,7 @@ bench_one(struct run *run, struct test_execution *done)
 	done->result = test_run(done->arena, run->policy, &test, &eval);
 	done->result.log = &done->log;
 	IGNORE_RESULT(policy_deadline(0));
-	if (done->result.outcome == TEST_PASS ||
-	    value_defined(done->result.cases))
+	if (done->result.outcome == TEST_PASS || value_defined(done->result.cases))
 		measure_one(run, done);
 	if (done->result.outcome == TEST_PASS && done->test->skip)
 		done->result.outcome = TEST_SKIP;
@@ -163,8 +158,8 @@ run_coverage_passes(struct run *run, const struct test_execution *done)
 		eval.host = &done->host;
 		eval.trace = &run->cover.sets[i].sink;
 		if (run->cover.enabled[i])
-			IGNORE_RESULT(test_run(arena, run->policy, done->test, &eval)
-				    .outcome == TEST_PASS);
+			IGNORE_RESULT(test_run(arena, run->policy, done->test, &eval).outcome ==
+			    TEST_PASS);
 		arena_free(arena);
 	}
 }
@@ -181,8 +176,8 @@ add_stack(struct run *run, struct test_execution *done)
 
 	opts.trace = true;
 	if (run->traced == NULL)
-		IGNORE_RESULT(test_compile(run->load.sources.items,
-		    run->load.sources.n, &opts, &run->traced, &errors));
+		IGNORE_RESULT(test_compile(run->load.sources.items, run->load.sources.n, &opts,
+		    &run->traced, &errors));
 	if (run->traced != NULL) {
 		again = test_run(done->arena, run->traced, done->test, &eval);
 		rego_errors_copy_stacks(&done->result.errors, &again.errors);
@@ -200,8 +195,7 @@ count(struct run *run, const struct test_execution *done)
 	run->n_skipped += done->test->skip;
 	if (done->test->skip || !value_defined(cases) || cases.len == 0) {
 		run->n++;
-		run->counts[done->test->skip ? TEST_SKIP :
-					       done->result.outcome]++;
+		run->counts[done->test->skip ? TEST_SKIP : done->result.outcome]++;
 		return;
 	}
 	pass = test_count(cases, true);
@@ -214,8 +208,7 @@ count(struct run *run, const struct test_execution *done)
 static void
 finish(struct run *run, struct test_execution *done)
 {
-	bool failed = done->result.outcome == TEST_FAIL ||
-	    done->result.outcome == TEST_ERROR;
+	bool failed = done->result.outcome == TEST_FAIL || done->result.outcome == TEST_ERROR;
 
 	if (done->result.outcome == TEST_ERROR && !run->options->bench &&
 	    !test_is_traced(run->options) &&
@@ -272,14 +265,12 @@ struct pool {
 static void
 wait_change(struct pool *pool, int64_t until)
 {
-	struct timespec at = { .tv_sec = until / NS_PER_S,
-		.tv_nsec = until % NS_PER_S };
+	struct timespec at = { .tv_sec = until / NS_PER_S, .tv_nsec = until % NS_PER_S };
 
 	if (until == 0)
 		IGNORE_RESULT(pthread_cond_wait(&pool->changed, &pool->lock));
 	else
-		IGNORE_RESULT(pthread_cond_timedwait(&pool->changed, &pool->lock,
-		    &at));
+		IGNORE_RESULT(pthread_cond_timedwait(&pool->changed, &pool->lock, &at));
 }
 
 static void *
@@ -298,8 +289,7 @@ worker_main(void *data)
 		done = &pool->done[pool->next];
 		begin(pool->run, pool->tests[pool->next++], done);
 		atomic_store(&worker->cancel, false);
-		worker->deadline = clock_mono_ns() +
-		    test_timeout(pool->run->options);
+		worker->deadline = clock_mono_ns() + test_timeout(pool->run->options);
 		IGNORE_RESULT(pthread_mutex_unlock(&pool->lock));
 		run_plain(pool->run, done, &worker->cancel);
 		IGNORE_RESULT(pthread_mutex_lock(&pool->lock));
@@ -317,8 +307,7 @@ static int64_t
 cancel_expired(struct pool *pool)
 {
 	int64_t now = clock_mono_ns();
-	int64_t next = now + MIN(TEST_POLL_MS * NS_PER_MS,
-	    test_timeout(pool->run->options));
+	int64_t next = now + MIN(TEST_POLL_MS * NS_PER_MS, test_timeout(pool->run->options));
 
 	for (size_t i = 0; i < pool->n_workers; i++) {
 		struct worker *worker = &pool->workers[i];
@@ -347,8 +336,7 @@ add_workers(struct pool *pool, size_t n)
 
 		worker->pool = pool;
 		atomic_init(&worker->cancel, false);
-		if (pthread_create(&worker->thread, &attr, worker_main,
-			worker) != 0)
+		if (pthread_create(&worker->thread, &attr, worker_main, worker) != 0)
 			break;
 		pool->n_workers++;
 	}
@@ -408,8 +396,8 @@ report_in_order(struct pool *pool)
 }
 
 static bool
-run_pool(struct run *run, const struct test_case *const *tests,
-    struct test_execution *done, size_t n, size_t parallel)
+run_pool(struct run *run, const struct test_case *const *tests, struct test_execution *done,
+    size_t n, size_t parallel)
 {
 	struct pool *pool = arena_zalloc(run->call->arena, sizeof(*pool));
 	bool started;
@@ -439,15 +427,13 @@ worker_count(const struct test_options *options, size_t n)
 		return 1;
 	if (parallel == 0)
 		parallel = processors > 0 ? (uint64_t)processors : 1;
-	return (size_t)MIN(MIN(parallel, (uint64_t)n),
-	    (uint64_t)TEST_PARALLEL_MAX);
+	return (size_t)MIN(MIN(parallel, (uint64_t)n), (uint64_t)TEST_PARALLEL_MAX);
 }
 
 void
 test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 {
-	struct test_execution *done = arena_zalloc(run->call->arena,
-	    n * sizeof(*done));
+	struct test_execution *done = arena_zalloc(run->call->arena, n * sizeof(*done));
 	size_t parallel = worker_count(run->options, n);
 
 	if (parallel > 1 && run_pool(run, tests, done, n, parallel))
@@ -457,8 +443,7 @@ test_run_all(struct run *run, const struct test_case *const *tests, size_t n)
 		if (run->options->bench)
 			bench_one(run, &done[i]);
 		else
-			run_plain(run, &done[i],
-			    policy_deadline(test_timeout(run->options)));
+			run_plain(run, &done[i], policy_deadline(test_timeout(run->options)));
 		IGNORE_RESULT(policy_deadline(0));
 		finish(run, &done[i]);
 		flush_output(run);

@@ -50,16 +50,17 @@ run_report(const struct call *call)
 	if (code == EXIT_OK && call->n_args != 0)
 		code = key_expand(&client, call->arena, call->args[0], "target list", &key);
 	if (code == EXIT_OK)
-		code = client_call(&client, call->arena, "report", OBJECT(call->arena,
-		    { "target", wire_text_c(key) },
+		code = client_call(&client, call->arena, "report",
+		    OBJECT(call->arena, { "target", wire_text_c(key) },
 			{ "region", wire_text_c(options->region) },
 			{ "namespace", wire_text_c(options->namespace) },
-			{ "period_s", value_int(options->since_ns / NS_PER_S) }), STR(""), &report);
+			{ "period_s", value_int(options->since_ns / NS_PER_S) }),
+		    STR(""), &report);
 	if (code != EXIT_OK)
 		return code;
 	if (key != NULL && value_to_double(show_value_at(report, "totals.targets")) == 0) {
-		code = client_error(EXIT_NOTFOUND, "no target %s was in observe mode in that "
-		    "period", key);
+		code = client_error(EXIT_NOTFOUND,
+		    "no target %s was in observe mode in that period", key);
 		key_print_suggestions(&client, call->arena, key, "target list");
 	} else if (client.json) {
 		show_value(&client, report);
@@ -76,10 +77,11 @@ const struct command command_report = {
 	.arguments = "[KEY]",
 	.args_max = 1,
 	.summary = "Compare Regent with the autoscalers that it observes",
-	.about = "For targets in observe mode, shows what ran beside an estimate of what Regent "
-		 "would have run: replica-hours, minutes below the needed capacity, and the "
-		 "largest differences. Without a configured or local controller, it uses the "
-		 "installation in kubectl's current context. It waits up to 60s by default.",
+	.about =
+	    "For targets in observe mode, shows what ran beside an estimate of what Regent would "
+	    "have run: replica-hours, minutes below the needed capacity, and the largest "
+	    "differences. Without a configured or local controller, it uses the installation in "
+	    "kubectl's current context. It waits up to 60s by default.",
 	.options = report_table,
 	.defaults = &defaults,
 	.options_size = sizeof(struct report_options),

@@ -67,14 +67,18 @@ format_number(struct arena *arena, double n, enum format format)
 	if (format == PERCENT)
 		return arena_printf(arena, "%.1f%%", fabs(n) < 0.05 ? 0 : n);
 	if (format != DURATION)
-		return arena_printf(arena, "%.*f", format == COUNT || n == 0 || fabs(n) >= 100 ?
-		    0 : fabs(n) >= 1 ? 1 : fabs(n) >= 0.1 ? 2 : 3, n);
+		return arena_printf(arena, "%.*f",
+		    format == COUNT || n == 0 || fabs(n) >= 100 ? 0 :
+			fabs(n) >= 1				? 1 :
+			fabs(n) >= 0.1				? 2 :
+								  3,
+		    n);
 	if (n < 120)
 		return arena_printf(arena, "%.0f s", n);
 	if (n < 2 * 3600)
 		return arena_printf(arena, "%.0f min", n / 60);
 	return n < 2 * 86400 ? arena_printf(arena, "%.3g h", n / 3600) :
-	    arena_printf(arena, "%g days", round(n / 8640) / 10);
+			       arena_printf(arena, "%g days", round(n / 8640) / 10);
 }
 
 static const char *
@@ -110,8 +114,8 @@ add_block(const struct page *p, const char *tag, const char *text)
 static void
 add_text_table(const struct page *p, struct value rows, const struct column columns[])
 {
-	static const char *const names[COLUMNS_MAX] = { "a", "b", "c", "d", "e", "f", "g", "h",
-		"i", "j" };
+	static const char *const names[COLUMNS_MAX] = { "a", "b", "c", "d", "e", "f", "g", "h", "i",
+		"j" };
 	struct value *cells = arena_array(p->arena, rows.len, sizeof(*cells));
 	struct show_column shown[COLUMNS_MAX];
 
@@ -121,16 +125,16 @@ add_text_table(const struct page *p, struct value rows, const struct column colu
 		struct wire_field fields[COLUMNS_MAX] = { { NULL, VALUE_UNDEF } };
 
 		for (size_t c = 0; columns[c].head != NULL; c++)
-			fields[c] = (struct wire_field){ names[c], value_string_c(
-			    format_at(p, rows.items[i], columns[c].path, columns[c].format)) };
+			fields[c] = (struct wire_field){ names[c],
+				value_string_c(format_at(p, rows.items[i], columns[c].path,
+				    columns[c].format)) };
 		cells[i] = wire_object(p->arena, fields);
 	}
 	show_table_text(value_array(cells, rows.len), shown, p->out);
 }
 
 static void
-add_table(const struct page *p, const char *title, struct value rows,
-    const struct column columns[])
+add_table(const struct page *p, const char *title, struct value rows, const struct column columns[])
 {
 	if (rows.len == 0)
 		return;
@@ -145,8 +149,10 @@ add_table(const struct page *p, const char *title, struct value rows,
 		for (const struct column *c = columns; c->head != NULL; c++)
 			markup_html_element(i == 0 ? "th" : "td",
 			    c->format == TEXT ? " class=\"text\"" : "",
-			    str_from_c(i == 0 ? c->head :
-				format_at(p, rows.items[i - 1], c->path, c->format)), p->out);
+			    str_from_c(i == 0 ?
+				    c->head :
+				    format_at(p, rows.items[i - 1], c->path, c->format)),
+			    p->out);
 		buf_add_c(p->out, "</tr>\n");
 	}
 	buf_add_c(p->out, "</table></div>\n");
@@ -184,31 +190,42 @@ add_summary(const struct page *p)
 	struct value saving = show_value_at(p->report, "totals.estimated_saving.percent");
 	double percent = value_to_double(saving);
 
-	add_block(p, "p", arena_printf(p->arena, "From %s to %s: %s of the requested %s. "
-	    "The data covers %s of that time.", figure(p, "period.from", TEXT),
-	    figure(p, "period.to", TEXT), figure(p, "period.duration_s", DURATION),
-	    figure(p, "period.requested_s", DURATION),
-	    figure(p, "totals.covered_percent", PERCENT)));
-	add_block(p, "p", arena_printf(p->arena, "The targets in observe mode ran %s "
-	    "replica-hours. Regent would have run an estimated %s, %s.",
-	    figure(p, "totals.actual.replica_hours", AMOUNT),
-	    figure(p, "totals.regent.estimated_replica_hours", AMOUNT),
-	    fabs(percent) < 0.05 ? "with no saving" : arena_printf(p->arena, "%s of %.1f%%",
-		percent > 0 ? "a saving" : "an extra cost", fabs(percent))));
+	add_block(p, "p",
+	    arena_printf(p->arena,
+		"From %s to %s: %s of the requested %s. The data covers %s of that time.",
+		figure(p, "period.from", TEXT), figure(p, "period.to", TEXT),
+		figure(p, "period.duration_s", DURATION), figure(p, "period.requested_s", DURATION),
+		figure(p, "totals.covered_percent", PERCENT)));
+	add_block(p, "p",
+	    arena_printf(p->arena,
+		"The targets in observe mode ran %s replica-hours. Regent would have run an "
+		"estimated %s, %s.",
+		figure(p, "totals.actual.replica_hours", AMOUNT),
+		figure(p, "totals.regent.estimated_replica_hours", AMOUNT),
+		fabs(percent) < 0.05 ?
+		    "with no saving" :
+		    arena_printf(p->arena, "%s of %.1f%%",
+			percent > 0 ? "a saving" : "an extra cost", fabs(percent))));
 	if (value_to_double(show_value_at(p->report, UNCOUNTED)) > 0)
-		add_block(p, "p", arena_printf(p->arena, "%s replica-hours that Regent would not "
-		    "have run do not count as saved. At those times its size was below the needed "
-		    "capacity or its own proposal, or the needed capacity was unknown.",
-		    figure(p, UNCOUNTED, AMOUNT)));
+		add_block(p, "p",
+		    arena_printf(p->arena,
+			"%s replica-hours that Regent would not have run do not count as saved. At "
+			"those times its size was below the needed capacity or its own proposal, "
+			"or the needed capacity was unknown.",
+			figure(p, UNCOUNTED, AMOUNT)));
 	if (value_to_double(show_value_at(p->report, LIMITED)) > 0)
-		add_block(p, "p", arena_printf(p->arena, "Guards would have held targets below "
-		    "their proposal for %s minutes. See regent explain target for the guard.",
-		    figure(p, LIMITED, AMOUNT)));
+		add_block(p, "p",
+		    arena_printf(p->arena,
+			"Guards would have held targets below their proposal for %s minutes. See "
+			"regent explain target for the guard.",
+			figure(p, LIMITED, AMOUNT)));
 	if (value_to_double(show_value_at(p->report, "totals.assessed_hours")) > 0)
-		add_block(p, "p", arena_printf(p->arena, "They spent an estimated %s minutes "
-		    "below the needed capacity, and would have spent %s with Regent.",
-		    figure(p, "totals.actual.estimated_minutes_below_needed", AMOUNT),
-		    figure(p, "totals.regent.estimated_minutes_below_needed", AMOUNT)));
+		add_block(p, "p",
+		    arena_printf(p->arena,
+			"They spent an estimated %s minutes below the needed capacity, and would "
+			"have spent %s with Regent.",
+			figure(p, "totals.actual.estimated_minutes_below_needed", AMOUNT),
+			figure(p, "totals.regent.estimated_minutes_below_needed", AMOUNT)));
 	add_chart(p, "Replicas of all targets", show_value_at(p->report, "totals"));
 }
 
@@ -226,9 +243,11 @@ add_targets(const struct page *p, struct value targets)
 		    value_string_c("TOTAL"));
 	add_table(p, "Targets (* = estimate)", value_array(rows, n), target_columns);
 	if (value_to_double(show_value_at(totals, "targets")) > targets.len)
-		add_block(p, "p", arena_printf(p->arena, "The table lists %u of the %s targets "
-		    "in the total. Select a region or a namespace to see the others.",
-		    targets.len, figure(p, "totals.targets", COUNT)));
+		add_block(p, "p",
+		    arena_printf(p->arena,
+			"The table lists %u of the %s targets in the total. Select a region or a "
+			"namespace to see the others.",
+			targets.len, figure(p, "totals.targets", COUNT)));
 }
 
 static void
@@ -239,8 +258,7 @@ add_gaps(const struct page *p, struct value targets)
 	for (uint32_t i = 0; i < targets.len; i++)
 		if (value_defined(show_value_at(targets.items[i], "gap_reason")))
 			avec_push(p->arena, &rows, targets.items[i]);
-	add_table(p, "Targets without current data", value_array(rows.items, rows.n),
-	    gap_columns);
+	add_table(p, "Targets without current data", value_array(rows.items, rows.n), gap_columns);
 }
 
 static void
@@ -262,13 +280,14 @@ add_notes(const struct page *p, struct value targets)
 		}
 	}
 	for (uint32_t i = 0; i < targets.len; i++)
-		tracks_metrics |= strcmp(format_at(p, targets.items[i], "goal", TEXT),
-		    "metrics") == 0;
+		tracks_metrics |= strcmp(format_at(p, targets.items[i], "goal", TEXT), "metrics") ==
+		    0;
 	if (tracks_metrics)
-		add_block(p, "p", "Targets with the goal \"metrics\", such as imported ones, use "
-		    "the HPA's own formula by default, so expect little difference from an HPA. "
-		    "To try self-tuning, keep observe mode and remove a target's metrics or "
-		    "replace them with an slo. See regent help report.");
+		add_block(p, "p",
+		    "Targets with the goal \"metrics\", such as imported ones, use the HPA's own "
+		    "formula by default, so expect little difference from an HPA. To try "
+		    "self-tuning, keep observe mode and remove a target's metrics or replace them "
+		    "with an slo. See regent help report.");
 }
 
 void
@@ -280,10 +299,12 @@ report_render(struct arena *arena, struct value report, bool html, struct buf *o
 	if (html)
 		markup_html_page("Regent beside your autoscaler", out);
 	if (show_value_at(report, "period.from").tag != VALUE_STRING) {
-		add_block(&p, "p", arena_printf(arena, "There is nothing to compare in the last "
-		    "%s. A target needs observe mode, metrics and an observed replica count. "
-		    "Its first figures can take five minutes.",
-		    figure(&p, "period.requested_s", DURATION)));
+		add_block(&p, "p",
+		    arena_printf(arena,
+			"There is nothing to compare in the last %s. A target needs observe mode, "
+			"metrics and an observed replica count. Its first figures can take five "
+			"minutes.",
+			figure(&p, "period.requested_s", DURATION)));
 		add_gaps(&p, targets);
 		return;
 	}
@@ -293,8 +314,10 @@ report_render(struct arena *arena, struct value report, bool html, struct buf *o
 	    difference_columns);
 	add_gaps(&p, targets);
 	if (html)
-		add_block(&p, "h2", arena_printf(arena, "Replicas of the targets that differ "
-		    "most, averaged over %s", figure(&p, "period.step_s", DURATION)));
+		add_block(&p, "h2",
+		    arena_printf(arena,
+			"Replicas of the targets that differ most, averaged over %s",
+			figure(&p, "period.step_s", DURATION)));
 	for (uint32_t i = 0; i < targets.len; i++)
 		add_chart(&p, format_at(&p, targets.items[i], "key", TEXT), targets.items[i]);
 	add_notes(&p, targets);

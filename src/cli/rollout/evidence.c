@@ -27,8 +27,10 @@ format_figure(struct arena *arena, struct value row, const struct figure *figure
 {
 	struct value value = show_value_at(row, figure->name);
 
-	return !value_is_number(value) ? "-" : arena_printf(arena, "%.15g%s",
-	    round(value_to_double(value) * figure->scale) / figure->divisor, figure->unit);
+	return !value_is_number(value) ?
+	    "-" :
+	    arena_printf(arena, "%.15g%s",
+		round(value_to_double(value) * figure->scale) / figure->divisor, figure->unit);
 }
 
 static void
@@ -79,9 +81,10 @@ add_outcomes(struct arena *arena, const struct row_rollout_comparison *c, struct
 
 	for (size_t i = 0; i < ARRAY_LEN(groups); i++)
 		if (groups[i].value.tag == VALUE_OBJECT)
-			avec_push(arena, &rows, outcome_row(arena, value_object_with(arena,
-			    groups[i].value, value_string_c("key"),
-			    value_string_c(groups[i].name))));
+			avec_push(arena, &rows,
+			    outcome_row(arena,
+				value_object_with(arena, groups[i].value, value_string_c("key"),
+				    value_string_c(groups[i].name))));
 	for (uint32_t i = 0; c->outcomes.tag == VALUE_ARRAY && i < c->outcomes.len; i++)
 		avec_push(arena, &rows, outcome_row(arena, c->outcomes.items[i]));
 	add_table(value_array(rows.items, rows.n), columns, out);
@@ -109,8 +112,7 @@ add_replay(struct arena *arena, struct value statistics, struct buf *out)
 }
 
 void
-rollout_evidence_write(struct arena *arena, const struct row_rollout_comparison *c,
-    struct buf *out)
+rollout_evidence_write(struct arena *arena, const struct row_rollout_comparison *c, struct buf *out)
 {
 	static const struct show_column differences[] = { { "DIFFERENCES", "key", false },
 		{ "VERDICT", "verdict", false }, { "TICKS", "ticks", false },
@@ -120,8 +122,10 @@ rollout_evidence_write(struct arena *arena, const struct row_rollout_comparison 
 		{ "RESULT", "summary", false }, { 0 } };
 
 	if (c->objects != 0)
-		buf_printf(out, INDENT "Objects: %" PRIu64 " compared, %" PRIu64 " with traffic, %"
-		    PRIu64 " treated differently\n", c->objects, c->with_traffic, c->changed);
+		buf_printf(out,
+		    INDENT "Objects: %" PRIu64 " compared, %" PRIu64 " with traffic, %" PRIu64
+			   " treated differently\n",
+		    c->objects, c->with_traffic, c->changed);
 	add_replay(arena, c->replay, out);
 	add_table(c->divergences, differences, out);
 	add_table(c->stress, stress, out);

@@ -11,8 +11,7 @@ rollout_flags_given(const struct rollout_flags *flags)
 }
 
 enum exit_code
-rollout_flags_add_args(const struct rollout_flags *flags, struct arena *arena,
-    struct value *args)
+rollout_flags_add_args(const struct rollout_flags *flags, struct arena *arena, struct value *args)
 {
 	const struct {
 		const char *name, *text;
@@ -28,15 +27,17 @@ rollout_flags_add_args(const struct rollout_flags *flags, struct arena *arena,
 			continue;
 		if (strcmp(text, "0") != 0 &&
 		    (!clock_parse_duration(text, &ns) || ns < 0 || ns % NS_PER_S != 0))
-			return client_error(EXIT_USAGE, "--%s must be a duration in whole seconds, "
-			    "such as 90s, 5m or 1d, not %s", name, text);
+			return client_error(EXIT_USAGE,
+			    "--%s must be a duration in whole seconds, such as 90s, 5m or 1d, not "
+			    "%s",
+			    name, text);
 		rules = value_object_with(arena, rules, value_string_c(name),
 		    duration_value(arena, ns));
 	}
 	if (flags->approve != NULL && flags->approve[0] == '\0')
 		return client_error(EXIT_USAGE, "--approve requires a reason");
-	*args = value_merge(arena, *args, OBJECT(arena,
-	    { "rules", rules.len == 0 ? VALUE_UNDEF : rules },
-	    { "approve", wire_text_c(flags->approve) }));
+	*args = value_merge(arena, *args,
+	    OBJECT(arena, { "rules", rules.len == 0 ? VALUE_UNDEF : rules },
+		{ "approve", wire_text_c(flags->approve) }));
 	return EXIT_OK;
 }

@@ -9,6 +9,7 @@ struct rollout_flags {
 	bool wait;
 };
 
+/* clang-format off */
 /* Option table rows for the struct rollout_flags `member` of `type`. */
 #define ROLLOUT_OPTION_WAIT(type, member) \
 	{ "wait", 'w', OPTION_FLAG, offsetof(type, member.wait), NULL, \
@@ -28,6 +29,7 @@ struct rollout_flags {
 	    "Approve a held version, and differences beyond the rollout's limits; outcomes are " \
 	    "still judged", NULL }, \
 	ROLLOUT_OPTION_WAIT(type, member)
+/* clang-format on */
 
 /* Returns true if any of the flags is set. */
 bool rollout_flags_given(const struct rollout_flags *flags);

@@ -46,7 +46,8 @@ static void
 add_step_head(enum row_step step, const char *verdict, struct buf *out)
 {
 	static const char *const titles[] = { [ROW_STEP_REPLAY] = "Replay",
-		[ROW_STEP_SHADOW] = "Shadow", [ROW_STEP_CANARY] = "Canary",
+		[ROW_STEP_SHADOW] = "Shadow",
+		[ROW_STEP_CANARY] = "Canary",
 		[ROW_STEP_ALL] = "Watch" };
 
 	buf_printf(out, "%-8s %-7s  ", titles[step], verdict);
@@ -66,7 +67,8 @@ void
 rollout_write_completed_step(const struct rollout_view *view, uint32_t index, struct buf *out)
 {
 	static const char *const verdicts[] = { [ROW_VERDICT_PENDING] = "ended",
-		[ROW_VERDICT_PASSED] = "passed", [ROW_VERDICT_INCONCLUSIVE] = "inconclusive",
+		[ROW_VERDICT_PASSED] = "passed",
+		[ROW_VERDICT_INCONCLUSIVE] = "inconclusive",
 		[ROW_VERDICT_FAILED] = "FAILED" };
 	struct row_rollout_step step;
 
@@ -82,7 +84,8 @@ static void
 add_progress(const struct row_rollout *r, struct buf *out)
 {
 	uint64_t length_s = r->step == ROW_STEP_SHADOW ? r->rules.shadow_s :
-	    r->step == ROW_STEP_CANARY ? r->rules.canary_s : r->rules.watch_s;
+	    r->step == ROW_STEP_CANARY		       ? r->rules.canary_s :
+							 r->rules.watch_s;
 
 	if (r->step == ROW_STEP_REPLAY)
 		buf_add_c(out, "recorded history");
@@ -146,13 +149,14 @@ conclude_stopped(const struct rollout_view *view, struct buf *out)
 	if (r->step >= ROW_STEP_CANARY)
 		buf_printf(out, "Rolled back to version %" PRIu64 ".", view->active);
 	else
-		buf_printf(out, "Version %" PRIu64 " never took effect. Version %" PRIu64
-		    " stays active.", r->version, view->active);
+		buf_printf(out,
+		    "Version %" PRIu64 " never took effect. Version %" PRIu64 " stays active.",
+		    r->version, view->active);
 	add_restored(r->restored, out);
 	buf_add_byte(out, '\n');
 	/* Without the durations, a region that has no staging would activate it at once. */
-	buf_printf(&flags, " --shadow %" PRIu64 "s --canary %" PRIu64 "s --wait",
-	    r->rules.shadow_s, r->rules.canary_s);
+	buf_printf(&flags, " --shadow %" PRIu64 "s --canary %" PRIu64 "s --wait", r->rules.shadow_s,
+	    r->rules.canary_s);
 	rollout_write_hint(view, "Push a corrected version:", "bundle push DIR", buf_cstr(&flags),
 	    out);
 	buf_fini(&flags);
@@ -194,9 +198,10 @@ rollout_write_conclusion(const struct rollout_view *view, struct buf *out)
 			    out);
 			break;
 		}
-		buf_printf(out, "Version %" PRIu64 " waits for your decision%s. Version %" PRIu64
-		    " stays active.\n", r->version,
-		    r->step == ROW_STEP_CANARY ? ", and still controls the canary" : "",
+		buf_printf(out,
+		    "Version %" PRIu64 " waits for your decision%s. Version %" PRIu64
+		    " stays active.\n",
+		    r->version, r->step == ROW_STEP_CANARY ? ", and still controls the canary" : "",
 		    view->active);
 		rollout_write_hint(view, "Go on without the evidence:", "rollout approve",
 		    " --note TEXT", out);
@@ -224,8 +229,9 @@ add_header(const struct rollout_view *view, struct buf *out)
 	else
 		buf_add_c(out, r->phase == ROW_DONE ? "active" : "rolled back");
 	buf_add_c(out, " since ");
-	show_time(value_int(r->phase == ROW_WAITING || r->phase == ROW_STOPPED ?
-	    r->phase_changed : r->since), out);
+	show_time(value_int(r->phase == ROW_WAITING || r->phase == ROW_STOPPED ? r->phase_changed :
+										 r->since),
+	    out);
 	if (r->phase != ROW_DONE)
 		buf_printf(out, "; version %" PRIu64 " is active", view->active);
 	buf_add_c(out, "\nStarted ");

@@ -16,8 +16,7 @@ struct rollout_view {
 void rollout_view_read(struct value row, struct rollout_view *ret);
 
 /* Appends the verdict and findings of completed step `index` as one line. */
-void rollout_write_completed_step(const struct rollout_view *view, uint32_t index,
-    struct buf *out);
+void rollout_write_completed_step(const struct rollout_view *view, uint32_t index, struct buf *out);
 
 /* Appends the progress or verdict of the current step as one line. */
 void rollout_write_current_step(const struct rollout_view *view, struct buf *out);

@@ -52,7 +52,9 @@ terminal_width(const struct waiter *w)
 	struct winsize size;
 
 	return !w->client.json && command_use_color() &&
-	    ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 ? size.ws_col : 0;
+		ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 ?
+	    size.ws_col :
+	    0;
 }
 
 static void
@@ -85,8 +87,7 @@ finish(struct waiter *w, enum exit_code code, const char *state, const char *nex
 	buf_printf(&w->out, "  regent %s --region " STR_FMT "\n", next_command,
 	    STR_ARG(str_eq_c(w->started.region, "*") ? STR("'*'") : w->started.region));
 	w->code = code;
-	w->result = OBJECT(w->arena,
-	    { "region", value_string(w->started.region) },
+	w->result = OBJECT(w->arena, { "region", value_string(w->started.region) },
 	    { "version", wire_u64(w->arena, w->started.version) },
 	    { "state", value_string_c(state) });
 }
@@ -96,7 +97,8 @@ on_rollout(struct waiter *w, const struct rollout_view *view)
 {
 	static const enum exit_code codes[] = { [ROLLOUT_STATE_PROMOTED] = EXIT_OK,
 		[ROLLOUT_STATE_INCONCLUSIVE] = EXIT_INCONCLUSIVE,
-		[ROLLOUT_STATE_FAILED] = EXIT_WORSE, [ROLLOUT_STATE_ROLLED_BACK] = EXIT_WORSE,
+		[ROLLOUT_STATE_FAILED] = EXIT_WORSE,
+		[ROLLOUT_STATE_ROLLED_BACK] = EXIT_WORSE,
 		[ROLLOUT_STATE_ABORTED] = EXIT_ABORTED };
 
 	if (view->row.activation != w->activation && view->n_completed < w->n_printed) {
@@ -141,8 +143,8 @@ on_replaced(struct waiter *w, uint64_t active, uint64_t successor)
 static enum exit_code
 poll_once(struct waiter *w, struct arena *arena)
 {
-	struct value response = VALUE_UNDEF, args = OBJECT(arena,
-	    { "region", value_string(w->started.region) });
+	struct value response = VALUE_UNDEF,
+		     args = OBJECT(arena, { "region", value_string(w->started.region) });
 	enum exit_code code = client_call(&w->client, arena, "rollout list", args, STR(""),
 	    &response);
 	struct row_version active = { 0 };
@@ -192,8 +194,9 @@ poll_until_done(struct waiter *w)
 		} else if (n_rejections == REJECTIONS_MAX ||
 		    clock_mono_ns() - contact_ns > OUTAGE_MAX_S * NS_PER_S) {
 			command_print_error(&error);
-			buf_add_c(&w->out, "The verdict is unknown. The rollout continues without "
-			    "this command.\n");
+			buf_add_c(&w->out,
+			    "The verdict is unknown. The rollout continues without this "
+			    "command.\n");
 			finish(w, EXIT_UNKNOWN, "unknown", "rollout status --wait");
 		} else if (n_failures++ == 0) {
 			flush(w);
@@ -216,8 +219,10 @@ rollout_wait(const struct client_options *options, struct arena *arena, struct v
 	if (w.started.step.len != 0) {
 		poll_until_done(&w);
 	} else {
-		buf_printf(&w.out, "Version %" PRIu64 " is active in " STR_FMT ", with no rollout "
-		    "steps to wait for.\n", w.started.version, STR_ARG(w.started.region));
+		buf_printf(&w.out,
+		    "Version %" PRIu64 " is active in " STR_FMT
+		    ", with no rollout steps to wait for.\n",
+		    w.started.version, STR_ARG(w.started.region));
 		finish(&w, EXIT_OK, "activated", "bundle list");
 	}
 	flush(&w);

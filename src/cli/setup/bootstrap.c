@@ -21,8 +21,8 @@ struct bootstrap_options {
 #define AT(field) offsetof(struct bootstrap_options, field)
 static const struct option bootstrap_table[] = {
 	{ "out", 0, OPTION_TEXT, AT(out), "DIR", "Create this directory (required)", NULL },
-	{ "cluster", 0, OPTION_TEXT, AT(cluster), "NAME",
-	    "Set the cluster name (default regent)", NULL },
+	{ "cluster", 0, OPTION_TEXT, AT(cluster), "NAME", "Set the cluster name (default regent)",
+	    NULL },
 	{ "prometheus", 0, OPTION_TEXT, AT(prometheus), "URL",
 	    "Let the controllers query this Prometheus server", NULL },
 	{ 0 },
@@ -46,25 +46,28 @@ static enum err
 add_member(struct plan *plan, const char *host, struct diag *diag)
 {
 	const char *literal = strchr(host, ':') == NULL ? host :
-	    arena_printf(plan->arena, "[%s]", host);
+							  arena_printf(plan->arena, "[%s]", host);
 	const char *peer = arena_printf(plan->arena, "%s:7414", literal);
 	struct member *member = &plan->members[plan->n];
 	struct net_address address;
 
-	if (net_address_parse_remote(peer, &address, NULL) != OK ||
-	    net_address_is_unix(&address) || strspn(host, "0.:") == strlen(host) ||
-	    strcmp(host, CA_DIR) == 0)
-		return err_set(diag, ERR_INVAL, "invalid host \"%.200s\": expected the DNS name or "
-		    "IP address of a machine, without a port", host);
+	if (net_address_parse_remote(peer, &address, NULL) != OK || net_address_is_unix(&address) ||
+	    strspn(host, "0.:") == strlen(host) || strcmp(host, CA_DIR) == 0)
+		return err_set(diag, ERR_INVAL,
+		    "invalid host \"%.200s\": expected the DNS name or IP address of a machine, "
+		    "without a port",
+		    host);
 	*member = (struct member){ host, address.is_name ? "0.0.0.0" : literal,
 		!address.is_name && net_address_is_local(&address) };
 	for (size_t i = 0; i < plan->n; i++) {
 		if (strcasecmp(host, plan->members[i].host) == 0)
-			return err_set(diag, ERR_INVAL, "%s is listed twice: on one machine, use "
-			    "127.0.0.1 127.0.0.2 127.0.0.3", host);
+			return err_set(diag, ERR_INVAL,
+			    "%s is listed twice: on one machine, use 127.0.0.1 127.0.0.2 127.0.0.3",
+			    host);
 		if (member->loopback != plan->members[i].loopback)
-			return err_set(diag, ERR_INVAL, "other machines cannot reach a loopback "
-			    "address: use such addresses for all members or for none");
+			return err_set(diag, ERR_INVAL,
+			    "other machines cannot reach a loopback address: use such addresses "
+			    "for all members or for none");
 	}
 	plan->n++;
 	plan->peers = arena_printf(plan->arena, "%s%s\"%zu=%s\"", plan->peers,
@@ -82,12 +85,16 @@ write_member(const struct plan *plan, size_t i, const char *root, struct diag *d
 	const char *dir = arena_printf(arena, "%s/%s", root, member->host);
 	const char *pki = arena_printf(arena, "%s/pki", dir);
 	const struct scaffold_value values[] = {
-		{ "ID", arena_printf(arena, "%zu", i + 1) }, { "HOST", member->host },
-		{ "CLUSTER", plan->options->cluster }, { "PEERS", plan->peers },
+		{ "ID", arena_printf(arena, "%zu", i + 1) },
+		{ "HOST", member->host },
+		{ "CLUSTER", plan->options->cluster },
+		{ "PEERS", plan->peers },
 		{ "LISTEN", member->listen },
 		{ "PATHS", member->loopback ? "data-dir: data\nadmin-socket: admin.sock\n" : "" },
-		{ "PROMETHEUS", url == NULL ? "" :
-		    arena_printf(arena, "prometheus-url: %s", scaffold_quote(arena, url)) },
+		{ "PROMETHEUS",
+		    url == NULL ?
+			"" :
+			arena_printf(arena, "prometheus-url: %s", scaffold_quote(arena, url)) },
 		{ NULL, NULL },
 	};
 	enum err e = scaffold_write(arena, "member.in", dir, values, diag);
@@ -108,13 +115,15 @@ write_cluster(const struct plan *plan, const char *out, struct diag *diag)
 
 	if (mkdtemp(root) == NULL)
 		return err_errno(diag, out);
-	e = pki_authority_new(arena_printf(plan->arena, "%s/" CA_DIR, root),
-	    plan->options->cluster, 10 * YEAR_NS, diag);
+	e = pki_authority_new(arena_printf(plan->arena, "%s/" CA_DIR, root), plan->options->cluster,
+	    10 * YEAR_NS, diag);
 	for (size_t i = 0; e == OK && i < plan->n; i++)
 		e = write_member(plan, i, root, diag);
 	if (e == OK && rename(root, out) != 0)
-		e = errno != ENOTEMPTY && errno != EBUSY ? err_errno(diag, out) : err_set(diag,
-		    ERR_EXISTS, "%s exists, so nothing was written: choose a new directory", out);
+		e = errno != ENOTEMPTY && errno != EBUSY ?
+		    err_errno(diag, out) :
+		    err_set(diag, ERR_EXISTS,
+			"%s exists, so nothing was written: choose a new directory", out);
 	if (e != OK)
 		IGNORE_RESULT(file_remove_tree(root, NULL));
 	return e;
@@ -126,21 +135,27 @@ print_steps(const struct plan *plan, const char *out)
 	const struct member *first = &plan->members[0];
 	struct buf text = { 0 };
 
-	buf_printf(&text, "Created %s. Keep %s/" CA_DIR " secret, and off the controllers: it can "
-	    "issue any identity.\n", out, out);
+	buf_printf(&text,
+	    "Created %s. Keep %s/" CA_DIR
+	    " secret, and off the controllers: it can issue any identity.\n",
+	    out, out);
 	if (plan->n < 3 || plan->n % 2 == 0)
-		buf_printf(&text, "Warning: this cluster survives the loss of %zu of its %zu "
-		    "members. Use three or five.\n", (plan->n - 1) / 2, plan->n);
+		buf_printf(&text,
+		    "Warning: this cluster survives the loss of %zu of its %zu members. Use three "
+		    "or five.\n",
+		    (plan->n - 1) / 2, plan->n);
 	buf_add_c(&text, "\nStart each member like this:\n\n");
 	if (first->loopback)
-		buf_printf(&text, "  regentd init --config %s/%s/regentd.yaml\n"
+		buf_printf(&text,
+		    "  regentd init --config %s/%s/regentd.yaml\n"
 		    "  regentd --config %s/%s/regentd.yaml &\n\n"
-		    "Then run: regent doctor -s %s/%s/admin.sock\n", out, first->host, out,
-		    first->host, out, first->host);
+		    "Then run: regent doctor -s %s/%s/admin.sock\n",
+		    out, first->host, out, first->host, out, first->host);
 	else
-		buf_printf(&text, "  scp -r %s/%s %s:\n  ssh -t %s sudo sh %s/install.sh\n\n"
-		    "Then run on any member: sudo regent doctor\n", out, first->host, first->host,
-		    first->host, first->host);
+		buf_printf(&text,
+		    "  scp -r %s/%s %s:\n  ssh -t %s sudo sh %s/install.sh\n\n"
+		    "Then run on any member: sudo regent doctor\n",
+		    out, first->host, first->host, first->host, first->host);
 	buf_add_c(&text, "To add agents and users, see regent help install.\n");
 	command_print(&text);
 	buf_fini(&text);
@@ -176,10 +191,11 @@ const struct command command_cluster_bootstrap = {
 	.args_min = 1,
 	.args_max = MEMBERS_MAX,
 	.summary = "Write the certificates and configuration of a new cluster",
-	.about = "Each HOST is the DNS name or IP address of one controller. DIR gets a "
-	    "certificate authority, and for each host a directory with regentd.yaml, its "
-	    "certificate, an issuer for agents' join tokens, and install.sh. To try a cluster on "
-	    "one machine, use 127.0.0.1 127.0.0.2 127.0.0.3. See regent help install.",
+	.about =
+	    "Each HOST is the DNS name or IP address of one controller. DIR gets a certificate "
+	    "authority, and for each host a directory with regentd.yaml, its certificate, an "
+	    "issuer for agents' join tokens, and install.sh. To try a cluster on one machine, use "
+	    "127.0.0.1 127.0.0.2 127.0.0.3. See regent help install.",
 	.options = bootstrap_table,
 	.defaults = &(const struct bootstrap_options){ .cluster = "regent" },
 	.options_size = sizeof(struct bootstrap_options),

@@ -23,8 +23,8 @@ enum { RESPONSE_BYTES_MAX = 16 << 20, QUERY_TIMEOUT_MS = 30000 };
 	"scheduler|go|jvm|nodejs|process|db)_.*|(.*_)?((http)?client|sizes?|bytes|length|gc)_.*"
 
 /* The labels that identify a service. The last one that a series has is its name. */
-static const char *const service_labels[] = { "namespace", "job", "app_kubernetes_io_name",
-	"app", "application", "service_name", "service" };
+static const char *const service_labels[] = { "namespace", "job", "app_kubernetes_io_name", "app",
+	"application", "service_name", "service" };
 
 /* The metrics that a proxy has for each upstream service. */
 struct proxy {
@@ -84,7 +84,8 @@ on_reply(void *owner, const struct http_reply *reply)
 {
 	struct session *s = owner;
 
-	s->reply = (struct http_reply){ .e = reply->e, .status = reply->status,
+	s->reply = (struct http_reply){ .e = reply->e,
+		.status = reply->status,
 		.text = arena_strdup(s->arena, reply->text),
 		.body = value_str(value_copy(s->arena, value_string(reply->body))) };
 	s->done = true;
@@ -111,9 +112,10 @@ query(struct session *s, const char *text, double *ret, struct diag *diag)
 	if (s->reply.e != OK)
 		return err_set(diag, ERR_IO, "%s", s->reply.text);
 	if (s->reply.status == 401 || s->reply.status == 403)
-		return err_set(diag, ERR_IO, "HTTP status %u: pass credentials with "
-		    "--prometheus-headers", s->reply.status);
-	return promql_read(s->reply.status, s->reply.body, ret, reason) != PROMQL_FAILED ? OK :
+		return err_set(diag, ERR_IO,
+		    "HTTP status %u: pass credentials with --prometheus-headers", s->reply.status);
+	return promql_read(s->reply.status, s->reply.body, ret, reason) != PROMQL_FAILED ?
+	    OK :
 	    err_set(diag, ERR_IO, "%s", reason);
 }
 
@@ -142,7 +144,8 @@ list_series(struct session *s, struct value *ret, struct diag *diag)
 		buf_printf(&text, ",%s", service_labels[i]);
 	for (const struct status_label *l = request_status_labels; l->name != NULL; l++)
 		buf_printf(&text, ",%s", l->name);
-	buf_add_c(&text, ") ({__name__=~\"" HISTOGRAMS "|" COUNTERS "\",__name__!~\"" IGNORED
+	buf_add_c(&text,
+	    ") ({__name__=~\"" HISTOGRAMS "|" COUNTERS "\",__name__!~\"" IGNORED
 	    "\",le=~\"[+]Inf|\"})");
 	e = query_series(s, buf_cstr(&text), ret, diag);
 	buf_fini(&text);
@@ -156,7 +159,8 @@ get_label(struct arena *arena, struct value labels, const char *name)
 {
 	struct value value = show_value_at(labels, name);
 
-	return value.tag != VALUE_STRING || value.len == 0 ? NULL :
+	return value.tag != VALUE_STRING || value.len == 0 ?
+	    NULL :
 	    arena_strndup(arena, value.text, value.len);
 }
 
@@ -293,10 +297,11 @@ find_upstreams(struct session *s, const struct proxy *proxy, struct candidates a
 	const char *space = proxy->space_label != NULL ? proxy->space_label : name;
 	struct value series = VALUE_UNDEF;
 	/* An upstream that has never had a call is not the way to the service. */
-	enum err e = query_series(s, arena_printf(s->arena,
-	    "count by (%s,exported_%s,%s,exported_%s) (%s%s{%s} > 0)", name, name, space, space,
-	    proxy->histogram != NULL ? proxy->histogram : proxy->counter,
-	    proxy->histogram != NULL ? "_count" : "", proxy->matchers), &series, diag);
+	enum err e = query_series(s,
+	    arena_printf(s->arena, "count by (%s,exported_%s,%s,exported_%s) (%s%s{%s} > 0)", name,
+		name, space, space, proxy->histogram != NULL ? proxy->histogram : proxy->counter,
+		proxy->histogram != NULL ? "_count" : "", proxy->matchers),
+	    &series, diag);
 
 	for (uint32_t i = 0; e == OK && series.tag == VALUE_ARRAY && i < series.len; i++)
 		assign_upstream(s->arena, proxy, show_value_at(series.items[i], "metric"), all);
@@ -327,8 +332,8 @@ use_proxy_counter(struct session *s, const struct candidate *c, struct service *
 {
 	struct request_histogram h = { .name = str_from_c(c->proxy->counter),
 		.matchers = str_from_c(c->proxy_matchers) };
-	enum err e = choose_range(s, arena_printf(s->arena, "%s{%s}", c->proxy->counter,
-	    c->proxy_matchers), &h.range, diag);
+	enum err e = choose_range(s,
+	    arena_printf(s->arena, "%s{%s}", c->proxy->counter, c->proxy_matchers), &h.range, diag);
 
 	ret->rate_query = request_histogram_rate(s->arena, &h, "");
 	ret->error_query = request_histogram_errors(s->arena, &h, "", &c->proxy->status);
@@ -340,8 +345,10 @@ measure(struct session *s, const struct candidate *c, struct service *ret, struc
 {
 	struct arena *arena = s->arena;
 	struct request_histogram h = { c->histogram, str_from_c(c->matchers), STR("4m") };
-	enum err e = query(s, arena_printf(arena, "count(count by (instance) (" STR_FMT
-	    "_count{%s}))", STR_ARG(h.name), c->matchers), &ret->instances, diag);
+	enum err e = query(s,
+	    arena_printf(arena, "count(count by (instance) (" STR_FMT "_count{%s}))",
+		STR_ARG(h.name), c->matchers),
+	    &ret->instances, diag);
 	const char *p99;
 
 	if (c->proxy != NULL && c->proxy->histogram != NULL) {
@@ -351,11 +358,14 @@ measure(struct session *s, const struct candidate *c, struct service *ret, struc
 	p99 = request_histogram_p99(arena, &h);
 	/* The median keeps a recent overload out of the proposed SLO. */
 	if (e == OK)
-		e = query(s, arena_printf(arena, "quantile_over_time(0.5, (%s > 0)[1h:1m]) or %s",
-		    p99, p99), &ret->p99_ms, diag);
+		e = query(s,
+		    arena_printf(arena, "quantile_over_time(0.5, (%s > 0)[1h:1m]) or %s", p99, p99),
+		    &ret->p99_ms, diag);
 	if (e == OK)
-		e = choose_range(s, arena_printf(arena, STR_FMT "_count{" STR_FMT "}",
-		    STR_ARG(h.name), STR_ARG(h.matchers)), &h.range, diag);
+		e = choose_range(s,
+		    arena_printf(arena, STR_FMT "_count{" STR_FMT "}", STR_ARG(h.name),
+			STR_ARG(h.matchers)),
+		    &h.range, diag);
 	if (e == OK)
 		e = query(s, request_histogram_rate(arena, &h, "_count"), &ret->rate, diag);
 	ret->name = c->name;
@@ -413,9 +423,10 @@ find_queues(struct session *s, const struct queue_exporter *exporter, struct ser
 {
 	struct value series = VALUE_UNDEF;
 	size_t first = ret->n_queues;
-	enum err e = query_series(s, arena_printf(s->arena, "count by (namespace,job,%s,%s) (%s)",
-	    exporter->name_label, exporter->scope_label != NULL ? exporter->scope_label : "job",
-	    exporter->metric), &series, diag);
+	enum err e = query_series(s,
+	    arena_printf(s->arena, "count by (namespace,job,%s,%s) (%s)", exporter->name_label,
+		exporter->scope_label != NULL ? exporter->scope_label : "job", exporter->metric),
+	    &series, diag);
 
 	for (uint32_t i = 0; e == OK && series.tag == VALUE_ARRAY && i < series.len; i++)
 		add_queue(s->arena, exporter, show_value_at(series.items[i], "metric"), ret);
@@ -467,8 +478,9 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 
 		if (c->histogram.len == 0 || c->is_duplicate)
 			continue;
-		if (ret->n == DISCOVERY_SERVICES_MAX || c->histogram.len +
-		    strlen(c->matchers) + strlen("{}[4m]") > REQUEST_HISTOGRAM_MAX)
+		if (ret->n == DISCOVERY_SERVICES_MAX ||
+		    c->histogram.len + strlen(c->matchers) + strlen("{}[4m]") >
+			REQUEST_HISTOGRAM_MAX)
 			ret->omitted++;
 		else
 			e = measure(s, c, &ret->items[ret->n++], diag);
@@ -479,8 +491,8 @@ discover(struct session *s, struct services *ret, struct diag *diag)
 }
 
 enum err
-discover_services(struct arena *arena, const struct discovery_source *source,
-    struct services *ret, struct diag *diag)
+discover_services(struct arena *arena, const struct discovery_source *source, struct services *ret,
+    struct diag *diag)
 {
 	struct session s = { .arena = arena, .url = source->url };
 	const char *headers[HTTP_HEADERS_MAX + 1] = { NULL };
@@ -491,8 +503,13 @@ discover_services(struct arena *arena, const struct discovery_source *source,
 	memset(ret, 0, sizeof(*ret));
 	http_trust_find(&trust, source->pki);
 	s.request = (struct http_call_options){ .reply_max = RESPONSE_BYTES_MAX,
-		.timeout_ms = QUERY_TIMEOUT_MS, .headers = headers, .ca_file = trust.ca,
-		.certificate = trust.certificate, .key = trust.key, .fn = on_reply, .owner = &s };
+		.timeout_ms = QUERY_TIMEOUT_MS,
+		.headers = headers,
+		.ca_file = trust.ca,
+		.certificate = trust.certificate,
+		.key = trust.key,
+		.fn = on_reply,
+		.owner = &s };
 	MUST(uv_loop_init(&s.loop) == 0);
 	s.client = http_client_new(&s.loop);
 	if (e == OK)

@@ -84,8 +84,10 @@ claim_name(struct project *p, const char *prefix, const char *text)
 {
 	const char *base = to_name(p->arena, text), *name = base;
 
-	for (unsigned n = 2; map_put(&p->keys,
-	    str_from_c(arena_printf(p->arena, "%s/%s", prefix, name)), p) != NULL; n++)
+	for (unsigned n = 2;
+	     map_put(&p->keys, str_from_c(arena_printf(p->arena, "%s/%s", prefix, name)), p) !=
+	     NULL;
+	     n++)
 		name = arena_printf(p->arena, "%s-%u", base, n);
 	if (p->first == NULL)
 		p->first = name;
@@ -111,8 +113,9 @@ add_service(struct project *p, const struct service *service)
 	const char *name = claim_name(p, prefix, service->name);
 	/* A plugin serves only the project's namespace. */
 	struct plugin_proposal *proposal = service->space == NULL ||
-	    strcmp(service->space, p->options.space) == 0 ?
-	    plugin_proposals_find(p->proposals, name) : NULL;
+		strcmp(service->space, p->options.space) == 0 ?
+	    plugin_proposals_find(p->proposals, name) :
+	    NULL;
 	unsigned instances = (unsigned)MIN(MAX(service->instances, 1.0), (double)INSTANCES_MAX);
 
 	buf_printf(&p->circuits, "  %s/circuit/%s: {service: %s, mode: observe}\n", prefix, name,
@@ -120,9 +123,11 @@ add_service(struct project *p, const struct service *service)
 	if (proposal != NULL)
 		add_proposal(p, proposal, prefix, name);
 	else
-		buf_printf(&p->targets, "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
-		    "    max: %u\n    actuator: {agent: %s}\n", prefix, name, MIN(instances, 2u),
-		    MAX(4 * instances, 10u), scaffold_quote(arena, p->options.agent));
+		buf_printf(&p->targets,
+		    "  %s/deployment/%s:\n    mode: observe\n    min: %u\n"
+		    "    max: %u\n    actuator: {agent: %s}\n",
+		    prefix, name, MIN(instances, 2u), MAX(4 * instances, 10u),
+		    scaffold_quote(arena, p->options.agent));
 	/* A plugin's metrics end its proposal, so that their list continues here. */
 	if (service->error_query != NULL)
 		buf_printf(&p->targets, "%s    - name: error_rate\n      query: %s\n",
@@ -141,8 +146,10 @@ add_service(struct project *p, const struct service *service)
 		buf_printf(&p->report, ", p99 %.0f ms", service->p99_ms);
 	if (service->proxy != NULL)
 		buf_printf(&p->report, "; using the metrics of %s", service->proxy);
-	buf_add_c(&p->report, service->has_errors ? "\n" :
-	    "; its metrics have no status label, so errors are not counted\n");
+	buf_add_c(&p->report,
+	    service->has_errors ?
+		"\n" :
+		"; its metrics have no status label, so errors are not counted\n");
 }
 
 /* Adds the plugins' resources that no service in Prometheus is named after. */
@@ -162,16 +169,19 @@ add_other_proposals(struct project *p)
 		if (item->has_metrics)
 			continue;
 		buf_add_c(&p->targets, "    #metrics: [{name: request_rate, per_replica: 50}]\n");
-		buf_printf(&p->report, "  The target %s has no metric. Add `metrics` or "
-		    "`histogram`: see regent help metric-sources.\n", name);
+		buf_printf(&p->report,
+		    "  The target %s has no metric. Add `metrics` or `histogram`: see regent help "
+		    "metric-sources.\n",
+		    name);
 	}
 	if (found->omitted != 0)
-		buf_printf(&p->report, "Omitted %zu resources above the limit of %d, or without a "
-		    "name. Add them to targets.yaml by hand.\n", found->omitted,
-		    PLUGIN_PROPOSALS_MAX);
+		buf_printf(&p->report,
+		    "Omitted %zu resources above the limit of %d, or without a name. Add them to "
+		    "targets.yaml by hand.\n",
+		    found->omitted, PLUGIN_PROPOSALS_MAX);
 	if (found->config != NULL && found->n == 0)
-		buf_printf(&p->report, "The plugins found nothing to scale. Check their "
-		    "permissions and options.%s\n",
+		buf_printf(&p->report,
+		    "The plugins found nothing to scale. Check their permissions and options.%s\n",
 		    p->first == NULL ? " The target checkout is an example." : "");
 }
 
@@ -206,26 +216,29 @@ add_discovered(struct project *p)
 	struct diag diag = { 0 };
 
 	if (redact_urls(arena_strdup(p->arena, source.url)))
-		return client_error(EXIT_USAGE, "--prometheus contains credentials, which would be "
-		    "stored in the project: use --prometheus-headers");
+		return client_error(EXIT_USAGE,
+		    "--prometheus contains credentials, which would be stored in the project: use "
+		    "--prometheus-headers");
 	source.url = scaffold_prometheus_url(p->arena, source.url);
 	if (source.url == NULL)
 		return client_error(EXIT_USAGE, PROMETHEUS_URL_ERROR);
 	if (discover_services(p->arena, &source, found, &diag) != OK)
-		return client_error(EXIT_FAILED, "cannot query Prometheus at %s: %s%s%s; nothing "
-		    "was written", source.url, diag.file, diag.file[0] == '\0' ? "" : ": ",
-		    diag.text);
+		return client_error(EXIT_FAILED,
+		    "cannot query Prometheus at %s: %s%s%s; nothing was written", source.url,
+		    diag.file, diag.file[0] == '\0' ? "" : ": ", diag.text);
 	for (size_t i = 0; i < found->n; i++)
 		add_service(p, &found->items[i]);
 	for (size_t i = 0; i < found->n_queues; i++)
 		add_queue(p, &found->queues[i]);
 	if (found->omitted != 0)
-		buf_printf(&p->report, "Omitted %zu services or queues above the limit of %d, or "
-		    "with very long labels. Add them to targets.yaml by hand.\n",
+		buf_printf(&p->report,
+		    "Omitted %zu services or queues above the limit of %d, or with very long "
+		    "labels. Add them to targets.yaml by hand.\n",
 		    found->omitted, DISCOVERY_SERVICES_MAX);
 	if (found->n + found->n_queues == 0 && p->proposals->n == 0)
-		buf_add_c(&p->report, "Prometheus has no histogram of request durations, so the "
-		    "target is an example. For other metrics, see regent help metric-sources.\n");
+		buf_add_c(&p->report,
+		    "Prometheus has no histogram of request durations, so the target is an "
+		    "example. For other metrics, see regent help metric-sources.\n");
 	buf_printf(&p->config, "prometheus-url: %s\n", scaffold_quote(p->arena, source.url));
 	add_path_key(p, "prometheus-headers", source.headers);
 	add_path_key(p, "prometheus-pki", source.pki);
@@ -238,7 +251,8 @@ server_pool(const struct project *p)
 	return arena_printf(p->arena,
 	    "\n# Processes behind HAProxy. For systemd units or nginx: regent help process-pools\n"
 	    "#pools:\n#- target: %s\n#  command: /usr/local/bin/%s --port {port}\n"
-	    "#  port: 8001\n#  haproxy: /run/haproxy/admin.sock\n", p->first, p->first);
+	    "#  port: 8001\n#  haproxy: /run/haproxy/admin.sock\n",
+	    p->first, p->first);
 }
 
 static enum exit_code
@@ -251,25 +265,28 @@ write_project(struct project *p)
 	add_other_proposals(p);
 	if (p->first == NULL)
 		add_service(p, &(struct service){ .name = "checkout", .instances = 2 });
-	if (scaffold_write(p->arena, "project.in", dir, (struct scaffold_value[]){
-	    { "POOLS", buf_cstr(&p->pools) },
-	    { "REGION", p->options.region }, { "AGENT", p->options.agent },
-	    { "SERVER_POOL", only_queues ? "" : server_pool(p) },
-	    { "PROMETHEUS", buf_cstr(&p->config) }, { "CIRCUITS", buf_cstr(&p->circuits) },
-	    { "PLUGINS", p->proposals->config == NULL ? "" : p->proposals->config },
-	    { "TARGETS", buf_cstr(&p->targets) }, { NULL, NULL } }, &diag) != OK)
+	if (scaffold_write(p->arena, "project.in", dir,
+		(struct scaffold_value[]){ { "POOLS", buf_cstr(&p->pools) },
+		    { "REGION", p->options.region }, { "AGENT", p->options.agent },
+		    { "SERVER_POOL", only_queues ? "" : server_pool(p) },
+		    { "PROMETHEUS", buf_cstr(&p->config) }, { "CIRCUITS", buf_cstr(&p->circuits) },
+		    { "PLUGINS", p->proposals->config == NULL ? "" : p->proposals->config },
+		    { "TARGETS", buf_cstr(&p->targets) }, { NULL, NULL } },
+		&diag) != OK)
 		return client_error_diag(EXIT_FAILED, &diag);
-	buf_printf(&p->report, "Created %s with targets, circuits, a policy with tests and a CI "
-	    "workflow.\n\nCheck %s in %s/targets.yaml, and choose how to scale in "
-	    "%s/regent-agent.yaml. Then run:\n\n", dir,
-	    only_queues ? "min and max" : "min, max and slo", dir, dir);
-	buf_printf(&p->report, "  regentd --config %s/regentd.yaml &\n"
+	buf_printf(&p->report,
+	    "Created %s with targets, circuits, a policy with tests and a CI workflow.\n\nCheck %s "
+	    "in %s/targets.yaml, and choose how to scale in "
+	    "%s/regent-agent.yaml. Then run:\n\n",
+	    dir, only_queues ? "min and max" : "min, max and slo", dir, dir);
+	buf_printf(&p->report,
+	    "  regentd --config %s/regentd.yaml &\n"
 	    "  regent-agent --config %s/regent-agent.yaml &\n"
 	    "  regent apply -f %s -s %s/admin.sock\n"
 	    "  regent explain target %s -s %s/admin.sock\n\n"
-	    "The targets only observe. To scale, set mode: enforce and apply again. "
-	    "See regent help %s.\n", dir, dir, dir, dir, p->first, dir,
-	    only_queues ? "queue-workers" : "first-service");
+	    "The targets only observe. To scale, set mode: enforce and apply again. See regent "
+	    "help %s.\n",
+	    dir, dir, dir, dir, p->first, dir, only_queues ? "queue-workers" : "first-service");
 	command_print(&p->report);
 	return EXIT_OK;
 }
@@ -290,10 +307,11 @@ init_run(const struct call *call)
 	    name_check(NAME_ID, str_from_c(p.options.agent), "--agent", &diag) != OK)
 		return command_usage(call->command, "%s", diag.text);
 	p.proposals = arena_alloc(p.arena, sizeof(*p.proposals));
-	*p.proposals = (struct plugin_proposals){ .arena = p.arena, .agent = p.options.agent,
-		.space = p.options.space };
-	if (plugins_discover(p.proposals, p.options.plugins.items, p.options.plugins.n,
-	    &diag) != OK)
+	*p.proposals = (struct plugin_proposals){
+		.arena = p.arena, .agent = p.options.agent, .space = p.options.space
+	};
+	if (plugins_discover(p.proposals, p.options.plugins.items, p.options.plugins.n, &diag) !=
+	    OK)
 		return client_error(EXIT_FAILED, "%s; nothing was written", diag.text);
 	if (p.options.prometheus.url != NULL)
 		code = add_discovered(&p);
@@ -316,12 +334,14 @@ const struct command command_init = {
 	.args_min = 1,
 	.args_max = 1,
 	.summary = "Create a project, with targets for the services that it finds",
-	.about = "Writes targets and circuits in observe mode, a policy with tests, a "
-	    "CI workflow, and the configuration of a controller and an agent on this machine. It "
-	    "needs no controller and overwrites no file. See regent help first-service.",
+	.about =
+	    "Writes targets and circuits in observe mode, a policy with tests, a CI workflow, and "
+	    "the configuration of a controller and an agent on this machine. It needs no "
+	    "controller and overwrites no file. See regent help first-service.",
 	.options = init_table,
-	.defaults = &(const struct init_options){ .region = "local", .agent = "node-1",
-		.prometheus = { .headers = "", .pki = "" } },
+	.defaults = &(const struct init_options){ .region = "local",
+	    .agent = "node-1",
+	    .prometheus = { .headers = "", .pki = "" } },
 	.options_size = sizeof(struct init_options),
 	.run = init_run,
 };

@@ -57,7 +57,7 @@ add_metrics(struct arena *arena, const char *plugin, struct value metrics, struc
 		if (value_defined(source))
 			entry = value_object_with(arena, entry, value_string_c("plugin"),
 			    value_object_with(arena, source, value_string_c("name"),
-			    value_string_c(plugin)));
+				value_string_c(plugin)));
 		buf_printf(spec, "    - %s\n", to_yaml(arena, entry));
 	}
 }
@@ -83,15 +83,18 @@ propose(const struct plugin_proposals *found, const char *plugin, struct value r
 		.name = printable(arena, wire_str_or(result, "name", value_str(resource))),
 		.summary = arena_printf(arena, "%s: %u replica%s%s%s",
 		    printable(arena, value_str(resource)), requested, requested == 1 ? "" : "s",
-		    autoscaler[0] == '\0' ? "" : "; Regent does not scale it while it has another "
-		    "autoscaler: ", autoscaler),
+		    autoscaler[0] == '\0' ?
+			"" :
+			"; Regent does not scale it while it has another autoscaler: ",
+		    autoscaler),
 		.has_metrics = metrics.tag == VALUE_ARRAY && metrics.len != 0,
 	};
 	struct buf spec = { 0 };
 
-	buf_printf(&spec, "    mode: observe\n    min: %u\n    max: %u\n"
-	    "    actuator: {agent: \"%s\", plugin: \"%s\", resource: %s}\n", min,
-	    MAX(max, MAX(min, 1u)), found->agent, plugin, to_yaml(arena, resource));
+	buf_printf(&spec,
+	    "    mode: observe\n    min: %u\n    max: %u\n"
+	    "    actuator: {agent: \"%s\", plugin: \"%s\", resource: %s}\n",
+	    min, MAX(max, MAX(min, 1u)), found->agent, plugin, to_yaml(arena, resource));
 	if (proposal.has_metrics)
 		add_metrics(arena, plugin, metrics, &spec);
 	proposal.spec = buf_move(arena, &spec).p;
@@ -183,7 +186,8 @@ check_hello(struct arena *arena, struct str line, struct diag *diag)
 		return e;
 	if (plugin_parse_hello(body, &hello, &cause) != OK)
 		return err_set(diag, cause.code, "it %s", cause.text);
-	return plugin_hello_has_method(&hello, "discover") ? OK :
+	return plugin_hello_has_method(&hello, "discover") ?
+	    OK :
 	    err_set(diag, ERR_INVAL, "it has no method discover, so add its targets by hand");
 }
 
@@ -197,8 +201,10 @@ run_plugin(struct plugin_proposals *found, const char *name, const char *const a
 
 	if (e != OK)
 		return e;
-	e = call(&conn, arena_printf(found->arena,
-	    "{\"id\":1,\"method\":\"hello\",\"version\":%d}\n", PLUGIN_PROTOCOL), &line, diag);
+	e = call(&conn,
+	    arena_printf(found->arena, "{\"id\":1,\"method\":\"hello\",\"version\":%d}\n",
+		PLUGIN_PROTOCOL),
+	    &line, diag);
 	if (e == OK)
 		e = check_hello(found->arena, buf_str(&line), diag);
 	if (e == OK)
@@ -227,8 +233,9 @@ split_command(struct arena *arena, const char *command, const char *argv[], stru
 	if (getcwd(directory, sizeof(directory)) == NULL)
 		return err_errno(diag, "getcwd");
 	for (size_t i = 0; i < n; i++)
-		if (argv[i][0] != '/' && (i == 0 ? strchr(argv[i], '/') != NULL :
-		    strpbrk(argv[i], "./") != NULL && access(argv[i], F_OK) == 0))
+		if (argv[i][0] != '/' &&
+		    (i == 0 ? strchr(argv[i], '/') != NULL :
+			      strpbrk(argv[i], "./") != NULL && access(argv[i], F_OK) == 0))
 			argv[i] = arena_printf(arena, "%s/%s", directory, argv[i]);
 	return OK;
 }
@@ -276,9 +283,10 @@ add_plugin(struct plugin_proposals *found, const char *command, struct map *name
 	for (size_t i = 0; argv[i] != NULL; i++)
 		words = arena_printf(arena, "%s%s%s", words, i == 0 ? "" : ", ",
 		    to_yaml(arena, value_string_c(argv[i])));
-	found->config = arena_printf(arena, "%s- name: \"%s\"\n  command: [%s]\n"
-	    "  namespaces: [\"%s\"]\n", found->config == NULL ? "plugins:\n" : found->config, name,
-	    words, found->space);
+	found->config = arena_printf(arena,
+	    "%s- name: \"%s\"\n  command: [%s]\n"
+	    "  namespaces: [\"%s\"]\n",
+	    found->config == NULL ? "plugins:\n" : found->config, name, words, found->space);
 	return run_plugin(found, name, argv, diag);
 }
 

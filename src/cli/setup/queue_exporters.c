@@ -24,31 +24,35 @@ const struct queue_exporter queue_exporters[] = {
 	/* github.com/mdawar/rq-exporter. The status depends on its version of prometheus_client.
 	 * One worker runs the scheduler. If it stops, another one takes over within a minute with
 	 * these options, and otherwise after more than ten. */
-	{ "RQ", "rq_jobs", "queue", NULL, "max(rq_jobs{$Q,status=~\"queued|JobStatus.QUEUED\"} or "
+	{ "RQ", "rq_jobs", "queue", NULL,
+	    "max(rq_jobs{$Q,status=~\"queued|JobStatus.QUEUED\"} or "
 	    "rq_jobs{$Q,status=~\"scheduled|JobStatus.SCHEDULED\"} > bool 0)",
 	    "max(rq_jobs{$Q,status=~\"started|JobStatus.STARTED\"})", 1, 2,
 	    "rq worker --url redis://127.0.0.1:6379 --with-scheduler --maintenance-interval 30 "
-	    "--worker-ttl 60 $Q", "Check that max suits your workers." },
+	    "--worker-ttl 60 $Q",
+	    "Check that max suits your workers." },
 	/* github.com/danihodovic/celery-exporter. It counts running tasks per host name, and drops
 	 * the series of a worker that has stopped. It sees neither tasks with an ETA nor those that
 	 * a crashed worker has left in Redis, which only another worker returns to the queue. */
 	{ "Celery", "celery_queue_length", "queue_name", NULL, "max(celery_queue_length{$Q})",
 	    "sum(max by (hostname) (celery_worker_tasks_active{$B})) or "
-	    "(max(celery_active_worker_count{$Q}) == 0)", 1, 2,
-	    "celery --app tasks worker --queues $Q --hostname celery@$B-{replica}.%h "
-	    "--concurrency 1 --prefetch-multiplier 1",
-	    CHECK_CONCURRENCY " Give the exporter --queues, so that it knows a queue without "
-	    "workers. One worker stays, because no metric shows delayed tasks or those of a "
-	    "crashed worker; before you set min: 0, see regent help queue-workers.",
+	    "(max(celery_active_worker_count{$Q}) == 0)",
+	    1, 2,
+	    "celery --app tasks worker --queues $Q --hostname celery@$B-{replica}.%h --concurrency "
+	    "1 --prefetch-multiplier 1",
+	    CHECK_CONCURRENCY
+	    " Give the exporter --queues, so that it knows a queue without workers. One worker "
+	    "stays, because no metric shows delayed tasks or those of a crashed worker; before you "
+	    "set min: 0, see regent help queue-workers.",
 	    .hides_jobs = true },
 	/* github.com/Strech/sidekiq-prometheus-exporter. A queue without processes has no series
 	 * of busy workers. By default, Sidekiq has 5 threads, and ends its jobs 25 s after SIGTERM;
 	 * the timeout here is just below a pool's stop_timeout. */
 	{ "Sidekiq", "sidekiq_queue_enqueued_jobs", "name", NULL,
-	    "max(sidekiq_queue_enqueued_jobs{$Q} or "
-	    "sidekiq_scheduled_jobs{$B} + sidekiq_retry_jobs{$B} > bool 0)",
-	    "max(sidekiq_queue_busy_workers{$Q}) or 0 * max(sidekiq_queue_enqueued_jobs{$Q})",
-	    5, 10, "bundle exec sidekiq --queue $Q --timeout 3500", CHECK_CONCURRENCY },
+	    "max(sidekiq_queue_enqueued_jobs{$Q} or sidekiq_scheduled_jobs{$B} + "
+	    "sidekiq_retry_jobs{$B} > bool 0)",
+	    "max(sidekiq_queue_busy_workers{$Q}) or 0 * max(sidekiq_queue_enqueued_jobs{$Q})", 5,
+	    10, "bundle exec sidekiq --queue $Q --timeout 3500", CHECK_CONCURRENCY },
 	/* The plugin rabbitmq_prometheus, and github.com/kbudde/rabbitmq_exporter. */
 	{ "RabbitMQ", "rabbitmq_queue_messages_ready", "queue", "vhost",
 	    "max(rabbitmq_queue_messages_ready{$Q})",
@@ -61,8 +65,10 @@ const struct queue_exporter queue_exporters[] = {
 	{ "Kafka", "kafka_consumergroup_lag", "consumergroup", NULL,
 	    "sum(max by (topic, partition) (clamp_min(kafka_consumergroup_lag{$Q}, 0)))",
 	    "max(changes(kafka_consumergroup_current_offset{$Q}[5m])) > bool 0", 1, 10,
-	    "/usr/local/bin/$B", "Set max to the number of partitions, and per_replica of waiting "
-	    "to the lag that you accept.", .is_partitioned = true },
+	    "/usr/local/bin/$B",
+	    "Set max to the number of partitions, and per_replica of waiting to the lag that you "
+	    "accept.",
+	    .is_partitioned = true },
 	{ NULL },
 };
 
@@ -89,25 +95,30 @@ queue_write_target(struct arena *arena, const struct job_queue *queue, const cha
 {
 	const struct queue_exporter *exporter = queue->exporter;
 
-	buf_printf(out, "  %s:\n    mode: observe\n    min: %d\n    max: %d\n"
-	    "    actuator: {agent: %s}\n    metrics:\n", key, exporter->hides_jobs, REPLICAS_MAX,
-	    scaffold_quote(arena, agent));
+	buf_printf(out,
+	    "  %s:\n    mode: observe\n    min: %d\n    max: %d\n"
+	    "    actuator: {agent: %s}\n    metrics:\n",
+	    key, exporter->hides_jobs, REPLICAS_MAX, scaffold_quote(arena, agent));
 	buf_printf(out, "    - name: waiting\n      query: %s\n      per_replica: %u\n",
 	    expand(arena, exporter->waiting, queue->matchers, queue->broker_matchers),
 	    exporter->waiting_per_replica);
-	buf_printf(out, "    - name: running\n      query: %s\n      per_replica: %u\n"
+	buf_printf(out,
+	    "    - name: running\n      query: %s\n      per_replica: %u\n"
 	    "      running: true\n",
 	    expand(arena, exporter->running, queue->matchers, queue->broker_matchers),
 	    exporter->concurrency);
 	if (!exporter->is_partitioned)
 		buf_printf(out, "    - name: stalled\n      query: %s\n      per_replica: %u\n",
-		    expand(arena, arena_printf(arena,
-		    "((%s) + %u) * (min_over_time(%s[5m:15s]) > bool 0)", exporter->running,
-		    exporter->concurrency, exporter->waiting), queue->matchers,
-		    queue->broker_matchers), exporter->concurrency);
+		    expand(arena,
+			arena_printf(arena, "((%s) + %u) * (min_over_time(%s[5m:15s]) > bool 0)",
+			    exporter->running, exporter->concurrency, exporter->waiting),
+			queue->matchers, queue->broker_matchers),
+		    exporter->concurrency);
 	/* Without the fallback, no worker would start while the exporter or Prometheus is down. */
-	buf_printf(out, "    settings: {scale_to_zero: true, scale_down: {stabilization: %ds}, "
-	    "fallback_replicas: 1}\n", STABILIZATION_S);
+	buf_printf(out,
+	    "    settings: {scale_to_zero: true, scale_down: {stabilization: %ds}, "
+	    "fallback_replicas: 1}\n",
+	    STABILIZATION_S);
 }
 
 /* Returns a label value as one word of a command line. It must not be able to add arguments. */
@@ -125,7 +136,8 @@ queue_write_pool(struct arena *arena, const struct job_queue *queue, const char 
     const char *name, struct buf *out)
 {
 	if (out->len == 0)
-		buf_add_c(out, "\n# Queue workers. Use one `pools` key for all pools: "
+		buf_add_c(out,
+		    "\n# Queue workers. Use one `pools` key for all pools: "
 		    "regent help queue-workers\n#pools:\n");
 	buf_printf(out, "#- target: %s\n#  command: %s\n", key,
 	    expand(arena, queue->exporter->command, command_word(queue->name), name));

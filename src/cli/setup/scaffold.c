@@ -78,8 +78,9 @@ scaffold_write(struct arena *arena, const char *template, const char *dir,
 		struct stat st;
 
 		if (!file.extends && lstat(file.path, &st) == 0)
-			return err_set(diag, ERR_EXISTS, "%s exists, so nothing was written: "
-			    "choose another directory", file.path);
+			return err_set(diag, ERR_EXISTS,
+			    "%s exists, so nothing was written: choose another directory",
+			    file.path);
 	}
 	for (struct str rest = topic_file_text(template); e == OK && rest.len != 0;)
 		e = write_file(next_file(arena, dir, &rest), values, diag);
@@ -116,5 +117,6 @@ scaffold_prometheus_url(struct arena *arena, const char *url)
 	struct str base = str_from_c(without_trailing_slashes(arena, url));
 
 	return str_starts_with(base, STR("http://")) || str_starts_with(base, STR("https://")) ?
-	    base.p : NULL;
+	    base.p :
+	    NULL;
 }

@@ -31,11 +31,9 @@ static const char *const outputs[] = { "text", "svg", NULL };
 #define AT(field) offsetof(struct plot_options, field)
 static const struct option plot_table[] = {
 	{ "since", 0, OPTION_DURATION, AT(since_ns), "DURATION",
-	    "Plot this period, such as 30m or 7d (default 3h, the retention of "
-	    "plotted metrics)",
+	    "Plot this period, such as 30m or 7d (default 3h, the retention of plotted metrics)",
 	    NULL },
-	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT",
-	    "Set the output format", outputs },
+	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT", "Set the output format", outputs },
 	CLIENT_OPTIONS,
 	{ 0 },
 };
@@ -107,7 +105,7 @@ sample_steps(const struct plot *plot, int field)
 			double point = chart_point(step_field(plot, next, field));
 
 			points[i] = plot->circuit && i + 1 < plot->n ? fmax(points[i], point) :
-			    point;
+								       point;
 		}
 	}
 	return points;
@@ -139,21 +137,15 @@ build_charts(struct plot *plot)
 	struct chart *chart = &plot->charts[plot->n_charts++];
 
 	if (plot->circuit)
-		*chart = (struct chart){
-			{ { "state", sample_steps(plot, STEP_STATE) } }, 1,
-			plot->n, chart_states
-		};
+		*chart = (struct chart){ { { "state", sample_steps(plot, STEP_STATE) } }, 1,
+			plot->n, chart_states };
 	else
-		*chart = (struct chart){
-			{ { "desired", sample_steps(plot, STEP_DESIRED) },
-			    { "proposed",
-				sample_steps(plot, STEP_PROPOSED) },
-			    { "observed", sample_steps(plot, STEP_OBSERVED) } },
-			3, plot->n, NULL
-		};
-	for (uint32_t i = 0; value_defined(signals) && i < signals.len &&
-	     plot->n_charts < PLOT_CHARTS_MAX;
-	     i++) {
+		*chart = (struct chart){ { { "desired", sample_steps(plot, STEP_DESIRED) },
+					     { "proposed", sample_steps(plot, STEP_PROPOSED) },
+					     { "observed", sample_steps(plot, STEP_OBSERVED) } },
+			3, plot->n, NULL };
+	for (uint32_t i = 0;
+	     value_defined(signals) && i < signals.len && plot->n_charts < PLOT_CHARTS_MAX; i++) {
 		struct buf name = { 0 };
 
 		show_text(signals.pairs[i].key, &name);
@@ -188,17 +180,14 @@ write_changes(const struct plot *plot, struct buf *out)
 	uint32_t changes[PLOT_CHANGES_MAX];
 	size_t n = 0;
 
-	for (uint32_t i = plot->series.steps.len;
-	     i-- > 1 && n < PLOT_CHANGES_MAX;)
-		if (!value_eq(step_field(plot, i, field),
-			step_field(plot, i - 1, field)))
+	for (uint32_t i = plot->series.steps.len; i-- > 1 && n < PLOT_CHANGES_MAX;)
+		if (!value_eq(step_field(plot, i, field), step_field(plot, i - 1, field)))
 			changes[n++] = i;
 	while (n-- > 0) {
 		uint32_t i = changes[n];
 		struct value proposed = step_field(plot, i, STEP_PROPOSED);
 
-		buf_printf(out, "%s  ",
-		    format_clock(plot, plot->series.from + step_time(plot, i)));
+		buf_printf(out, "%s  ", format_clock(plot, plot->series.from + step_time(plot, i)));
 		show_text(step_field(plot, i - 1, field), out);
 		buf_add_c(out, " -> ");
 		show_text(step_field(plot, i, field), out);
@@ -222,8 +211,7 @@ write_text(const struct plot *plot, const char *key, struct buf *out)
 	for (size_t i = 0; i < plot->n_charts; i++)
 		chart_write(&plot->charts[i], color, out);
 	buf_printf(out, "%s%*s UTC\n", format_clock(plot, plot->series.from),
-	    (int)MAX(columns, 16) - CLOCK_LEN - 4,
-	    format_clock(plot, plot->series.to));
+	    (int)MAX(columns, 16) - CLOCK_LEN - 4, format_clock(plot, plot->series.to));
 	write_changes(plot, out);
 }
 
@@ -238,8 +226,7 @@ terminal_width(void)
 
 	if (columns <= 0 && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0)
 		columns = size.ws_col;
-	return columns <= 0 ? PLOT_COLUMNS :
-			      (size_t)MIN(columns, (long)PLOT_COLUMNS_MAX);
+	return columns <= 0 ? PLOT_COLUMNS : (size_t)MIN(columns, (long)PLOT_COLUMNS_MAX);
 }
 
 static enum exit_code
@@ -248,18 +235,14 @@ plot_key(const struct call *call, const char *key)
 	const struct plot_options *options = call->options;
 	bool svg = options->output == PLOT_SVG;
 	struct plot plot = { .arena = call->arena,
-		.n = svg ? PLOT_SVG_POINTS :
-			   terminal_width() * CHART_COLUMN };
+		.n = svg ? PLOT_SVG_POINTS : terminal_width() * CHART_COLUMN };
 	const struct wire_field args[] = { { "key", value_string_c(key) },
-		{ "begin",
-		    value_int((clock_wall_ns() - options->since_ns) /
-			NS_PER_S) },
-		{ "points", value_int((int64_t)plot.n - 1) },
-		{ NULL, VALUE_UNDEF } };
+		{ "begin", value_int((clock_wall_ns() - options->since_ns) / NS_PER_S) },
+		{ "points", value_int((int64_t)plot.n - 1) }, { NULL, VALUE_UNDEF } };
 	struct buf out = { 0 };
 	struct value result;
-	enum exit_code code = client_call(&options->client, call->arena,
-	    "dashboard history", wire_object(call->arena, args), STR(""), &result);
+	enum exit_code code = client_call(&options->client, call->arena, "dashboard history",
+	    wire_object(call->arena, args), STR(""), &result);
 
 	if (code == EXIT_NOTFOUND)
 		key_print_suggestions(&options->client, call->arena, key,
@@ -276,8 +259,7 @@ plot_key(const struct call *call, const char *key)
 	build_charts(&plot);
 	if (svg)
 		chart_svg(key, format_clock(&plot, plot.series.from),
-		    format_clock(&plot, plot.series.to), plot.charts, plot.n_charts,
-		    &out);
+		    format_clock(&plot, plot.series.to), plot.charts, plot.n_charts, &out);
 	else
 		write_text(&plot, key, &out);
 	command_print_raw(&out);
@@ -290,8 +272,8 @@ run_plot(const struct call *call)
 {
 	const struct plot_options *options = call->options;
 	const char *key;
-	enum exit_code code = key_expand(&options->client, call->arena,
-	    call->args[0], key_list_request(call->command), &key);
+	enum exit_code code = key_expand(&options->client, call->arena, call->args[0],
+	    key_list_request(call->command), &key);
 
 	return code == EXIT_OK ? plot_key(call, key) : code;
 }
@@ -303,10 +285,9 @@ run_plot(const struct call *call)
 		.args_min = 1, \
 		.args_max = 1, \
 		.summary = summary_, \
-		.about = \
-		    "Metrics are measured every 10 seconds. A point that covers " \
-		    "more time is their maximum, and missing data is left blank. " \
-		    "Times are in UTC.", \
+		.about = "Metrics are measured every 10 seconds. A point that covers " \
+			 "more time is their maximum, and missing data is left blank. " \
+			 "Times are in UTC.", \
 		.options = plot_table, \
 		.defaults = &defaults, \
 		.options_size = sizeof(struct plot_options), \

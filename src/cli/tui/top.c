@@ -109,15 +109,15 @@ use_color(void)
 static bool
 terminal_init(void)
 {
-	static const int fatal_signals[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT,
-		SIGABRT, SIGSEGV, SIGBUS, SIGFPE };
+	static const int fatal_signals[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGABRT, SIGSEGV,
+		SIGBUS, SIGFPE };
 	static const short colors[] = { [SCREEN_OVERRIDE] = COLOR_CYAN,
 		[SCREEN_WARNING] = COLOR_YELLOW,
 		[SCREEN_CRITICAL] = COLOR_RED };
 
 	setlocale(LC_CTYPE, "");
-	if (tcgetattr(STDIN_FILENO, &terminal.before) != 0 ||
-	    !isatty(STDOUT_FILENO) || newterm(NULL, stdout, stdin) == NULL)
+	if (tcgetattr(STDIN_FILENO, &terminal.before) != 0 || !isatty(STDOUT_FILENO) ||
+	    newterm(NULL, stdout, stdin) == NULL)
 		return false;
 	terminal.saved_stderr = dup(STDERR_FILENO);
 	terminal.captured_stderr = memfd_create("stderr", MFD_CLOEXEC);
@@ -167,8 +167,7 @@ show_line(int y, struct str text, attr_t attributes)
 	clrtoeol();
 	addnstr(buf_cstr(&sanitized), (int)sanitized.len);
 	buf_fini(&sanitized);
-	mvchgat(y, 0, -1, attributes & ~A_COLOR, (short)PAIR_NUMBER(attributes),
-	    NULL);
+	mvchgat(y, 0, -1, attributes & ~A_COLOR, (short)PAIR_NUMBER(attributes), NULL);
 }
 
 static attr_t
@@ -202,8 +201,7 @@ redraw(struct top *top)
 	buf_clear(&line);
 	screen_write_header(width, &line);
 	show_line(1, buf_str(&line), A_UNDERLINE);
-	for (size_t i = top->first;
-	     i < MIN(top->n, top->first + visible_rows()); i++) {
+	for (size_t i = top->first; i < MIN(top->n, top->first + visible_rows()); i++) {
 		enum screen_severity tone;
 
 		buf_clear(&line);
@@ -220,8 +218,7 @@ redraw(struct top *top)
 		buf_add_str(&line, buf_str(&top->message));
 	else
 		buf_printf(&line,
-		    "Enter explain  f override  r remove "
-		    "override  / filter%s%s  q quit",
+		    "Enter explain  f override  r remove override  / filter%s%s  q quit",
 		    *top->filter == '\0' ? "" : ": ", top->filter);
 	show_line(LINES - 1, buf_str(&line), A_NORMAL);
 	refresh();
@@ -256,21 +253,19 @@ disconnect(struct top *top)
 }
 
 static bool
-request(struct top *top, struct arena *arena, const char *cmd,
-    const struct wire_field args[], struct value *ret)
+request(struct top *top, struct arena *arena, const char *cmd, const struct wire_field args[],
+    struct value *ret)
 {
 	struct client_response response = { .code = OK };
 	enum exit_code code = EXIT_OK;
 
 	if (top->client == NULL) {
 		top->connection = arena_new();
-		code = client_open(&top->options, top->connection,
-		    &top->client);
+		code = client_open(&top->options, top->connection, &top->client);
 	}
 	if (code == EXIT_OK) {
 		client_set_arena(top->client, arena);
-		code = client_send_request(top->client, cmd,
-		    wire_object(arena, args), STR(""));
+		code = client_send_request(top->client, cmd, wire_object(arena, args), STR(""));
 	}
 	if (code == EXIT_OK)
 		code = client_wait_response(top->client, false, &response);
@@ -289,8 +284,7 @@ reload(struct top *top)
 {
 	const struct wire_field none[] = { { NULL, VALUE_UNDEF } };
 	const struct wire_field list_args[] = { { "limit", value_int(TOP_OBJECTS) },
-		{ "filter", value_string_c(top->filter) },
-		{ NULL, VALUE_UNDEF } };
+		{ "filter", value_string_c(top->filter) }, { NULL, VALUE_UNDEF } };
 	struct arena *arena = arena_new();
 	struct value now, objects;
 	struct page page;
@@ -309,9 +303,7 @@ reload(struct top *top)
 	top->arena = arena;
 	top->overview = now;
 	page_read(objects, &page);
-	top->n = value_defined(page.objects) ?
-	    MIN(page.objects.len, (uint32_t)TOP_OBJECTS) :
-	    0;
+	top->n = value_defined(page.objects) ? MIN(page.objects.len, (uint32_t)TOP_OBJECTS) : 0;
 	for (size_t i = 0; i < top->n; i++) {
 		screen_object_read(page.objects.items[i], &top->objects[i]);
 		if (str_eq_c(top->objects[i].key, top->selected))
@@ -344,15 +336,12 @@ prompt(const char *label, char input[TOP_INPUT_MAX])
 
 	curs_set(1);
 	nodelay(stdscr, FALSE);
-	while (key != '\n' && key != KEY_ENTER && key != KEY_ESCAPE &&
-	    key != ERR) {
+	while (key != '\n' && key != KEY_ENTER && key != KEY_ESCAPE && key != ERR) {
 		show_prompt(label, typed);
 		key = getch();
-		if (key >= ' ' && key <= 0xff && key != KEY_DELETE &&
-		    len < TOP_INPUT_MAX - 1)
+		if (key >= ' ' && key <= 0xff && key != KEY_DELETE && len < TOP_INPUT_MAX - 1)
 			typed[len++] = (char)key;
-		else if (key == KEY_BACKSPACE || key == KEY_DELETE ||
-		    key == '\b')
+		else if (key == KEY_BACKSPACE || key == KEY_DELETE || key == '\b')
 			/* Delete a whole UTF-8 character. */
 			while (len > 0 && (typed[--len] & 0xc0) == 0x80)
 				;
@@ -382,8 +371,7 @@ show_pager(struct str text)
 			size_t len = end < 0 ? rest.len : (size_t)end;
 
 			if (line >= first && line - first < (size_t)LINES - 1)
-				show_line((int)(line - first),
-				    str_from(rest.p, len), A_NORMAL);
+				show_line((int)(line - first), str_from(rest.p, len), A_NORMAL);
 			len += end >= 0;
 			rest = str_from(rest.p + len, rest.len - len);
 		}
@@ -423,21 +411,18 @@ set_override(struct top *top, const struct screen_object *object)
 	char *end;
 	long long replicas;
 
-	if (!prompt(object->circuit ? "State (open or closed): " : "Replicas: ",
-		input) || input[0] == '\0')
+	if (!prompt(object->circuit ? "State (open or closed): " : "Replicas: ", input) ||
+	    input[0] == '\0')
 		return;
 	replicas = strtoll(input, &end, 10);
 	if (!object->circuit && *end != '\0') {
-		IGNORE_RESULT(client_error(EXIT_USAGE, "invalid replica "
-		    "count: %s", input));
+		IGNORE_RESULT(client_error(EXIT_USAGE, "invalid replica count: %s", input));
 		return;
 	}
-	if (!prompt("Duration (such as 30m or 2h; empty for no expiry): ",
-		time))
+	if (!prompt("Duration (such as 30m or 2h; empty for no expiry): ", time))
 		return;
 	if (time[0] != '\0' && !clock_parse_duration(time, &ns)) {
-		IGNORE_RESULT(client_error(EXIT_USAGE,
-		    "invalid duration: %s", time));
+		IGNORE_RESULT(client_error(EXIT_USAGE, "invalid duration: %s", time));
 		return;
 	}
 	if (!prompt("Reason: ", note) || note[0] == '\0')
@@ -445,10 +430,8 @@ set_override(struct top *top, const struct screen_object *object)
 	IGNORE_RESULT(request(top, top->arena,
 	    object->circuit ? "circuit override" : "target override",
 	    FIELDS({ "key", value_string(object->key) },
-		{ "state",
-		    object->circuit ? value_string_c(input) : VALUE_UNDEF },
-		{ "replicas",
-		    object->circuit ? VALUE_UNDEF : value_int(replicas) },
+		{ "state", object->circuit ? value_string_c(input) : VALUE_UNDEF },
+		{ "replicas", object->circuit ? VALUE_UNDEF : value_int(replicas) },
 		{ "for_ns", ns == 0 ? VALUE_UNDEF : value_int(ns) },
 		{ "note", value_string_c(note) }),
 	    &ignored));
@@ -463,9 +446,7 @@ remove_override(struct top *top, const struct screen_object *object)
 	if (prompt("Reason for removing the override: ", note) && note[0] != '\0')
 		IGNORE_RESULT(request(top, top->arena,
 		    object->circuit ? "circuit release" : "target release",
-		    FIELDS(
-			{ "key", value_string(object->key) },
-			{ "note", value_string_c(note) }),
+		    FIELDS({ "key", value_string(object->key) }, { "note", value_string_c(note) }),
 		    &ignored));
 }
 
@@ -488,9 +469,8 @@ run_action(struct top *top, int key)
 	if (top->n != 0) /* the selection may have moved since the last redraw */
 		show_line(LINES - 2, object->key, A_BOLD);
 	if (key == '/')
-		IGNORE_RESULT(
-		    prompt("Filter (part of a key, or open, stuck, held): ",
-			top->filter));
+		IGNORE_RESULT(prompt("Filter (part of a key, or open, stuck, held): ",
+		    top->filter));
 	else if (top->n == 0)
 		return;
 	else if (key == 'f')
@@ -507,8 +487,8 @@ static bool
 handle_key(struct top *top, int key)
 {
 	size_t last = top->n == 0 ? 0 : top->n - 1;
-	bool is_action = key == '\n' || key == KEY_ENTER || key == 'e' ||
-	    key == 'f' || key == 'r' || key == '/';
+	bool is_action = key == '\n' || key == KEY_ENTER || key == 'e' || key == 'f' ||
+	    key == 'r' || key == '/';
 
 	if (key == 'q')
 		top->quit = true;
@@ -560,8 +540,8 @@ run_top(const struct call *call)
 	if (top->options.timeout_ns == 0)
 		top->options.timeout_ns = TOP_TIMEOUT_S * NS_PER_S;
 	if (!terminal_init())
-		return client_error(EXIT_USAGE, "top requires a terminal "
-		    "with a valid TERM; use regent status instead");
+		return client_error(EXIT_USAGE,
+		    "top requires a terminal with a valid TERM; use regent status instead");
 	IGNORE_RESULT(atexit(terminal_restore));
 	event_loop(top);
 	move(LINES - 1, 0); /* for terminals without an alternate screen */
@@ -581,13 +561,11 @@ const struct command command_cluster_top = {
 	.arguments = "",
 	.summary = "Show a live view of targets and circuits",
 	.about =
-	    "Objects that need attention are listed first: ! marks an open "
-	    "circuit or a stuck target, ? a warning and = an operator "
-	    "override. Targets show their observed, desired and maximum "
-	    "replicas and their last change. Circuits show their effective "
-	    "state and error rate. Keys: Enter explains the selected object, "
-	    "f sets an override, r removes it, / filters, Escape cancels a "
-	    "prompt and q quits. Times are in UTC.",
+	    "Objects that need attention are listed first: ! marks an open circuit or a stuck "
+	    "target, ? a warning and = an operator override. Targets show their observed, desired "
+	    "and maximum replicas and their last change. Circuits show their effective state and "
+	    "error rate. Keys: Enter explains the selected object, f sets an override, r removes "
+	    "it, / filters, Escape cancels a prompt and q quits. Times are in UTC.",
 	.options = top_table,
 	.options_size = sizeof(struct top_options),
 	.run = run_top,

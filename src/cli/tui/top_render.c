@@ -46,8 +46,7 @@ struct columns {
 static struct columns
 layout_columns(size_t width)
 {
-	struct columns c = { .key = MIN(MAX(width * 2 / 5, (size_t)KEY_MIN),
-				 (size_t)KEY_MAX) };
+	struct columns c = { .key = MIN(MAX(width * 2 / 5, (size_t)KEY_MIN), (size_t)KEY_MAX) };
 	size_t left = width - MIN(width, c.key + 2);
 
 	c.state = MIN(left, (size_t)STATE_WIDTH);
@@ -88,8 +87,7 @@ add_key(struct str key, size_t width, struct buf *out)
 		return;
 	}
 	buf_add_c(out, "..");
-	add_column(str_from(key.p + key.len - (width - 2), width - 2),
-	    width - 2, out);
+	add_column(str_from(key.p + key.len - (width - 2), width - 2), width - 2, out);
 }
 
 void
@@ -185,15 +183,15 @@ object_severity(const struct screen_object *object)
 		if (problem_types[i].severity == SEVERITY_CRITICAL &&
 		    str_eq_c(object->alert, problem_types[i].label))
 			return SCREEN_CRITICAL;
-	if (value_defined(object->override) && (object->alert.len == 0 ||
-	    str_eq_c(object->alert, problem_types[PROBLEM_OVERRIDE].label)))
+	if (value_defined(object->override) &&
+	    (object->alert.len == 0 ||
+		str_eq_c(object->alert, problem_types[PROBLEM_OVERRIDE].label)))
 		return SCREEN_OVERRIDE;
 	return object->alert.len == 0 ? SCREEN_PLAIN : SCREEN_WARNING;
 }
 
 enum screen_severity
-screen_write_object(const struct screen_object *object, size_t width,
-    struct buf *out)
+screen_write_object(const struct screen_object *object, size_t width, struct buf *out)
 {
 	static void (*const formatters[])(const struct screen_object *object,
 	    struct buf *out) = { add_state, add_trend, screen_write_reason };
@@ -236,8 +234,7 @@ screen_write_status(struct value response, struct buf *out)
 
 	overview_read(response, &now);
 	n_alerts = now.problems_omitted;
-	for (uint32_t i = 0; value_defined(now.alerts) && i < now.alerts.len;
-	     i++) {
+	for (uint32_t i = 0; value_defined(now.alerts) && i < now.alerts.len; i++) {
 		struct alert need;
 
 		alert_read(now.alerts.items[i], &need);

@@ -20,7 +20,8 @@ enum screen_severity {
 	FIELD(desired, ANY, OPTIONAL, "desired replicas") \
 	FIELD(observed, ANY, OPTIONAL, "observed replicas") \
 	FIELD(max, ANY, OPTIONAL, "maximum replicas") \
-	FIELD(decided, ANY, OPTIONAL, "last change: [Unix seconds, before, " \
+	FIELD(decided, ANY, OPTIONAL, \
+	    "last change: [Unix seconds, before, " \
 	    "after]") \
 	FIELD(state, STR, OPTIONAL, "a circuit's effective state") \
 	FIELD(current, ANY, OPTIONAL, "a circuit's metrics of the last 10 seconds") \
@@ -39,5 +40,5 @@ struct str screen_truncate(struct str text, size_t width);
 /* Appends the object's override, or else the reason of its last decision. */
 void screen_write_reason(const struct screen_object *object, struct buf *out);
 /* Appends the object's row, truncated to `width` columns. Returns its severity. */
-enum screen_severity screen_write_object(const struct screen_object *object,
-    size_t width, struct buf *out);
+enum screen_severity screen_write_object(const struct screen_object *object, size_t width,
+    struct buf *out);

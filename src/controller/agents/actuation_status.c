@@ -41,14 +41,13 @@ get_or_add(struct agent_registry *registry, struct str key)
 	}
 	actuation = mem_zalloc(sizeof(*actuation));
 	actuation->key = mem_memdup0(key.p, key.len);
-	IGNORE_RESULT(map_put(&registry->actuations,
-	    str_from(actuation->key, key.len), actuation));
+	IGNORE_RESULT(map_put(&registry->actuations, str_from(actuation->key, key.len), actuation));
 	return actuation;
 }
 
 static void
-actuation_set(struct agent_registry *registry, struct actuation *actuation,
-    struct str agent, struct buf *json)
+actuation_set(struct agent_registry *registry, struct actuation *actuation, struct str agent,
+    struct buf *json)
 {
 	mem_free(actuation->agent);
 	mem_free(actuation->json);
@@ -59,8 +58,8 @@ actuation_set(struct agent_registry *registry, struct actuation *actuation,
 }
 
 static void
-store_result(struct agent_registry *registry, const struct wire_report *report,
-    struct value item, struct buf *json, uint64_t revision, int64_t now_ns)
+store_result(struct agent_registry *registry, const struct wire_report *report, struct value item,
+    struct buf *json, uint64_t revision, int64_t now_ns)
 {
 	struct actuation *actuation;
 	struct wire_hook hook;
@@ -69,8 +68,7 @@ store_result(struct agent_registry *registry, const struct wire_report *report,
 	wire_hook_read(item, &hook);
 	/* A lease token is a revision, so one above the applied revision is invalid. */
 	if (!name_is_valid(NAME_TEXT, hook.key) || hook.key.len > METRIC_KEY_MAX ||
-	    !report_covers_key(report, hook.key) ||
-	    hook.token > revision)
+	    !report_covers_key(report, hook.key) || hook.token > revision)
 		return;
 	actuation = get_or_add(registry, hook.key);
 	if (actuation == NULL || (hook.token != 0 && hook.token < actuation->token))
@@ -85,8 +83,8 @@ store_result(struct agent_registry *registry, const struct wire_report *report,
 }
 
 void
-actuation_status_update(struct agent_registry *registry,
-    const struct wire_report *report, uint64_t revision, int64_t now_ns)
+actuation_status_update(struct agent_registry *registry, const struct wire_report *report,
+    uint64_t revision, int64_t now_ns)
 {
 	struct value list = report->hooks;
 	uint32_t i;
@@ -98,8 +96,7 @@ actuation_status_update(struct agent_registry *registry,
 		if (registry->json_bytes + json.len > LIMIT_AGENT_STATUS_BYTES)
 			limit_reached(LIMIT_ID_AGENT_STATUS_BYTES);
 		else if (list.items[i].tag == VALUE_OBJECT && json.len <= ACTUATION_BYTES_MAX)
-			store_result(registry, report, list.items[i], &json,
-			    revision, now_ns);
+			store_result(registry, report, list.items[i], &json, revision, now_ns);
 		buf_fini(&json);
 	}
 }
@@ -122,14 +119,13 @@ actuation_status_expire(struct agent_registry *registry, int64_t now_ns)
 }
 
 struct value
-actuation_status_get(const struct agent_registry *registry, struct arena *arena,
-    struct str key)
+actuation_status_get(const struct agent_registry *registry, struct arena *arena, struct str key)
 {
 	const struct actuation *actuation = map_get(&registry->actuations, key);
 	struct value v = VALUE_UNDEF;
 
-	if (actuation == NULL || value_from_json(arena,
-	    str_from_c(actuation->json), NULL, &v, NULL) != OK)
+	if (actuation == NULL ||
+	    value_from_json(arena, str_from_c(actuation->json), NULL, &v, NULL) != OK)
 		return VALUE_UNDEF;
 	return value_object_with(arena, v, value_string_c("agent"),
 	    value_string_c(arena_strdup(arena, actuation->agent)));
@@ -141,13 +137,11 @@ actuation_status_has_problem(const struct agent_registry *registry, struct str k
 {
 	const struct actuation *actuation = map_get(&registry->actuations, key);
 
-	return actuation != NULL && actuation->has_problem &&
-	    strcmp(actuation->agent, agent) == 0;
+	return actuation != NULL && actuation->has_problem && strcmp(actuation->agent, agent) == 0;
 }
 
 uint64_t
-actuation_status_count_failed(const struct agent_registry *registry,
-    struct str agent)
+actuation_status_count_failed(const struct agent_registry *registry, struct str agent)
 {
 	struct map_entry *e;
 	uint64_t n = 0;
@@ -156,8 +150,8 @@ actuation_status_count_failed(const struct agent_registry *registry,
 	while ((e = map_next(&registry->actuations, &i)) != NULL) {
 		const struct actuation *actuation = e->data;
 
-		n += actuation->failed && str_eq(agent,
-		    OBJECT_AGENT_KEY(e->key, str_from_c(actuation->agent)));
+		n += actuation->failed &&
+		    str_eq(agent, OBJECT_AGENT_KEY(e->key, str_from_c(actuation->agent)));
 	}
 	return n;
 }

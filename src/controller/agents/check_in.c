@@ -12,8 +12,7 @@ enum { CHECK_IN_BYTES_MAX = 640 }; /* larger messages are not decoded twice */
 static struct value
 regional_deny_list(const struct pki *pki, struct arena *arena, struct str region)
 {
-	struct str own = str_from_c(arena_printf(arena, "agent/" STR_FMT,
-	    STR_ARG(region)));
+	struct str own = str_from_c(arena_printf(arena, "agent/" STR_FMT, STR_ARG(region)));
 	struct value all = pki_deny_list_get(pki);
 	VEC(struct value_pair) entries = { 0 };
 
@@ -41,20 +40,22 @@ find_conflict(const struct agent_server *server, struct arena *arena,
 	if (!replica_is_healthy(server->replica))
 		return NULL;
 	if (msg->foreign)
-		return "It follows another cluster. Check its controllers, and empty "
-		    "its data directory.";
+		return "It follows another cluster. Check its controllers, and empty its data "
+		       "directory.";
 	if (!follows_member)
-		return arena_printf(arena, "It follows controller %" PRIu64 ", which "
-		    "is not a member.", msg->member);
+		return arena_printf(arena,
+		    "It follows controller %" PRIu64 ", which is not a member.", msg->member);
 	if (msg->timeline > timeline)
 		return "It has a newer timeline from another controller. It reloads its state "
-		    "within 30 s, unless that one still runs: check its controllers.";
-	if (msg->timeline == timeline &&
-	    msg->revision > replica_revision(server->replica))
-		return arena_printf(arena, "It has revision %" PRIu64 " from another "
-		    "controller. It reloads its state within 30 s, unless that one still "
-		    "runs: check its controllers.", msg->revision);
-	return msg->refusal.len == 0 ? NULL :
+		       "within 30 s, unless that one still runs: check its controllers.";
+	if (msg->timeline == timeline && msg->revision > replica_revision(server->replica))
+		return arena_printf(arena,
+		    "It has revision %" PRIu64
+		    " from another controller. It reloads its state within 30 s, unless that one "
+		    "still runs: check its controllers.",
+		    msg->revision);
+	return msg->refusal.len == 0 ?
+	    NULL :
 	    arena_printf(arena, "It refuses " STR_FMT, STR_ARG(msg->refusal));
 }
 
@@ -74,15 +75,17 @@ respond(struct agent_server *server, struct sp_request *request, struct arena *a
 		members[i] = wire_u64(arena, status.members[i].id);
 	agent_conflict_set(server->registry, msg->region, msg->agent,
 	    find_conflict(server, arena, msg, &status));
-	if (wire_encode_fields(WIRE_CHECKED_IN, WIRE_FIELDS(checked_in,
-	    .cluster = value_string_c(server->cluster_id),
-	    .member = wire_u64(arena, status.id),
-	    .members = status.role != CLUSTER_LEADER ? VALUE_UNDEF :
-		value_array(members, status.n_members),
-	    .version = wire_u64(arena, version),
-	    .revoked = pki == NULL || msg->version == version ? VALUE_UNDEF :
-		regional_deny_list(pki, arena, msg->region)),
-	    STR(""), &bytes, &diag) != OK)
+	if (wire_encode_fields(WIRE_CHECKED_IN,
+		WIRE_FIELDS(checked_in, .cluster = value_string_c(server->cluster_id),
+		    .member = wire_u64(arena, status.id),
+		    .members = status.role != CLUSTER_LEADER ?
+			VALUE_UNDEF :
+			value_array(members, status.n_members),
+		    .version = wire_u64(arena, version),
+		    .revoked = pki == NULL || msg->version == version ?
+			VALUE_UNDEF :
+			regional_deny_list(pki, arena, msg->region)),
+		STR(""), &bytes, &diag) != OK)
 		log_error("cannot encode the deny list: error=%s", diag.text);
 	sp_respond(request, buf_str(&bytes));
 	buf_fini(&bytes);
@@ -102,8 +105,7 @@ check_in_handle(struct agent_server *server, struct sp_request *request,
 		return false;
 	arena = arena_new();
 	valid = wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag) == OK &&
-	    message.type == WIRE_CHECK_IN &&
-	    agent_peer_check(peer, message.fields, &diag) == OK;
+	    message.type == WIRE_CHECK_IN && agent_peer_check(peer, message.fields, &diag) == OK;
 	if (valid) {
 		wire_check_in_read(message.fields, &msg);
 		respond(server, request, arena, &msg);
@@ -120,9 +122,9 @@ check_in_note_failure(struct agent_server *server, const char *host, const char 
 		const char *error, *text; /* `error` is from pki_session_error() */
 	} alerts[] = {
 		{ "the peer rejected our certificate: certificate revoked",
-		    "Its deny list has this controller. If regent auth revocation list "
-		    "does not, it obeyed another controller: check its controllers, "
-		    "and empty its data directory." },
+		    "Its deny list has this controller. If regent auth revocation list does not, "
+		    "it obeyed another controller: check its controllers, and empty its data "
+		    "directory." },
 		{ "the peer rejected our certificate: unknown CA",
 		    "It does not trust this controller's CA. Check its ca.pem." },
 		{ PKI_VERIFY_FAILED "certificate has expired",

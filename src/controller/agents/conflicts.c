@@ -24,21 +24,19 @@ conflict_delete(struct agent_registry *registry, struct conflict *conflict)
 }
 
 void
-agent_conflict_set(struct agent_registry *registry, struct str region,
-    struct str agent, const char *text)
+agent_conflict_set(struct agent_registry *registry, struct str region, struct str agent,
+    const char *text)
 {
 	struct conflict *conflict;
 	struct buf key = { 0 };
 
 	buf_printf(&key, STR_FMT "/" STR_FMT, STR_ARG(region), STR_ARG(agent));
 	conflict = map_get(&registry->conflicts, buf_str(&key));
-	if (conflict == NULL && text != NULL &&
-	    registry->conflicts.n < LIVENESS_AGENTS_MAX) {
+	if (conflict == NULL && text != NULL && registry->conflicts.n < LIVENESS_AGENTS_MAX) {
 		conflict = mem_zalloc(sizeof(*conflict));
 		conflict->key = mem_strdup(buf_cstr(&key));
 		conflict->region_len = region.len;
-		IGNORE_RESULT(map_put(&registry->conflicts, str_from_c(conflict->key),
-		    conflict));
+		IGNORE_RESULT(map_put(&registry->conflicts, str_from_c(conflict->key), conflict));
 	}
 	buf_fini(&key);
 	if (conflict == NULL)
@@ -84,12 +82,16 @@ agent_conflicts_list(const struct agent_registry *registry, struct arena *arena)
 		}
 		if (!conflict->confirmed || ++*n > CONFLICTS_LISTED_MAX)
 			continue;
-		avec_push(arena, &rows, value_copy(arena, OBJECT(arena,
-		    { "region", value_string(region) },
-			{ "agent", value_string_c(conflict->key + region.len + 1) },
-			{ "text", value_string_c(*n < CONFLICTS_LISTED_MAX ?
-			    conflict->text : arena_printf(arena, "%s (Further agents "
-			    "of this region are not listed.)", conflict->text)) })));
+		avec_push(arena, &rows,
+		    value_copy(arena,
+			OBJECT(arena, { "region", value_string(region) },
+			    { "agent", value_string_c(conflict->key + region.len + 1) },
+			    { "text",
+				value_string_c(*n < CONFLICTS_LISTED_MAX ?
+					conflict->text :
+					arena_printf(arena,
+					    "%s (Further agents of this region are not listed.)",
+					    conflict->text)) })));
 	}
 	map_fini(&counts);
 	return value_array(rows.items, rows.n);

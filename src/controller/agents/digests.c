@@ -61,8 +61,9 @@ pass_done(void *data)
 
 	pass_free(server->digests);
 	server->digests = pass;
-	server->digests_due_ns = clock_mono_ns() + MIN(MAX(PAUSE_FACTOR * pass->duration_ns,
-	    PAUSE_MIN_MS * NS_PER_MS), PAUSE_MAX_MS * NS_PER_MS);
+	server->digests_due_ns = clock_mono_ns() +
+	    MIN(MAX(PAUSE_FACTOR * pass->duration_ns, PAUSE_MIN_MS * NS_PER_MS),
+		PAUSE_MAX_MS * NS_PER_MS);
 }
 
 void
@@ -81,8 +82,9 @@ digests_poll(struct agent_server *server)
 	for (size_t i = 0; (feed = sp_server_next_feed(server->sockets, &i)) != NULL;)
 		avec_push(arena, &pass->regions,
 		    ((struct region_digest){ .feed = str_from_c(arena_strdup(arena, feed)) }));
-	if (pass->regions.n != 0 && net_pool_submit_for(server->rt->background_pool,
-	    STR("/digests"), pass_run, pass_done, pass) == OK)
+	if (pass->regions.n != 0 &&
+	    net_pool_submit_for(server->rt->background_pool, STR("/digests"), pass_run, pass_done,
+		pass) == OK)
 		server->digests_due_ns = INT64_MAX;
 	else
 		pass_free(pass);

@@ -56,42 +56,42 @@ on_token_stored(enum err e, const struct state_result *result, void *data)
 		return;
 	}
 	if (proposal->rt->url == NULL) {
-		request_fail(request, ERR_CLOSED, "this controller is shutting "
-		    "down: create the token on another one");
+		request_fail(request, ERR_CLOSED,
+		    "this controller is shutting down: create the token on another one");
 		return;
 	}
 	pki_authority_fingerprint(proposal->rt->pki, fingerprint);
 	hex_encode(fingerprint, sizeof(fingerprint), hex);
-	request_done(request, value_object_with(request->arena,
-	    value_object_with(request->arena, result->value,
-	    value_string_c("url"), value_string_c(proposal->rt->url)),
-	    value_string_c("authority"), value_string_c(hex)),
+	request_done(request,
+	    value_object_with(request->arena,
+		value_object_with(request->arena, result->value, value_string_c("url"),
+		    value_string_c(proposal->rt->url)),
+		value_string_c("authority"), value_string_c(hex)),
 	    result->revision);
 }
 
 void
-enrollment_create_token(const struct enrollment *enrollment,
-    struct request *request)
+enrollment_create_token(const struct enrollment *enrollment, struct request *request)
 {
 	const struct runtime *rt = enrollment->rt;
-	struct token_proposal *proposal = arena_alloc(request->arena,
-	    sizeof(*proposal));
+	struct token_proposal *proposal = arena_alloc(request->arena, sizeof(*proposal));
 	const struct state_command command = { .kind = STATE_CREATE_JOIN_TOKEN,
-		.args = request->args, .principal = request->principal,
+		.args = request->args,
+		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
-		.client = request->client, .seq = request->seq };
+		.client = request->client,
+		.seq = request->seq };
 	struct diag diag = { 0 };
 
 	*proposal = (struct token_proposal){ rt, request };
 	if (rt->pki == NULL || !pki_has_issuer(rt->pki))
-		request_fail(request, ERR_UNSUPPORTED, "this controller has no "
-		    "certificate issuer: create one with `regent auth issuer init` "
-		    "and put it in each controller's --pki-dir");
+		request_fail(request, ERR_UNSUPPORTED,
+		    "this controller has no certificate issuer: create one with `regent auth "
+		    "issuer init` and put it in each controller's --pki-dir");
 	else if (rt->url == NULL)
-		request_fail(request, ERR_UNSUPPORTED, "agents cannot enroll, "
-		    "because this controller has no http-address");
-	else if (replica_submit(request->replica, &command, on_token_stored,
-		     proposal, &diag) != OK)
+		request_fail(request, ERR_UNSUPPORTED,
+		    "agents cannot enroll, because this controller has no http-address");
+	else if (replica_submit(request->replica, &command, on_token_stored, proposal, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
@@ -111,8 +111,8 @@ on_token_consumed(enum err e, const struct state_result *result, void *data)
 
 /* Reads the agent's token. Returns ERR_DENIED if there is none. */
 static enum err
-read_token(struct request *request, const struct enroll_args *enroll_args,
-    struct row_token *ret, struct diag *diag)
+read_token(struct request *request, const struct enroll_args *enroll_args, struct row_token *ret,
+    struct diag *diag)
 {
 	struct state_view *view;
 	struct value row = VALUE_UNDEF;
@@ -120,13 +120,11 @@ read_token(struct request *request, const struct enroll_args *enroll_args,
 
 	if (e != OK)
 		return e;
-	e = state_get(view, STATE_TABLE_TOKEN,
-	    AGENT_KEY(enroll_args->region, enroll_args->agent), request->arena,
-	    &row, diag);
+	e = state_get(view, STATE_TABLE_TOKEN, AGENT_KEY(enroll_args->region, enroll_args->agent),
+	    request->arena, &row, diag);
 	state_view_close(view);
 	row_token_read(row, ret);
-	return e != ERR_NOTFOUND ? e : err_set(diag, ERR_DENIED,
-	    "unknown join token");
+	return e != ERR_NOTFOUND ? e : err_set(diag, ERR_DENIED, "unknown join token");
 }
 
 static void
@@ -147,27 +145,23 @@ redeem_token(struct request *request)
 		e = read_token(request, &enroll_args, &token, &diag);
 	if (e == OK)
 		e = pki_proof_check(token.proof,
-		    arena_strndup(arena, enroll_args.region.p,
-			enroll_args.region.len),
-		    arena_strndup(arena, enroll_args.agent.p,
-			enroll_args.agent.len),
+		    arena_strndup(arena, enroll_args.region.p, enroll_args.region.len),
+		    arena_strndup(arena, enroll_args.agent.p, enroll_args.agent.len),
 		    enroll_args.request, enroll_args.proof, &diag);
 	/* A repeated request succeeds without a proposal, so replays cannot
 	 * fill the Raft log. */
-	if (e == OK && str_eq_c(token.used, used) &&
-	    str_eq(token.region, enroll_args.region) &&
+	if (e == OK && str_eq_c(token.used, used) && str_eq(token.region, enroll_args.region) &&
 	    token.until > clock_wall_ns()) {
 		request_done(request, VALUE_UNDEF, 0);
 		return;
 	}
 	if (e == OK) {
-		command.args = wire_object(arena, ARGS_FIELDS(use_join_token,
-		    .agent = value_string(enroll_args.agent),
-		    .region = value_string(enroll_args.region),
-		    .proof = value_string(token.proof),
-		    .used = value_string_c(arena_strdup(arena, used))));
-		e = replica_submit(request->replica, &command, on_token_consumed,
-		    request, &diag);
+		command.args = wire_object(arena,
+		    ARGS_FIELDS(use_join_token, .agent = value_string(enroll_args.agent),
+			.region = value_string(enroll_args.region),
+			.proof = value_string(token.proof),
+			.used = value_string_c(arena_strdup(arena, used))));
+		e = replica_submit(request->replica, &command, on_token_consumed, request, &diag);
 	}
 	if (e != OK)
 		request_fail_diag(request, &diag);
@@ -202,8 +196,8 @@ http_status(enum err code)
 /* Issues the certificate if the leader accepted the token, and sends the HTTP
  * response. */
 static void
-on_token_checked(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_token_checked(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct pending_enrollment *pending = request->owner;
 	struct value certificate = VALUE_UNDEF, authorities = VALUE_UNDEF;
@@ -217,41 +211,33 @@ on_token_checked(struct request *request, enum err code, const char *text,
 	pending->enrollment->n_pending--;
 	net_timer_free(pending->timer);
 	if (code == OK) {
-		code = cert_issuer_sign(pending->enrollment->rt, request->arena,
-		    pending->region, pending->agent, pending->request, NULL,
-		    &certificate, &authorities, &diag);
+		code = cert_issuer_sign(pending->enrollment->rt, request->arena, pending->region,
+		    pending->agent, pending->request, NULL, &certificate, &authorities, &diag);
 		text = diag.text;
 	}
 	if (code == OK)
-		value_to_json(OBJECT(request->arena,
-		    { "certificate", certificate },
-		    { "authorities", authorities }),
+		value_to_json(OBJECT(request->arena, { "certificate", certificate },
+				  { "authorities", authorities }),
 		    JSON_COMPACT, &response.body);
 	else
-		http_fail(&response, http_status(code), "%s",
-		    text == NULL ? err_text(code) : text);
+		http_fail(&response, http_status(code), "%s", text == NULL ? err_text(code) : text);
 	if (code != OK)
-		log_warn("enrollment failed: agent=%s region=%s error=%s",
-		    pending->agent, pending->region,
-		    text == NULL ? err_text(code) : text);
+		log_warn("enrollment failed: agent=%s region=%s error=%s", pending->agent,
+		    pending->region, text == NULL ? err_text(code) : text);
 	http_deferred_complete(pending->later, &response);
 	request_free(request);
 }
 
 static enum err
-parse_request(struct request *request, struct str body, struct enroll_args *ret,
-    struct diag *diag)
+parse_request(struct request *request, struct str body, struct enroll_args *ret, struct diag *diag)
 {
 	static const struct wire_spec specs[] = { ENROLL_ARGS(WIRE_SPEC) };
-	const struct json_limits limits = { .bytes = BODY_BYTES_MAX,
-		.depth = 2 };
+	const struct json_limits limits = { .bytes = BODY_BYTES_MAX, .depth = 2 };
 	char key[SHA256_HEX_SIZE];
-	enum err e = value_from_json(request->arena, body, &limits,
-	    &request->args, diag);
+	enum err e = value_from_json(request->arena, body, &limits, &request->args, diag);
 
 	if (e == OK)
-		e = wire_check_types(request->args, specs, ARRAY_LEN(specs),
-		    "enrollment", diag);
+		e = wire_check_types(request->args, specs, ARRAY_LEN(specs), "enrollment", diag);
 	if (e != OK)
 		return e;
 	enroll_args_read(request->args, ret);
@@ -266,10 +252,9 @@ forward_to_leader(void *data)
 {
 	struct request *request = data;
 	const struct wire_message message = { .type = WIRE_FORWARD,
-		.fields = wire_object(request->arena, WIRE_FIELDS(request,
-		    .cmd = value_string_c("agent enroll"),
-		    .args = request->args,
-		    .timeout_ms = value_int(LEADER_TIMEOUT_MS))) };
+		.fields = wire_object(request->arena,
+		    WIRE_FIELDS(request, .cmd = value_string_c("agent enroll"),
+			.args = request->args, .timeout_ms = value_int(LEADER_TIMEOUT_MS))) };
 
 	request_start(request, &message);
 }
@@ -284,8 +269,7 @@ enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
 	struct enroll_args enroll_args;
 
 	if (enrollment->rt->pki == NULL || !pki_has_issuer(enrollment->rt->pki)) {
-		http_fail(response, 501,
-		    "this controller has no certificate issuer");
+		http_fail(response, 501, "this controller has no certificate issuer");
 		return;
 	}
 	if (enrollment->n_pending >= PENDING_MAX) {
@@ -302,22 +286,19 @@ enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
 	pending = arena_alloc(request->arena, sizeof(*pending));
 	*pending = (struct pending_enrollment){ enrollment, http_defer(http),
 		net_timer_new(enrollment->rt->loop, forward_to_leader, request),
-		arena_strndup(request->arena, enroll_args.region.p,
-		    enroll_args.region.len),
-		arena_strndup(request->arena, enroll_args.agent.p,
-		    enroll_args.agent.len),
+		arena_strndup(request->arena, enroll_args.region.p, enroll_args.region.len),
+		arena_strndup(request->arena, enroll_args.agent.p, enroll_args.agent.len),
 		enroll_args.request };
 	enrollment->n_pending++;
 	request->owner = pending;
 	request->respond = on_token_checked;
-	request->principal = str_from_c(arena_printf(request->arena,
-	    "agent@%llu", (unsigned long long)enrollment->rt->config->id));
+	request->principal = str_from_c(arena_printf(request->arena, "agent@%llu",
+	    (unsigned long long)enrollment->rt->config->id));
 	net_timer_start(pending->timer, 0, 0);
 }
 
 static const struct rpc_command commands[] = {
-	{ "agent enroll", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    redeem_token, NULL },
+	{ "agent enroll", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, redeem_token, NULL },
 	{ NULL },
 };
 

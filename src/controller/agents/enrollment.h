@@ -13,10 +13,9 @@ struct enrollment *enrollment_new(const struct runtime *rt, struct rpc *rpc);
 /* Stores a join token for an admin request, and responds with the enrollment
  * URL and the CA fingerprint. Fails the request with ERR_UNSUPPORTED if this
  * member has no issuer or no HTTP listener. */
-void enrollment_create_token(const struct enrollment *enrollment,
-    struct request *request);
+void enrollment_create_token(const struct enrollment *enrollment, struct request *request);
 
 /* Handles an agent's HTTP enrollment request. The response is deferred until
  * the leader has checked the token. */
-void enrollment_serve(struct enrollment *enrollment,
-    const struct http_request *http, struct http_response *response);
+void enrollment_serve(struct enrollment *enrollment, const struct http_request *http,
+    struct http_response *response);

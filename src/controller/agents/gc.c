@@ -47,17 +47,14 @@ propose_delete(struct agent_gc *gc, const struct candidate *expired)
 	struct str key = str_from_c(expired->agent);
 	struct state_command command = { .kind = STATE_DELETE_AGENT,
 		.args = wire_object(arena,
-		    ARGS_FIELDS(delete_agent,
-			.agent = value_string(region_key_name(key)),
+		    ARGS_FIELDS(delete_agent, .agent = value_string(region_key_name(key)),
 			.region = value_string(region_key_region(key)),
-			.last = value_int(expired->last),
-			.note = value_string_c("expired"))),
+			.last = value_int(expired->last), .note = value_string_c("expired"))),
 		.principal = runtime_principal(gc->rt, arena) };
 	struct diag diag = { 0 };
 
 	candidate->agent = mem_strdup(expired->agent);
-	if (replica_submit(gc->replica, &command, on_deleted, candidate,
-		&diag) != OK) {
+	if (replica_submit(gc->replica, &command, on_deleted, candidate, &diag) != OK) {
 		mem_free(candidate->agent);
 		mem_free(candidate); /* a later poll retries */
 	}
@@ -68,12 +65,11 @@ propose_delete(struct agent_gc *gc, const struct candidate *expired)
  * the last page. The scan has no limit, because only the event loop knows which
  * of these agents are alive, and live ones must not crowd out dead ones. */
 static enum err
-scan_page(struct agent_gc *gc, struct state_view *view,
-    struct state_list_query *query, struct arena *arena, struct diag *diag)
+scan_page(struct agent_gc *gc, struct state_view *view, struct state_list_query *query,
+    struct arena *arena, struct diag *diag)
 {
 	struct state_page page;
-	enum err e = state_list_page(view, STATE_TABLE_AGENT, query, arena, &page,
-	    diag);
+	enum err e = state_list_page(view, STATE_TABLE_AGENT, query, arena, &page, diag);
 
 	if (e != OK)
 		return e;
@@ -84,8 +80,8 @@ scan_page(struct agent_gc *gc, struct state_view *view,
 		row_agent_read(page.rows.items[i], &row);
 		key = AGENT_KEY(row.region, row.agent);
 		if (row.last < gc->before)
-			vec_push(&gc->candidates, ((struct candidate){
-			    mem_memdup0(key.p, key.len), row.last }));
+			vec_push(&gc->candidates,
+			    ((struct candidate){ mem_memdup0(key.p, key.len), row.last }));
 	}
 	query->cursor = page.next;
 	return page.next.len == 0 ? ERR_NOTFOUND : OK;
@@ -120,8 +116,7 @@ scan_done(void *data)
 		struct candidate *candidate = &gc->candidates.items[i];
 
 		if (n < GC_BATCH_MAX && !gc->rt->stopping &&
-		    liveness_find(gc->registry,
-			str_from_c(candidate->agent)) == NULL) {
+		    liveness_find(gc->registry, str_from_c(candidate->agent)) == NULL) {
 			propose_delete(gc, candidate);
 			n++;
 		}
@@ -136,16 +131,13 @@ on_timer(void *data)
 	struct agent_gc *gc = data;
 
 	net_timer_start(gc->timer, GC_POLL_MS, 0);
-	if (!cluster_is_leader(replica_cluster(gc->replica)) ||
-	    gc->rt->stopping)
+	if (!cluster_is_leader(replica_cluster(gc->replica)) || gc->rt->stopping)
 		gc->leader_polls = 0;
 	else if (gc->leader_polls < GC_WARMUP_POLLS)
 		gc->leader_polls++;
 	else if (!gc->scanning && gc->rt->config->agent_ttl_s != 0) {
-		gc->before = clock_wall_ns() -
-		    NS_PER_S * (int64_t)gc->rt->config->agent_ttl_s;
-		gc->scanning = net_pool_submit(gc->rt->pool,
-					  scan_run, scan_done, gc) == OK;
+		gc->before = clock_wall_ns() - NS_PER_S * (int64_t)gc->rt->config->agent_ttl_s;
+		gc->scanning = net_pool_submit(gc->rt->pool, scan_run, scan_done, gc) == OK;
 	}
 }
 
@@ -173,8 +165,7 @@ agent_is_unregistered(const struct replica *replica, struct str agent)
 	if (replica_open_view(replica, &view, NULL) != OK)
 		return false;
 	arena = arena_new();
-	missing = state_get(view, STATE_TABLE_AGENT, agent, arena, &row, NULL) ==
-	    ERR_NOTFOUND;
+	missing = state_get(view, STATE_TABLE_AGENT, agent, arena, &row, NULL) == ERR_NOTFOUND;
 	arena_free(arena);
 	state_view_close(view);
 	return missing;

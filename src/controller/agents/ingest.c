@@ -13,8 +13,7 @@
 #include "controller/runtime/region_limits.h"
 
 enum {
-	BACKLOG_POLL_MS =
-	    2, /* interval between attempts to drain the backlog */
+	BACKLOG_POLL_MS = 2, /* interval between attempts to drain the backlog */
 	BACKLOG_SLICE_MS = 5, /* time budget of one attempt */
 };
 
@@ -22,8 +21,7 @@ enum {
 
 /* Warns when two agents scrape one endpoint, as happens with a shared configuration. */
 static void
-log_duplicate_scrapes(struct agent_server *server,
-    const struct metric_report *report)
+log_duplicate_scrapes(struct agent_server *server, const struct metric_report *report)
 {
 	struct duplicate_scrape duplicate;
 
@@ -31,13 +29,11 @@ log_duplicate_scrapes(struct agent_server *server,
 		struct str key = report->buckets[i].key;
 
 		if (report->buckets[i].endpoint.len == 0 ||
-		    !window_store_next_duplicate(windows_store(server->windows),
-			key, &duplicate))
+		    !window_store_next_duplicate(windows_store(server->windows), key, &duplicate))
 			continue;
 		log_warn("endpoint is scraped by two agents: key=" STR_FMT
 			 " endpoint=%s agent=%s other_agent=%s effect=%s",
-		    STR_ARG(key), duplicate.endpoint, duplicate.agents[0],
-		    duplicate.agents[1],
+		    STR_ARG(key), duplicate.endpoint, duplicate.agents[0], duplicate.agents[1],
 		    duplicate.certain ?
 			"counted once" :
 			"counted twice if it is one process; let one agent scrape it");
@@ -77,8 +73,7 @@ is_actuator(void *arg, struct str key, struct str agent_key, uint64_t token)
 	struct row_lease lease;
 	bool matches;
 
-	if (state_get(server->view, STATE_TABLE_TARGET, key, arena, &row,
-		NULL) != OK)
+	if (state_get(server->view, STATE_TABLE_TARGET, key, arena, &row, NULL) != OK)
 		row = VALUE_UNDEF;
 	row_target_read(row, &target);
 	lease = row_target_lease(&target);
@@ -89,8 +84,7 @@ is_actuator(void *arg, struct str key, struct str agent_key, uint64_t token)
 
 /* Returns the hook results of the targets that the agent actuates. */
 static struct value
-own_results(struct agent_server *server, struct arena *arena, struct str agent,
-    struct value hooks)
+own_results(struct agent_server *server, struct arena *arena, struct str agent, struct value hooks)
 {
 	VEC(struct value) own = { 0 };
 	struct wire_hook hook;
@@ -115,8 +109,7 @@ may_report(struct value agents, struct str agent)
 
 /* Returns the local breakers of the circuits on which the agent may report. */
 static struct value
-own_breakers(struct agent_server *server, struct arena *arena, struct str agent,
-    struct value list)
+own_breakers(struct agent_server *server, struct arena *arena, struct str agent, struct value list)
 {
 	VEC(struct value) own = { 0 };
 
@@ -129,8 +122,8 @@ own_breakers(struct agent_server *server, struct arena *arena, struct str agent,
 
 		wire_local_breaker_read(list.items[i], &breaker);
 		breaker.key = scoped_name_without_instance(breaker.key);
-		if (state_get(server->view, STATE_TABLE_CIRCUIT, breaker.key, arena, &row,
-			NULL) != OK)
+		if (state_get(server->view, STATE_TABLE_CIRCUIT, breaker.key, arena, &row, NULL) !=
+		    OK)
 			continue;
 		row_circuit_read(row, &circuit);
 		if (may_report(circuit.spec.agents, agent))
@@ -144,11 +137,9 @@ static void
 wake_targets(struct agent_server *server, const struct agent_peer *peer,
     const struct metric_report *report, struct value keys)
 {
-	struct str region = peer->authenticated ? str_from_c(peer->region) :
-	    report->region;
+	struct str region = peer->authenticated ? str_from_c(peer->region) : report->region;
 
-	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len &&
-	    i < WIRE_WAKE_MAX; i++) {
+	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len && i < WIRE_WAKE_MAX; i++) {
 		struct str key = value_str(keys.items[i]);
 		struct value row = VALUE_UNDEF;
 		struct row_target target;
@@ -157,8 +148,7 @@ wake_targets(struct agent_server *server, const struct agent_peer *peer,
 		if (keys.items[i].tag != VALUE_STRING || !str_is_below(key, region))
 			continue;
 		arena = arena_new();
-		if (state_get(server->view, STATE_TABLE_TARGET, key, arena, &row,
-			NULL) != OK)
+		if (state_get(server->view, STATE_TABLE_TARGET, key, arena, &row, NULL) != OK)
 			row = VALUE_UNDEF;
 		row_target_read(row, &target);
 		if (pipeline_can_wake(&target) && may_report(target.spec.agents, report->agent))
@@ -172,7 +162,8 @@ static void
 record_limits(struct agent_server *server, struct str region, struct value names)
 {
 	for (uint32_t i = 0; names.tag == VALUE_ARRAY && i < names.len; i++) {
-		enum limit_id id = names.items[i].tag != VALUE_STRING ? LIMIT_ID__COUNT :
+		enum limit_id id = names.items[i].tag != VALUE_STRING ?
+		    LIMIT_ID__COUNT :
 		    limit_find(value_str(names.items[i]));
 
 		if (id != LIMIT_ID__COUNT && limit_infos[id].report == LIMIT_REPORT_AGENT)
@@ -186,8 +177,7 @@ record_full_windows(struct agent_server *server, struct str region, enum window_
 	struct str scope = window_store_limited_by(windows_store(server->windows), region);
 
 	if (scope.len != 0 || outcome == WINDOW_FULL)
-		region_limit_record(server->rt, scope.len != 0 ? scope : region,
-		    LIMIT_ID_WINDOWS);
+		region_limit_record(server->rt, scope.len != 0 ? scope : region, LIMIT_ID_WINDOWS);
 }
 
 /* Only a certificate can attribute an invalid report to an agent. */
@@ -203,8 +193,9 @@ reject_report(struct agent_server *server, const struct agent_peer *peer, const 
 	liveness = liveness_touch(server->registry,
 	    AGENT_KEY(str_from_c(peer->region), str_from_c(peer->agent)), clock_mono_ns());
 	liveness->reported_ns = liveness->last_ns; /* Its problem is not that it is down. */
-	liveness_mark_ignored(liveness, "Upgrade the controllers before the agents, and check "
-	    "the agent's `id` and `region`.", "A report is invalid: %s", error);
+	liveness_mark_ignored(liveness,
+	    "Upgrade the controllers before the agents, and check the agent's `id` and `region`.",
+	    "A report is invalid: %s", error);
 }
 
 /* Updates what the health model knows about the sender. */
@@ -219,15 +210,16 @@ record_sender(struct agent_server *server, struct str agent, const struct wire_r
 	if (value_defined(msg->status))
 		liveness_set_status(liveness, msg, clock_wall_ns());
 	if (key.len != 0)
-		liveness_mark_ignored(liveness, "Add the agent to `agents` in that object's spec, "
-		    "or stop sending it these metrics.",
+		liveness_mark_ignored(liveness,
+		    "Add the agent to `agents` in that object's spec, or stop sending it these "
+		    "metrics.",
 		    "It is not authorized to report on " STR_FMT ".", STR_ARG(key));
 }
 
 /* Sets `*ret_body` to the part of `bytes` that follows the report, if there is one. */
 static void
-ingest_report(struct agent_server *server, const struct agent_peer *peer,
-    struct str bytes, struct str *ret_body)
+ingest_report(struct agent_server *server, const struct agent_peer *peer, struct str bytes,
+    struct str *ret_body)
 {
 	static const char *const results[] = {
 		[WINDOW_ACCEPTED] = "accepted",
@@ -262,8 +254,7 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	agent = AGENT_KEY(report.region, report.agent);
 	if (!liveness_admit_report(server->registry, agent, report.epoch, report.seq,
 		clock_mono_ns())) {
-		metric_add(server->rt->metrics, METRIC_REPORTS, "rate_limited",
-		    NULL, 1);
+		metric_add(server->rt->metrics, METRIC_REPORTS, "rate_limited", NULL, 1);
 		arena_free(arena);
 		return;
 	}
@@ -272,9 +263,8 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	wake_targets(server, peer, &report, msg.wake);
 	windows_set_samples(server->windows, agent, msg.samples, clock_wall_ns());
 	/* A pure heartbeat has nothing for the windows. */
-	if (report.n_buckets == 0 && !report.bye &&
-	    !value_defined(msg.observed) && !value_defined(msg.hooks) &&
-	    !value_defined(msg.local_breakers)) {
+	if (report.n_buckets == 0 && !report.bye && !value_defined(msg.observed) &&
+	    !value_defined(msg.hooks) && !value_defined(msg.local_breakers)) {
 		arena_free(arena);
 		return;
 	}
@@ -284,15 +274,14 @@ ingest_report(struct agent_server *server, const struct agent_peer *peer,
 	clock_skew_set(server->registry, agent,
 	    window_store_skew(windows_store(server->windows), agent));
 	log_duplicate_scrapes(server, &report);
-	windows_update_observed(server->windows, agent, msg.observed,
-	    clock_wall_ns(), is_actuator, server);
+	windows_update_observed(server->windows, agent, msg.observed, clock_wall_ns(), is_actuator,
+	    server);
 	msg.hooks = own_results(server, arena, agent, msg.hooks);
-	actuation_status_update(server->registry, &msg,
-	    replica_revision(server->replica), clock_mono_ns());
+	actuation_status_update(server->registry, &msg, replica_revision(server->replica),
+	    clock_mono_ns());
 	msg.local_breakers = own_breakers(server, arena, report.agent, msg.local_breakers);
 	local_breakers_update(server->registry, &msg, clock_mono_ns());
-	metric_add(server->rt->metrics, METRIC_REPORTS, results[outcome], NULL,
-	    1);
+	metric_add(server->rt->metrics, METRIC_REPORTS, results[outcome], NULL, 1);
 	arena_free(arena);
 }
 
@@ -306,25 +295,22 @@ struct backlog_usage {
 /* Queues a report, or returns false if the backlog or the region's share is full.
  * A slow policy or a descheduled writer can hold the mutex for a long time. */
 static bool
-backlog_push(struct agent_server *server, const struct agent_peer *peer,
-    struct str bytes)
+backlog_push(struct agent_server *server, const struct agent_peer *peer, struct str bytes)
 {
-	struct backlog_usage *usage = map_get(&server->backlog_regions,
-	    str_from_c(peer->region));
+	struct backlog_usage *usage = map_get(&server->backlog_regions, str_from_c(peer->region));
 	struct queued_report *queued;
 	size_t size = sizeof(*queued) + bytes.len, own = usage == NULL ? 0 : usage->bytes;
 
 	if (server->backlog_bytes + size > LIMIT_REPORT_BACKLOG_BYTES ||
 	    own + size > fair_share(LIMIT_REPORT_BACKLOG_BYTES, server->backlog_bytes - own,
-	    peer->authenticated ? STATE_REGIONS_MAX : 1)) {
+			     peer->authenticated ? STATE_REGIONS_MAX : 1)) {
 		limit_reached(LIMIT_ID_REPORT_BACKLOG_BYTES);
 		return false;
 	}
 	if (usage == NULL) {
 		usage = mem_zalloc(sizeof(*usage));
 		memcpy(usage->region, peer->region, sizeof(usage->region));
-		IGNORE_RESULT(map_put(&server->backlog_regions, str_from_c(usage->region),
-		    usage));
+		IGNORE_RESULT(map_put(&server->backlog_regions, str_from_c(usage->region), usage));
 	}
 	usage->bytes += size;
 	queued = mem_alloc(size);
@@ -332,8 +318,7 @@ backlog_push(struct agent_server *server, const struct agent_peer *peer,
 	if (bytes.len != 0)
 		memcpy(queued->bytes, bytes.p, bytes.len);
 	if (server->backlog == NULL)
-		net_timer_start(server->backlog_timer, BACKLOG_POLL_MS,
-		    BACKLOG_POLL_MS);
+		net_timer_start(server->backlog_timer, BACKLOG_POLL_MS, BACKLOG_POLL_MS);
 	*server->backlog_end = queued;
 	server->backlog_end = &queued->next;
 	server->backlog_bytes += size;
@@ -369,10 +354,9 @@ drain_backlog(void *data)
 
 	if (!try_acquire(server))
 		return;
-	while (clock_mono_ns() < until_ns &&
-	    (queued = backlog_pop(server)) != NULL) {
-		ingest_report(server, &queued->peer,
-		    str_from(queued->bytes, queued->len), &(struct str){ 0 });
+	while (clock_mono_ns() < until_ns && (queued = backlog_pop(server)) != NULL) {
+		ingest_report(server, &queued->peer, str_from(queued->bytes, queued->len),
+		    &(struct str){ 0 });
 		mem_free(queued);
 	}
 	release(server);
@@ -384,8 +368,7 @@ void
 ingest_open(struct agent_server *server)
 {
 	server->backlog_end = &server->backlog;
-	server->backlog_timer = net_timer_new(server->rt->loop, drain_backlog,
-	    server);
+	server->backlog_timer = net_timer_new(server->rt->loop, drain_backlog, server);
 }
 
 void
@@ -403,8 +386,8 @@ ingest_close(struct agent_server *server)
 /* If the backlog is full, the agent is asked to resend the report. The response to a check-in
  * in the report's body also acknowledges the report. Without it, the agent checks in separately. */
 void
-ingest_handle_report(void *data, struct sp_request *request,
-    const struct pki_identity *identity, struct str bytes)
+ingest_handle_report(void *data, struct sp_request *request, const struct pki_identity *identity,
+    struct str bytes)
 {
 	struct agent_server *server = data;
 	const struct agent_peer peer = agent_peer_from(identity);
@@ -415,8 +398,7 @@ ingest_handle_report(void *data, struct sp_request *request,
 		ingest_report(server, &peer, bytes, &body);
 		release(server);
 	} else if (!backlog_push(server, &peer, bytes)) {
-		metric_add(server->rt->metrics, METRIC_REPORTS, "dropped", NULL,
-		    1);
+		metric_add(server->rt->metrics, METRIC_REPORTS, "dropped", NULL, 1);
 		e = ERR_BUSY;
 	}
 	if (body.len == 0 || !check_in_handle(server, request, &peer, body))
@@ -427,8 +409,7 @@ void
 ingest_poll(struct agent_server *server)
 {
 	if (windows_trylock(server->windows)) {
-		clock_skew_expire(server->registry,
-		    windows_store(server->windows));
+		clock_skew_expire(server->registry, windows_store(server->windows));
 		windows_unlock(server->windows);
 	}
 	windows_poll(server->windows);

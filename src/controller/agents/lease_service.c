@@ -54,8 +54,7 @@ on_proposal_done(enum err e, const struct state_result *result, void *data)
 {
 	struct proposal *p = data;
 	struct lease_service *leases = p->leases;
-	struct lease_target *leased = lessor_target(&leases->lessor, p->epoch,
-	    str_from_c(p->key));
+	struct lease_target *leased = lessor_target(&leases->lessor, p->epoch, str_from_c(p->key));
 	bool done = e == OK && result->code == OK;
 
 	if (!done)
@@ -67,11 +66,9 @@ on_proposal_done(enum err e, const struct state_result *result, void *data)
 		lessor_granted(&leases->lessor, leased, done ? p->agent : NULL,
 		    done ? result->revision : 0, p->hold_ms, clock_mono_ns());
 	if (leased != NULL && p->agent != NULL && done) {
-		log_info("granted lease: target=%s agent=%s token=%llu",
-		    leased->key, leased->agent,
+		log_info("granted lease: target=%s agent=%s token=%llu", leased->key, leased->agent,
 		    (unsigned long long)leased->token);
-		metric_add(leases->rt->metrics, METRIC_LEASE_GRANTS,
-		    leased->key, NULL, 1);
+		metric_add(leases->rt->metrics, METRIC_LEASE_GRANTS, leased->key, NULL, 1);
 	}
 	mem_free(p->key);
 	mem_free(p->agent);
@@ -82,12 +79,11 @@ on_proposal_done(enum err e, const struct state_result *result, void *data)
  * false on failure. */
 static bool
 propose(struct lease_service *leases, const struct lease_target *leased,
-    enum state_command_kind kind, const struct wire_field fields[],
-    const char *agent, uint64_t hold_ms)
+    enum state_command_kind kind, const struct wire_field fields[], const char *agent,
+    uint64_t hold_ms)
 {
 	struct arena *arena = arena_new();
-	struct state_command command = { .kind = kind,
-		.args = wire_object(arena, fields) };
+	struct state_command command = { .kind = kind, .args = wire_object(arena, fields) };
 	struct proposal *p = mem_zalloc(sizeof(*p));
 	struct diag diag = { 0 };
 	bool submitted;
@@ -98,11 +94,9 @@ propose(struct lease_service *leases, const struct lease_target *leased,
 	p->key = mem_memdup0(leased->key, strlen(leased->key));
 	p->agent = agent == NULL ? NULL : mem_memdup0(agent, strlen(agent));
 	p->hold_ms = hold_ms;
-	submitted = replica_submit(leases->replica, &command, on_proposal_done, p,
-	    &diag) == OK;
+	submitted = replica_submit(leases->replica, &command, on_proposal_done, p, &diag) == OK;
 	if (!submitted) {
-		log_info("lease proposal failed: target=%s error=%s",
-		    leased->key, diag.text);
+		log_info("lease proposal failed: target=%s error=%s", leased->key, diag.text);
 		mem_free(p->key);
 		mem_free(p->agent);
 		mem_free(p);
@@ -125,12 +119,12 @@ record_actuation(struct lease_service *leases, struct lease_target *leased,
 		return false;
 	arena = arena_new();
 	if (propose(leases, leased, STATE_RECORD_ACTUATION,
-	    ARGS_FIELDS(record_actuation,
-	    .key = value_string_c(leased->key),
-	    .token = wire_u64(arena, leased->token),
-	    .revision = wire_u64(arena, claim->revision),
-	    .desired = wire_u64(arena, claim->desired),
-	    .lost = lost ? value_bool(true) : VALUE_UNDEF), NULL, 0))
+		ARGS_FIELDS(record_actuation, .key = value_string_c(leased->key),
+		    .token = wire_u64(arena, leased->token),
+		    .revision = wire_u64(arena, claim->revision),
+		    .desired = wire_u64(arena, claim->desired),
+		    .lost = lost ? value_bool(true) : VALUE_UNDEF),
+		NULL, 0))
 		lessor_mark_recorded(leased, claim->revision, lost);
 	arena_free(arena);
 	return true;
@@ -142,12 +136,11 @@ grant(struct lease_service *leases, const struct lessor_grant *grant)
 	struct arena *arena = arena_new();
 
 	if (propose(leases, grant->target, STATE_GRANT_LEASE,
-	    ARGS_FIELDS(grant_lease,
-	    .key = value_string_c(grant->target->key),
-	    .agent = value_string_c(grant->lessee->agent),
-	    .token = wire_u64(arena, grant->target->token),
-	    .hold_ms = wire_u64(arena, grant->hold_ms)),
-	    grant->lessee->agent, grant->hold_ms))
+		ARGS_FIELDS(grant_lease, .key = value_string_c(grant->target->key),
+		    .agent = value_string_c(grant->lessee->agent),
+		    .token = wire_u64(arena, grant->target->token),
+		    .hold_ms = wire_u64(arena, grant->hold_ms)),
+		grant->lessee->agent, grant->hold_ms))
 		lessor_proposed(grant->target);
 	arena_free(arena);
 }
@@ -156,8 +149,7 @@ grant(struct lease_service *leases, const struct lessor_grant *grant)
 
 /* Returns the lessee with its current row, or NULL if there are too many. */
 static struct lessee *
-load_lessee(struct lease_service *leases, struct str region, struct str id,
-    struct arena *arena)
+load_lessee(struct lease_service *leases, struct str region, struct str id, struct arena *arena)
 {
 	struct value row = VALUE_UNDEF;
 	struct state_view *view;
@@ -165,8 +157,8 @@ load_lessee(struct lease_service *leases, struct str region, struct str id,
 	struct lessee *lessee;
 
 	if (replica_open_view(leases->replica, &view, NULL) == OK) {
-		IGNORE_RESULT(state_get(view, STATE_TABLE_AGENT,
-		    AGENT_KEY(region, id), arena, &row, NULL));
+		IGNORE_RESULT(state_get(view, STATE_TABLE_AGENT, AGENT_KEY(region, id), arena, &row,
+		    NULL));
 		state_view_close(view);
 	}
 	row_agent_read(row, &agent);
@@ -177,8 +169,7 @@ load_lessee(struct lease_service *leases, struct str region, struct str id,
 }
 
 void
-lease_service_release_id(struct lease_service *leases, struct str agent,
-    uint64_t epoch)
+lease_service_release_id(struct lease_service *leases, struct str agent, uint64_t epoch)
 {
 	lessor_release_id(&leases->lessor, agent, epoch);
 }
@@ -186,9 +177,11 @@ lease_service_release_id(struct lease_service *leases, struct str agent,
 static void
 respond_id_in_use(struct request *request, bool waits)
 {
-	request_done(request, wire_object(request->arena,
-	    WIRE_FIELDS(leased, .held_by_duplicate = value_bool(true),
-	    .holder_is_stale = waits ? value_bool(true) : VALUE_UNDEF)), 0);
+	request_done(request,
+	    wire_object(request->arena,
+		WIRE_FIELDS(leased, .held_by_duplicate = value_bool(true),
+		    .holder_is_stale = waits ? value_bool(true) : VALUE_UNDEF)),
+	    0);
 }
 
 /* Reads the rows of leases that are newer than the last scan, so that their holder
@@ -211,8 +204,8 @@ look_up_new(struct request *request, const struct lessee *lessee, struct value l
 		    !str_is_below(claim.key, lessee->row.region))
 			continue;
 		n++;
-		if (state_get(view, STATE_TABLE_TARGET, claim.key, request->arena, &row,
-		    NULL) != OK)
+		if (state_get(view, STATE_TABLE_TARGET, claim.key, request->arena, &row, NULL) !=
+		    OK)
 			continue;
 		row_target_read(row, &target);
 		if (target.spec.actuator.known)
@@ -223,12 +216,10 @@ look_up_new(struct request *request, const struct lessee *lessee, struct value l
 
 /* Returns the claims that are still valid, and records their actuations. */
 static struct value
-confirm_all(struct request *request, const struct lessee *lessee,
-    struct value list)
+confirm_all(struct request *request, const struct lessee *lessee, struct value list)
 {
 	struct lease_service *leases = request->service;
-	struct value *granted = arena_array(request->arena, list.len,
-	    sizeof(*granted));
+	struct value *granted = arena_array(request->arena, list.len, sizeof(*granted));
 	size_t n = 0, n_records = 0;
 
 	look_up_new(request, lessee, list);
@@ -243,10 +234,9 @@ confirm_all(struct request *request, const struct lessee *lessee,
 		if (n_records < RECORDS_MAX)
 			n_records += record_actuation(leases, leased, &claim);
 		granted[n++] = wire_object(request->arena,
-		    WIRE_FIELDS(granted_lease,
-		    .key = value_string(claim.key),
-		    .token = wire_u64(request->arena, claim.token),
-		    .fence = wire_u64(request->arena, leased->fence)));
+		    WIRE_FIELDS(granted_lease, .key = value_string(claim.key),
+			.token = wire_u64(request->arena, claim.token),
+			.fence = wire_u64(request->arena, leased->fence)));
 	}
 	return value_array(granted, n);
 }
@@ -266,13 +256,12 @@ run_lease_request(struct request *request)
 		    "this controller's leadership is not established yet");
 		return;
 	}
-	lessee = msg.leases.tag != VALUE_ARRAY ||
-	    msg.leases.len > WIRE_LEASES_MAX || msg.agent.len == 0 ||
-	    msg.agent.len > STATE_NAME_MAX ? NULL :
+	lessee = msg.leases.tag != VALUE_ARRAY || msg.leases.len > WIRE_LEASES_MAX ||
+		msg.agent.len == 0 || msg.agent.len > STATE_NAME_MAX ?
+	    NULL :
 	    load_lessee(leases, request->routing.region, msg.agent, request->arena);
 	if (lessee == NULL) {
-		request_fail(request, ERR_INVAL, "invalid or oversized lease "
-		    "request");
+		request_fail(request, ERR_INVAL, "invalid or oversized lease request");
 		return;
 	}
 	switch (lessor_claim_id(&leases->lessor, lessee, msg.epoch, msg.exclusive,
@@ -281,16 +270,15 @@ run_lease_request(struct request *request)
 		break;
 	case LESSOR_ID_DUPLICATE:
 		liveness_mark_duplicate_id(leases->registry,
-		    liveness_touch(leases->registry, str_from_c(lessee->key),
-			clock_mono_ns()));
+		    liveness_touch(leases->registry, str_from_c(lessee->key), clock_mono_ns()));
 		respond_id_in_use(request, false);
 		return;
 	case LESSOR_ID_WAIT:
 		respond_id_in_use(request, true);
 		return;
 	case LESSOR_ID_UNKNOWN:
-		request_fail(request, ERR_BUSY, "the leader is new and cannot "
-		    "yet rule out another process with this agent ID");
+		request_fail(request, ERR_BUSY,
+		    "the leader is new and cannot yet rule out another process with this agent ID");
 		return;
 	}
 	lessee->hook_ms = msg.hook_ms;
@@ -299,9 +287,13 @@ run_lease_request(struct request *request)
 	/* Any agent can give itself the label, and would then displace the real ones. */
 	if (controller_config_has_resource_agent(leases->rt->config, str_from_c(lessee->key)))
 		lessor_claim_group(&leases->lessor, lessee, msg.active, clock_mono_ns());
-	request_done(request, wire_object(request->arena, WIRE_FIELDS(leased,
-	    .leases = current ? confirm_all(request, lessee, msg.leases) : value_array(NULL, 0),
-	    .active = lessee->active ? value_bool(true) : VALUE_UNDEF)), 0);
+	request_done(request,
+	    wire_object(request->arena,
+		WIRE_FIELDS(leased,
+		    .leases = current ? confirm_all(request, lessee, msg.leases) :
+					value_array(NULL, 0),
+		    .active = lessee->active ? value_bool(true) : VALUE_UNDEF)),
+	    0);
 }
 
 /* Scanning targets, on a worker */
@@ -330,7 +322,7 @@ uint64_t
 lease_service_count(const struct lease_service *leases, struct str agent)
 {
 	const uint64_t *n = leases->last_scan == NULL ? NULL :
-	    map_get(&leases->last_scan->counts, agent);
+							map_get(&leases->last_scan->counts, agent);
 
 	return n == NULL ? 0 : *n;
 }
@@ -386,12 +378,10 @@ scan_run(void *data)
 {
 	struct scan *scan = data;
 	struct state_view *view;
-	enum err e = replica_open_view(scan->leases->replica, &view,
-	    &scan->diag);
+	enum err e = replica_open_view(scan->leases->replica, &view, &scan->diag);
 
 	if (e == OK) {
-		e = table_scan(view, STATE_TABLE_TARGET, scan_row, scan,
-		    &scan->diag);
+		e = table_scan(view, STATE_TABLE_TARGET, scan_row, scan, &scan->diag);
 		state_view_close(view);
 	}
 	scan->failed = e != OK;
@@ -408,8 +398,8 @@ scan_done(void *data)
 		scan_free(scan);
 		return;
 	}
-	lessor_scan_end(&scan->leases->lessor, scan->number, scan->epoch,
-	    scan->targets.items, scan->targets.n, clock_mono_ns());
+	lessor_scan_end(&scan->leases->lessor, scan->number, scan->epoch, scan->targets.items,
+	    scan->targets.n, clock_mono_ns());
 	scan_free(scan->leases->last_scan);
 	scan->leases->last_scan = scan;
 }
@@ -430,8 +420,7 @@ scan_start(struct lease_service *leases)
 	scan->number = lessor->scans + 1;
 	scan->epoch = lessor->epoch;
 	scan->arena = arena_new();
-	if (net_pool_submit(leases->rt->pool, scan_run, scan_done, scan) !=
-	    OK) {
+	if (net_pool_submit(leases->rt->pool, scan_run, scan_done, scan) != OK) {
 		scan_free(scan); /* the pool is full; the next poll retries */
 		return;
 	}
@@ -450,17 +439,15 @@ grant_leases(struct lease_service *leases)
 	size_t n = lessor_grants(&leases->lessor, now_ns, grants);
 	struct map_entry *e;
 
-	for (size_t i = 0;
-	    (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
+	for (size_t i = 0; (e = map_next(&leases->lessor.targets, &i)) != NULL;) {
 		const struct lease_target *leased = e->data;
 
 		if (!leased->elected)
 			continue;
-		metric_set(leases->rt->metrics, METRIC_LEASE_MISSING, leased->key,
-		    NULL, lessor_is_confirmed(leased, now_ns) ? 0 : 1);
+		metric_set(leases->rt->metrics, METRIC_LEASE_MISSING, leased->key, NULL,
+		    lessor_is_confirmed(leased, now_ns) ? 0 : 1);
 		if (leased->over_limit)
-			region_limit_record(leases->rt, region_key_region(e->key),
-			    LIMIT_ID_LEASES);
+			region_limit_record(leases->rt, region_key_region(e->key), LIMIT_ID_LEASES);
 	}
 	for (size_t i = 0; i < n; i++)
 		grant(leases, &grants[i]);
@@ -474,8 +461,7 @@ on_timer(void *data)
 
 	if (leases->rt->stopping)
 		return;
-	lessor_poll(&leases->lessor,
-	    is_leader ? cluster_term(replica_cluster(leases->replica)) : 0,
+	lessor_poll(&leases->lessor, is_leader ? cluster_term(replica_cluster(leases->replica)) : 0,
 	    clock_mono_ns(), clock_wall_ns());
 	scan_start(leases);
 	if (is_leader && leases->lessor.scanned != 0)
@@ -483,22 +469,21 @@ on_timer(void *data)
 }
 
 static const struct rpc_command commands[] = {
-	{ "agent lease", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_lease_request, NULL },
+	{ "agent lease", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_lease_request, NULL },
 	{ NULL },
 };
 
 struct lease_service *
-lease_service_start(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct agent_registry *registry)
+lease_service_start(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct agent_registry *registry)
 {
 	struct lease_service *leases = mem_zalloc(sizeof(*leases));
 
 	leases->rt = rt;
 	leases->replica = replica;
 	leases->registry = registry;
-	lessor_init(&leases->lessor, (unsigned)rt->config->election_ms,
-	    clock_mono_ns(), on_target_removed, leases);
+	lessor_init(&leases->lessor, (unsigned)rt->config->election_ms, clock_mono_ns(),
+	    on_target_removed, leases);
 	rpc_register(rpc, commands, leases);
 	leases->timer = net_timer_new(rt->loop, on_timer, leases);
 	net_timer_start(leases->timer, LEASES_POLL_MS, LEASES_POLL_MS);

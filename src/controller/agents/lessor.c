@@ -35,8 +35,7 @@ target_free(struct lessor *lessor, struct lease_target *target)
 }
 
 static void
-set_holder(struct lease_target *target, struct str agent, uint64_t token,
-    int64_t now_ns)
+set_holder(struct lease_target *target, struct str agent, uint64_t token, int64_t now_ns)
 {
 	mem_free(target->agent);
 	target->agent = mem_memdup0(agent.p, agent.len);
@@ -50,8 +49,8 @@ set_holder(struct lease_target *target, struct str agent, uint64_t token,
 static int64_t
 expiry_ns(const struct lessor *lessor, uint64_t hold_ms, int64_t now_ns)
 {
-	return now_ns + NS_PER_MS *
-	    (int64_t)(hold_ms + WIRE_LEASE_SLACK_MS + 2 * lessor->election_ms);
+	return now_ns +
+	    NS_PER_MS * (int64_t)(hold_ms + WIRE_LEASE_SLACK_MS + 2 * lessor->election_ms);
 }
 
 /* Former holders (invariant 6) */
@@ -110,9 +109,11 @@ assume_former(const struct lessor *lessor, struct lease_target *target,
 
 	if (row->fence == 0 || row->lease.known)
 		return;
-	target->former = (struct former_holder){ .agent = mem_strdup(""), .assumed = true,
-		.expires_ns = expiry_ns(lessor, 2 * LESSOR_SCAN_MS + WIRE_LEASE_GIVE_UP_MS +
-		    target->hook_ms, now_ns - age_ns), .revision = UINT64_MAX };
+	target->former = (struct former_holder){ .agent = mem_strdup(""),
+		.assumed = true,
+		.expires_ns = expiry_ns(lessor,
+		    2 * LESSOR_SCAN_MS + WIRE_LEASE_GIVE_UP_MS + target->hook_ms, now_ns - age_ns),
+		.revision = UINT64_MAX };
 }
 
 /* Leadership */
@@ -122,7 +123,9 @@ lessor_init(struct lessor *lessor, unsigned election_ms, int64_t now_ns,
     lessor_remove_fn *on_remove, void *data)
 {
 	*lessor = (struct lessor){ .election_ms = election_ms,
-		.polled_ns = now_ns, .on_remove = on_remove, .data = data };
+		.polled_ns = now_ns,
+		.on_remove = on_remove,
+		.data = data };
 }
 
 void
@@ -140,12 +143,10 @@ lessor_fini(struct lessor *lessor)
 }
 
 void
-lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns,
-    int64_t wall_ns)
+lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns, int64_t wall_ns)
 {
 	if (now_ns - lessor->polled_ns > LESSOR_PAUSE_MS * NS_PER_MS)
-		lessor->ready_ns = now_ns +
-		    NS_PER_MS * (int64_t)(2 * lessor->election_ms);
+		lessor->ready_ns = now_ns + NS_PER_MS * (int64_t)(2 * lessor->election_ms);
 	lessor->polled_ns = now_ns;
 	lessor->polled_wall_ns = wall_ns;
 	if (term == lessor->term)
@@ -163,8 +164,7 @@ lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns,
 bool
 lessor_is_ready(const struct lessor *lessor, int64_t now_ns)
 {
-	return lessor->leading && lessor->scanned != 0 &&
-	    now_ns >= lessor->ready_ns &&
+	return lessor->leading && lessor->scanned != 0 && now_ns >= lessor->ready_ns &&
 	    now_ns - lessor->polled_ns <= LESSOR_PAUSE_MS * NS_PER_MS;
 }
 
@@ -183,8 +183,7 @@ lessor_agent(struct lessor *lessor, struct str agent)
 		lessee = mem_zalloc(sizeof(*lessee));
 		lessee->key = mem_memdup0(agent.p, agent.len);
 		lessee->agent = region_key_name(str_from_c(lessee->key)).p;
-		IGNORE_RESULT(map_put(&lessor->lessees, str_from(lessee->key,
-		    agent.len), lessee));
+		IGNORE_RESULT(map_put(&lessor->lessees, str_from(lessee->key, agent.len), lessee));
 	}
 	arena_free(lessee->arena);
 	lessee->arena = arena_new();
@@ -201,16 +200,18 @@ wait_for_id(struct lessee *lessee, uint64_t epoch, int64_t now_ns)
 		lessee->next = epoch;
 		lessee->next_ns = now_ns;
 	}
-	return lessee->last_seen_ns - lessee->next_ns > LESSOR_LATE_MS *
-	    NS_PER_MS ? LESSOR_ID_DUPLICATE : LESSOR_ID_WAIT;
+	return lessee->last_seen_ns - lessee->next_ns > LESSOR_LATE_MS * NS_PER_MS ?
+	    LESSOR_ID_DUPLICATE :
+	    LESSOR_ID_WAIT;
 }
 
 enum lessor_id
-lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch,
-    bool sole, int64_t now_ns)
+lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch, bool sole,
+    int64_t now_ns)
 {
-	bool is_free = now_ns - (lessee->epoch == 0 ? lessor->leader_since_ns :
-	    lessee->last_seen_ns) > LESSOR_ID_MS * NS_PER_MS;
+	bool is_free = now_ns -
+		(lessee->epoch == 0 ? lessor->leader_since_ns : lessee->last_seen_ns) >
+	    LESSOR_ID_MS * NS_PER_MS;
 
 	if (epoch != 0 && epoch != lessee->epoch && !is_free) {
 		if (lessee->epoch != 0)
@@ -234,8 +235,7 @@ failover_group(const struct lessee *lessee)
 }
 
 void
-lessor_claim_group(struct lessor *lessor, struct lessee *lessee, bool was_active,
-    int64_t now_ns)
+lessor_claim_group(struct lessor *lessor, struct lessee *lessee, bool was_active, int64_t now_ns)
 {
 	struct str group = failover_group(lessee);
 	struct map_entry *e;
@@ -303,8 +303,7 @@ lessor_confirm(struct lessor *lessor, const struct lessee *lessee,
 {
 	struct lease_target *target = map_get(&lessor->targets, claim->key);
 
-	if (!lessor_knows(lessor, lessee, claim) || target->moving ||
-	    !is_eligible(lessee, target))
+	if (!lessor_knows(lessor, lessee, claim) || target->moving || !is_eligible(lessee, target))
 		return NULL;
 	/* An earlier leader that confirmed this lease has waited for the one before it. */
 	if (claim->held && target->former.assumed)
@@ -320,8 +319,7 @@ lessor_confirm(struct lessor *lessor, const struct lessee *lessee,
 }
 
 bool
-lessor_should_record(const struct lease_target *target, uint64_t revision,
-    bool *lost)
+lessor_should_record(const struct lease_target *target, uint64_t revision, bool *lost)
 {
 	*lost = *lost && revision == target->done && revision > target->lost;
 	return target->elected && (revision > target->done || *lost) && !target->moving;
@@ -369,7 +367,7 @@ has_room(const struct lessee *lessee, const struct lease_target *target)
 {
 	return strcmp(target->agent, lessee->agent) == 0 ||
 	    (lessee->leases < WIRE_LEASES_MAX &&
-	    lessee->key_bytes + strlen(target->key) <= WIRE_LEASE_KEY_BYTES_MAX);
+		lessee->key_bytes + strlen(target->key) <= WIRE_LEASE_KEY_BYTES_MAX);
 }
 
 static void
@@ -380,8 +378,7 @@ count_lease(struct lessee *lessee, const struct lease_target *target)
 }
 
 static struct lessee *
-best_lessee(const struct lessor *lessor, struct lease_target *target,
-    int64_t now_ns)
+best_lessee(const struct lessor *lessor, struct lease_target *target, int64_t now_ns)
 {
 	struct lessee *best = NULL;
 	bool has_candidate = false;
@@ -394,9 +391,9 @@ best_lessee(const struct lessor *lessor, struct lease_target *target,
 		    !is_eligible(lessee, target))
 			continue;
 		has_candidate = true;
-		if (has_room(lessee, target) && (best == NULL ||
-		    weight(target->key, lessee->agent) >
-		    weight(target->key, best->agent)))
+		if (has_room(lessee, target) &&
+		    (best == NULL ||
+			weight(target->key, lessee->agent) > weight(target->key, best->agent)))
 			best = lessee;
 	}
 	target->over_limit = has_candidate && best == NULL;
@@ -430,9 +427,11 @@ count_leases(struct lessor *lessor, int64_t now_ns)
 	}
 	for (size_t i = 0; (e = map_next(&lessor->targets, &i)) != NULL;) {
 		struct lease_target *target = e->data;
-		struct lessee *lessee = !target->elected ? NULL : map_get(&lessor->lessees,
-		    OBJECT_AGENT_KEY(e->key, str_from_c(target->busy ?
-		    target->grantee : target->agent)));
+		struct lessee *lessee = !target->elected ?
+		    NULL :
+		    map_get(&lessor->lessees,
+			OBJECT_AGENT_KEY(e->key,
+			    str_from_c(target->busy ? target->grantee : target->agent)));
 
 		target->over_limit = false;
 		if (lessee != NULL)
@@ -441,8 +440,7 @@ count_leases(struct lessor *lessor, int64_t now_ns)
 }
 
 size_t
-lessor_grants(struct lessor *lessor, int64_t now_ns,
-    struct lessor_grant grants[LESSOR_GRANTS_MAX])
+lessor_grants(struct lessor *lessor, int64_t now_ns, struct lessor_grant grants[LESSOR_GRANTS_MAX])
 {
 	struct map_entry *e;
 	size_t n = 0;
@@ -450,10 +448,10 @@ lessor_grants(struct lessor *lessor, int64_t now_ns,
 	if (!lessor->leading || lessor->scanned == 0)
 		return 0;
 	count_leases(lessor, now_ns);
-	for (size_t i = 0; n < LESSOR_GRANTS_MAX &&
-	    (e = map_next(&lessor->targets, &i)) != NULL;) {
+	for (size_t i = 0; n < LESSOR_GRANTS_MAX && (e = map_next(&lessor->targets, &i)) != NULL;) {
 		struct lease_target *target = e->data;
-		struct lessee *lessee = !is_vacant(lessor, target, now_ns) ? NULL :
+		struct lessee *lessee = !is_vacant(lessor, target, now_ns) ?
+		    NULL :
 		    best_lessee(lessor, target, now_ns);
 
 		if (lessee == NULL)
@@ -462,8 +460,7 @@ lessor_grants(struct lessor *lessor, int64_t now_ns,
 		IGNORE_RESULT(snprintf(target->grantee, sizeof(target->grantee), "%s",
 		    lessee->agent));
 		grants[n++] = (struct lessor_grant){ target, lessee,
-			WIRE_LEASE_GIVE_UP_MS +
-			MIN(lessee->hook_ms, target->hook_ms) };
+			WIRE_LEASE_GIVE_UP_MS + MIN(lessee->hook_ms, target->hook_ms) };
 	}
 	return n;
 }
@@ -481,8 +478,8 @@ lessor_target(const struct lessor *lessor, uint64_t epoch, struct str key)
 }
 
 void
-lessor_granted(const struct lessor *lessor, struct lease_target *target,
-    const char *agent, uint64_t token, uint64_t hold_ms, int64_t now_ns)
+lessor_granted(const struct lessor *lessor, struct lease_target *target, const char *agent,
+    uint64_t token, uint64_t hold_ms, int64_t now_ns)
 {
 	target->busy = false;
 	target->granted = lessor->scans;
@@ -496,20 +493,17 @@ lessor_granted(const struct lessor *lessor, struct lease_target *target,
 /* Scans */
 
 bool
-lessor_scan_due(const struct lessor *lessor, int64_t now_ns, uint64_t revision,
-    uint64_t timeline)
+lessor_scan_due(const struct lessor *lessor, int64_t now_ns, uint64_t revision, uint64_t timeline)
 {
 	int64_t ms = lessor->leading ? LESSOR_SCAN_MS : LESSOR_FOLLOWER_SCAN_MS;
 
 	return lessor->scanned_ns == 0 ||
 	    (now_ns - lessor->scanned_ns >= ms * NS_PER_MS &&
-	    (lessor->scanned_revision != revision ||
-	    lessor->scanned_timeline != timeline));
+		(lessor->scanned_revision != revision || lessor->scanned_timeline != timeline));
 }
 
 void
-lessor_scan_begin(struct lessor *lessor, int64_t now_ns, uint64_t revision,
-    uint64_t timeline)
+lessor_scan_begin(struct lessor *lessor, int64_t now_ns, uint64_t revision, uint64_t timeline)
 {
 	lessor->scans++;
 	lessor->scanned_ns = now_ns;
@@ -526,8 +520,7 @@ target_new(struct lessor *lessor, struct str key, int64_t now_ns)
 	target->agent = mem_memdup0("", 0);
 	target->confirmed_ns = now_ns;
 	target->expires_ns = target->former.expires_ns = INT64_MIN;
-	IGNORE_RESULT(map_put(&lessor->targets, str_from(target->key, key.len),
-	    target));
+	IGNORE_RESULT(map_put(&lessor->targets, str_from(target->key, key.len), target));
 	return target;
 }
 
@@ -543,8 +536,7 @@ set_actuator(struct lessor *lessor, struct lease_target *target, struct value la
 }
 
 static struct lease_target *
-merge_row(struct lessor *lessor, uint64_t number, const struct row_target *row,
-    int64_t now_ns)
+merge_row(struct lessor *lessor, uint64_t number, const struct row_target *row, int64_t now_ns)
 {
 	struct lease_target *target = map_get(&lessor->targets, row->key);
 	struct row_lease lease = row_target_lease(row);

@@ -122,8 +122,7 @@ void lessor_fini(struct lessor *lessor);
 /* Reports the term in which this member leads, or 0. Call twice a second. A
  * change of term discards all state, because another leader may have confirmed
  * leases in between. */
-void lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns,
-    int64_t wall_ns);
+void lessor_poll(struct lessor *lessor, uint64_t term, int64_t now_ns, int64_t wall_ns);
 /* Returns true if this member is certainly the leader and has scanned the leases. */
 bool lessor_is_ready(const struct lessor *lessor, int64_t now_ns);
 
@@ -142,8 +141,8 @@ enum lessor_id {
 /* Claims the agent ID for process `epoch`. `sole` says that the process owned
  * it under the previous leader. An agent that first registered under this
  * leader has no earlier owner. */
-enum lessor_id lessor_claim_id(struct lessor *lessor, struct lessee *lessee,
-    uint64_t epoch, bool sole, int64_t now_ns);
+enum lessor_id lessor_claim_id(struct lessor *lessor, struct lessee *lessee, uint64_t epoch,
+    bool sole, int64_t now_ns);
 /* Makes an agent that owns its ID the active one of its failover group, unless another is.
  * `was_active` is the agent's own word, which a new leader prefers. Does nothing for an
  * agent without a group. */
@@ -154,20 +153,17 @@ void lessor_release_id(struct lessor *lessor, struct str agent, uint64_t epoch);
 
 /* Renews the lease and returns the target, with the fencing token to use, if the
  * agent holds it and no former holder can still act. Returns NULL otherwise. */
-struct lease_target *lessor_confirm(struct lessor *lessor,
-    const struct lessee *lessee, const struct wire_lease_renewal *claim,
-    int64_t now_ns);
+struct lease_target *lessor_confirm(struct lessor *lessor, const struct lessee *lessee,
+    const struct wire_lease_renewal *claim, int64_t now_ns);
 /* Returns true if the lessor knows the claimed lease. Otherwise the row may be newer
  * than the last scan. */
 bool lessor_knows(const struct lessor *lessor, const struct lessee *lessee,
     const struct wire_lease_renewal *claim);
 /* Returns true if the actuation of `revision`, or with `*lost` its loss, has
  * not been recorded yet. Clears `*lost` if it does not apply. */
-bool lessor_should_record(const struct lease_target *target, uint64_t revision,
-    bool *lost);
+bool lessor_should_record(const struct lease_target *target, uint64_t revision, bool *lost);
 /* Notes that an actuation record was proposed. */
-void lessor_mark_recorded(struct lease_target *target, uint64_t revision,
-    bool lost);
+void lessor_mark_recorded(struct lease_target *target, uint64_t revision, bool lost);
 
 /* Notes that the proposal failed, so that the next report is recorded again. */
 void lessor_record_failed(struct lease_target *target);
@@ -189,22 +185,20 @@ size_t lessor_grants(struct lessor *lessor, int64_t now_ns,
 /* Notes that a grant was proposed. */
 void lessor_proposed(struct lease_target *target);
 /* Returns the target, or NULL if it is unknown or `epoch` is not the current one. */
-struct lease_target *lessor_target(const struct lessor *lessor, uint64_t epoch,
-    struct str key);
+struct lease_target *lessor_target(const struct lessor *lessor, uint64_t epoch, struct str key);
 /* Reports the outcome of a grant. `agent` is NULL if it failed or the outcome
  * is unknown. */
-void lessor_granted(const struct lessor *lessor, struct lease_target *target,
-    const char *agent, uint64_t token, uint64_t hold_ms, int64_t now_ns);
+void lessor_granted(const struct lessor *lessor, struct lease_target *target, const char *agent,
+    uint64_t token, uint64_t hold_ms, int64_t now_ns);
 
 /* Scans */
 
 /* Returns true if the targets should be scanned, given the current position of
  * the state. */
-bool lessor_scan_due(const struct lessor *lessor, int64_t now_ns,
-    uint64_t revision, uint64_t timeline);
-/* Notes the start of a scan. */
-void lessor_scan_begin(struct lessor *lessor, int64_t now_ns, uint64_t revision,
+bool lessor_scan_due(const struct lessor *lessor, int64_t now_ns, uint64_t revision,
     uint64_t timeline);
+/* Notes the start of a scan. */
+void lessor_scan_begin(struct lessor *lessor, int64_t now_ns, uint64_t revision, uint64_t timeline);
 /* Merges a row that was read just now. The lessor must be ready. */
 void lessor_merge_row(struct lessor *lessor, const struct row_target *row, int64_t now_ns);
 /* Merges the targets with an actuator that scan `number` found. Ignores a scan

@@ -21,8 +21,7 @@ enum {
 };
 
 struct agent_liveness *
-liveness_touch(struct agent_registry *registry, struct str agent,
-    int64_t now_ns)
+liveness_touch(struct agent_registry *registry, struct str agent, int64_t now_ns)
 {
 	struct agent_liveness *liveness = map_get(&registry->liveness, agent);
 
@@ -31,8 +30,8 @@ liveness_touch(struct agent_registry *registry, struct str agent,
 			liveness_expire(registry, now_ns);
 		liveness = mem_zalloc(sizeof(*liveness));
 		liveness->agent = mem_memdup0(agent.p, agent.len);
-		IGNORE_RESULT(map_put(&registry->liveness,
-		    str_from(liveness->agent, agent.len), liveness));
+		IGNORE_RESULT(map_put(&registry->liveness, str_from(liveness->agent, agent.len),
+		    liveness));
 	}
 	if (liveness->reported_ns == 0 || liveness->left)
 		liveness->reported_ns = now_ns;
@@ -77,8 +76,7 @@ liveness_expire(struct agent_registry *registry, int64_t now_ns)
 
 		if (now_ns - liveness->duplicate_ns > DUPLICATE_TTL_S * NS_PER_S)
 			clear_duplicate_id(registry, liveness);
-		if (liveness->last_ns >= old &&
-		    registry->liveness.n < LIVENESS_AGENTS_MAX)
+		if (liveness->last_ns >= old && registry->liveness.n < LIVENESS_AGENTS_MAX)
 			continue;
 		clear_duplicate_id(registry, liveness);
 		IGNORE_RESULT(map_delete(&registry->liveness, e->key));
@@ -103,14 +101,12 @@ rate_limit_allows(struct agent_liveness *liveness, int64_t now_ns)
 }
 
 static void
-track_epoch(struct agent_registry *registry, struct agent_liveness *liveness,
-    uint64_t epoch)
+track_epoch(struct agent_registry *registry, struct agent_liveness *liveness, uint64_t epoch)
 {
 	if (epoch == liveness->epoch)
 		return;
 	liveness->alternations = epoch == liveness->previous_epoch &&
-		liveness->last_ns - liveness->epoch_changed_ns <
-		    ALTERNATION_GAP_S * NS_PER_S ?
+		liveness->last_ns - liveness->epoch_changed_ns < ALTERNATION_GAP_S * NS_PER_S ?
 	    liveness->alternations + 1 :
 	    0;
 	liveness->previous_epoch = liveness->epoch;
@@ -121,14 +117,15 @@ track_epoch(struct agent_registry *registry, struct agent_liveness *liveness,
 }
 
 bool
-liveness_admit_report(struct agent_registry *registry, struct str agent,
-    uint64_t epoch, uint64_t seq, int64_t now_ns)
+liveness_admit_report(struct agent_registry *registry, struct str agent, uint64_t epoch,
+    uint64_t seq, int64_t now_ns)
 {
 	struct agent_liveness *liveness = liveness_touch(registry, agent, now_ns);
 
 	if (!rate_limit_allows(liveness, now_ns)) {
-		liveness_mark_ignored(liveness, "Spread its metric sources over more agents, and "
-		    "check that no other process uses its ID.",
+		liveness_mark_ignored(liveness,
+		    "Spread its metric sources over more agents, and check that no other process "
+		    "uses its ID.",
 		    "It exceeds the rate limit of %d reports per second.", LIMIT_REPORTS);
 		return false;
 	}
@@ -140,12 +137,11 @@ liveness_admit_report(struct agent_registry *registry, struct str agent,
 }
 
 void
-liveness_mark_duplicate_id(struct agent_registry *registry,
-    struct agent_liveness *liveness)
+liveness_mark_duplicate_id(struct agent_registry *registry, struct agent_liveness *liveness)
 {
 	if (liveness->duplicate_ns == 0) {
-		log_warn("two processes use one agent ID, give each its own: "
-		    "agent=%s", liveness->agent);
+		log_warn("two processes use one agent ID, give each its own: agent=%s",
+		    liveness->agent);
 		export_duplicate_id(registry, liveness->agent, true);
 	}
 	liveness->duplicate_ns = liveness->last_ns;
@@ -168,7 +164,8 @@ void
 liveness_set_status(struct agent_liveness *liveness, const struct wire_report *report,
     int64_t wall_ns)
 {
-	const struct node node = { .region = report->region, .agent = report->agent,
+	const struct node node = { .region = report->region,
+		.agent = report->agent,
 		.status = node_status_parse(report->status) };
 	int64_t offset_s = (report->time / NS_PER_MS - wall_ns / NS_PER_MS) / 1000;
 	struct node_problems problems = { 0 };
@@ -202,8 +199,10 @@ liveness_status(const struct agent_liveness *liveness, struct arena *arena)
 	/* A deep value would make the responses that include it undecodable. */
 	limits.depth = STATUS_DEPTH_MAX;
 	return liveness->status.len == 0 ||
-	    value_from_msgpack(arena, buf_str(&liveness->status), &limits, &status, NULL) != OK ?
-	    VALUE_UNDEF : value_copy(arena, status);
+		value_from_msgpack(arena, buf_str(&liveness->status), &limits, &status, NULL) !=
+		    OK ?
+	    VALUE_UNDEF :
+	    value_copy(arena, status);
 }
 
 const struct agent_liveness *
@@ -215,43 +214,35 @@ liveness_next(const struct agent_registry *registry, size_t *i)
 }
 
 struct value
-agent_registry_describe(const struct agent_registry *registry,
-    struct arena *arena, struct str agent)
+agent_registry_describe(const struct agent_registry *registry, struct arena *arena,
+    struct str agent)
 {
-	const struct agent_liveness *liveness = map_get(&registry->liveness,
-	    agent);
+	const struct agent_liveness *liveness = map_get(&registry->liveness, agent);
 	int64_t skew_s = clock_skew_get(registry, agent);
 	uint64_t failed = actuation_status_count_failed(registry, agent);
 
 	if (liveness == NULL && skew_s == 0 && failed == 0)
 		return VALUE_UNDEF;
 	return OBJECT(arena,
-		{ "last_seen_ms",
-		    liveness == NULL ?
-			VALUE_UNDEF :
-			value_int((clock_mono_ns() - liveness->last_ns) /
-			    NS_PER_MS) },
-		{ "revision",
-		    liveness == NULL || liveness->revision == 0 ?
-			VALUE_UNDEF :
-			wire_u64(arena, liveness->revision) },
-		{ "rejected_revision",
-		    liveness == NULL || liveness->refused == 0 ?
-			VALUE_UNDEF :
-			wire_u64(arena, liveness->refused) },
-		{ "reason",
-		    liveness == NULL || liveness->reason[0] == '\0' ?
-			VALUE_UNDEF :
-			value_string_c(arena_strdup(arena, liveness->reason)) },
-		{ "duplicate_id",
-		    liveness == NULL || liveness->duplicate_ns == 0 ?
-			VALUE_UNDEF :
-			value_bool(true) },
-		{ "node", liveness == NULL ? VALUE_UNDEF : liveness_status(liveness, arena) },
-		{ "stopped", liveness != NULL && liveness->left ? value_bool(true) : VALUE_UNDEF },
-		{ "hooks_failed",
-		    failed == 0 ? VALUE_UNDEF : wire_u64(arena, failed) },
-		{ "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) });
+	    { "last_seen_ms",
+		liveness == NULL ? VALUE_UNDEF :
+				   value_int((clock_mono_ns() - liveness->last_ns) / NS_PER_MS) },
+	    { "revision",
+		liveness == NULL || liveness->revision == 0 ? VALUE_UNDEF :
+							      wire_u64(arena, liveness->revision) },
+	    { "rejected_revision",
+		liveness == NULL || liveness->refused == 0 ? VALUE_UNDEF :
+							     wire_u64(arena, liveness->refused) },
+	    { "reason",
+		liveness == NULL || liveness->reason[0] == '\0' ?
+		    VALUE_UNDEF :
+		    value_string_c(arena_strdup(arena, liveness->reason)) },
+	    { "duplicate_id",
+		liveness == NULL || liveness->duplicate_ns == 0 ? VALUE_UNDEF : value_bool(true) },
+	    { "node", liveness == NULL ? VALUE_UNDEF : liveness_status(liveness, arena) },
+	    { "stopped", liveness != NULL && liveness->left ? value_bool(true) : VALUE_UNDEF },
+	    { "hooks_failed", failed == 0 ? VALUE_UNDEF : wire_u64(arena, failed) },
+	    { "skew_s", skew_s == 0 ? VALUE_UNDEF : value_int(skew_s) });
 }
 
 bool
@@ -267,12 +258,12 @@ liveness_count(const struct agent_registry *registry, unsigned within_ms,
 	struct map_entry *entry;
 
 	*ret_known = *ret_reporting = 0;
-	for (size_t i = 0;
-	     (entry = map_next(&registry->liveness, &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&registry->liveness, &i)) != NULL;) {
 		const struct agent_liveness *liveness = entry->data;
 
-		if (liveness->left || !state_access_can_read(access,
-		    state_path_scope(str_from_c(liveness->agent)).region))
+		if (liveness->left ||
+		    !state_access_can_read(access,
+			state_path_scope(str_from_c(liveness->agent)).region))
 			continue;
 		++*ret_known;
 		*ret_reporting += liveness_is_reporting(liveness, within_ms);
@@ -299,7 +290,8 @@ liveness_count_by_region(const struct agent_registry *registry, unsigned within_
 	for (size_t i = 0; (entry = map_next(&counts, &i)) != NULL;) {
 		struct value_pair pair = {
 			value_string_c(arena_strndup(arena, entry->key.p, entry->key.len)),
-			value_int((int64_t)(uintptr_t)entry->data) };
+			value_int((int64_t)(uintptr_t)entry->data)
+		};
 
 		avec_push(arena, &pairs, pair);
 	}

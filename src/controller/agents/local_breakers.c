@@ -36,16 +36,15 @@ list_remove(struct agent_registry *registry, struct str agent)
 }
 
 void
-local_breakers_update(struct agent_registry *registry,
-    const struct wire_report *report, int64_t now_ns)
+local_breakers_update(struct agent_registry *registry, const struct wire_report *report,
+    int64_t now_ns)
 {
 	struct value list = report->local_breakers;
 	struct str agent = AGENT_KEY(report->region, report->agent);
 	struct buf json = { 0 };
 	struct breaker_list *entry;
 
-	if (list.tag != VALUE_ARRAY || agent.len == 0 ||
-	    agent.len > METRIC_KEY_MAX)
+	if (list.tag != VALUE_ARRAY || agent.len == 0 || agent.len > METRIC_KEY_MAX)
 		return; /* the report has no list */
 	for (uint32_t i = 0; i < list.len; i++) {
 		struct wire_local_breaker breaker;
@@ -66,8 +65,8 @@ local_breakers_update(struct agent_registry *registry,
 		entry->reported_ns = now_ns;
 		entry->bytes = json.len;
 		registry->json_bytes += json.len;
-		IGNORE_RESULT(map_put(&registry->breakers,
-		    str_from(entry->agent, agent.len), entry));
+		IGNORE_RESULT(map_put(&registry->breakers, str_from(entry->agent, agent.len),
+		    entry));
 	}
 	buf_fini(&json);
 }
@@ -89,8 +88,7 @@ local_breakers_expire(struct agent_registry *registry, int64_t now_ns)
 }
 
 struct value
-local_breakers_get(const struct agent_registry *registry, struct arena *arena,
-    struct str key)
+local_breakers_get(const struct agent_registry *registry, struct arena *arena, struct str key)
 {
 	VEC(struct value) found = { 0 };
 	struct map_entry *e;
@@ -100,18 +98,17 @@ local_breakers_get(const struct agent_registry *registry, struct arena *arena,
 		const struct breaker_list *entry = e->data;
 		struct value list = VALUE_UNDEF;
 
-		if (value_from_json(arena, str_from_c(entry->json), NULL,
-		    &list, NULL) != OK)
+		if (value_from_json(arena, str_from_c(entry->json), NULL, &list, NULL) != OK)
 			continue;
 		for (uint32_t k = 0; k < list.len; k++) {
 			struct wire_local_breaker breaker;
 
 			wire_local_breaker_read(list.items[k], &breaker);
 			if (str_eq(breaker.key, key))
-				avec_push(arena, &found, value_object_with(
-				    arena, list.items[k],
-				    value_string_c("agent"), value_string_c(
-				    arena_strdup(arena, region_key_name(e->key).p))));
+				avec_push(arena, &found,
+				    value_object_with(arena, list.items[k], value_string_c("agent"),
+					value_string_c(arena_strdup(arena,
+					    region_key_name(e->key).p))));
 		}
 	}
 	return value_array(found.items, found.n);

@@ -29,20 +29,20 @@ publish_bytes(struct agent_server *server, struct str feed, struct str bytes)
 {
 	if (sp_publish(server->sockets, feed, bytes) != OK)
 		log_warn_ratelimited(&server->dropped_warning,
-		    "dropped a publication because too many are queued, so agents "
-		    "will catch up: feed=" STR_FMT, STR_ARG(feed));
+		    "dropped a publication because too many are queued, so agents will catch up: "
+		    "feed=" STR_FMT,
+		    STR_ARG(feed));
 }
 
 void
-publisher_send(struct agent_server *server, struct str feed,
-    enum wire_type type, const struct wire_field fields[])
+publisher_send(struct agent_server *server, struct str feed, enum wire_type type,
+    const struct wire_field fields[])
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 	const char *other;
 
-	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) !=
-	    OK) {
+	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) != OK) {
 		/* The message is too large. Agents detect the gap and fetch the changes
 		 * in pages. */
 		log_info("skipped publication: error=%s", diag.text);
@@ -77,8 +77,7 @@ batch_publish(struct agent_server *server, struct publish_batch *batch)
 		.region = value_string(sp_feed_region(feed)),
 		.revision = wire_u64(batch->arena, batch->revision),
 		.previous = wire_u64(batch->arena, batch->previous),
-		.changes = value_array(batch->changes.items,
-		    (uint32_t)batch->changes.n),
+		.changes = value_array(batch->changes.items, (uint32_t)batch->changes.n),
 		.time = value_int(batch->time),
 		.summary = sp_feed_is_summary(feed) ? value_bool(true) : VALUE_UNDEF));
 	batch_free(batch);
@@ -133,8 +132,9 @@ get_batch(struct agent_server *server, struct str feed, uint64_t timeline, uint6
 	}
 	arena = arena_new();
 	batch = arena_zalloc(arena, sizeof(*batch));
-	*batch = (struct publish_batch){ .next = server->batches, .arena = arena,
-		.timeline = timeline, .previous = previous };
+	*batch = (struct publish_batch){
+		.next = server->batches, .arena = arena, .timeline = timeline, .previous = previous
+	};
 	memcpy(batch->feed, feed.p, feed.len);
 	return server->batches = batch;
 }
@@ -145,8 +145,9 @@ has_subscribers(const struct agent_server *server, struct str feed)
 	const char *other;
 
 	for (size_t i = 0; (other = sp_server_next_feed(server->sockets, &i)) != NULL;)
-		if (str_eq_c(feed, other) || (str_eq_c(sp_feed_region(feed), "*") &&
-		    sp_feed_is_summary(feed) == sp_feed_is_summary(str_from_c(other))))
+		if (str_eq_c(feed, other) ||
+		    (str_eq_c(sp_feed_region(feed), "*") &&
+			sp_feed_is_summary(feed) == sp_feed_is_summary(str_from_c(other))))
 			return true;
 	return false;
 }

@@ -12,19 +12,17 @@ struct skewed {
 };
 
 void
-clock_skew_set(struct agent_registry *registry, struct str agent,
-    int64_t skew_s)
+clock_skew_set(struct agent_registry *registry, struct str agent, int64_t skew_s)
 {
 	struct skewed *skewed = map_get(&registry->skews, agent);
 
 	if (skew_s != 0 && skewed == NULL) {
 		skewed = mem_zalloc(sizeof(*skewed));
 		skewed->agent = mem_memdup0(agent.p, agent.len);
-		IGNORE_RESULT(map_put(&registry->skews, str_from(skewed->agent,
-		    agent.len), skewed));
-		log_warn(
-		    "agent clock is skewed, shifting its buckets: agent=" STR_FMT
-		    " skew_s=%lld direction=%s",
+		IGNORE_RESULT(map_put(&registry->skews, str_from(skewed->agent, agent.len),
+		    skewed));
+		log_warn("agent clock is skewed, shifting its buckets: agent=" STR_FMT
+			 " skew_s=%lld direction=%s",
 		    STR_ARG(agent), (long long)(skew_s < 0 ? -skew_s : skew_s),
 		    skew_s < 0 ? "behind" : "ahead");
 	}

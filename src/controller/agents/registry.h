@@ -18,8 +18,7 @@ struct window_store;
 
 enum {
 	LIVENESS_AGENTS_MAX = 20000,
-	LIVENESS_TTL_MS =
-	    600000, /* a silent agent counts as missing this long */
+	LIVENESS_TTL_MS = 600000, /* a silent agent counts as missing this long */
 };
 
 struct agent_liveness {
@@ -28,16 +27,13 @@ struct agent_liveness {
 	int64_t reported_ns; /* time of the last new report, or else of its start */
 	uint64_t seq; /* of that report */
 	bool left; /* the agent has shut down cleanly */
-	uint64_t revision,
-	    refused; /* last applied and last rejected revision */
+	uint64_t revision, refused; /* last applied and last rejected revision */
 	char reason[160]; /* reason for the rejection */
-	uint64_t epoch,
-	    previous_epoch; /* process epochs of the last report and the one before */
+	uint64_t epoch, previous_epoch; /* process epochs of the last report and the one before */
 	unsigned alternations; /* consecutive alternations between the two epochs */
 	int64_t epoch_changed_ns; /* time of the last epoch change */
 	int64_t duplicate_ns; /* when a duplicate ID was last detected, or 0 */
-	int64_t
-	    due_ns; /* theoretical arrival time of the report rate limiter */
+	int64_t due_ns; /* theoretical arrival time of the report rate limiter */
 
 	struct buf status; /* its last NODE_STATUS as MessagePack, or empty */
 	bool status_has_problem; /* saves decoding the status of a healthy agent */
@@ -62,17 +58,16 @@ void agent_registry_expire(struct agent_registry *registry, int64_t now_ns);
 
 /* Returns a summary of the agent for `cluster agent list` in `arena`, or undefined if
  * nothing is known. */
-struct value agent_registry_describe(const struct agent_registry *registry,
-    struct arena *arena, struct str agent);
+struct value agent_registry_describe(const struct agent_registry *registry, struct arena *arena,
+    struct str agent);
 
 /* Records a message from `agent` and returns its record, which is valid until
  * the next change to the registry. */
-struct agent_liveness *liveness_touch(struct agent_registry *registry,
-    struct str agent, int64_t now_ns);
+struct agent_liveness *liveness_touch(struct agent_registry *registry, struct str agent,
+    int64_t now_ns);
 
 /* Returns the agent's record, or NULL if there is none. */
-const struct agent_liveness *
-liveness_find(const struct agent_registry *registry, struct str agent);
+const struct agent_liveness *liveness_find(const struct agent_registry *registry, struct str agent);
 
 /* Returns the region in which process `epoch` reports as `id`, or an empty one. The
  * result is valid until the next change to the registry. */
@@ -81,8 +76,8 @@ struct str liveness_find_region(const struct agent_registry *registry, struct st
 
 /* Records report `seq` of process `epoch`. Returns false if the agent exceeds its
  * report rate. */
-bool liveness_admit_report(struct agent_registry *registry, struct str agent,
-    uint64_t epoch, uint64_t seq, int64_t now_ns);
+bool liveness_admit_report(struct agent_registry *registry, struct str agent, uint64_t epoch,
+    uint64_t seq, int64_t now_ns);
 
 /* Returns the next record, or NULL after the last. Start with `*i` at 0. */
 const struct agent_liveness *liveness_next(const struct agent_registry *registry, size_t *i);
@@ -95,12 +90,11 @@ void liveness_set_status(struct agent_liveness *liveness, const struct wire_repo
 struct value liveness_status(const struct agent_liveness *liveness, struct arena *arena);
 
 /* Records why the agent's latest report is ignored, in whole or in part. `remedy` is static. */
-void liveness_mark_ignored(struct agent_liveness *liveness, const char *remedy,
-    const char *fmt, ...) PRINTF_LIKE(3, 4);
+void liveness_mark_ignored(struct agent_liveness *liveness, const char *remedy, const char *fmt,
+    ...) PRINTF_LIKE(3, 4);
 
 /* Records that two processes use the agent's ID. */
-void liveness_mark_duplicate_id(struct agent_registry *registry,
-    struct agent_liveness *liveness);
+void liveness_mark_duplicate_id(struct agent_registry *registry, struct agent_liveness *liveness);
 
 /* Returns true if a new report has arrived within `within_ms`. A repeated one does not
  * count, because an agent that receives nothing keeps sending its oldest report. */
@@ -119,8 +113,7 @@ struct value liveness_count_by_region(const struct agent_registry *registry, uns
 
 /* Records by how many seconds the agent's clock is ahead, and logs when a skew
  * begins or ends. */
-void clock_skew_set(struct agent_registry *registry, struct str agent,
-    int64_t skew_s);
+void clock_skew_set(struct agent_registry *registry, struct str agent, int64_t skew_s);
 
 /* Returns by how many seconds the agent's clock is ahead, or 0. */
 int64_t clock_skew_get(const struct agent_registry *registry, struct str agent);
@@ -131,35 +124,33 @@ void clock_skew_expire(struct agent_registry *registry, struct window_store *sto
 
 /* Stores the actuation results in a report. Ignores results with a lease token
  * above the applied `revision`, or below the stored token. */
-void actuation_status_update(struct agent_registry *registry,
-    const struct wire_report *report, uint64_t revision, int64_t now_ns);
+void actuation_status_update(struct agent_registry *registry, const struct wire_report *report,
+    uint64_t revision, int64_t now_ns);
 
 /* Returns the last actuation result of a target, with an "agent" field, in
  * `arena`, or undefined. */
-struct value actuation_status_get(const struct agent_registry *registry,
-    struct arena *arena, struct str key);
+struct value actuation_status_get(const struct agent_registry *registry, struct arena *arena,
+    struct str key);
 
 /* Returns true if `agent` reports a problem with the target's hooks or workload. */
 bool actuation_status_has_problem(const struct agent_registry *registry, struct str key,
     const char *agent);
 
 /* Returns the number of targets whose last actuation by `agent` failed. */
-uint64_t actuation_status_count_failed(const struct agent_registry *registry,
-    struct str agent);
+uint64_t actuation_status_count_failed(const struct agent_registry *registry, struct str agent);
 
 /* Replaces the agent's list of open local breakers, if the report has one. */
-void local_breakers_update(struct agent_registry *registry,
-    const struct wire_report *report, int64_t now_ns);
+void local_breakers_update(struct agent_registry *registry, const struct wire_report *report,
+    int64_t now_ns);
 
 /* Returns an array in `arena` with one object per agent that has opened the
  * circuit locally. */
-struct value local_breakers_get(const struct agent_registry *registry,
-    struct arena *arena, struct str key);
+struct value local_breakers_get(const struct agent_registry *registry, struct arena *arena,
+    struct str key);
 
 /* Records why an agent does not follow this cluster. A NULL `text` clears that. */
-void agent_conflict_set(struct agent_registry *registry, struct str region,
-    struct str agent, const char *text);
+void agent_conflict_set(struct agent_registry *registry, struct str region, struct str agent,
+    const char *text);
 
 /* Returns the lasting conflicts as an array of {region, agent, text} in `arena`. */
-struct value agent_conflicts_list(const struct agent_registry *registry,
-    struct arena *arena);
+struct value agent_conflicts_list(const struct agent_registry *registry, struct arena *arena);

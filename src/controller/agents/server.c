@@ -52,9 +52,8 @@ leader_age_ms(struct cluster *cluster)
 
 /* Publishes the revision of `stream` to `feed`. */
 static enum err
-publish_heartbeat(struct agent_server *server, struct arena *arena,
-    struct state_view *view, struct str feed, struct str stream,
-    struct value ancestors, struct diag *diag)
+publish_heartbeat(struct agent_server *server, struct arena *arena, struct state_view *view,
+    struct str feed, struct str stream, struct value ancestors, struct diag *diag)
 {
 	const struct state_feed_digest *digest = digests_get(server, feed);
 	uint64_t revision = 0;
@@ -65,15 +64,13 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
 	publisher_send(server, feed, WIRE_TICK,
 	    WIRE_FIELDS(tick, .cluster = value_string_c(server->cluster_id),
 		.timeline = wire_u64(arena, replica_timeline(server->replica)),
-		.region = value_string(stream),
-		.revision = wire_u64(arena, revision),
+		.region = value_string(stream), .revision = wire_u64(arena, revision),
 		.member = wire_u64(arena, server->rt->config->id),
 		.leader_ms = value_int(leader_age_ms(replica_cluster(server->replica))),
 		.time = value_int(clock_wall_ns()),
 		.ancestors = ancestors.len == 0 ? VALUE_UNDEF : ancestors,
 		.digest = digest == NULL ? VALUE_UNDEF : wire_u64(arena, digest->digest),
-		.digest_revision = digest == NULL ? VALUE_UNDEF :
-		    wire_u64(arena, digest->revision),
+		.digest_revision = digest == NULL ? VALUE_UNDEF : wire_u64(arena, digest->revision),
 		.summary = sp_feed_is_summary(feed) ? value_bool(true) : VALUE_UNDEF));
 	return OK;
 }
@@ -81,8 +78,8 @@ publish_heartbeat(struct agent_server *server, struct arena *arena,
 /* Sends each feed its own heartbeat, which reveals nothing about other regions. A
  * region that does not exist yet follows the stream "*". */
 static enum err
-publish_heartbeats(struct agent_server *server, struct arena *arena,
-    struct state_view *view, struct diag *diag)
+publish_heartbeats(struct agent_server *server, struct arena *arena, struct state_view *view,
+    struct diag *diag)
 {
 	struct value regions, ancestors;
 	struct map existing = { 0 };
@@ -103,8 +100,7 @@ publish_heartbeats(struct agent_server *server, struct arena *arena,
 			e = sp_server_open_feed(server->sockets, sp_feed_name(name, region, true),
 			    diag);
 	}
-	for (size_t i = 0; e == OK &&
-	    (feed = sp_server_next_feed(server->sockets, &i)) != NULL;) {
+	for (size_t i = 0; e == OK && (feed = sp_server_next_feed(server->sockets, &i)) != NULL;) {
 		struct str region = sp_feed_region(str_from_c(feed));
 
 		e = publish_heartbeat(server, arena, view, str_from_c(feed),
@@ -168,15 +164,14 @@ finish_request(struct agent_request *call, struct str bytes)
 }
 
 static void
-respond(struct agent_request *call, enum wire_type type,
-    const struct wire_field fields[], struct str body)
+respond(struct agent_request *call, enum wire_type type, const struct wire_field fields[],
+    struct str body)
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
 	if (wire_encode_fields(type, fields, body, &bytes, &diag) != OK)
-		log_error("cannot encode response to an agent: error=%s",
-		    diag.text);
+		log_error("cannot encode response to an agent: error=%s", diag.text);
 	finish_request(call, buf_str(&bytes));
 	buf_fini(&bytes);
 }
@@ -185,19 +180,17 @@ static void
 respond_registered(struct agent_request *call, enum err code, const char *text)
 {
 	respond(call, WIRE_ENROLLED,
-	    WIRE_FIELDS(enrolled, .code = value_string_c(err_name(code)),
-		.text = wire_text_c(text),
+	    WIRE_FIELDS(enrolled, .code = value_string_c(err_name(code)), .text = wire_text_c(text),
 		.cluster = value_string_c(call->server->cluster_id),
 		.member = wire_u64(call->arena, call->server->rt->config->id),
-		.timeline = wire_u64(call->arena,
-		    replica_timeline(call->server->replica))),
+		.timeline = wire_u64(call->arena, replica_timeline(call->server->replica))),
 	    str_from("", 0));
 }
 
 /* Relays the leader's verdict on a registration. */
 static void
-on_registered(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_registered(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct agent_request *call = request->owner;
 
@@ -216,20 +209,17 @@ handle_register(struct agent_request *call)
 	struct wire_enroll msg;
 
 	wire_enroll_read(call->message.fields, &msg);
-	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent,
-	    clock_mono_ns()));
-	message.fields = wire_object(call->arena, WIRE_FIELDS(request,
-	    .cmd = value_string_c("agent register"),
-	    .args = wire_object(call->arena, ARGS_FIELDS(register_agent,
-		.agent = value_string(msg.agent),
-		.region = value_string(msg.region),
-		.program = value_string(msg.program),
-		.labels = msg.labels,
-		.actuates = msg.actuates))));
+	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent, clock_mono_ns()));
+	message.fields = wire_object(call->arena,
+	    WIRE_FIELDS(request, .cmd = value_string_c("agent register"),
+		.args = wire_object(call->arena,
+		    ARGS_FIELDS(register_agent, .agent = value_string(msg.agent),
+			.region = value_string(msg.region), .program = value_string(msg.program),
+			.labels = msg.labels, .actuates = msg.actuates))));
 	request->owner = call;
 	request->respond = on_registered;
-	request->principal = str_from_c(arena_printf(request->arena,
-	    "agent@%llu", (unsigned long long)call->server->rt->config->id));
+	request->principal = str_from_c(arena_printf(request->arena, "agent@%llu",
+	    (unsigned long long)call->server->rt->config->id));
 	request_start(request, &message);
 }
 
@@ -248,19 +238,17 @@ encode_catch_up(struct catch_up_job *job, enum err e, const struct state_feed *f
 	struct agent_request *call = job->call;
 	struct diag error = { 0 };
 
-	if (wire_encode_fields(WIRE_CAUGHT_UP, WIRE_FIELDS(caught_up,
-	    .code = value_string_c(err_name(e)),
-	    .text = e == OK ? VALUE_UNDEF : value_string_c(diag->text),
-	    .cluster = value_string_c(call->server->cluster_id),
-	    .timeline = wire_u64(call->arena, feed->timeline),
-	    .region = value_string(job->msg.region),
-	    .revision = wire_u64(call->arena, feed->revision),
-	    .snapshot = value_bool(feed->snapshot),
-	    .changes = feed->changes,
-	    .cursor = feed->cursor), str_from("", 0), &job->response,
-	    &error) != OK)
-		log_error("cannot encode response to an agent: error=%s",
-		    error.text);
+	if (wire_encode_fields(WIRE_CAUGHT_UP,
+		WIRE_FIELDS(caught_up, .code = value_string_c(err_name(e)),
+		    .text = e == OK ? VALUE_UNDEF : value_string_c(diag->text),
+		    .cluster = value_string_c(call->server->cluster_id),
+		    .timeline = wire_u64(call->arena, feed->timeline),
+		    .region = value_string(job->msg.region),
+		    .revision = wire_u64(call->arena, feed->revision),
+		    .snapshot = value_bool(feed->snapshot), .changes = feed->changes,
+		    .cursor = feed->cursor),
+		str_from("", 0), &job->response, &error) != OK)
+		log_error("cannot encode response to an agent: error=%s", error.text);
 }
 
 /* Reads one page, on a worker. */
@@ -277,12 +265,10 @@ catch_up_read(void *data)
 		.bytes = PART_BYTES,
 		.summary = msg->summary,
 	};
-	struct state_feed feed = { .cursor = VALUE_UNDEF,
-		.changes = value_array(NULL, 0) };
+	struct state_feed feed = { .cursor = VALUE_UNDEF, .changes = value_array(NULL, 0) };
 	struct state_view *view;
 	struct diag diag = { 0 };
-	enum err e = replica_open_view(job->call->server->replica, &view,
-	    &diag);
+	enum err e = replica_open_view(job->call->server->replica, &view, &diag);
 
 	if (e == OK) {
 		e = state_feed(view, &query, job->call->arena, &feed, &diag);
@@ -312,24 +298,22 @@ handle_catch_up(struct agent_request *call)
 
 	job->call = call;
 	wire_catch_up_read(call->message.fields, &job->msg);
-	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent,
-	    clock_mono_ns()));
+	IGNORE_RESULT(liveness_touch(call->server->registry, call->agent, clock_mono_ns()));
 	if (!agent_server_has_cluster_id(call->server))
-		e = err_set(&diag, ERR_NOLEADER, "this controller is joining a "
-		    "cluster and has no state yet");
+		e = err_set(&diag, ERR_NOLEADER,
+		    "this controller is joining a cluster and has no state yet");
 	else if (net_pool_submit_for(call->server->rt->catch_up_pool,
-	    region_key_region(call->agent), catch_up_read, catch_up_done, job) == OK)
+		     region_key_region(call->agent), catch_up_read, catch_up_done, job) == OK)
 		return;
 	else
-		e = err_set(&diag, ERR_BUSY, "too many agents are catching up: "
-		    "try again later");
+		e = err_set(&diag, ERR_BUSY, "too many agents are catching up: try again later");
 	encode_catch_up(job, e, &nothing, &diag);
 	catch_up_done(job);
 }
 
 static void
-on_lease_response(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_lease_response(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct agent_request *call = request->owner;
 	struct wire_leased msg; /* the lease service returns these fields */
@@ -338,13 +322,10 @@ on_lease_response(struct request *request, enum err code, const char *text,
 	UNUSED(more);
 	wire_leased_read(code == OK ? result : VALUE_UNDEF, &msg);
 	respond(call, WIRE_LEASED,
-	    WIRE_FIELDS(leased, .code = value_string_c(err_name(code)),
-		.text = wire_text_c(text), .leases = msg.leases,
-		.active = msg.active ? value_bool(true) : VALUE_UNDEF,
-		.held_by_duplicate = msg.held_by_duplicate ? value_bool(true) :
-							     VALUE_UNDEF,
-		.holder_is_stale = msg.holder_is_stale ? value_bool(true) :
-							 VALUE_UNDEF),
+	    WIRE_FIELDS(leased, .code = value_string_c(err_name(code)), .text = wire_text_c(text),
+		.leases = msg.leases, .active = msg.active ? value_bool(true) : VALUE_UNDEF,
+		.held_by_duplicate = msg.held_by_duplicate ? value_bool(true) : VALUE_UNDEF,
+		.holder_is_stale = msg.holder_is_stale ? value_bool(true) : VALUE_UNDEF),
 	    str_from("", 0));
 	request_free(request);
 }
@@ -359,29 +340,29 @@ handle_lease(struct agent_request *call)
 	struct value region = value_string(region_key_region(call->agent));
 
 	if (region.len != 0)
-		IGNORE_RESULT(liveness_touch(call->server->registry, call->agent,
-		    clock_mono_ns()));
-	message.fields = wire_object(call->arena, WIRE_FIELDS(request,
-	    .cmd = value_string_c("agent lease"),
-	    .args = value_object_with(call->arena, call->message.fields,
-		value_string_c("region"), region),
-	    .timeout_ms = value_int(LEASE_WAIT_MS)));
+		IGNORE_RESULT(liveness_touch(call->server->registry, call->agent, clock_mono_ns()));
+	message.fields = wire_object(call->arena,
+	    WIRE_FIELDS(request, .cmd = value_string_c("agent lease"),
+		.args = value_object_with(call->arena, call->message.fields,
+		    value_string_c("region"), region),
+		.timeout_ms = value_int(LEASE_WAIT_MS)));
 	request->owner = call;
 	request->respond = on_lease_response;
-	request->principal = str_from_c(arena_printf(request->arena,
-	    "agent@%llu", (unsigned long long)call->server->rt->config->id));
+	request->principal = str_from_c(arena_printf(request->arena, "agent@%llu",
+	    (unsigned long long)call->server->rt->config->id));
 	request_start(request, &message);
 }
 
 static void
-on_command_response(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_command_response(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	UNUSED(revision);
 	MUST(!more); /* No agent is authorized for a watch. */
-	respond(request->owner, WIRE_COMMAND_RESULT, WIRE_FIELDS(command_result,
-	    .code = value_string_c(err_name(code)), .text = wire_text_c(text),
-	    .result = result), STR(""));
+	respond(request->owner, WIRE_COMMAND_RESULT,
+	    WIRE_FIELDS(command_result, .code = value_string_c(err_name(code)),
+		.text = wire_text_c(text), .result = result),
+	    STR(""));
 	request_free(request);
 }
 
@@ -406,24 +387,20 @@ handle_command(struct agent_request *call)
 /* Authorizes a download: the blob must be a bundle or document of the agent's
  * region or of "*". The latest result is cached for the next chunks. */
 static enum err
-authorize_fetch(struct agent_request *call, struct state_view *view,
-    struct str sha256, struct diag *diag)
+authorize_fetch(struct agent_request *call, struct state_view *view, struct str sha256,
+    struct diag *diag)
 {
-	static const enum state_table tables[] = { STATE_TABLE_VERSION,
-		STATE_TABLE_DATA };
+	static const enum state_table tables[] = { STATE_TABLE_VERSION, STATE_TABLE_DATA };
 	const struct str regions[] = { str_from_c(call->peer.region), STR("*") };
 	struct agent_server *server = call->server;
 
 	if (!call->peer.authenticated ||
-	    (str_eq_c(regions[0], server->fetch_region) &&
-	    str_eq_c(sha256, server->fetch_sha256)))
+	    (str_eq_c(regions[0], server->fetch_region) && str_eq_c(sha256, server->fetch_sha256)))
 		return OK;
 	for (size_t i = 0; i < 4; i++) {
-		const struct state_list_query query = {
-			.region = regions[i / 2] };
+		const struct state_list_query query = { .region = regions[i / 2] };
 		struct value rows = VALUE_UNDEF;
-		enum err e = state_list(view, tables[i % 2], &query, call->arena,
-		    &rows, diag);
+		enum err e = state_list(view, tables[i % 2], &query, call->arena, &rows, diag);
 
 		if (e != OK)
 			return e;
@@ -435,13 +412,13 @@ authorize_fetch(struct agent_request *call, struct state_view *view,
 				continue;
 			memcpy(server->fetch_region, call->peer.region,
 			    sizeof(server->fetch_region));
-			IGNORE_RESULT(snprintf(server->fetch_sha256,
-			    sizeof(server->fetch_sha256), STR_FMT, STR_ARG(sha256)));
+			IGNORE_RESULT(snprintf(server->fetch_sha256, sizeof(server->fetch_sha256),
+			    STR_FMT, STR_ARG(sha256)));
 			return OK;
 		}
 	}
-	return err_set(diag, ERR_NOTFOUND, "region %s has no bundle or "
-	    "document with this digest", call->peer.region);
+	return err_set(diag, ERR_NOTFOUND, "region %s has no bundle or document with this digest",
+	    call->peer.region);
 }
 
 static void
@@ -458,16 +435,16 @@ handle_fetch(struct agent_request *call)
 	if (e == OK) {
 		e = authorize_fetch(call, view, msg.sha256, &diag);
 		if (e == OK)
-			e = state_bundle_read(view, msg.sha256, msg.offset,
-			    PART_BYTES, &chunk, &size, &diag);
+			e = state_bundle_read(view, msg.sha256, msg.offset, PART_BYTES, &chunk,
+			    &size, &diag);
 		state_view_close(view);
 	}
-	respond(call, WIRE_FETCHED, WIRE_FIELDS(fetched,
-	    .code = value_string_c(err_name(e)),
-	    .text = e == OK ? VALUE_UNDEF : value_string_c(diag.text),
-	    .sha256 = value_string(msg.sha256),
-	    .offset = wire_u64(call->arena, msg.offset),
-	    .size = wire_u64(call->arena, size)), buf_str(&chunk));
+	respond(call, WIRE_FETCHED,
+	    WIRE_FIELDS(fetched, .code = value_string_c(err_name(e)),
+		.text = e == OK ? VALUE_UNDEF : value_string_c(diag.text),
+		.sha256 = value_string(msg.sha256), .offset = wire_u64(call->arena, msg.offset),
+		.size = wire_u64(call->arena, size)),
+	    buf_str(&chunk));
 	buf_fini(&chunk);
 }
 
@@ -482,16 +459,14 @@ handle_renew_certificate(struct agent_request *call)
 
 	wire_certify_read(call->message.fields, &msg);
 	e = !call->peer.authenticated ?
-	    err_set(&diag, ERR_DENIED,
-		"certificate renewal requires a client certificate") :
-	    cert_issuer_sign(call->server->rt, call->arena, call->peer.region,
-		call->peer.agent, msg.request, call->identity, &certificate,
-		&authorities, &diag);
-	respond(call, WIRE_CERTIFIED, WIRE_FIELDS(certified,
-	    .code = value_string_c(err_name(e)),
-	    .text = e == OK ? VALUE_UNDEF : value_string_c(diag.text),
-	    .certificate = certificate,
-	    .authorities = authorities), str_from("", 0));
+	    err_set(&diag, ERR_DENIED, "certificate renewal requires a client certificate") :
+	    cert_issuer_sign(call->server->rt, call->arena, call->peer.region, call->peer.agent,
+		msg.request, call->identity, &certificate, &authorities, &diag);
+	respond(call, WIRE_CERTIFIED,
+	    WIRE_FIELDS(certified, .code = value_string_c(err_name(e)),
+		.text = e == OK ? VALUE_UNDEF : value_string_c(diag.text),
+		.certificate = certificate, .authorities = authorities),
+	    str_from("", 0));
 }
 
 static void
@@ -510,21 +485,16 @@ handle_ack(struct agent_request *call)
 	struct agent_liveness *liveness;
 
 	wire_ack_read(call->message.fields, &msg);
-	liveness = liveness_touch(call->server->registry, call->agent,
-	    clock_mono_ns());
+	liveness = liveness_touch(call->server->registry, call->agent, clock_mono_ns());
 	liveness->revision = msg.revision;
 	liveness->refused = msg.rejected_revision;
 	IGNORE_RESULT(snprintf(liveness->reason, sizeof(liveness->reason), STR_FMT,
 	    STR_ARG(msg.reason)));
 	if (liveness->refused != 0)
-		log_warn("agent rejected a revision: agent=" STR_FMT
-			 " revision=%llu error=%s",
-		    STR_ARG(call->agent), (unsigned long long)liveness->refused,
-		    liveness->reason);
+		log_warn("agent rejected a revision: agent=" STR_FMT " revision=%llu error=%s",
+		    STR_ARG(call->agent), (unsigned long long)liveness->refused, liveness->reason);
 	respond_ack(call,
-	    agent_is_unregistered(call->server->replica, call->agent) ?
-		ERR_NOTFOUND :
-		OK,
+	    agent_is_unregistered(call->server->replica, call->agent) ? ERR_NOTFOUND : OK,
 	    liveness->duplicate_ns != 0);
 }
 
@@ -537,12 +507,11 @@ handle_goodbye(struct agent_request *call)
 	/* Do not block on the mutex. If the goodbye is lost, the agent is only
 	 * expected for ten more minutes. */
 	if (windows_trylock(call->server->windows)) {
-		window_store_agent_left(windows_store(call->server->windows),
-		    call->agent, msg.epoch);
+		window_store_agent_left(windows_store(call->server->windows), call->agent,
+		    msg.epoch);
 		windows_unlock(call->server->windows);
 	}
-	liveness_touch(call->server->registry, call->agent, clock_mono_ns())->left =
-	    true;
+	liveness_touch(call->server->registry, call->agent, clock_mono_ns())->left = true;
 	lease_service_release_id(call->server->leases, call->agent, msg.epoch);
 	respond_ack(call, OK, false);
 }
@@ -572,14 +541,13 @@ find_region(const struct agent_request *call, struct str id)
 	struct row_agent agent;
 
 	if (replica_open_view(call->server->replica, &view, NULL) == OK) {
-		IGNORE_RESULT(state_get(view, STATE_TABLE_AGENT, id, call->arena, &row,
-		    NULL));
+		IGNORE_RESULT(state_get(view, STATE_TABLE_AGENT, id, call->arena, &row, NULL));
 		state_view_close(view);
 	}
 	row_agent_read(row, &agent);
 	wire_bye_read(call->message.fields, &process);
 	return agent.known ? agent.region :
-	    liveness_find_region(call->server->registry, id, process.epoch);
+			     liveness_find_region(call->server->registry, id, process.epoch);
 }
 
 /* Sets the sender's key, or returns false if its ID is invalid. Some requests name no
@@ -596,14 +564,14 @@ identify_sender(struct agent_request *call, struct diag *diag)
 		sender.region = str_from_c(call->peer.region);
 	else if (!name_is_valid(NAME_ID, sender.region))
 		sender.region = find_region(call, sender.agent);
-	call->agent = agent_key_write(arena_alloc(call->arena, AGENT_KEY_BYTES),
-	    sender.region, sender.agent);
+	call->agent = agent_key_write(arena_alloc(call->arena, AGENT_KEY_BYTES), sender.region,
+	    sender.agent);
 	return true;
 }
 
 static void
-on_request(void *owner, struct sp_request *request,
-    const struct pki_identity *identity, struct str bytes)
+on_request(void *owner, struct sp_request *request, const struct pki_identity *identity,
+    struct str bytes)
 {
 	struct agent_server *server = owner;
 	struct arena *arena = arena_new();
@@ -612,12 +580,14 @@ on_request(void *owner, struct sp_request *request,
 	struct str msg = str_from(arena_memdup(arena, bytes.p, bytes.len), bytes.len);
 	size_t i;
 
-	*call = (struct agent_request){ .server = server, .arena = arena,
-		.peer = agent_peer_from(identity), .identity = identity,
+	*call = (struct agent_request){ .server = server,
+		.arena = arena,
+		.peer = agent_peer_from(identity),
+		.identity = identity,
 		.request = request };
-	if (wire_decode(arena, msg, WIRE_CHANNEL_AGENT, &call->message,
-	    &diag) == OK && agent_peer_check(&call->peer, call->message.fields,
-	    &diag) == OK && identify_sender(call, &diag)) {
+	if (wire_decode(arena, msg, WIRE_CHANNEL_AGENT, &call->message, &diag) == OK &&
+	    agent_peer_check(&call->peer, call->message.fields, &diag) == OK &&
+	    identify_sender(call, &diag)) {
 		for (i = 0; i < ARRAY_LEN(handlers); i++) {
 			if (handlers[i].type == call->message.type) {
 				handlers[i].handle(call);
@@ -628,14 +598,15 @@ on_request(void *owner, struct sp_request *request,
 		    wire_type_name(call->message.type));
 	}
 	log_warn("invalid agent request: error=%s", diag.text);
-	respond(call, WIRE_ACKED, WIRE_FIELDS(acked,
-	    .code = value_string_c(err_name(diag.code)),
-	    .text = value_string_c(diag.text)), str_from("", 0));
+	respond(call, WIRE_ACKED,
+	    WIRE_FIELDS(acked, .code = value_string_c(err_name(diag.code)),
+		.text = value_string_c(diag.text)),
+	    str_from("", 0));
 }
 
 static void
-on_report(void *owner, struct sp_request *request,
-    const struct pki_identity *identity, struct str bytes)
+on_report(void *owner, struct sp_request *request, const struct pki_identity *identity,
+    struct str bytes)
 {
 	const struct agent_peer peer = agent_peer_from(identity);
 
@@ -663,9 +634,9 @@ on_rejected(void *owner, unsigned count, const char *host, const char *error)
 }
 
 enum err
-agent_server_open(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct windows *windows, struct agent_registry *registry,
-    struct lease_service *leases, struct agent_server **ret, struct diag *diag)
+agent_server_open(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct windows *windows, struct agent_registry *registry, struct lease_service *leases,
+    struct agent_server **ret, struct diag *diag)
 {
 	struct agent_server *server = mem_zalloc(sizeof(*server));
 	struct diag cause = { 0 };
@@ -679,11 +650,15 @@ agent_server_open(const struct runtime *rt, struct replica *replica,
 		.leases = leases };
 	server->rejected_warning.log = daemon_log_warning;
 	server->dropped_warning.log = daemon_log_warning;
-	e = sp_server_open(rt->loop, &(struct sp_server_config){
-		.address = rt->config->agent_address, .pki = rt->pki,
-		.insecure = rt->config->insecure, .on_rpc = on_request,
-		.on_report = on_report, .on_rejected = on_rejected,
-		.owner = server }, &server->sockets, &cause);
+	e = sp_server_open(rt->loop,
+	    &(struct sp_server_config){ .address = rt->config->agent_address,
+		.pki = rt->pki,
+		.insecure = rt->config->insecure,
+		.on_rpc = on_request,
+		.on_report = on_report,
+		.on_rejected = on_rejected,
+		.owner = server },
+	    &server->sockets, &cause);
 	if (e != OK) {
 		mem_free(server);
 		return err_set(diag, e, "agent-address: %s", cause.text);
@@ -691,11 +666,9 @@ agent_server_open(const struct runtime *rt, struct replica *replica,
 	ingest_open(server);
 	server->flush_timer = net_timer_new(rt->loop, publisher_flush, server);
 	server->timer = net_timer_new(rt->loop, on_timer, server);
-	net_timer_start(server->timer, HEARTBEAT_INTERVAL_MS,
-	    HEARTBEAT_INTERVAL_MS);
+	net_timer_start(server->timer, HEARTBEAT_INTERVAL_MS, HEARTBEAT_INTERVAL_MS);
 	replica_subscribe(replica,
-	    &(struct replica_subscriber){
-		.on_applied = publisher_on_applied, .data = server });
+	    &(struct replica_subscriber){ .on_applied = publisher_on_applied, .data = server });
 	*ret = server;
 	return OK;
 }

@@ -16,10 +16,9 @@ struct agent_server;
 
 /* Listens on the agent address and subscribes to the replica. The
  * server lives until the process exits. */
-MUST_CHECK enum err agent_server_open(const struct runtime *rt,
-    struct replica *replica, struct rpc *rpc, struct windows *windows,
-    struct agent_registry *registry, struct lease_service *leases,
-    struct agent_server **ret, struct diag *diag);
+MUST_CHECK enum err agent_server_open(const struct runtime *rt, struct replica *replica,
+    struct rpc *rpc, struct windows *windows, struct agent_registry *registry,
+    struct lease_service *leases, struct agent_server **ret, struct diag *diag);
 
 /* Closes the sockets, and drops queued reports and publications. */
 void agent_server_close(struct agent_server *server);

@@ -59,8 +59,8 @@ struct agent_server {
 bool agent_server_has_cluster_id(struct agent_server *server);
 
 /* Publishes a message to a feed (sp_feed_name()). The region "*" stands for all. */
-void publisher_send(struct agent_server *server, struct str feed,
-    enum wire_type type, const struct wire_field fields[]);
+void publisher_send(struct agent_server *server, struct str feed, enum wire_type type,
+    const struct wire_field fields[]);
 
 /* Publishes or batches the changes of an applied entry. `data` is the server. */
 void publisher_on_applied(void *data, const struct state_results *results);
@@ -87,8 +87,8 @@ struct agent_peer agent_peer_from(const struct pki_identity *identity);
 
 /* Returns ERR_DENIED if the message names an agent or region other than the
  * certificate's. */
-MUST_CHECK enum err agent_peer_check(const struct agent_peer *peer,
-    struct value fields, struct diag *diag);
+MUST_CHECK enum err agent_peer_check(const struct agent_peer *peer, struct value fields,
+    struct diag *diag);
 
 /* Initializes the report backlog. */
 void ingest_open(struct agent_server *server);
@@ -110,5 +110,4 @@ bool check_in_handle(struct agent_server *server, struct sp_request *request,
 
 /* Records a conflict if a connection's `error` shows that the peer at `host` refuses this
  * controller's certificate, and so cannot check in. */
-void check_in_note_failure(struct agent_server *server, const char *host,
-    const char *error);
+void check_in_note_failure(struct agent_server *server, const char *host, const char *error);

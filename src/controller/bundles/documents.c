@@ -55,20 +55,19 @@ describe_non_document(struct str text, struct value v)
 	while (i < text.len && (unsigned char)text.p[i] <= ' ')
 		i++;
 	if (v.tag == VALUE_NULL)
-		return "empty; write null explicitly, or remove the document "
-		    "with `regent data delete`";
+		return "empty; write null explicitly, or remove the document with `regent data "
+		       "delete`";
 	if (i < text.len && text.p[i] == '<')
 		return "HTML or XML, not JSON or YAML";
 	if (v.tag == VALUE_STRING)
-		return "plain text, not JSON or YAML; put a string document in "
-		    "double quotes";
+		return "plain text, not JSON or YAML; put a string document in double quotes";
 	return NULL;
 }
 
 /* Parses the text as JSON, or else as YAML. Errors come from the YAML parser. */
 static enum err
-parse_text(struct submission *submission, const struct json_limits *limits,
-    struct value *ret, struct diag *diag)
+parse_text(struct submission *submission, const struct json_limits *limits, struct value *ret,
+    struct diag *diag)
 {
 	const struct document *d = &submission->document;
 	const char *problem;
@@ -80,22 +79,21 @@ parse_text(struct submission *submission, const struct json_limits *limits,
 	problem = e == OK ? describe_non_document(d->text, *ret) : NULL;
 	return problem == NULL ?
 	    e :
-	    err_set(diag, ERR_INVAL, "%s: the document is %s", d->from,
-		problem);
+	    err_set(diag, ERR_INVAL, "%s: the document is %s", d->from, problem);
 }
 
 static bool
 parse_document(struct submission *submission, struct value *ret)
 {
-	static const struct json_limits limits = {
-		.bytes = STATE_DATA_MAX, .depth = STATE_DATA_DEPTH_MAX };
+	static const struct json_limits limits = { .bytes = STATE_DATA_MAX,
+		.depth = STATE_DATA_DEPTH_MAX };
 	const struct document *d = &submission->document;
 	struct diag diag = { 0 };
 	struct value v;
 
 	if (d->text.len > STATE_DATA_MAX) {
-		validation_fail(&submission->validation, ERR_LIMIT,
-		    "%s: larger than %d bytes", d->from, STATE_DATA_MAX);
+		validation_fail(&submission->validation, ERR_LIMIT, "%s: larger than %d bytes",
+		    d->from, STATE_DATA_MAX);
 		return false;
 	}
 	if (parse_text(submission, &limits, &v, &diag) != OK) {
@@ -104,15 +102,13 @@ parse_document(struct submission *submission, struct value *ret)
 	}
 	value_to_json(v, JSON_COMPACT, &submission->json);
 	/* Parse the canonical JSON, so that the limits also apply to YAML input. */
-	if (value_from_json(submission->arena, buf_str(&submission->json),
-		&limits, ret, &diag) != OK) {
-		validation_fail(&submission->validation, ERR_LIMIT, "%s: %s",
-		    d->from, diag.text);
+	if (value_from_json(submission->arena, buf_str(&submission->json), &limits, ret, &diag) !=
+	    OK) {
+		validation_fail(&submission->validation, ERR_LIMIT, "%s: %s", d->from, diag.text);
 		return false;
 	}
 	sha256_hex(submission->json.data, submission->json.len, submission->sha256);
-	submission->unchanged = d->sha256 != NULL &&
-	    strcmp(d->sha256, submission->sha256) == 0;
+	submission->unchanged = d->sha256 != NULL && strcmp(d->sha256, submission->sha256) == 0;
 	return true;
 }
 
@@ -128,8 +124,7 @@ struct region_check {
 static bool
 mark_validated(struct region_check *check, struct str sha256, const char *digest)
 {
-	const char *both = arena_printf(check->arena, STR_FMT " %s",
-	    STR_ARG(sha256), digest);
+	const char *both = arena_printf(check->arena, STR_FMT " %s", STR_ARG(sha256), digest);
 
 	for (size_t i = 0; i < check->done.n; i++)
 		if (strcmp(check->done.items[i], both) == 0)
@@ -163,8 +158,7 @@ validate_with_bundle(struct region_check *check, struct str sha256, struct value
 }
 
 static enum err
-validate_for_region(struct region_check *check, struct str region,
-    struct diag *diag)
+validate_for_region(struct region_check *check, struct str region, struct diag *diag)
 {
 	char digest[SHA256_HEX_SIZE];
 	struct value row, external;
@@ -179,15 +173,17 @@ validate_for_region(struct region_check *check, struct str region,
 	e = state_external(check->view, region, check->arena, NULL, digest, diag);
 	row_active_read(row, &active);
 	if (e == OK && !mark_validated(check, active.sha256, digest))
-		e = validate_with_bundle(check, active.sha256, external, arena_printf(check->arena,
-		    "bundle version %llu, active in region " STR_FMT,
-		    (unsigned long long)active.version, STR_ARG(region)), diag);
+		e = validate_with_bundle(check, active.sha256, external,
+		    arena_printf(check->arena, "bundle version %llu, active in region " STR_FMT,
+			(unsigned long long)active.version, STR_ARG(region)),
+		    diag);
 	if (e != OK || check->submission->validation.code != OK ||
 	    !state_rollout_in_progress(&active.rollout))
 		return e;
 	return validate_with_bundle(check, active.rollout.sha256, external,
 	    arena_printf(check->arena, "bundle version %llu, being rolled out in region " STR_FMT,
-	    (unsigned long long)active.rollout.version, STR_ARG(region)), diag);
+		(unsigned long long)active.rollout.version, STR_ARG(region)),
+	    diag);
 }
 
 static enum err
@@ -201,8 +197,8 @@ validate_for_regions(struct region_check *check, struct diag *diag)
 		e = state_regions(check->view, check->arena, &regions, diag);
 	if (e == OK)
 		e = validate_for_region(check, region, diag);
-	for (uint32_t i = 0; e == OK && i < regions.len &&
-	    check->submission->validation.code == OK; i++)
+	for (uint32_t i = 0; e == OK && i < regions.len && check->submission->validation.code == OK;
+	     i++)
 		e = validate_for_region(check, value_str(regions.items[i]), diag);
 	return e;
 }
@@ -221,11 +217,14 @@ run_dry_run(struct submission *submission, const struct data_change *change, str
 
 	data_history_read(row, &history);
 	submission->dry_run = dry_run(&(struct dry_run_options){ .service = submission->service,
-	    .region = d->region, .document = change, .peaks = history.peaks,
-	    .queried = submission->queried,
-	    .request = d->request }, submission->arena);
-	submission->unchanged = submission->dry_run.may_pass_later &&
-	    d->undecided != NULL && strcmp(d->undecided, submission->sha256) == 0;
+					  .region = d->region,
+					  .document = change,
+					  .peaks = history.peaks,
+					  .queried = submission->queried,
+					  .request = d->request },
+	    submission->arena);
+	submission->unchanged = submission->dry_run.may_pass_later && d->undecided != NULL &&
+	    strcmp(d->undecided, submission->sha256) == 0;
 }
 
 static void
@@ -261,8 +260,8 @@ validate_job(void *data)
 /* Commit, on the event loop */
 
 static void
-finish(struct submission *submission, enum err code, const char *text,
-    struct value result, uint64_t revision)
+finish(struct submission *submission, enum err code, const char *text, struct value result,
+    uint64_t revision)
 {
 	submission->done(code, text, result, revision, submission->data);
 	validation_fini(&submission->validation);
@@ -286,17 +285,19 @@ finish_held(struct submission *submission, const struct held_change *held)
 {
 	const struct document *d = &submission->document;
 	const struct str settings = submission->dry_run.settings;
-	const char *args = arena_printf(submission->arena, STR_FMT " --region '" STR_FMT
-	    "' --version %llu", STR_ARG(d->path), STR_ARG(d->region),
+	const char *args = arena_printf(submission->arena,
+	    STR_FMT " --region '" STR_FMT "' --version %llu", STR_ARG(d->path), STR_ARG(d->region),
 	    (unsigned long long)held->version);
 
 	log_warn("held document change: region=" STR_FMT " path=" STR_FMT " reason=" STR_FMT,
 	    STR_ARG(d->region), STR_ARG(d->path), STR_ARG(held->reason));
-	finish(submission, d->pull != 0 ? OK : ERR_HELD, arena_printf(submission->arena,
-	    "the change is held and has no effect yet: " STR_FMT "\n"
-	    "To apply it:  regent data approve %s --note TEXT\n"
-	    "To drop it:   regent data reject %s%s" STR_FMT, STR_ARG(held->reason), args, args,
-	    settings.len == 0 ? "" : "\nChanged settings of ", STR_ARG(settings)),
+	finish(submission, d->pull != 0 ? OK : ERR_HELD,
+	    arena_printf(submission->arena,
+		"the change is held and has no effect yet: " STR_FMT "\n"
+		"To apply it:  regent data approve %s --note TEXT\n"
+		"To drop it:   regent data reject %s%s" STR_FMT,
+		STR_ARG(held->reason), args, args,
+		settings.len == 0 ? "" : "\nChanged settings of ", STR_ARG(settings)),
 	    VALUE_UNDEF, 0);
 }
 
@@ -346,20 +347,22 @@ propose(struct submission *submission)
 	struct replica *replica = submission->service->replica;
 	struct state_command command = { .kind = d->deletion ? STATE_DELETE_DATA : STATE_PUT_DATA,
 		.rbac_enforced = d->rbac_enforced,
-		.principal = d->principal, .client = d->client, .seq = d->seq };
+		.principal = d->principal,
+		.client = d->client,
+		.seq = d->seq };
 	struct diag diag = { 0 };
 	enum err e;
 
-	command.args = wire_object(submission->arena, ARGS_FIELDS(put_data,
-	    .region = value_string(d->region),
-	    .path = value_string(d->path),
-	    .sha256 = d->deletion ? VALUE_UNDEF : value_string_c(submission->sha256),
-	    .size = d->deletion ? VALUE_UNDEF : wire_u64(submission->arena, submission->json.len),
-	    .if_revision = d->if_revision,
-	    .note = d->note,
-	    .from = d->pull == 0 && !d->deletion ? value_string_c(d->from) : VALUE_UNDEF,
-	    .source_revision = d->pull == 0 ? VALUE_UNDEF : wire_u64(submission->arena, d->pull),
-	    .review = review_value(submission)));
+	command.args = wire_object(submission->arena,
+	    ARGS_FIELDS(put_data, .region = value_string(d->region), .path = value_string(d->path),
+		.sha256 = d->deletion ? VALUE_UNDEF : value_string_c(submission->sha256),
+		.size = d->deletion ? VALUE_UNDEF :
+				      wire_u64(submission->arena, submission->json.len),
+		.if_revision = d->if_revision, .note = d->note,
+		.from = d->pull == 0 && !d->deletion ? value_string_c(d->from) : VALUE_UNDEF,
+		.source_revision = d->pull == 0 ? VALUE_UNDEF :
+						  wire_u64(submission->arena, d->pull),
+		.review = review_value(submission)));
 	/* A held deletion would not purge. */
 	if (must_hold(submission) && submission->args.purge)
 		e = err_set(&diag, ERR_REFUSED, "the change needs --approve REASON: " STR_FMT,
@@ -392,16 +395,18 @@ on_validated(void *data)
 		finish(submission, OK, "", VALUE_UNDEF, 0);
 	else if (submission->args.dry_run ||
 	    (submission->args.stop_on_difference && value_defined(submission->dry_run.findings)))
-		finish_with_findings(submission, OBJECT(submission->arena,
-		    { "valid", value_bool(true) },
+		finish_with_findings(submission,
+		    OBJECT(submission->arena, { "valid", value_bool(true) },
 			{ "stored", value_bool(false) },
-			{ "sha256", row_text(str_from_c(submission->sha256)) }), 0);
+			{ "sha256", row_text(str_from_c(submission->sha256)) }),
+		    0);
 	else if (d->deletion)
 		propose(submission);
 	else
 		blob_upload_start(submission->service->replica, submission->arena, d->principal,
-		    &(struct blob_range){ submission->sha256, buf_str(&submission->json), 0,
-			d->region }, on_uploaded, submission);
+		    &(struct blob_range){
+			submission->sha256, buf_str(&submission->json), 0, d->region },
+		    on_uploaded, submission);
 }
 
 enum err
@@ -423,10 +428,10 @@ document_submit(struct bundle_service *service, const struct document *document,
 	d->principal = str_copy(arena, document->principal);
 	d->client = str_copy(arena, document->client);
 	d->text = str_copy(arena, document->text);
-	d->note = value_defined(document->note) ?
-	    value_copy(arena, document->note) : VALUE_UNDEF;
+	d->note = value_defined(document->note) ? value_copy(arena, document->note) : VALUE_UNDEF;
 	d->if_revision = value_defined(document->if_revision) ?
-	    value_copy(arena, document->if_revision) : VALUE_UNDEF;
+	    value_copy(arena, document->if_revision) :
+	    VALUE_UNDEF;
 	d->from = arena_strdup(arena, document->from);
 	if (document->sha256 != NULL)
 		d->sha256 = arena_strdup(arena, document->sha256);
@@ -434,8 +439,8 @@ document_submit(struct bundle_service *service, const struct document *document,
 		d->undecided = arena_strdup(arena, document->undecided);
 	document_args_read(d->request == NULL ? VALUE_UNDEF : d->request->args, &submission->args);
 	IGNORE_RESULT(prometheus_latest(service->prometheus, arena, &submission->queried));
-	if (net_pool_submit_for(service->rt->background_pool, d->region, validate_job,
-		on_validated, submission) == OK)
+	if (net_pool_submit_for(service->rt->background_pool, d->region, validate_job, on_validated,
+		submission) == OK)
 		return OK;
 	validation_fini(&submission->validation);
 	arena_free(arena);
@@ -446,8 +451,7 @@ document_submit(struct bundle_service *service, const struct document *document,
 /* Commands */
 
 static void
-on_submitted(enum err code, const char *text, struct value result,
-    uint64_t revision, void *data)
+on_submitted(enum err code, const char *text, struct value result, uint64_t revision, void *data)
 {
 	struct request *request = data;
 
@@ -460,8 +464,7 @@ on_submitted(enum err code, const char *text, struct value result,
 static struct str
 region_or_default(const struct request *request)
 {
-	return request->routing.region.p != NULL ? request->routing.region :
-	    STR("*");
+	return request->routing.region.p != NULL ? request->routing.region : STR("*");
 }
 
 /* Submits the request's body as the document, or a deletion. */
@@ -469,8 +472,7 @@ static void
 submit_request(struct request *request, bool deletion)
 {
 	const struct document_args args = get_document_args(request);
-	struct str from = args.from.p != NULL ? args.from :
-	    STR("(document)");
+	struct str from = args.from.p != NULL ? args.from : STR("(document)");
 	struct document document = {
 		.region = region_or_default(request),
 		.path = args.path,
@@ -495,10 +497,10 @@ submit_request(struct request *request, bool deletion)
 		e = typo_check_region(request, document.region, &diag);
 	if (e != OK)
 		request_fail_diag(request, &diag);
-	else if (document_submit(request->service, &document, on_submitted,
-		     request) != OK)
-		request_fail(request, ERR_BUSY, "the validation queue of region " STR_FMT
-		    " is full: try again later", STR_ARG(document.region));
+	else if (document_submit(request->service, &document, on_submitted, request) != OK)
+		request_fail(request, ERR_BUSY,
+		    "the validation queue of region " STR_FMT " is full: try again later",
+		    STR_ARG(document.region));
 }
 
 static void
@@ -521,8 +523,9 @@ list_versions(struct request *request, struct state_view *view, struct value *re
 	struct arena *arena = request->arena;
 	struct data_history history;
 	struct value row, *items;
-	enum err e = state_data_history(view, document_key(arena, region_or_default(request),
-	    get_document_args(request).path), arena, &row, diag);
+	enum err e = state_data_history(view,
+	    document_key(arena, region_or_default(request), get_document_args(request).path), arena,
+	    &row, diag);
 
 	if (e != OK)
 		return e;
@@ -536,8 +539,10 @@ list_versions(struct request *request, struct state_view *view, struct value *re
 		if (version.version == history.version)
 			row = value_object_with(arena, row, value_string_c("status"),
 			    value_string_c("active"));
-		items[i] = value_object_with(arena, row, value_string_c("change"), value_string_c(
-		    version.sha256.len == 0 ? "delete" : version.polled ? "poll" : "put"));
+		items[i] = value_object_with(arena, row, value_string_c("change"),
+		    value_string_c(version.sha256.len == 0 ? "delete" :
+			    version.polled		   ? "poll" :
+							     "put"));
 	}
 	*ret = value_array(items, history.versions.len);
 	return OK;
@@ -567,8 +572,9 @@ get_shown(struct request *request, struct state_view *view, struct value *ret, s
 	enum err e;
 
 	if (args.version == 0)
-		return state_get(view, STATE_TABLE_DATA, document_key(request->arena,
-		    region_or_default(request), args.path), request->arena, ret, diag);
+		return state_get(view, STATE_TABLE_DATA,
+		    document_key(request->arena, region_or_default(request), args.path),
+		    request->arena, ret, diag);
 	e = list_versions(request, view, &versions, diag);
 	for (uint32_t i = 0; e == OK && i < versions.len; i++) {
 		struct data_version version;
@@ -579,9 +585,10 @@ get_shown(struct request *request, struct state_view *view, struct value *ret, s
 			return OK;
 		}
 	}
-	return e != OK ? e : err_set(diag, ERR_NOTFOUND, "document " STR_FMT " has no version "
-	    "%llu: see `regent data history`", STR_ARG(args.path),
-	    (unsigned long long)args.version);
+	return e != OK ? e :
+			 err_set(diag, ERR_NOTFOUND,
+			     "document " STR_FMT " has no version %llu: see `regent data history`",
+			     STR_ARG(args.path), (unsigned long long)args.version);
 }
 
 /* Handles "data show": responds with the row and the document. */
@@ -603,25 +610,24 @@ run_data_show(struct request *request)
 		state_view_close(view);
 	}
 	if (e == OK && json.len != 0)
-		e = value_from_json(request->arena, buf_str(&json), NULL,
-		    &value, &diag);
+		e = value_from_json(request->arena, buf_str(&json), NULL, &value, &diag);
 	if (e != OK)
 		request_fail_diag(request, &diag);
 	else
-		request_done(request, json.len == 0 ? row :
-		    value_object_with(request->arena, row,
-		    value_string_c("document"), value), 0);
+		request_done(request,
+		    json.len == 0 ?
+			row :
+			value_object_with(request->arena, row, value_string_c("document"), value),
+		    0);
 	buf_fini(&json);
 }
 
 const struct rpc_command document_commands[] = {
-	{ "data put", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_data_put, document_args_specs },
-	{ "data delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_data_delete, document_args_specs },
-	{ "data history", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_data_history, document_args_specs },
-	{ "data show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_data_show, document_args_specs },
+	{ "data put", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_put, document_args_specs },
+	{ "data delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_data_delete,
+	    document_args_specs },
+	{ "data history", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_data_history,
+	    document_args_specs },
+	{ "data show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_data_show, document_args_specs },
 	{ NULL },
 };

@@ -47,11 +47,11 @@ struct dry_run_ctx {
 static struct value
 error_findings(struct arena *arena, enum row_verdict verdict, const char *error)
 {
-	return wire_object(arena, WIRE_FIELDS(dry_run,
-	    .error = value_string_c(arena_strdup(arena, error)),
-	    .verdict = row_enum_value(ROW_ENUM_verdict, (int)verdict),
-	    .reason = value_string_c(arena_printf(arena, "the dry run did not finish: %s",
-		error))));
+	return wire_object(arena,
+	    WIRE_FIELDS(dry_run, .error = value_string_c(arena_strdup(arena, error)),
+		.verdict = row_enum_value(ROW_ENUM_verdict, (int)verdict),
+		.reason = value_string_c(arena_printf(arena, "the dry run did not finish: %s",
+		    error))));
 }
 
 /* Evaluation, in the sandbox */
@@ -69,7 +69,8 @@ compile(const struct dry_run_ctx *ctx, const struct affected_policy *affected, i
 
 		IGNORE_RESULT(pipeline_policy_new(&with, &policy, &errors, NULL));
 	}
-	return (struct pipeline_active){ .policy = policy, .version = affected->active.version,
+	return (struct pipeline_active){ .policy = policy,
+		.version = affected->active.version,
 		.activation = affected->active.activation };
 }
 
@@ -107,11 +108,12 @@ evaluate_all(const struct dry_run_ctx *ctx)
 
 		versions[BEFORE] = compile(ctx, p, BEFORE);
 		versions[AFTER] = ctx->options->spec != NULL ? versions[BEFORE] :
-		    compile(ctx, p, AFTER);
+							       compile(ctx, p, AFTER);
 		if (ctx->options->spec == NULL && versions[AFTER].policy == NULL)
-			return OBJECT(ctx->arena, { "findings",
-			    error_findings(ctx->arena, ROW_VERDICT_FAILED,
-				"the policy would not compile") });
+			return OBJECT(ctx->arena,
+			    { "findings",
+				error_findings(ctx->arena, ROW_VERDICT_FAILED,
+				    "the policy would not compile") });
 		add_objects(ctx, ROW_TARGET, p->targets, versions, &objects);
 		add_objects(ctx, ROW_CIRCUIT, p->circuits, versions, &objects);
 	}
@@ -171,7 +173,7 @@ source_may_read_labels(struct str text)
 
 		if (!str_starts_with(rest, STR("input.")) &&
 		    !(str_ends_with(str_from(text.p, (size_t)at), get) &&
-		    str_starts_with(rest, STR("input, \""))))
+			str_starts_with(rest, STR("input, \""))))
 			return true;
 	}
 	return str_find(text, STR("labels"), 0) >= 0;
@@ -223,7 +225,8 @@ read_objects(const struct dry_run_ctx *ctx, struct state_view *view, struct str 
 		return OK;
 	}
 	e = table_read_all(view, STATE_TABLE_TARGET, region, ctx->arena, &p->targets, diag);
-	return e != OK ? e :
+	return e != OK ?
+	    e :
 	    table_read_all(view, STATE_TABLE_CIRCUIT, region, ctx->arena, &p->circuits, diag);
 }
 
@@ -237,7 +240,7 @@ add_policy(struct dry_run_ctx *ctx, struct state_view *view, struct str region,
 	struct affected_policy p = { .active = *active };
 	char digest[SHA256_HEX_SIZE];
 	enum err e = sha256.len == 0 ? OK :
-	    load_bundle(ctx, view, sha256, &p.bundles[BEFORE], diag);
+				       load_bundle(ctx, view, sha256, &p.bundles[BEFORE], diag);
 
 	if (e != OK || !may_affect(ctx, p.bundles[BEFORE]))
 		return e;
@@ -271,8 +274,9 @@ add_region(struct dry_run_ctx *ctx, struct state_view *view, struct str region, 
 		return e;
 	row_active_read(row, &active);
 	/* A bundle for "*" applies only where a region has none of its own. */
-	if (options->bundle != NULL && (str_eq_c(active.sha256, options->sha256) ||
-	    (str_eq_c(options->region, "*") && str_eq(active.region, region))))
+	if (options->bundle != NULL &&
+	    (str_eq_c(active.sha256, options->sha256) ||
+		(str_eq_c(options->region, "*") && str_eq(active.region, region))))
 		return OK;
 	e = add_policy(ctx, view, region, &active, active.sha256, diag);
 	if (e != OK || options->bundle != NULL)
@@ -329,8 +333,9 @@ static enum err
 run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result *ret,
     struct diag *diag)
 {
-	const struct sandbox_limits limits = { .wall_ms = ctx->ms, .cpu_s = DRY_RUN_S_MAX,
-		.nice = SANDBOX_NICE_BACKGROUND };
+	const struct sandbox_limits limits = {
+		.wall_ms = ctx->ms, .cpu_s = DRY_RUN_S_MAX, .nice = SANDBOX_NICE_BACKGROUND
+	};
 	enum sandbox_result end = SANDBOX_DEADLOCKED;
 	struct value parsed = VALUE_UNDEF;
 	struct dry_run_output done;
@@ -353,9 +358,10 @@ run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result 
 	if (e != OK)
 		return e;
 	if (end != SANDBOX_DONE)
-		return err_set(diag, ERR_LIMIT, end == SANDBOX_TIMED_OUT ?
-		    "the request timed out; repeat it, or raise --timeout" :
-		    "the CPU or memory limit was exceeded");
+		return err_set(diag, ERR_LIMIT,
+		    end == SANDBOX_TIMED_OUT ?
+			"the request timed out; repeat it, or raise --timeout" :
+			"the CPU or memory limit was exceeded");
 	dry_run_output_read(parsed, &done);
 	ret->findings = done.findings;
 	ret->peaks = done.peaks.len == 0 ? VALUE_UNDEF : done.peaks;
@@ -367,8 +373,9 @@ run_sandbox(struct dry_run_ctx *ctx, struct arena *arena, struct dry_run_result 
 struct dry_run_result
 dry_run(const struct dry_run_options *options, struct arena *arena)
 {
-	struct dry_run_ctx ctx = { .options = options, .arena = arena_new(),
-		.ms = DRY_RUN_S_MAX * 1000 };
+	struct dry_run_ctx ctx = {
+		.options = options, .arena = arena_new(), .ms = DRY_RUN_S_MAX * 1000
+	};
 	struct dry_run_result result = { .verdict = ROW_VERDICT_PASSED };
 	struct wire_dry_run findings;
 	struct diag diag = { 0 };
@@ -389,8 +396,9 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 	result.reason = findings.reason;
 	result.may_pass_later &= result.verdict == ROW_VERDICT_INCONCLUSIVE;
 	if (findings.unstressed != 0 && options->request != NULL)
-		request_add_note(options->request, "the stress tests cover the most affected "
-		    "objects, and leave out %llu", (unsigned long long)findings.unstressed);
+		request_add_note(options->request,
+		    "the stress tests cover the most affected objects, and leave out %llu",
+		    (unsigned long long)findings.unstressed);
 	if (result.settings.len != 0 && options->request != NULL && options->spec == NULL)
 		request_add_note(options->request, "changed settings of " STR_FMT,
 		    STR_ARG(result.settings));
@@ -402,10 +410,12 @@ dry_run(const struct dry_run_options *options, struct arena *arena)
 void
 dry_run_refuse(struct request *request, const struct dry_run_result *result)
 {
-	request_fail_text(request, ERR_HELD, arena_printf(request->arena,
-	    "the change is held and has no effect: to apply it, repeat the command with "
-	    "--approve REASON\n" STR_FMT "%s" STR_FMT, STR_ARG(result->reason),
-	    result->settings.len == 0 ? "" : "\nChanged settings of ", STR_ARG(result->settings)));
+	request_fail_text(request, ERR_HELD,
+	    arena_printf(request->arena,
+		"the change is held and has no effect: to apply it, repeat the command with "
+		"--approve REASON\n" STR_FMT "%s" STR_FMT,
+		STR_ARG(result->reason), result->settings.len == 0 ? "" : "\nChanged settings of ",
+		STR_ARG(result->settings)));
 }
 
 bool
@@ -417,8 +427,8 @@ dry_run_take_approval(struct arena *arena, struct value *args)
 	*args = value_object_without(arena, *args, value_string_c("approve"));
 	if (given.approve.len == 0)
 		return false;
-	*args = value_object_with(arena, *args, value_string_c("note"), value_string_c(
-	    arena_printf(arena, STR_FMT "%sapproved: " STR_FMT, STR_ARG(given.note),
+	*args = value_object_with(arena, *args, value_string_c("note"),
+	    value_string_c(arena_printf(arena, STR_FMT "%sapproved: " STR_FMT, STR_ARG(given.note),
 		given.note.len == 0 ? "" : "; ", STR_ARG(given.approve))));
 	return true;
 }

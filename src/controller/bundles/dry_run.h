@@ -46,8 +46,8 @@ struct dry_run_result dry_run(const struct dry_run_options *options, struct aren
 
 /* Returns true if an edit is known to pass without reading a bundle. Cheap enough for the
  * event loop. dry_run() also passes it. */
-bool dry_run_is_needless(struct state_view *view, struct str region,
-    const struct spec_change *edit, struct arena *arena);
+bool dry_run_is_needless(struct state_view *view, struct str region, const struct spec_change *edit,
+    struct arena *arena);
 
 /* Fails the request of a change that did not pass with ERR_HELD. The first line of the message
  * is the remedy for a user of `regent`, and the findings follow. */

@@ -64,8 +64,8 @@ static struct pipeline_result
 evaluate_target(const struct run *run, const struct finding *f, struct value row,
     struct pipeline_shadow *shadow)
 {
-	struct pipeline_observed observed =
-	    windows_get_observed(run->options->service->windows, f->ref.key);
+	struct pipeline_observed observed = windows_get_observed(run->options->service->windows,
+	    f->ref.key);
 	struct pipeline_tick tick = *run->tick;
 	struct pipeline_result result;
 
@@ -99,7 +99,8 @@ compare_target(const struct run *run, struct finding *f)
 		/* A spec has no results until the metrics that it names are collected, but its
 		 * `max` applies at once. */
 		*next = shadow.active_result.failure == PIPELINE_UNDEFINED ||
-		    edited.active_result.failure == PIPELINE_UNDEFINED ? shadow.active_result :
+			edited.active_result.failure == PIPELINE_UNDEFINED ?
+		    shadow.active_result :
 		    edited.active_result;
 		row_target_spec_read(after.spec, &spec);
 		next->settled = (uint32_t)MIN(next->settled, spec.max);
@@ -139,13 +140,15 @@ compare_circuit(struct run *run, struct finding *f)
 	    run->arena);
 	if (creates_object(run))
 		return NULL;
-	risk = outage_risk_of_call_settings(sides[BEFORE].call_settings,
-	    sides[AFTER].call_settings, run->scratch);
+	risk = outage_risk_of_call_settings(sides[BEFORE].call_settings, sides[AFTER].call_settings,
+	    run->scratch);
 	if (risk != NULL)
-		return arena_printf(run->arena, "in an outage, callers may retry more or lose a "
-		    "limit: %s", risk);
-	return run->n_circuits++ >= REQUEST_RULES_MAX ? NULL : outage_risk_of_request_rules(&tick,
-	    f->ref.key, &sides[BEFORE], &sides[AFTER], run->scratch);
+		return arena_printf(run->arena,
+		    "in an outage, callers may retry more or lose a limit: %s", risk);
+	return run->n_circuits++ >= REQUEST_RULES_MAX ?
+	    NULL :
+	    outage_risk_of_request_rules(&tick, f->ref.key, &sides[BEFORE], &sides[AFTER],
+		run->scratch);
 }
 
 /* Judgment */
@@ -195,8 +198,9 @@ find_harm(const struct run *run, const struct finding *f)
 	/* This is a collapse from the size at which a failing policy left the target. */
 	if (f->peak.replicas == before)
 		return arena_printf(run->arena, "%u -> %u replicas", before, after);
-	return arena_printf(run->arena, "%llu -> %u replicas with the other changes of the last "
-	    "%d min", (unsigned long long)f->peak.replicas, after, PEAK_S / 60);
+	return arena_printf(run->arena,
+	    "%llu -> %u replicas with the other changes of the last %d min",
+	    (unsigned long long)f->peak.replicas, after, PEAK_S / 60);
 }
 
 /* Returns the replicas, or the percentage of admitted calls. */
@@ -224,9 +228,10 @@ compare_live(struct run *run, struct finding *f)
 		f->text = risk;
 	if (f->text != NULL)
 		f->verdict = ROW_VERDICT_FAILED;
-	else if (d->failures[BEFORE] == PIPELINE_OK && (d->failures[AFTER] != PIPELINE_OK ||
-	    fabs(capacity(d, AFTER) - capacity(d, BEFORE)) * 100 >
-	    capacity(d, BEFORE) * CHANGE_PERCENT))
+	else if (d->failures[BEFORE] == PIPELINE_OK &&
+	    (d->failures[AFTER] != PIPELINE_OK ||
+		fabs(capacity(d, AFTER) - capacity(d, BEFORE)) * 100 >
+		    capacity(d, BEFORE) * CHANGE_PERCENT))
 		f->verdict = ROW_VERDICT_PASSED;
 }
 
@@ -264,10 +269,13 @@ stress_baseline(const struct run *run, const struct dry_run_object *object)
 static void
 compare_under_stress(struct run *run, struct finding *f)
 {
-	struct stress_subject subject = { .tick = run->tick, .kind = f->object->kind,
-		.row = stress_baseline(run, f->object), .active = f->object->versions[BEFORE],
+	struct stress_subject subject = { .tick = run->tick,
+		.kind = f->object->kind,
+		.row = stress_baseline(run, f->object),
+		.active = f->object->versions[BEFORE],
 		.candidate_spec = wire_get(f->object->rows[AFTER], "spec"),
-		.candidate = f->object->versions[AFTER], .only_outages = true };
+		.candidate = f->object->versions[AFTER],
+		.only_outages = true };
 	struct stress_result result;
 
 	if (run->options->spec != NULL && value_eq(subject.row, f->object->rows[AFTER]))
@@ -321,7 +329,7 @@ compare_severity(const void *left, const void *right)
 	const struct finding *a = left, *b = right;
 
 	return a->verdict != b->verdict ? (int)b->verdict - (int)a->verdict :
-	    str_cmp(a->ref.key, b->ref.key);
+					  str_cmp(a->ref.key, b->ref.key);
 }
 
 static double
@@ -354,8 +362,8 @@ peaks_value(const struct run *run)
 	for (; n < run->evaluated && n < PEAKS_MAX && remaining_share(&run->findings[n]) < 1; n++) {
 		const struct peak *peak = &run->findings[n].peak;
 
-		items[n] = OBJECT(run->arena,
-		    { "key", value_string(peak->key) }, { "time", value_int(peak->time) },
+		items[n] = OBJECT(run->arena, { "key", value_string(peak->key) },
+		    { "time", value_int(peak->time) },
 		    { "replicas", wire_u64(run->arena, peak->replicas) });
 	}
 	return value_array(items, n);
@@ -371,13 +379,15 @@ build_reason(const struct run *run)
 	for (; n < run->evaluated && run->findings[n].text != NULL; n++)
 		if (n < REASON_FINDINGS_MAX)
 			reason = arena_printf(run->arena, "%s%s%.*s", reason, n == 0 ? "" : "; ",
-			    REASON_FINDING_BYTES, arena_printf(run->arena, STR_FMT ": %s",
-			    STR_ARG(run->findings[n].ref.key), run->findings[n].text));
+			    REASON_FINDING_BYTES,
+			    arena_printf(run->arena, STR_FMT ": %s",
+				STR_ARG(run->findings[n].ref.key), run->findings[n].text));
 	utf8_sanitize(reason);
 	if (n > REASON_FINDINGS_MAX)
 		return arena_printf(run->arena, "%s; and %zu more", reason,
 		    n - REASON_FINDINGS_MAX);
-	return n != 0 || !run->out_of_fuel ? reason :
+	return n != 0 || !run->out_of_fuel ?
+	    reason :
 	    "the dry run did not finish: the policy needs too many evaluation steps";
 }
 
@@ -426,8 +436,9 @@ result_text(struct arena *arena, const struct difference *d, int side)
 		return side == AFTER ? d->error : pipeline_failure_name(d->failures[side]);
 	if (d->kind == ROW_TARGET)
 		return arena_printf(arena, "%u", n);
-	return n == 0 ? "closed" : n == 100 ? "open" :
-	    arena_printf(arena, "%u%% admitted", 100 - n);
+	return n == 0 ? "closed" :
+	    n == 100  ? "open" :
+			arena_printf(arena, "%u%% admitted", 100 - n);
 }
 
 static struct value
@@ -444,20 +455,21 @@ findings_value(const struct run *run)
 
 		verdict = MAX(verdict, f->verdict);
 		if (listed < LISTED_MAX)
-			rows[listed++] = wire_object(arena, WIRE_FIELDS(dry_run_difference,
-			    .key = value_string(f->ref.key),
-			    .current = value_string_c(result_text(arena, &f->difference, BEFORE)),
-			    .candidate = value_string_c(result_text(arena, &f->difference, AFTER)),
-			    .finding = wire_text_c(f->text)));
+			rows[listed++] = wire_object(arena,
+			    WIRE_FIELDS(dry_run_difference, .key = value_string(f->ref.key),
+				.current = value_string_c(result_text(arena, &f->difference,
+				    BEFORE)),
+				.candidate = value_string_c(result_text(arena, &f->difference,
+				    AFTER)),
+				.finding = wire_text_c(f->text)));
 	}
-	return wire_object(arena, WIRE_FIELDS(dry_run,
-	    .differences = value_array(rows, listed),
-	    .more = wire_u64(arena, n - listed),
-	    .evaluated = wire_u64(arena, run->evaluated),
-	    .skipped = wire_u64(arena, run->n - run->evaluated),
-	    .unstressed = wire_u64(arena, run->unstressed),
-	    .verdict = row_enum_value(ROW_ENUM_verdict, (int)verdict),
-	    .reason = row_text(str_from_c(build_reason(run)))));
+	return wire_object(arena,
+	    WIRE_FIELDS(dry_run, .differences = value_array(rows, listed),
+		.more = wire_u64(arena, n - listed), .evaluated = wire_u64(arena, run->evaluated),
+		.skipped = wire_u64(arena, run->n - run->evaluated),
+		.unstressed = wire_u64(arena, run->unstressed),
+		.verdict = row_enum_value(ROW_ENUM_verdict, (int)verdict),
+		.reason = row_text(str_from_c(build_reason(run)))));
 }
 
 struct value
@@ -485,7 +497,7 @@ dry_run_findings(const struct dry_run_options *options, struct pipeline_tick *ti
 		stress_sample(&run);
 	tick->fuel_used = NULL;
 	findings = findings_value(&run);
-	return OBJECT(run.arena, { "findings", findings },
-	    { "peaks", peaks }, { "settings", value_string_c(settings_text(&run)) },
+	return OBJECT(run.arena, { "findings", findings }, { "peaks", peaks },
+	    { "settings", value_string_c(settings_text(&run)) },
 	    { "may_pass_later", value_bool(!run.out_of_fuel) });
 }

@@ -15,12 +15,11 @@ extern const struct rpc_command push_commands[], document_commands[];
 
 /* Validates and commits the archive in request->body, and responds.
  * `source_revision` identifies the polled source that it came from, or is 0. */
-void bundle_push(struct bundle_service *service, struct request *request,
-    uint64_t source_revision);
+void bundle_push(struct bundle_service *service, struct request *request, uint64_t source_revision);
 
 /* Receives the outcome of document_submit(). `text` describes an error. */
-typedef void document_done_fn(enum err code, const char *text,
-    struct value result, uint64_t revision, void *data);
+typedef void document_done_fn(enum err code, const char *text, struct value result,
+    uint64_t revision, void *data);
 
 struct document {
 	struct str region, path, principal;
@@ -42,5 +41,5 @@ struct document {
 /* Validates a document against every active bundle that would see it, and
  * commits it as active or held, unless it is unchanged. Call on the leader. Copies
  * `document`. If the result is OK, `done` is called once; the only error is ERR_BUSY. */
-MUST_CHECK enum err document_submit(struct bundle_service *service,
-    const struct document *document, document_done_fn *done, void *data);
+MUST_CHECK enum err document_submit(struct bundle_service *service, const struct document *document,
+    document_done_fn *done, void *data);

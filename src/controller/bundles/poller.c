@@ -121,8 +121,7 @@ read_row(const struct source *source, struct arena *arena, struct row_document *
 
 	if (e != OK)
 		return false;
-	e = state_get(view, source->kind->table, str_from_c(source->key), arena,
-	    &row, NULL);
+	e = state_get(view, source->kind->table, str_from_c(source->key), arena, &row, NULL);
 	state_view_close(view);
 	row_document_read(row, ret);
 	return e == OK && ret->source.revision == source->revision;
@@ -154,18 +153,17 @@ record_status(const struct source *source, const char *error)
 	if (str_eq_c(row.error.text, line))
 		goto out;
 	/* Bundles use the same arguments, without a path. */
-	command.args = wire_object(arena, ARGS_FIELDS(record_data_error,
-	    .region = value_string(row.region),
-	    .path = row_text(row.path),
-	    .source_revision = wire_u64(arena, source->revision),
-	    .error = error == NULL ? VALUE_UNDEF : value_string_c(line)));
+	command.args = wire_object(arena,
+	    ARGS_FIELDS(record_data_error, .region = value_string(row.region),
+		.path = row_text(row.path), .source_revision = wire_u64(arena, source->revision),
+		.error = error == NULL ? VALUE_UNDEF : value_string_c(line)));
 	if (error != NULL)
-		log_warn("cannot update from source: kind=%s key=%s error=%s",
-		    source->kind->name, source->key, line);
-	if (replica_submit(source->poller->replica, &command,
-		on_status_recorded, NULL, &diag) != OK)
-		log_info("cannot record source status: kind=%s key=%s error=%s",
-		    source->kind->name, source->key, diag.text);
+		log_warn("cannot update from source: kind=%s key=%s error=%s", source->kind->name,
+		    source->key, line);
+	if (replica_submit(source->poller->replica, &command, on_status_recorded, NULL, &diag) !=
+	    OK)
+		log_info("cannot record source status: kind=%s key=%s error=%s", source->kind->name,
+		    source->key, diag.text);
 out:
 	arena_free(arena);
 }
@@ -178,8 +176,7 @@ finish(struct source *source, const char *error)
 	metric_add(source->poller->rt->metrics, source->kind->pulls, source->key,
 	    error == NULL ? "ok" : "failed", 1);
 	if (error == NULL)
-		metric_set(source->poller->rt->metrics, source->kind->pulled_at,
-		    source->key, NULL,
+		metric_set(source->poller->rt->metrics, source->kind->pulled_at, source->key, NULL,
 		    (double)clock_wall_ns() / (double)NS_PER_S);
 	if (cluster_is_leader(replica_cluster(source->poller->replica)) &&
 	    !source->poller->rt->stopping)
@@ -203,8 +200,7 @@ fail_with_backoff(struct source *source, const char *error)
 static void submit_next(struct source_poller *poller);
 
 static void
-on_submitted(enum err code, const char *text, struct value result,
-    uint64_t revision, void *data)
+on_submitted(enum err code, const char *text, struct value result, uint64_t revision, void *data)
 {
 	struct source *source = data;
 	struct source_poller *poller = source->poller;
@@ -239,10 +235,8 @@ submit_document(struct source *source, const struct row_document *row)
 		document.undecided = document.sha256;
 		document.sha256 = NULL;
 	}
-	if (document_submit(source->poller->service, &document, on_submitted,
-		source) != OK)
-		on_submitted(ERR_BUSY, "the validation queue is full",
-		    VALUE_UNDEF, 0, source);
+	if (document_submit(source->poller->service, &document, on_submitted, source) != OK)
+		on_submitted(ERR_BUSY, "the validation queue is full", VALUE_UNDEF, 0, source);
 	arena_free(arena);
 }
 
@@ -263,30 +257,28 @@ verdict_is_valid(const struct verdict *verdict)
 {
 	int64_t left = verdict->until_ns - clock_wall_ns();
 
-	return verdict->sha256[0] != '\0' && (verdict->error.len == 0 ||
-	    (left > 0 && left <= REJECTION_TTL_S * NS_PER_S));
+	return verdict->sha256[0] != '\0' &&
+	    (verdict->error.len == 0 || (left > 0 && left <= REJECTION_TTL_S * NS_PER_S));
 }
 
 /* Repeats the cached verdict for an unchanged bundle. */
 static void
 finish_unchanged(struct source *source)
 {
-	finish(source, source->verdict.error.len == 0 ? NULL :
-	    buf_cstr(&source->verdict.error));
+	finish(source, source->verdict.error.len == 0 ? NULL : buf_cstr(&source->verdict.error));
 }
 
 /* Returns true if the result depends on the bundle and is not transient. */
 static bool
 is_verdict(enum err e)
 {
-	return e == OK || e == ERR_REFUSED || e == ERR_INVAL ||
-	    e == ERR_LIMIT || e == ERR_SYNTAX || e == ERR_CORRUPT ||
-	    e == ERR_VERSION;
+	return e == OK || e == ERR_REFUSED || e == ERR_INVAL || e == ERR_LIMIT || e == ERR_SYNTAX ||
+	    e == ERR_CORRUPT || e == ERR_VERSION;
 }
 
 static void
-on_bundle_pushed(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_bundle_pushed(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct source *source = request->owner;
 
@@ -328,15 +320,13 @@ submit_bundle(struct source *source, const struct row_document *row)
 	request = request_new(source->poller->service->rpc);
 	request->respond = on_bundle_pushed;
 	request->owner = source;
-	request->principal = runtime_principal(source->poller->rt,
-	    request->arena);
-	request->body = str_from(arena_memdup(request->arena, source->body.data,
-	    source->body.len), source->body.len);
+	request->principal = runtime_principal(source->poller->rt, request->arena);
+	request->body = str_from(arena_memdup(request->arena, source->body.data, source->body.len),
+	    source->body.len);
 	request->forwarding.forwarded = true; /* disables forwarding and retries */
-	request->forwarding.deadline_ns = clock_mono_ns() +
-	    PULL_PUSH_TIMEOUT_MS * NS_PER_MS;
-	request->args = value_copy(request->arena, OBJECT(request->arena,
-		{ "region", value_string(row->region) },
+	request->forwarding.deadline_ns = clock_mono_ns() + PULL_PUSH_TIMEOUT_MS * NS_PER_MS;
+	request->args = value_copy(request->arena,
+	    OBJECT(request->arena, { "region", value_string(row->region) },
 		{ "from", value_string(row->source.url) }));
 	request_routing_read(request->args, &request->routing);
 	bundle_push(source->poller->service, request, source->revision);
@@ -388,8 +378,7 @@ on_response(void *owner, const struct http_reply *reply)
 		source->n_failed = 0;
 		finish_unchanged(source);
 	} else if (reply->status != 200) {
-		IGNORE_RESULT(snprintf(error, sizeof(error), "the server returned "
-		    "HTTP status %u",
+		IGNORE_RESULT(snprintf(error, sizeof(error), "the server returned HTTP status %u",
 		    reply->status));
 		fail_with_backoff(source, error);
 	} else {
@@ -405,19 +394,18 @@ on_response(void *owner, const struct http_reply *reply)
 
 /* Builds the Authorization and If-None-Match headers. */
 static enum err
-build_headers(const struct source *source, const char *url, struct arena *arena,
-    const char *ret[3], struct diag *diag)
+build_headers(const struct source *source, const char *url, struct arena *arena, const char *ret[3],
+    struct diag *diag)
 {
 	const struct verdict *verdict = &source->verdict;
 	const char *token = NULL;
 	size_t n = 0;
-	enum err e = controller_config_find_token(source->poller->rt->config,
-	    url, state_path_scope(str_from_c(source->key)).region, source->row.regional,
-	    arena, &token, diag);
+	enum err e = controller_config_find_token(source->poller->rt->config, url,
+	    state_path_scope(str_from_c(source->key)).region, source->row.regional, arena, &token,
+	    diag);
 
 	if (token != NULL)
-		ret[n++] = arena_printf(arena, "Authorization: Bearer %s",
-		    token);
+		ret[n++] = arena_printf(arena, "Authorization: Bearer %s", token);
 	if (verdict_is_valid(verdict) && verdict->etag.len != 0)
 		ret[n++] = arena_printf(arena, "If-None-Match: " STR_FMT,
 		    STR_ARG(buf_str(&verdict->etag)));
@@ -463,8 +451,8 @@ get_or_add_source(struct source_poller *poller, const struct source_kind *kind,
 	struct buf key = { 0 };
 	struct source *source;
 
-	buf_printf(&key, STR_FMT "%s" STR_FMT, STR_ARG(row->region),
-	    row->path.len == 0 ? "" : "/", STR_ARG(row->path));
+	buf_printf(&key, STR_FMT "%s" STR_FMT, STR_ARG(row->region), row->path.len == 0 ? "" : "/",
+	    STR_ARG(row->path));
 	source = map_get(&poller->sources, buf_str(&key));
 	if (source == NULL) {
 		source = mem_zalloc(sizeof(*source));
@@ -472,8 +460,7 @@ get_or_add_source(struct source_poller *poller, const struct source_kind *kind,
 		source->kind = kind;
 		source->key = mem_memdup0(key.data, key.len);
 		source->region = str_from(source->key, row->region.len);
-		IGNORE_RESULT(map_put(&poller->sources,
-		    str_from(source->key, key.len), source));
+		IGNORE_RESULT(map_put(&poller->sources, str_from(source->key, key.len), source));
 	}
 	buf_fini(&key);
 	if (source->revision != revision && !source->busy) {
@@ -497,8 +484,7 @@ next_due(struct source_poller *poller, int64_t now_ns)
 	for (size_t i = 0; (entry = map_next(&poller->sources, &i)) != NULL;) {
 		struct source *source = entry->data;
 
-		if (source->next_ns - now_ns >
-		    MAX(every_ns(source), source->kind->backoff_max_ns))
+		if (source->next_ns - now_ns > MAX(every_ns(source), source->kind->backoff_max_ns))
 			source->next_ns = 0;
 		if (!source->present || source->busy || source->next_ns > now_ns ||
 		    (due != NULL && source->next_ns >= due->next_ns))
@@ -526,10 +512,8 @@ remove_deleted(struct source_poller *poller)
 			continue;
 		}
 		IGNORE_RESULT(map_delete(&poller->sources, entry->key));
-		metric_remove_by_label(poller->rt->metrics, source->kind->pulls,
-		    source->key);
-		metric_remove_by_label(poller->rt->metrics, source->kind->pulled_at,
-		    source->key);
+		metric_remove_by_label(poller->rt->metrics, source->kind->pulls, source->key);
+		metric_remove_by_label(poller->rt->metrics, source->kind->pulled_at, source->key);
 		verdict_clear(&source->verdict);
 		mem_free(source->key);
 		mem_free(source);
@@ -537,33 +521,29 @@ remove_deleted(struct source_poller *poller)
 }
 
 static const struct source_kind kinds[] = {
-	{ "document", STATE_TABLE_DATA, STATE_RECORD_DATA_ERROR, METRIC_PULLS,
-	    METRIC_PULLED_AT, STATE_DATA_MAX, PULL_TIMEOUT_MS, 0,
-	    submit_document },
-	{ "bundle", STATE_TABLE_PULL, STATE_RECORD_BUNDLE_ERROR,
-	    METRIC_BUNDLE_PULLS, METRIC_BUNDLE_PULLED_AT, STATE_BUNDLE_MAX,
-	    PULL_BUNDLE_TIMEOUT_MS, BACKOFF_MAX_S * NS_PER_S, submit_bundle },
+	{ "document", STATE_TABLE_DATA, STATE_RECORD_DATA_ERROR, METRIC_PULLS, METRIC_PULLED_AT,
+	    STATE_DATA_MAX, PULL_TIMEOUT_MS, 0, submit_document },
+	{ "bundle", STATE_TABLE_PULL, STATE_RECORD_BUNDLE_ERROR, METRIC_BUNDLE_PULLS,
+	    METRIC_BUNDLE_PULLED_AT, STATE_BUNDLE_MAX, PULL_BUNDLE_TIMEOUT_MS,
+	    BACKOFF_MAX_S *NS_PER_S, submit_bundle },
 };
 
 /* Synchronizes the sources with the state. */
 static enum err
-read_sources(struct source_poller *poller, struct state_view *view,
-    struct arena *arena)
+read_sources(struct source_poller *poller, struct state_view *view, struct arena *arena)
 {
 	struct row_document row;
 	struct value rows;
 
 	for (size_t k = 0; k < ARRAY_LEN(kinds); k++) {
-		enum err e = state_list(view, kinds[k].table, NULL, arena,
-		    &rows, NULL);
+		enum err e = state_list(view, kinds[k].table, NULL, arena, &rows, NULL);
 
 		if (e != OK)
 			return e;
 		for (uint32_t i = 0; i < rows.len; i++) {
 			row_document_read(rows.items[i], &row);
 			if (row.source.known)
-				get_or_add_source(poller, &kinds[k], &row)->row =
-				    row.source;
+				get_or_add_source(poller, &kinds[k], &row)->row = row.source;
 		}
 	}
 	return OK;
@@ -635,8 +615,7 @@ on_timer(void *data)
 	metric_clear(poller->rt->metrics, METRIC_CHANGES_HELD);
 	if (!cluster_is_leader(replica_cluster(poller->replica)))
 		clear_verdicts(poller);
-	if (poller->rt->stopping ||
-	    !cluster_is_leader(replica_cluster(poller->replica)))
+	if (poller->rt->stopping || !cluster_is_leader(replica_cluster(poller->replica)))
 		return;
 	arena = arena_new();
 	start_due(poller, arena);
@@ -645,13 +624,12 @@ on_timer(void *data)
 }
 
 enum err
-source_list_failures(struct request *request, struct state_view *view,
-    struct value *ret, struct diag *diag)
+source_list_failures(struct request *request, struct state_view *view, struct value *ret,
+    struct diag *diag)
 {
 	struct arena *arena = request->arena;
 	struct value rows, *items;
-	enum err e = state_list(view, STATE_TABLE_PULL, NULL, arena, &rows,
-	    diag);
+	enum err e = state_list(view, STATE_TABLE_PULL, NULL, arena, &rows, diag);
 	size_t n = 0;
 
 	if (e != OK)
@@ -662,8 +640,7 @@ source_list_failures(struct request *request, struct state_view *view,
 
 		row_document_read(rows.items[i], &row);
 		if (row.error.known)
-			items[n++] = OBJECT(arena,
-			    { "region", value_string(row.region) },
+			items[n++] = OBJECT(arena, { "region", value_string(row.region) },
 			    { "url", value_string(row.source.url) },
 			    { "reason", value_string(row.error.text) });
 	}

@@ -50,20 +50,17 @@ static void
 push_list_files(struct push *push, const struct bundle *bundle)
 {
 	struct arena *arena = push->request->arena;
-	struct value *files = arena_array(arena, bundle->n_sources,
-	    sizeof(*files));
+	struct value *files = arena_array(arena, bundle->n_sources, sizeof(*files));
 	size_t i;
 
 	for (i = 0; i < bundle->n_sources; i++)
-		files[i] = value_string_c(arena_strdup(arena,
-		    bundle->sources[i].file));
+		files[i] = value_string_c(arena_strdup(arena, bundle->sources[i].file));
 	push->files = value_array(files, bundle->n_sources);
 }
 
 /* Reads the documents that the region's policies see as data.external. */
 static enum err
-push_external(struct push *push, struct arena *arena, struct value *ret,
-    struct diag *diag)
+push_external(struct push *push, struct arena *arena, struct value *ret, struct diag *diag)
 {
 	char digest[SHA256_HEX_SIZE];
 	struct state_view *view;
@@ -71,8 +68,7 @@ push_external(struct push *push, struct arena *arena, struct value *ret,
 
 	if (e != OK)
 		return e;
-	e = state_external(view, push->request->routing.region, arena, ret,
-	    digest, diag);
+	e = state_external(view, push->request->routing.region, arena, ret, digest, diag);
 	state_view_close(view);
 	return e;
 }
@@ -89,28 +85,25 @@ add_notes(struct push *push, struct arena *arena, const struct bundle *bundle)
 		enum state_table table;
 		const char *name, *package, *effect;
 	} kinds[] = {
-		{ push->validation.scales, STATE_TABLE_TARGET, "targets",
-		    bundle->scaling, ": the built-in policy scales them" },
-		{ push->validation.breaks, STATE_TABLE_CIRCUIT, "circuits",
-		    bundle->circuit, ": the built-in thresholds apply to them" },
+		{ push->validation.scales, STATE_TABLE_TARGET, "targets", bundle->scaling,
+		    ": the built-in policy scales them" },
+		{ push->validation.breaks, STATE_TABLE_CIRCUIT, "circuits", bundle->circuit,
+		    ": the built-in thresholds apply to them" },
 	};
 	struct state_view *view;
 
-	if (str_eq_c(region, "*") ||
-	    replica_open_view(request->replica, &view, NULL) != OK)
+	if (str_eq_c(region, "*") || replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	if (!push->args.create_region &&
-	    !region_is_in_use(view, arena, region) &&
+	if (!push->args.create_region && !region_is_in_use(view, arena, region) &&
 	    region_is_in_use(view, arena, STR("")))
-		request_add_note(request, "region " STR_FMT " has no target, "
-		    "circuit or agent yet: check the name", STR_ARG(region));
+		request_add_note(request,
+		    "region " STR_FMT " has no target, circuit or agent yet: check the name",
+		    STR_ARG(region));
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
-		if (!kinds[i].decided && region_has_row(view, arena,
-		    kinds[i].table, region))
-			request_add_note(request, "region "
-			    STR_FMT " has %s, but the bundle has no %s%s",
-			    STR_ARG(region), kinds[i].name, kinds[i].package,
-			    kinds[i].effect);
+		if (!kinds[i].decided && region_has_row(view, arena, kinds[i].table, region))
+			request_add_note(request,
+			    "region " STR_FMT " has %s, but the bundle has no %s%s",
+			    STR_ARG(region), kinds[i].name, kinds[i].package, kinds[i].effect);
 	state_view_close(view);
 }
 
@@ -119,8 +112,11 @@ static void
 push_plan(struct push *push, const struct bundle *bundle)
 {
 	const struct staging_request request = { .request = push->request,
-		.args = &push->args, .bundle = bundle, .sha256 = push->sha256,
-		.in_steps = push->in_steps, .polled = push->source_revision != 0 };
+		.args = &push->args,
+		.bundle = bundle,
+		.sha256 = push->sha256,
+		.in_steps = push->in_steps,
+		.polled = push->source_revision != 0 };
 	struct state_view *view;
 	struct diag diag = { 0 };
 	enum err e = replica_open_view(push->request->replica, &view, &diag);
@@ -161,15 +157,13 @@ validate_job(void *data)
 	/* Do not delay other pushes for a client that has timed out. */
 	if (clock_mono_ns() > push->request->forwarding.deadline_ns) {
 		validation_fail(&push->validation, ERR_TIMEOUT,
-		    "the request timed out in "
-		    "the validation queue");
+		    "the request timed out in the validation queue");
 		arena_free(arena);
 		return;
 	}
 	sha256_hex(push->bytes.p, push->bytes.len, push->sha256);
-	if (signature_read_bundle(push->request->replica,
-		push->request->routing.region, push->bytes, arena, &bundle,
-		&push->proof, &diag) != OK ||
+	if (signature_read_bundle(push->request->replica, push->request->routing.region,
+		push->bytes, arena, &bundle, &push->proof, &diag) != OK ||
 	    push_external(push, arena, &external, &diag) != OK) {
 		validation_fail_diag(&push->validation, &diag);
 	} else {
@@ -177,8 +171,7 @@ validate_job(void *data)
 		validate_bundle(&push->validation, push->bytes, external);
 		if (push->validation.code == OK)
 			add_notes(push, arena, &bundle);
-		if (push->validation.code == OK &&
-		    push->args.activate.tag != VALUE_FALSE) {
+		if (push->validation.code == OK && push->args.activate.tag != VALUE_FALSE) {
 			push_plan(push, &bundle);
 			run_dry_run(push, &bundle);
 		}
@@ -203,22 +196,21 @@ dry_run_version_job(void *data)
 	enum err e = replica_open_view(request->replica, &view, &diag);
 
 	if (e == OK) {
-		e = state_get(view, STATE_TABLE_VERSION, str_from_c(
-		    arena_printf(arena, STR_FMT "/%llu",
-		    STR_ARG(request->routing.region),
-		    (unsigned long long)push->args.version)), arena, &row,
-		    &diag);
+		e = state_get(view, STATE_TABLE_VERSION,
+		    str_from_c(arena_printf(arena, STR_FMT "/%llu",
+			STR_ARG(request->routing.region), (unsigned long long)push->args.version)),
+		    arena, &row, &diag);
 		if (e == ERR_NOTFOUND)
-			e = err_set(&diag, e, "region " STR_FMT " has no bundle "
-			    "version %llu", STR_ARG(request->routing.region),
+			e = err_set(&diag, e, "region " STR_FMT " has no bundle version %llu",
+			    STR_ARG(request->routing.region),
 			    (unsigned long long)push->args.version);
 		row_version_read(e == OK ? row : VALUE_UNDEF, &version);
 		if (e == OK)
-			e = state_bundle_read(view, version.sha256, 0,
-			    STATE_BUNDLE_MAX, &archive, &size, &diag);
+			e = state_bundle_read(view, version.sha256, 0, STATE_BUNDLE_MAX, &archive,
+			    &size, &diag);
 		if (e == OK)
-			e = signature_check_stored(view, version.region,
-			    version.region, version.sha256, &push->proof, &diag);
+			e = signature_check_stored(view, version.region, version.region,
+			    version.sha256, &push->proof, &diag);
 		state_view_close(view);
 	}
 	if (e == OK)
@@ -248,8 +240,10 @@ fail_proposal(struct push *push, enum err e, const struct state_result *result)
 static struct value
 with_findings(const struct push *push, struct value result)
 {
-	return !value_defined(push->dry_run.findings) ? result : value_object_with(
-	    push->request->arena, result, value_string_c("dry_run"), push->dry_run.findings);
+	return !value_defined(push->dry_run.findings) ?
+	    result :
+	    value_object_with(push->request->arena, result, value_string_c("dry_run"),
+		push->dry_run.findings);
 }
 
 /* Responds with the findings and returns true if the client wants to confirm
@@ -259,8 +253,7 @@ needs_confirmation(const struct push *push)
 {
 	if (!push->args.stop_on_difference || !value_defined(push->dry_run.findings))
 		return false;
-	request_done(push->request, with_findings(push,
-	    value_object_from(NULL, 0)), 0);
+	request_done(push->request, with_findings(push, value_object_from(NULL, 0)), 0);
 	return true;
 }
 
@@ -284,14 +277,13 @@ on_committed(enum err e, const struct state_result *result, void *data)
 
 	row_result_read(e == OK ? result->value : VALUE_UNDEF, &done);
 	if (done.step.len != 0)
-		request_add_note(push->request, "version %llu is being rolled "
-		    "out in steps: see `regent rollout status`",
+		request_add_note(push->request,
+		    "version %llu is being rolled out in steps: see `regent rollout status`",
 		    (unsigned long long)done.version);
 	if (e != OK || result->code != OK)
 		fail_proposal(push, e, result);
 	else
-		request_done(push->request, with_findings(push, result->value),
-		    result->revision);
+		request_done(push->request, with_findings(push, result->value), result->revision);
 }
 
 /* Adds the arguments that a push shares with an activation and a rollout. */
@@ -300,9 +292,10 @@ with_staging_args(const struct push *push, struct value args)
 {
 	struct arena *arena = push->request->arena;
 
-	return value_merge(arena, args, wire_object(arena, ARGS_FIELDS(start_rollout,
-	    .approve = row_text(push->args.approve), .staging = push->plan.kept,
-	    .text = wire_text_c(push->plan.audit))));
+	return value_merge(arena, args,
+	    wire_object(arena,
+		ARGS_FIELDS(start_rollout, .approve = row_text(push->args.approve),
+		    .staging = push->plan.kept, .text = wire_text_c(push->plan.audit))));
 }
 
 static void
@@ -311,8 +304,8 @@ submit(struct push *push, const struct state_command *command, replica_done_fn *
 	struct request *request = push->request;
 	struct diag diag = { 0 };
 
-	if (signature_confirm(request->replica, request->routing.region,
-		&push->proof, &diag) != OK ||
+	if (signature_confirm(request->replica, request->routing.region, &push->proof, &diag) !=
+		OK ||
 	    replica_submit(request->replica, command, done, push, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
@@ -326,8 +319,9 @@ on_baseline_active(enum err e, const struct state_result *result, void *data)
 		fail_proposal(push, e, result);
 		return;
 	}
-	request_add_note(push->request, "the region had no bundle of its own, so a copy of "
-	    "%s is now active as the baseline", push->plan.baseline_from);
+	request_add_note(push->request,
+	    "the region had no bundle of its own, so a copy of %s is now active as the baseline",
+	    push->plan.baseline_from);
 	push->command.args = value_object_with(push->request->arena, push->command.args,
 	    value_string_c("if_revision"), wire_u64(push->request->arena, result->revision));
 	submit(push, &push->command, on_committed);
@@ -340,14 +334,15 @@ on_baseline_uploaded(enum err e, const struct state_result *result, void *data)
 	struct request *request = push->request;
 	const struct state_command command = {
 		.kind = STATE_PUSH_BUNDLE,
-		.args = wire_object(request->arena, ARGS_FIELDS(push_bundle,
-		    .region = value_string(request->routing.region),
-		    .sha256 = value_string_c(push->baseline_sha256),
-		    .size = wire_u64(request->arena, push->plan.baseline.len),
-		    .from = value_string_c(push->plan.baseline_from),
-		    .if_revision = value_defined(push->args.if_revision) ?
-			push->args.if_revision : value_int(0),
-		    .activate = value_bool(true))),
+		.args = wire_object(request->arena,
+		    ARGS_FIELDS(push_bundle, .region = value_string(request->routing.region),
+			.sha256 = value_string_c(push->baseline_sha256),
+			.size = wire_u64(request->arena, push->plan.baseline.len),
+			.from = value_string_c(push->plan.baseline_from),
+			.if_revision = value_defined(push->args.if_revision) ?
+			    push->args.if_revision :
+			    value_int(0),
+			.activate = value_bool(true))),
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
 	};
@@ -399,20 +394,19 @@ on_uploaded(enum err e, const struct state_result *result, void *data)
 		fail_proposal(push, e, result);
 		return;
 	}
-	command.args = wire_object(arena, ARGS_FIELDS(push_bundle,
-	    .region = value_string(request->routing.region),
-	    .sha256 = value_string_c(push->sha256),
-	    .size = wire_u64(arena, push->bytes.len),
-	    .files = push->files,
-	    .if_revision = push->args.if_revision,
-	    .note = wire_text(push->args.note),
-	    .from = wire_text(push->args.from),
-	    .activate = value_bool(push->args.activate.tag != VALUE_FALSE && !must_hold(push)),
-	    .review = !must_hold(push) ? VALUE_UNDEF : OBJECT(arena,
-		{ "held", value_string(push->dry_run.reason) }),
-	    .rules = must_hold(push) ? VALUE_UNDEF : push->plan.rules,
-	    .source_revision = push->source_revision == 0 ? VALUE_UNDEF :
-		wire_u64(arena, push->source_revision)));
+	command.args = wire_object(arena,
+	    ARGS_FIELDS(push_bundle, .region = value_string(request->routing.region),
+		.sha256 = value_string_c(push->sha256), .size = wire_u64(arena, push->bytes.len),
+		.files = push->files, .if_revision = push->args.if_revision,
+		.note = wire_text(push->args.note), .from = wire_text(push->args.from),
+		.activate = value_bool(push->args.activate.tag != VALUE_FALSE && !must_hold(push)),
+		.review = !must_hold(push) ?
+		    VALUE_UNDEF :
+		    OBJECT(arena, { "held", value_string(push->dry_run.reason) }),
+		.rules = must_hold(push) ? VALUE_UNDEF : push->plan.rules,
+		.source_revision = push->source_revision == 0 ?
+		    VALUE_UNDEF :
+		    wire_u64(arena, push->source_revision)));
 	propose(push, &command);
 }
 
@@ -425,12 +419,14 @@ finish_dry_run(const struct push *push)
 
 	if (!push->args.dry_run)
 		return false;
-	request_done(request, with_findings(push, OBJECT(request->arena,
-	    { "valid", value_bool(true) },
-		{ "stored", value_bool(false) },
-		{ "needs_approval", must_hold(push) ? value_string(push->dry_run.reason) :
-		    VALUE_UNDEF },
-		{ "sha256", value_string_c(push->sha256) })), 0);
+	request_done(request,
+	    with_findings(push,
+		OBJECT(request->arena, { "valid", value_bool(true) },
+		    { "stored", value_bool(false) },
+		    { "needs_approval",
+			must_hold(push) ? value_string(push->dry_run.reason) : VALUE_UNDEF },
+		    { "sha256", value_string_c(push->sha256) })),
+	    0);
 	return true;
 }
 
@@ -451,10 +447,9 @@ finish_early(struct push *push)
 	}
 	if (push->validation.code == OK)
 		return finish_dry_run(push) || needs_confirmation(push);
-	log_info("rejected bundle: user=" STR_FMT " error=%s",
-	    STR_ARG(request->principal), buf_cstr(&push->validation.error));
-	request_fail(request, push->validation.code, "%s",
+	log_info("rejected bundle: user=" STR_FMT " error=%s", STR_ARG(request->principal),
 	    buf_cstr(&push->validation.error));
+	request_fail(request, push->validation.code, "%s", buf_cstr(&push->validation.error));
 	return true;
 }
 
@@ -479,12 +474,11 @@ on_version_checked(void *data)
 	bool in_steps = value_defined(push->plan.rules);
 	struct state_command command = {
 		.kind = in_steps ? STATE_START_ROLLOUT : STATE_ACTIVATE_BUNDLE,
-		.args = wire_object(request->arena, ARGS_FIELDS(start_rollout,
-		    .region = wire_text(request->routing.region),
-		    .version = wire_u64(request->arena, push->args.version),
-		    .rules = push->plan.rules,
-		    .if_revision = push->args.if_revision,
-		    .note = wire_text(push->args.note))),
+		.args = wire_object(request->arena,
+		    ARGS_FIELDS(start_rollout, .region = wire_text(request->routing.region),
+			.version = wire_u64(request->arena, push->args.version),
+			.rules = push->plan.rules, .if_revision = push->args.if_revision,
+			.note = wire_text(push->args.note))),
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
 		.client = request->client,
@@ -497,8 +491,8 @@ on_version_checked(void *data)
 
 /* Starts the validation job. */
 static void
-push_start(struct bundle_service *service, struct request *request,
-    bool in_steps, uint64_t source_revision, net_fn *run, net_fn *done)
+push_start(struct bundle_service *service, struct request *request, bool in_steps,
+    uint64_t source_revision, net_fn *run, net_fn *done)
 {
 	struct push *push = arena_zalloc(request->arena, sizeof(*push));
 	enum err e;
@@ -512,16 +506,16 @@ push_start(struct bundle_service *service, struct request *request,
 	push->bytes = request->body;
 	push->plan.rules = VALUE_UNDEF;
 	push->in_steps = in_steps;
-	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
-	    &push->queried));
+	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena, &push->queried));
 	validation_init(&push->validation);
 	request->data = push;
 	request->data_free = push_free;
-	e = net_pool_submit_for(service->rt->background_pool, request->routing.region,
-	    run, done, push);
+	e = net_pool_submit_for(service->rt->background_pool, request->routing.region, run, done,
+	    push);
 	if (e != OK)
-		request_fail(request, e, "the validation queue of region " STR_FMT
-		    " is full: try again later", STR_ARG(request->routing.region));
+		request_fail(request, e,
+		    "the validation queue of region " STR_FMT " is full: try again later",
+		    STR_ARG(request->routing.region));
 }
 
 static void
@@ -537,8 +531,7 @@ activate(struct bundle_service *service, struct request *request, bool in_steps)
 		return;
 	}
 	bundle_note_source(request);
-	push_start(service, request, in_steps, 0, dry_run_version_job,
-	    on_version_checked);
+	push_start(service, request, in_steps, 0, dry_run_version_job, on_version_checked);
 }
 
 static void
@@ -563,22 +556,19 @@ bundle_note_source(struct request *request)
 
 	if (replica_open_view(request->replica, &view, NULL) != OK)
 		return;
-	if (state_get(view, STATE_TABLE_PULL, region, request->arena, &row,
-	    NULL) == OK) {
+	if (state_get(view, STATE_TABLE_PULL, region, request->arena, &row, NULL) == OK) {
 		row_document_read(row, &pull);
 		request->note = arena_printf(request->arena,
 		    "region " STR_FMT
-		    " polls a bundle source: this version stays active until a "
-		    "new one appears at " STR_FMT
-		    "; stop polling with `regent bundle source delete`",
+		    " polls a bundle source: this version stays active until a new one appears "
+		    "at " STR_FMT "; stop polling with `regent bundle source delete`",
 		    STR_ARG(region), STR_ARG(pull.source.url));
 	}
 	state_view_close(view);
 }
 
 void
-bundle_push(struct bundle_service *service, struct request *request,
-    uint64_t source_revision)
+bundle_push(struct bundle_service *service, struct request *request, uint64_t source_revision)
 {
 	struct diag diag = { 0 };
 	struct str region = request->routing.region;
@@ -594,8 +584,9 @@ bundle_push(struct bundle_service *service, struct request *request,
 		    STATE_BUNDLE_MAX);
 	if (e == OK && get_push_args(request).activate.tag == VALUE_FALSE &&
 	    value_defined(get_push_args(request).rules))
-		e = err_set(&diag, ERR_INVAL, "--no-activate starts no rollout: give the "
-		    "durations to `regent rollout start`");
+		e = err_set(&diag, ERR_INVAL,
+		    "--no-activate starts no rollout: give the durations to `regent rollout "
+		    "start`");
 	if (e == OK)
 		e = typo_check_region(request, region, &diag);
 	if (e != OK) {
@@ -604,8 +595,7 @@ bundle_push(struct bundle_service *service, struct request *request,
 	}
 	if (source_revision == 0)
 		bundle_note_source(request);
-	push_start(service, request, false, source_revision, validate_job,
-	    on_validated);
+	push_start(service, request, false, source_revision, validate_job, on_validated);
 }
 
 static void
@@ -615,9 +605,8 @@ run_bundle_push(struct request *request)
 }
 
 const struct rpc_command push_commands[] = {
-	{ "bundle push", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_bundle_push, push_args_specs },
-	{ "bundle activate", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_bundle_activate, push_args_specs },
+	{ "bundle push", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_bundle_push, push_args_specs },
+	{ "bundle activate", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_bundle_activate,
+	    push_args_specs },
 	{ NULL },
 };

@@ -23,15 +23,15 @@ struct reactivation {
 static void
 set_arg(struct reactivation *r, const char *name, uint64_t number)
 {
-	r->args = value_object_with(r->request->arena, r->args,
-	    value_string_c(name), wire_u64(r->request->arena, number));
+	r->args = value_object_with(r->request->arena, r->args, value_string_c(name),
+	    wire_u64(r->request->arena, number));
 }
 
 /* With `verify`, the command names its exact effect, so that a concurrent change
  * cannot redirect it to a version that was not verified. */
 static enum err
-resolve_rollback(struct reactivation *r, struct state_view *view,
-    const struct row_active *active, bool verify)
+resolve_rollback(struct reactivation *r, struct state_view *view, const struct row_active *active,
+    bool verify)
 {
 	struct arena *arena = r->request->arena;
 	struct args_rollback_bundle args;
@@ -41,26 +41,24 @@ resolve_rollback(struct reactivation *r, struct state_view *view,
 	args_rollback_bundle_read(r->args, &args);
 	if (args.version == 0 && state_rollout_in_progress(&active->rollout)) {
 		r->kind = STATE_ABORT_ROLLOUT;
-		r->args = wire_object(arena, ARGS_FIELDS(abort_rollout,
-		    .region = value_string(active->region),
-		    .note = wire_text(args.note)));
+		r->args = wire_object(arena,
+		    ARGS_FIELDS(abort_rollout, .region = value_string(active->region),
+			.note = wire_text(args.note)));
 	} else {
-		e = state_rollback_version(view, active, args.version, arena,
-		    &version, &r->diag);
+		e = state_rollback_version(view, active, args.version, arena, &version, &r->diag);
 		if (e != OK || !verify)
 			return e;
 		r->sha256 = version.sha256;
 		set_arg(r, "version", version.version);
 	}
-	set_arg(r, "if_revision", args.if_revision == UINT64_MAX ?
-	    active->revision : args.if_revision);
+	set_arg(r, "if_revision",
+	    args.if_revision == UINT64_MAX ? active->revision : args.if_revision);
 	return OK;
 }
 
 /* An abort during the watch reactivates the baseline. */
 static enum err
-resolve_baseline(struct reactivation *r, struct state_view *view,
-    const struct row_active *active)
+resolve_baseline(struct reactivation *r, struct state_view *view, const struct row_active *active)
 {
 	struct row_version version;
 	enum err e = state_rollback_version(view, active, active->rollout.baseline,
@@ -94,16 +92,15 @@ resolve(struct reactivation *r, struct state_view *view)
 			return OK;
 		r->owner = STR("*");
 	}
-	e = state_get(view, STATE_TABLE_ACTIVE, r->owner, request->arena, &row,
-	    &r->diag);
+	e = state_get(view, STATE_TABLE_ACTIVE, r->owner, request->arena, &row, &r->diag);
 	row_active_read(row, &active);
 	if (r->kind == STATE_ROLLBACK_BUNDLE)
 		return e == OK ? resolve_rollback(r, view, &active, verify) : e;
 	if (r->kind == STATE_ABORT_ROLLOUT)
 		return state_rollout_is_watching(&active.rollout) ?
-		    resolve_baseline(r, view, &active) : OK;
-	r->sha256 = r->kind == STATE_DELETE_BUNDLE ? active.sha256 :
-	    active.rollout.sha256;
+		    resolve_baseline(r, view, &active) :
+		    OK;
+	r->sha256 = r->kind == STATE_DELETE_BUNDLE ? active.sha256 : active.rollout.sha256;
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
@@ -124,8 +121,10 @@ dry_run_default(struct reactivation *r)
 		e = state_get(view, STATE_TABLE_ACTIVE, STR("*"), arena, &row, &r->diag);
 		row_active_read(row, &active);
 		if (e == OK)
-			e = active.sha256.len == 0 ? ERR_NOTFOUND : state_bundle_read(view,
-			    active.sha256, 0, STATE_BUNDLE_MAX, &archive, &size, &r->diag);
+			e = active.sha256.len == 0 ?
+			    ERR_NOTFOUND :
+			    state_bundle_read(view, active.sha256, 0, STATE_BUNDLE_MAX, &archive,
+				&size, &r->diag);
 		state_view_close(view);
 	}
 	if (e == OK)
@@ -151,11 +150,11 @@ verify_job(void *data)
 	if (r->e != OK)
 		return;
 	if (r->deletes_active)
-		r->e = staging_check_delete(view, r->request->routing.region,
-		    r->request->arena, &r->diag);
+		r->e = staging_check_delete(view, r->request->routing.region, r->request->arena,
+		    &r->diag);
 	if (r->e == OK && r->sha256.len != 0)
-		r->e = signature_check_stored(view, r->request->routing.region, r->owner,
-		    r->sha256, &r->proof, &r->diag);
+		r->e = signature_check_stored(view, r->request->routing.region, r->owner, r->sha256,
+		    &r->proof, &r->diag);
 	state_view_close(view);
 	if (r->e == OK && r->deletes_active && !r->approved && !str_eq_c(r->options.region, "*"))
 		r->e = dry_run_default(r);
@@ -167,8 +166,8 @@ finish(void *data)
 	struct reactivation *r = data;
 
 	if (r->e == OK && r->sha256.len != 0)
-		r->e = signature_confirm(r->request->replica,
-		    r->request->routing.region, &r->proof, &r->diag);
+		r->e = signature_confirm(r->request->replica, r->request->routing.region, &r->proof,
+		    &r->diag);
 	if (r->e != OK)
 		request_fail_diag(r->request, &r->diag);
 	else if (r->dry_run.verdict > ROW_VERDICT_PASSED)
@@ -186,10 +185,12 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 
 	if (view == NULL)
 		return;
-	*r = (struct reactivation){ .request = request, .kind = kind, .args = args,
-		.owner = request->routing.region, .options = { .service = service,
-			.region = request->routing.region,
-			.request = request } };
+	*r = (struct reactivation){ .request = request,
+		.kind = kind,
+		.args = args,
+		.owner = request->routing.region,
+		.options = {
+		    .service = service, .region = request->routing.region, .request = request } };
 	if (kind == STATE_DELETE_BUNDLE) {
 		r->approved = dry_run_take_approval(request->arena, &r->args);
 		IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
@@ -201,7 +202,7 @@ bundle_reactivate(struct bundle_service *service, struct request *request,
 	state_view_close(view);
 	if (r->e != OK || (r->sha256.len == 0 && !r->deletes_active))
 		finish(r);
-	else if (net_pool_submit_for(service->rt->background_pool,
-	    request->routing.region, verify_job, finish, r) != OK)
+	else if (net_pool_submit_for(service->rt->background_pool, request->routing.region,
+		     verify_job, finish, r) != OK)
 		request_fail(request, ERR_BUSY, "%s", err_text(ERR_BUSY));
 }

@@ -4,8 +4,8 @@
 #include "controller/bundles/internal.h"
 
 struct bundle_service *
-bundle_service_new(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct windows *windows, struct prometheus *prometheus)
+bundle_service_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct windows *windows, struct prometheus *prometheus)
 {
 	struct bundle_service *service = mem_alloc(sizeof(*service));
 

@@ -13,14 +13,12 @@ struct bundle_service;
 
 /* Creates the service and registers the commands that push and activate bundles
  * and that put and show documents. It lives until the process exits. */
-struct bundle_service *bundle_service_new(const struct runtime *rt,
-    struct replica *replica, struct rpc *rpc, struct windows *windows,
-    struct prometheus *prometheus);
+struct bundle_service *bundle_service_new(const struct runtime *rt, struct replica *replica,
+    struct rpc *rpc, struct windows *windows, struct prometheus *prometheus);
 
 /* Handles a request to roll out a stored version in steps, even if the region
  * has no rollout rules. */
-void bundle_start_rollout(struct bundle_service *service,
-    struct request *request);
+void bundle_start_rollout(struct bundle_service *service, struct request *request);
 
 /* Proposes STATE_ROLLBACK_BUNDLE, STATE_DELETE_BUNDLE or a command that resumes
  * or aborts a rollout, if the stored version that it puts in control is allowed in

@@ -18,12 +18,11 @@ struct requirements {
 };
 
 static void
-add_key(struct requirements *all, struct str region, const struct row_key *key,
-    struct arena *arena)
+add_key(struct requirements *all, struct str region, const struct row_key *key, struct arena *arena)
 {
 	struct bundle_verifier *verifier = arena_zalloc(arena, sizeof(*verifier));
-	const char *text = arena_printf(arena, "%s " STR_FMT " " STR_FMT " " STR_FMT,
-	    all->digest, STR_ARG(region), STR_ARG(key->alg), STR_ARG(key->pem));
+	const char *text = arena_printf(arena, "%s " STR_FMT " " STR_FMT " " STR_FMT, all->digest,
+	    STR_ARG(region), STR_ARG(key->alg), STR_ARG(key->pem));
 	struct requirement *last;
 
 	if (all->list.n == 0 || !str_eq(all->list.items[all->list.n - 1].region, region))
@@ -57,16 +56,15 @@ find_requirements(struct state_view *view, struct str region, struct arena *aren
 		return OK;
 	for (uint32_t i = 0; i < keys.len; i++) {
 		row_key_read(keys.items[i], &key);
-		if (state_get(view, STATE_TABLE_ACTIVE, key.region, arena, &active,
-		    NULL) != OK)
+		if (state_get(view, STATE_TABLE_ACTIVE, key.region, arena, &active, NULL) != OK)
 			add_key(ret, key.region, &key, arena);
 	}
 	return OK;
 }
 
 static enum err
-current_requirements(const struct replica *replica, struct str region,
-    struct arena *arena, struct requirements *ret, struct diag *diag)
+current_requirements(const struct replica *replica, struct str region, struct arena *arena,
+    struct requirements *ret, struct diag *diag)
 {
 	struct state_view *view;
 	enum err e = replica_open_view(replica, &view, diag);
@@ -86,35 +84,35 @@ check_expiry(int64_t expires_s, struct diag *diag)
 	if (clock_wall_ns() / NS_PER_S < expires_s)
 		return OK;
 	clock_format_rfc3339(MAX(expires_s, (int64_t)0) * NS_PER_S, time);
-	return err_set(diag, ERR_REFUSED, "the bundle's signature expired at %s: "
-	    "sign and push it again", time);
+	return err_set(diag, ERR_REFUSED,
+	    "the bundle's signature expired at %s: sign and push it again", time);
 }
 
 static enum err
-check_claims(struct value payload, struct str owner, int64_t *expires_s,
-    struct diag *diag)
+check_claims(struct value payload, struct str owner, int64_t *expires_s, struct diag *diag)
 {
 	struct claims claims;
 	bool allowed;
 
 	claims_read(payload, &claims);
-	allowed = !value_defined(claims.region) ||
-	    value_eq(claims.region, value_string(owner));
+	allowed = !value_defined(claims.region) || value_eq(claims.region, value_string(owner));
 	for (uint32_t i = 0; claims.region.tag == VALUE_ARRAY && i < claims.region.len; i++)
 		allowed |= value_eq(claims.region.items[i], value_string(owner));
 	if (!allowed)
-		return err_set(diag, ERR_REFUSED, "the bundle is signed for another "
-		    "region: sign it with --region '" STR_FMT "'", STR_ARG(owner));
-	if (value_defined(claims.exp) && (!value_is_number(claims.exp) ||
-	    !value_to_int64(claims.exp, expires_s)))
-		return err_set(diag, ERR_REFUSED, "the claim exp in the bundle's "
-		    "signature must be a whole number of seconds since 1970");
+		return err_set(diag, ERR_REFUSED,
+		    "the bundle is signed for another region: sign it with --region '" STR_FMT "'",
+		    STR_ARG(owner));
+	if (value_defined(claims.exp) &&
+	    (!value_is_number(claims.exp) || !value_to_int64(claims.exp, expires_s)))
+		return err_set(diag, ERR_REFUSED,
+		    "the claim exp in the bundle's signature must be a whole number of seconds "
+		    "since 1970");
 	return check_expiry(*expires_s, diag);
 }
 
 static enum err
-check_requirement(const struct requirement *required, struct str owner,
-    struct str archive, int64_t *expires_s, struct diag *diag)
+check_requirement(const struct requirement *required, struct str owner, struct str archive,
+    int64_t *expires_s, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct bundle_verifier verifier = *required->keys;
@@ -125,15 +123,17 @@ check_requirement(const struct requirement *required, struct str owner,
 
 	verifier.ret_claims = &claims;
 	if (bundle_read_archive_with(arena, archive,
-	    &(struct bundle_options){ .verifier = &verifier }, &bundle, &inner) == OK)
+		&(struct bundle_options){ .verifier = &verifier }, &bundle, &inner) == OK)
 		e = check_claims(claims, owner, expires_s, diag);
 	else if (str_eq(required->region, owner))
-		e = err_set(diag, ERR_REFUSED, "the bundle is not signed by a key "
-		    "of this region (%s): sign it with `regent build --signing-key`, "
-		    "and see `regent auth signing-key list`", inner.text);
+		e = err_set(diag, ERR_REFUSED,
+		    "the bundle is not signed by a key of this region (%s): sign it with `regent "
+		    "build --signing-key`, and see `regent auth signing-key list`",
+		    inner.text);
 	else
-		e = err_set(diag, ERR_REFUSED, "region " STR_FMT " would use the "
-		    "default bundle, which is not signed by a key of that region "
+		e = err_set(diag, ERR_REFUSED,
+		    "region " STR_FMT
+		    " would use the default bundle, which is not signed by a key of that region "
 		    "(%s): sign it, or let the region have its own bundle",
 		    STR_ARG(required->region), inner.text);
 	arena_free(arena);
@@ -141,15 +141,14 @@ check_requirement(const struct requirement *required, struct str owner,
 }
 
 static enum err
-check_requirements(const struct requirements *all, struct str owner,
-    struct str archive, struct signature_proof *proof, struct diag *diag)
+check_requirements(const struct requirements *all, struct str owner, struct str archive,
+    struct signature_proof *proof, struct diag *diag)
 {
 	int64_t expires_s = INT64_MAX;
 	enum err e = OK;
 
 	for (size_t i = 0; e == OK && i < all->list.n; i++)
-		e = check_requirement(&all->list.items[i], owner, archive,
-		    &expires_s, diag);
+		e = check_requirement(&all->list.items[i], owner, archive, &expires_s, diag);
 	if (e == OK && proof != NULL) {
 		memcpy(proof->keys, all->digest, sizeof(proof->keys));
 		proof->expires_s = expires_s;
@@ -162,17 +161,15 @@ signature_is_required(struct state_view *view, struct str region)
 {
 	struct arena *arena = arena_new();
 	struct requirements all;
-	bool required = find_requirements(view, region, arena, &all, NULL) != OK ||
-	    all.list.n != 0;
+	bool required = find_requirements(view, region, arena, &all, NULL) != OK || all.list.n != 0;
 
 	arena_free(arena);
 	return required;
 }
 
 enum err
-signature_read_bundle(const struct replica *replica, struct str region,
-    struct str archive, struct arena *arena, struct bundle *ret,
-    struct signature_proof *proof, struct diag *diag)
+signature_read_bundle(const struct replica *replica, struct str region, struct str archive,
+    struct arena *arena, struct bundle *ret, struct signature_proof *proof, struct diag *diag)
 {
 	struct requirements all;
 	enum err e = current_requirements(replica, region, arena, &all, diag);
@@ -183,9 +180,8 @@ signature_read_bundle(const struct replica *replica, struct str region,
 }
 
 enum err
-signature_check_stored(struct state_view *view, struct str region,
-    struct str owner, struct str sha256, struct signature_proof *proof,
-    struct diag *diag)
+signature_check_stored(struct state_view *view, struct str region, struct str owner,
+    struct str sha256, struct signature_proof *proof, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct buf archive = { 0 };
@@ -194,8 +190,7 @@ signature_check_stored(struct state_view *view, struct str region,
 	enum err e = find_requirements(view, region, arena, &all, diag);
 
 	if (e == OK && all.list.n != 0)
-		e = state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, &archive,
-		    &size, diag);
+		e = state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
 	if (e == OK)
 		e = check_requirements(&all, owner, buf_str(&archive), proof, diag);
 	buf_fini(&archive);
@@ -212,8 +207,9 @@ signature_confirm(const struct replica *replica, struct str region,
 	enum err e = current_requirements(replica, region, arena, &all, diag);
 
 	if (e == OK && strcmp(all.digest, proof->keys) != 0)
-		e = err_set(diag, ERR_REFUSED, "the signing keys changed while the "
-		    "bundle was being verified: repeat the command");
+		e = err_set(diag, ERR_REFUSED,
+		    "the signing keys changed while the bundle was being verified: repeat the "
+		    "command");
 	arena_free(arena);
 	return e == OK ? check_expiry(proof->expires_s, diag) : e;
 }

@@ -19,17 +19,16 @@ struct signature_proof {
 bool signature_is_required(struct state_view *view, struct str region);
 
 /* Reads an archive for `region` into `arena`, and verifies its signature. */
-MUST_CHECK enum err signature_read_bundle(const struct replica *replica,
-    struct str region, struct str archive, struct arena *arena, struct bundle *ret,
-    struct signature_proof *proof, struct diag *diag);
+MUST_CHECK enum err signature_read_bundle(const struct replica *replica, struct str region,
+    struct str archive, struct arena *arena, struct bundle *ret, struct signature_proof *proof,
+    struct diag *diag);
 
 /* Verifies that the stored bundle `sha256` of the region `owner` may decide in
  * `region`. The two differ for the default bundle. `proof` may be NULL. */
-MUST_CHECK enum err signature_check_stored(struct state_view *view,
-    struct str region, struct str owner, struct str sha256,
-    struct signature_proof *proof, struct diag *diag);
+MUST_CHECK enum err signature_check_stored(struct state_view *view, struct str region,
+    struct str owner, struct str sha256, struct signature_proof *proof, struct diag *diag);
 
 /* Checks that the keys are unchanged and the signature has not expired since a
  * verification. Call it directly before the proposal. */
-MUST_CHECK enum err signature_confirm(const struct replica *replica,
-    struct str region, const struct signature_proof *proof, struct diag *diag);
+MUST_CHECK enum err signature_confirm(const struct replica *replica, struct str region,
+    const struct signature_proof *proof, struct diag *diag);

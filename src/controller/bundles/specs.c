@@ -18,8 +18,8 @@ struct edit {
 
 /* These fields say who acts and on which metrics, or leave a decision to the policy. Both
  * sides of the dry run get their new values. */
-static const char *const neutral_fields[] = { "min", "replicas", "paused",
-	"mode", "service", "actuator", "group", "hook_timeout", "agents", "zone" };
+static const char *const neutral_fields[] = { "min", "replicas", "paused", "mode", "service",
+	"actuator", "group", "hook_timeout", "agents", "zone" };
 
 static bool
 is_scaled(struct value spec)
@@ -66,8 +66,9 @@ set_baseline(struct edit *edit, uint64_t running)
 		size = MAX(target.desired, running);
 		if (difference_is_collapse(&rules, size, next.max)) {
 			row = ROW_REWRITE(arena, row, target, .desired = wire_u64(arena, size));
-			baseline = ROW_REWRITE(arena, baseline, target_spec, .max = wire_u64(arena,
-			    resumes(edit) ? MAX(target.spec.max, size) : target.spec.max));
+			baseline = ROW_REWRITE(arena, baseline, target_spec,
+			    .max = wire_u64(arena,
+				resumes(edit) ? MAX(target.spec.max, size) : target.spec.max));
 		} else {
 			baseline = spec_with_field_of(arena, baseline, "max", spec);
 		}
@@ -81,8 +82,9 @@ edit_may_harm(struct edit *edit, struct state_view *view)
 {
 	struct str region = state_path_scope(edit->request->routing.key).region;
 
-	return resumes(edit) || (set_baseline(edit, 0) &&
-	    !dry_run_is_needless(view, region, &edit->change, edit->request->arena));
+	return resumes(edit) ||
+	    (set_baseline(edit, 0) &&
+		!dry_run_is_needless(view, region, &edit->change, edit->request->arena));
 }
 
 /* A new circuit is compared with one that does not limit calls. Returns false if that is the
@@ -119,7 +121,7 @@ needs_dry_run(struct edit *edit)
 	    latest_tick_ns(0) / NS_PER_S, &stats);
 	windows_unlock(windows);
 	return edit->change.is_new ? stats.latency.total != 0 :
-	    set_baseline(edit, observed.known ? observed.replicas : 0);
+				     set_baseline(edit, observed.known ? observed.replicas : 0);
 }
 
 static void
@@ -153,19 +155,22 @@ start_dry_run(struct bundle_service *service, struct edit *edit)
 	const char *tenant = arena_printf(request->arena, "spec/" STR_FMT "/" STR_FMT,
 	    STR_ARG(scope.region), STR_ARG(scope.space));
 
-	edit->options = (struct dry_run_options){ .service = service, .region = scope.region,
-		.spec = &edit->change, .request = request };
+	edit->options = (struct dry_run_options){ .service = service,
+		.region = scope.region,
+		.spec = &edit->change,
+		.request = request };
 	IGNORE_RESULT(prometheus_latest(service->prometheus, request->arena,
 	    &edit->options.queried));
 	if (net_pool_submit_for(service->rt->background_pool, str_from_c(tenant), dry_run_job,
-	    on_dry_run_done, edit) != OK)
-		request_fail(request, ERR_BUSY, "the validation queue of namespace " STR_FMT
-		    " is full: try again later", STR_ARG(scope.space));
+		on_dry_run_done, edit) != OK)
+		request_fail(request, ERR_BUSY,
+		    "the validation queue of namespace " STR_FMT " is full: try again later",
+		    STR_ARG(scope.space));
 }
 
 void
-spec_admit(struct bundle_service *service, struct request *request,
-    enum state_command_kind kind, struct value args)
+spec_admit(struct bundle_service *service, struct request *request, enum state_command_kind kind,
+    struct value args)
 {
 	struct arena *arena = request->arena;
 	struct edit *edit = arena_alloc(arena, sizeof(*edit));
@@ -176,16 +181,18 @@ spec_admit(struct bundle_service *service, struct request *request,
 		request_propose(request, kind, args);
 		return;
 	}
-	*edit = (struct edit){ .request = request, .command = kind, .args = args,
+	*edit = (struct edit){ .request = request,
+		.command = kind,
+		.args = args,
 		.change = { .kind = is_target ? ROW_TARGET : ROW_CIRCUIT,
-			.spec = wire_get(args, "spec") } };
+		    .spec = wire_get(args, "spec") } };
 	view = request_view(request);
 	if (view == NULL)
 		return;
 	state_view_ignore_stops(view);
 	is_duplicate = state_is_duplicate(view, request->client, request->seq);
 	exists = state_get(view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
-	    request->routing.key, arena, &edit->row, NULL) == OK;
+		     request->routing.key, arena, &edit->row, NULL) == OK;
 	may_harm = !is_duplicate &&
 	    (exists ? edit_may_harm(edit, view) : set_baseline_of_new(edit));
 	state_view_close(view);

@@ -16,8 +16,10 @@ static const struct rule {
 	enum { STEP, LOWER_LIMIT, UPPER_LIMIT } kind;
 	uint64_t allowed; /* An upper limit may always be raised to this. */
 } protected_rules[] = {
+/* clang-format off */
 #define RULE(name, kind, allowed) { #name, offsetof(struct row_rollout_rules, name), kind, allowed }
 #define STEP_RULE(name) { #name, offsetof(struct row_rollout_rules, name##_s), STEP, 0 }
+	/* clang-format on */
 	STEP_RULE(replay),
 	STEP_RULE(shadow),
 	STEP_RULE(canary),
@@ -50,7 +52,7 @@ static const char *
 rule_text(struct arena *arena, const struct rule *rule, unsigned long long n)
 {
 	return rule->kind == STEP ? arena_strdup(arena, DURATION_TEXT((int64_t)n * NS_PER_S)) :
-	    arena_printf(arena, "%llu", n);
+				    arena_printf(arena, "%llu", n);
 }
 
 /* Returns true if `next` disables a step of `rules`, or loosens a limit. */
@@ -92,8 +94,8 @@ struct staging {
 };
 
 static enum err
-get_row(struct state_view *view, enum state_table table, struct str region,
-    struct arena *arena, struct row_active *row, struct diag *diag)
+get_row(struct state_view *view, enum state_table table, struct str region, struct arena *arena,
+    struct row_active *row, struct diag *diag)
 {
 	struct value value = VALUE_UNDEF;
 	enum err e = state_get(view, table, region, arena, &value, diag);
@@ -103,8 +105,8 @@ get_row(struct state_view *view, enum state_table table, struct str region,
 }
 
 enum err
-staging_setting(struct state_view *view, struct str region, struct arena *arena,
-    struct value *ret, struct diag *diag)
+staging_setting(struct state_view *view, struct str region, struct arena *arena, struct value *ret,
+    struct diag *diag)
 {
 	struct row_active row;
 	enum err e = get_row(view, STATE_TABLE_REGION, region, arena, &row, diag);
@@ -126,8 +128,8 @@ bundle_rules(struct arena *arena, const struct bundle *bundle)
 }
 
 static enum err
-staging_read(struct state_view *view, struct str region, struct arena *arena,
-    struct staging *s, struct diag *diag)
+staging_read(struct state_view *view, struct str region, struct arena *arena, struct staging *s,
+    struct diag *diag)
 {
 	struct buf archive = { 0 };
 	struct bundle bundle;
@@ -141,8 +143,7 @@ staging_read(struct state_view *view, struct str region, struct arena *arena,
 	s->rules = s->setting.tag == VALUE_OBJECT ? s->setting : VALUE_UNDEF;
 	if (value_defined(s->setting) || !s->active.known)
 		return OK;
-	e = state_bundle_read(view, s->active.sha256, 0, STATE_BUNDLE_MAX, &archive,
-	    &size, diag);
+	e = state_bundle_read(view, s->active.sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
 	if (e == OK)
 		e = bundle_read_archive(arena, buf_str(&archive), &bundle, diag);
 	if (e == OK)
@@ -166,9 +167,10 @@ check_followers(struct state_view *view, struct arena *arena, const char *altern
 		e = get_row(view, STATE_TABLE_ACTIVE, setting.region, arena, &active, diag);
 		if (e == OK && setting.staging.tag == VALUE_OBJECT && !active.known &&
 		    region_has_object(view, arena, setting.region))
-			e = err_set(diag, ERR_REFUSED, "cannot change the default bundle: region "
-			    STR_FMT " follows it and requires staging; push to that region "
-			    "first%s", STR_ARG(setting.region), alternative);
+			e = err_set(diag, ERR_REFUSED,
+			    "cannot change the default bundle: region " STR_FMT
+			    " follows it and requires staging; push to that region first%s",
+			    STR_ARG(setting.region), alternative);
 	}
 	return e;
 }
@@ -187,25 +189,29 @@ staging_check_delete(struct state_view *view, struct str region, struct arena *a
 	e = staging_read(view, region, arena, &s, diag);
 	if (e != OK || !s.active.known || !value_defined(s.rules))
 		return e;
-	return err_set(diag, ERR_REFUSED, "cannot delete the active bundle: region " STR_FMT
+	return err_set(diag, ERR_REFUSED,
+	    "cannot delete the active bundle: region " STR_FMT
 	    " requires staging; an admin can run `regent cluster region set " STR_FMT
-	    " --staging off`", STR_ARG(region), STR_ARG(region));
+	    " --staging off`",
+	    STR_ARG(region), STR_ARG(region));
 }
 
 /* Planning */
 
 static enum err
-apply_overrides(const struct staging *s, const struct staging_request *r,
-    struct staging_plan *plan, struct diag *diag)
+apply_overrides(const struct staging *s, const struct staging_request *r, struct staging_plan *plan,
+    struct diag *diag)
 {
 	struct value overrides = r->args->rules;
 
 	if (!value_defined(s->rules)) {
 		plan->rules = r->in_steps && !value_defined(overrides) ?
-		    value_object_from(NULL, 0) : overrides;
+		    value_object_from(NULL, 0) :
+		    overrides;
 		return OK;
 	}
-	plan->rules = !value_defined(overrides) ? s->rules :
+	plan->rules = !value_defined(overrides) ?
+	    s->rules :
 	    value_merge(r->request->arena, overrides, s->rules);
 	for (size_t i = 0; i < ARRAY_LEN(protected_rules); i++) {
 		const struct rule *rule = &protected_rules[i];
@@ -215,10 +221,12 @@ apply_overrides(const struct staging *s, const struct staging_request *r,
 
 		if (rule_is_weakened(rule, s->rules, plan->rules) ||
 		    (is_set && (rule->kind == UPPER_LIMIT ? to > from : to < from)))
-			return err_set(diag, ERR_REFUSED, "cannot change %s from %s to %s: "
-			    "that weakens the staging of region " STR_FMT "; use `regent rollout "
-			    "promote` for one version, or `regent cluster region set`", rule->name,
-			    rule_text(r->request->arena, rule, from),
+			return err_set(diag, ERR_REFUSED,
+			    "cannot change %s from %s to %s: that weakens the staging of "
+			    "region " STR_FMT
+			    "; use `regent rollout promote` for one version, or `regent cluster "
+			    "region set`",
+			    rule->name, rule_text(r->request->arena, rule, from),
 			    rule_text(r->request->arena, rule, to),
 			    STR_ARG(r->request->routing.region));
 	}
@@ -239,8 +247,8 @@ plan_baseline(struct state_view *view, struct arena *arena, struct staging_plan 
 
 	if (e == OK)
 		e = !shared.known ? bundle_pack_files(&settings, 1, &archive, diag) :
-		    state_bundle_read(view, shared.sha256, 0, STATE_BUNDLE_MAX, &archive,
-			&size, diag);
+				    state_bundle_read(view, shared.sha256, 0, STATE_BUNDLE_MAX,
+					&archive, &size, diag);
 	if (e == OK) {
 		plan->baseline = str_from(arena_memdup(arena, archive.data, archive.len),
 		    archive.len);
@@ -252,8 +260,7 @@ plan_baseline(struct state_view *view, struct arena *arena, struct staging_plan 
 
 /* A candidate's own rules must not count before it is promoted. */
 static void
-plan_kept_rules(const struct staging *s, const struct staging_request *r,
-    struct staging_plan *plan)
+plan_kept_rules(const struct staging *s, const struct staging_request *r, struct staging_plan *plan)
 {
 	struct value own = bundle_rules(r->request->arena, r->bundle);
 	struct value next = rules_inherit(r->request->arena, s->rules, own);
@@ -262,9 +269,9 @@ plan_kept_rules(const struct staging *s, const struct staging_request *r,
 		return;
 	plan->kept = value_defined(plan->rules) ? s->rules : next;
 	if (value_defined(next) && !value_eq(next, own))
-		request_add_note(r->request, "the bundle omits or weakens data.regent.rollout, "
-		    "so the earlier rules stay in force: change them with "
-		    "`regent cluster region set`");
+		request_add_note(r->request,
+		    "the bundle omits or weakens data.regent.rollout, so the earlier rules stay in "
+		    "force: change them with `regent cluster region set`");
 }
 
 /* Handles the rollout that the new version replaces. */
@@ -280,16 +287,19 @@ plan_replacement(const struct row_rollout *old, const struct staging_request *r,
 	if (state_rollout_is_watching(old) && value_defined(plan->rules) &&
 	    r->args->approve.len == 0 && worst.metric.len != 0 &&
 	    worst.verdict != ROW_VERDICT_PASSED)
-		return err_set(diag, ERR_REFUSED, "version %llu may soon be rolled back for the "
-		    STR_FMT " of " STR_FMT ": try again in a minute, roll it back, or use "
-		    "--approve REASON", (unsigned long long)old->version, STR_ARG(worst.metric),
-		    STR_ARG(worst.key));
+		return err_set(diag, ERR_REFUSED,
+		    "version %llu may soon be rolled back for the " STR_FMT " of " STR_FMT
+		    ": try again in a minute, roll it back, or use --approve REASON",
+		    (unsigned long long)old->version, STR_ARG(worst.metric), STR_ARG(worst.key));
 	if (automated && old->rolled_back && str_eq_c(old->sha256, r->sha256))
-		return err_set(diag, ERR_REFUSED, "this bundle was rolled back as version %llu: "
-		    "change it, or use `regent rollout start`", (unsigned long long)old->version);
+		return err_set(diag, ERR_REFUSED,
+		    "this bundle was rolled back as version %llu: change it, or use `regent "
+		    "rollout start`",
+		    (unsigned long long)old->version);
 	if (state_rollout_is_watching(old))
-		plan->audit = arena_printf(r->request->arena, "this ends the watch of version "
-		    "%llu, which can then only be rolled back by hand",
+		plan->audit = arena_printf(r->request->arena,
+		    "this ends the watch of version %llu, which can then only be rolled back by "
+		    "hand",
 		    (unsigned long long)old->version);
 	else if (state_rollout_in_progress(old))
 		plan->audit = arena_printf(r->request->arena,
@@ -312,7 +322,8 @@ staging_plan_make(struct state_view *view, const struct staging_request *r,
 		return err_set(diag, ERR_REFUSED,
 		    "the default bundle cannot be staged: choose a region with --region");
 	if (str_eq_c(region, "*"))
-		return r->args->approve.len != 0 ? OK :
+		return r->args->approve.len != 0 ?
+		    OK :
 		    check_followers(view, arena, ", or use --approve REASON", diag);
 	e = rollout_rules_validate(r->args->rules, diag);
 	if (e == OK)
@@ -325,10 +336,13 @@ staging_plan_make(struct state_view *view, const struct staging_request *r,
 		return e;
 	if (value_defined(plan->rules) && !region_has_object(view, arena, region)) {
 		plan->rules = VALUE_UNDEF;
-		request_add_note(r->request, "the version is not staged: region " STR_FMT
-		    " has no target or circuit to compare versions on", STR_ARG(region));
+		request_add_note(r->request,
+		    "the version is not staged: region " STR_FMT
+		    " has no target or circuit to compare versions on",
+		    STR_ARG(region));
 	}
 	plan_kept_rules(&s, r, plan);
 	return value_defined(plan->rules) && !s.active.known ?
-	    plan_baseline(view, arena, plan, diag) : OK;
+	    plan_baseline(view, arena, plan, diag) :
+	    OK;
 }

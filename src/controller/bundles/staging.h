@@ -34,8 +34,8 @@ MUST_CHECK enum err staging_plan_make(struct state_view *view,
     const struct staging_request *request, struct staging_plan *plan, struct diag *diag);
 
 /* Gets the region's setting: its rules, false if staging is off, or undefined. */
-MUST_CHECK enum err staging_setting(struct state_view *view, struct str region,
-    struct arena *arena, struct value *ret, struct diag *diag);
+MUST_CHECK enum err staging_setting(struct state_view *view, struct str region, struct arena *arena,
+    struct value *ret, struct diag *diag);
 
 /* Returns ERR_REFUSED if deleting all bundles of `region` would replace the policy
  * of a staged region. */

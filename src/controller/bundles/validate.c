@@ -34,7 +34,8 @@ void
 validation_init(struct validation *validation)
 {
 	*validation = (struct validation){ .now_ns = clock_wall_ns(),
-		.tests_ms = TESTS_CPU_S * 1000, .all_ms = WALL_TIME_S * 1000 };
+		.tests_ms = TESTS_CPU_S * 1000,
+		.all_ms = WALL_TIME_S * 1000 };
 }
 
 void
@@ -65,8 +66,7 @@ validation_fail_diag(struct validation *validation, const struct diag *diag)
 
 /* Checks the settings in data.regent. */
 static bool
-check_settings(struct validation *validation, struct arena *arena,
-    const struct bundle *bundle)
+check_settings(struct validation *validation, struct arena *arena, const struct bundle *bundle)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_policy *policy = NULL;
@@ -92,33 +92,26 @@ fail_with_errors(struct validation *validation, const char *prefix,
 
 /* Compiles the policies without their tests, as the evaluator will. */
 static bool
-compile_policies(struct validation *validation, struct arena *arena,
-    const struct bundle *bundle, struct rego_policy **ret)
+compile_policies(struct validation *validation, struct arena *arena, const struct bundle *bundle,
+    struct rego_policy **ret)
 {
-	struct rego_errors errors = { .arena = arena,
-		.parse_limit = REGO_ERRORS_MAX };
-	const struct rego_options options = { .data = bundle->data,
-		.offline = OFFLINE_MESSAGE };
+	struct rego_errors errors = { .arena = arena, .parse_limit = REGO_ERRORS_MAX };
+	const struct rego_options options = { .data = bundle->data, .offline = OFFLINE_MESSAGE };
 
-	if (rego_compile(bundle->sources, bundle->n_policies, &options, ret,
-		&errors) != OK)
-		return fail_with_errors(validation,
-		    "the bundle does not compile: ", &errors);
+	if (rego_compile(bundle->sources, bundle->n_policies, &options, ret, &errors) != OK)
+		return fail_with_errors(validation, "the bundle does not compile: ", &errors);
 	return true;
 }
 
 static bool
-compile_tests(struct validation *validation, struct arena *arena,
-    const struct bundle *bundle, struct rego_policy **ret)
+compile_tests(struct validation *validation, struct arena *arena, const struct bundle *bundle,
+    struct rego_policy **ret)
 {
-	struct rego_errors errors = { .arena = arena,
-		.parse_limit = REGO_ERRORS_MAX };
+	struct rego_errors errors = { .arena = arena, .parse_limit = REGO_ERRORS_MAX };
 	struct rego_options options = { .host = true };
 
-	if (test_compile(bundle->sources, bundle->n_sources, &options, ret,
-	    &errors) != OK)
-		return fail_with_errors(validation,
-		    "the bundle's tests do not compile: ", &errors);
+	if (test_compile(bundle->sources, bundle->n_sources, &options, ret, &errors) != OK)
+		return fail_with_errors(validation, "the bundle's tests do not compile: ", &errors);
 	return true;
 }
 
@@ -131,8 +124,8 @@ check_roots(struct validation *validation, const struct bundle *bundle,
 
 	if (!bundle_find_unowned_rule(bundle, policy, &rule))
 		return true;
-	validation_fail(validation, ERR_REFUSED, "%s:%u: package %s is outside the "
-	    "bundle's roots", rule.file, rule.row, rule.package);
+	validation_fail(validation, ERR_REFUSED, "%s:%u: package %s is outside the bundle's roots",
+	    rule.file, rule.row, rule.package);
 	return false;
 }
 
@@ -150,17 +143,14 @@ check_entry_points(struct validation *validation, const struct bundle *bundle,
 	validation->breaks = rego_policy_has_path(policy, bundle->circuit);
 	/* A bundle of settings alone configures the built-in policy's guards. */
 	if (!validation->scales && !validation->breaks &&
-	    (bundle->n_policies != 0 ||
-	    value_object_get_c(bundle->data, "regent") == NULL)) {
+	    (bundle->n_policies != 0 || value_object_get_c(bundle->data, "regent") == NULL)) {
 		validation_fail(validation, ERR_REFUSED,
-		    "the bundle has no entry point: "
-		    "neither %s nor %s exists (set metadata.regent in "
-		    ".manifest to use other packages)",
+		    "the bundle has no entry point: neither %s nor %s exists (set metadata.regent "
+		    "in .manifest to use other packages)",
 		    bundle->scaling, bundle->circuit);
 		return false;
 	}
-	if (pipeline_check_rules(policy, bundle->scaling, bundle->circuit,
-	    &diag) == OK &&
+	if (pipeline_check_rules(policy, bundle->scaling, bundle->circuit, &diag) == OK &&
 	    pipeline_check_call_settings(policy, bundle->circuit, bundle->data, &diag) == OK)
 		return true;
 	validation_fail_diag(validation, &diag);
@@ -168,24 +158,20 @@ check_entry_points(struct validation *validation, const struct bundle *bundle,
 }
 
 static void
-report_failed_test(struct validation *validation, bool first,
-    const struct rego_rule_info *rule, const struct test_result *result)
+report_failed_test(struct validation *validation, bool first, const struct rego_rule_info *rule,
+    const struct test_result *result)
 {
 	bool failed = result->outcome == TEST_FAIL;
 
 	validation_fail(validation, ERR_REFUSED, "%s\n%s:%u: %s %s%s",
-	    first ? "the bundle fails its own tests:" : "", rule->file,
-	    rule->row, rule->path,
+	    first ? "the bundle fails its own tests:" : "", rule->file, rule->row, rule->path,
 	    failed ? "failed" : "failed with an error: ",
-	    failed || result->errors.list.n == 0 ?
-		"" :
-		result->errors.list.items[0].text);
+	    failed || result->errors.list.n == 0 ? "" : result->errors.list.items[0].text);
 }
 
 static bool
-run_tests(struct validation *validation, struct arena *arena,
-    const struct bundle *bundle, struct rego_policy *policy,
-    const struct rego_host *host)
+run_tests(struct validation *validation, struct arena *arena, const struct bundle *bundle,
+    struct rego_policy *policy, const struct rego_host *host)
 {
 	struct test_cases cases = test_find(arena, policy);
 	struct rego_eval eval = {
@@ -199,8 +185,8 @@ run_tests(struct validation *validation, struct arena *arena,
 	size_t i, failed = 0;
 
 	if (cases.n > TESTS_MAX) {
-		validation_fail(validation, ERR_LIMIT,
-		    "the bundle has more than %d tests", TESTS_MAX);
+		validation_fail(validation, ERR_LIMIT, "the bundle has more than %d tests",
+		    TESTS_MAX);
 		return false;
 	}
 	for (i = 0; i < cases.n; i++) {
@@ -209,34 +195,29 @@ run_tests(struct validation *validation, struct arena *arena,
 
 		if (clock_mono_ns() > deadline_ns) {
 			validation_fail(validation, ERR_LIMIT,
-			    "the bundle's tests take "
-			    "longer than %d s",
-			    TESTS_CPU_S);
+			    "the bundle's tests take longer than %d s", TESTS_CPU_S);
 			return false;
 		}
 		scratch = arena_new();
 		result = test_run(scratch, policy, &cases.list[i], &eval);
 		if (result.outcome == TEST_FAIL || result.outcome == TEST_ERROR)
-			report_failed_test(validation, failed++ == 0,
-			    &cases.list[i].rule, &result);
+			report_failed_test(validation, failed++ == 0, &cases.list[i].rule, &result);
 		arena_free(scratch);
 	}
 	return failed == 0;
 }
 
 static bool
-test_with_simulator(struct validation *validation, struct arena *arena,
-    const struct bundle *bundle, struct rego_policy *policy)
+test_with_simulator(struct validation *validation, struct arena *arena, const struct bundle *bundle,
+    struct rego_policy *policy)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct pipeline_tester *tester;
 	struct rego_host host;
 	bool passed;
 
-	if (pipeline_tester_new(policy, bundle->scaling, bundle->circuit,
-	    &tester, &errors) != OK)
-		return fail_with_errors(validation,
-		    "invalid entry point: ", &errors);
+	if (pipeline_tester_new(policy, bundle->scaling, bundle->circuit, &tester, &errors) != OK)
+		return fail_with_errors(validation, "invalid entry point: ", &errors);
 	host = sim_tester_host(tester);
 	passed = run_tests(validation, arena, bundle, policy, &host);
 	pipeline_tester_free(tester);
@@ -251,8 +232,8 @@ check_reserved_paths(struct validation *validation, const struct bundle *bundle,
 	size_t i, n = rego_policy_n_rules(policy);
 
 	if (bundle_has_external(bundle)) {
-		validation_fail(validation, ERR_REFUSED, "the bundle contains "
-		    "data.external, which is reserved for `regent data put`");
+		validation_fail(validation, ERR_REFUSED,
+		    "the bundle contains data.external, which is reserved for `regent data put`");
 		return false;
 	}
 	for (i = 0; i < n; i++) {
@@ -263,8 +244,8 @@ check_reserved_paths(struct validation *validation, const struct bundle *bundle,
 		    !str_starts_with(package, STR("data.external.")))
 			continue;
 		validation_fail(validation, ERR_REFUSED,
-		    "%s:%u: data.external is reserved "
-		    "for `regent data put` and cannot be a package",
+		    "%s:%u: data.external is reserved for `regent data put` and cannot be a "
+		    "package",
 		    rule.file, rule.row);
 		return false;
 	}
@@ -273,8 +254,8 @@ check_reserved_paths(struct validation *validation, const struct bundle *bundle,
 
 /* Runs the checks in order and stops at the first failure. */
 static void
-run_checks(struct validation *validation, struct arena *arena,
-    const struct bundle *bundle, const struct bundle *with_data)
+run_checks(struct validation *validation, struct arena *arena, const struct bundle *bundle,
+    const struct bundle *with_data)
 {
 	struct rego_policy *policy = NULL, *tested = NULL;
 
@@ -285,8 +266,7 @@ run_checks(struct validation *validation, struct arena *arena,
 	    check_reserved_paths(validation, bundle, policy) &&
 	    check_entry_points(validation, bundle, policy) &&
 	    compile_tests(validation, arena, with_data, &tested))
-		IGNORE_RESULT(test_with_simulator(validation, arena, with_data,
-		    tested));
+		IGNORE_RESULT(test_with_simulator(validation, arena, with_data, tested));
 	rego_policy_unref(policy);
 	rego_policy_unref(tested);
 }
@@ -308,8 +288,7 @@ struct input_header {
 static void
 sandbox_main(void *data, struct buf *out)
 {
-	static const struct msgpack_limits unlimited = { UINT32_MAX, VALUE_DEPTH_MAX,
-		UINT32_MAX };
+	static const struct msgpack_limits unlimited = { UINT32_MAX, VALUE_DEPTH_MAX, UINT32_MAX };
 	const struct str *input = data;
 	const struct input_header *header = (const void *)input->p;
 	struct str archive = str_from(input->p + sizeof(*header), header->archive_len);
@@ -324,7 +303,7 @@ sandbox_main(void *data, struct buf *out)
 
 	if (bundle_read_archive(arena, archive, &bundle, &diag) != OK ||
 	    (packed.len != 0 &&
-	    value_from_msgpack(arena, packed, &unlimited, &external, &diag) != OK)) {
+		value_from_msgpack(arena, packed, &unlimited, &external, &diag) != OK)) {
 		validation_fail_diag(&validation, &diag);
 	} else {
 		with_data = bundle_with_external(arena, &bundle, external);
@@ -349,9 +328,7 @@ static void
 parse_result(struct validation *validation, struct str output)
 {
 	if (output.len < RESULT_SIZE) {
-		validation_fail(validation, ERR_IO,
-		    "the validation process returned no "
-		    "result");
+		validation_fail(validation, ERR_IO, "the validation process returned no result");
 		return;
 	}
 	if (output.p[RESULT_CODE] != OK)
@@ -378,22 +355,20 @@ run_sandbox(struct validation *validation, struct str input)
 	end = sandbox_wait(&sandbox, &output);
 	if (end == SANDBOX_CPU_EXCEEDED)
 		validation_fail(validation, ERR_LIMIT,
-		    "the bundle takes longer than %d s "
-		    "to compile, or %d s to test",
+		    "the bundle takes longer than %d s to compile, or %d s to test",
 		    LIMIT_COMPILE_CPU_S, TESTS_CPU_S);
 	else if (end == SANDBOX_TIMED_OUT)
 		validation_fail(validation, ERR_LIMIT,
-		    "validation did not finish after %d "
-		    "s, because this controller is overloaded: push the "
-		    "bundle again",
+		    "validation did not finish after %d s, because this controller is overloaded: "
+		    "push the bundle again",
 		    WALL_TIME_S);
 	else if (end == SANDBOX_EXEC_FAILED)
-		validation_fail(validation, ERR_IO, "cannot start the validation "
-		    "process: the controller must be able to execute /proc/self/exe");
+		validation_fail(validation, ERR_IO,
+		    "cannot start the validation process: the controller must be able to execute "
+		    "/proc/self/exe");
 	else if (end != SANDBOX_DONE)
 		validation_fail(validation, ERR_LIMIT,
-		    "the bundle needs more than %d MiB "
-		    "to compile and test",
+		    "the bundle needs more than %d MiB to compile and test",
 		    LIMIT_SANDBOX_BYTES >> 20);
 	else
 		parse_result(validation, buf_str(&output));
@@ -401,11 +376,10 @@ run_sandbox(struct validation *validation, struct str input)
 }
 
 void
-validate_bundle(struct validation *validation, struct str archive,
-    struct value external)
+validate_bundle(struct validation *validation, struct str archive, struct value external)
 {
-	const struct input_header header = { validation->now_ns,
-		validation->tests_ms, archive.len };
+	const struct input_header header = { validation->now_ns, validation->tests_ms,
+		archive.len };
 	struct buf input = { 0 };
 
 	buf_add(&input, &header, sizeof(header));

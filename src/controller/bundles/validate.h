@@ -23,8 +23,8 @@ void validation_init(struct validation *validation);
 void validation_fini(struct validation *validation);
 
 /* Sets the error code and appends to the message. */
-void validation_fail(struct validation *validation, enum err code,
-    const char *fmt, ...) PRINTF_LIKE(3, 4);
+void validation_fail(struct validation *validation, enum err code, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
 
 /* Rejects with ERR_REFUSED and the text of `diag`. */
 void validation_fail_diag(struct validation *validation, const struct diag *diag);
@@ -33,5 +33,4 @@ void validation_fail_diag(struct validation *validation, const struct diag *diag
  * and passes its tests with `external` (which may be undefined) as
  * data.external. Sets validation->code: ERR_REFUSED for a bad bundle, ERR_LIMIT
  * for an exceeded limit, ERR_BUSY if the sandbox hangs. */
-void validate_bundle(struct validation *validation, struct str archive,
-    struct value external);
+void validate_bundle(struct validation *validation, struct str archive, struct value external);

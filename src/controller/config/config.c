@@ -12,6 +12,7 @@
 
 enum { PULL_TOKEN_MAX = 8 << 10 }; /* Size limit of a token file, in bytes. */
 
+/* clang-format off */
 #define KEY(name, type, field, fallback, min, max, unit, ...) \
 	{ name, CONFIG_##type, offsetof(struct controller_config, field), \
 	    fallback, min, max, unit, __VA_ARGS__ }
@@ -20,6 +21,7 @@ enum { PULL_TOKEN_MAX = 8 << 10 }; /* Size limit of a token file, in bytes. */
 #define KEY_WITH_EXAMPLE(name, type, field, min, max, sample, ...) \
 	{ name, CONFIG_##type, offsetof(struct controller_config, field), \
 	    NULL, min, max, "", __VA_ARGS__, .example = sample }
+/* clang-format on */
 
 static const struct config_key controller_keys[] = {
 	KEY_WITH_EXAMPLE("id", NUMBER, id, 1, UINT32_MAX, "1",
@@ -30,54 +32,54 @@ static const struct config_key controller_keys[] = {
 	    "Set the cluster name, which must be the same on all members.", CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("peers", TEXTS, peers, 0, 0,
 	    "1=127.0.0.1:7414, 2=127.0.0.1:7424, 3=127.0.0.1:7434",
-	    "List the initial members, including this one, as ID=HOST:PORT. "
-	    "HOST is an IP address or, with pki-dir, a DNS name. "
-	    "Later membership changes are stored in the cluster.", CONFIG_COMMON),
+	    "List the initial members, including this one, as ID=HOST:PORT. HOST is an IP address "
+	    "or, with pki-dir, a DNS name. Later membership changes are stored in the cluster.",
+	    CONFIG_COMMON),
 	KEY("peer-address", TEXT, peer_address, NULL, 0, 0, "",
-	    "Listen for other members on this address instead of the one in "
-	    "peers. If that is a DNS name, the default is 0.0.0.0 and its port."),
-	KEY("admin-socket", PATH, admin_socket, "/run/regentd/admin.sock", 0, 0,
-	    "", "Listen for the regent CLI on this Unix socket.", CONFIG_COMMON),
+	    "Listen for other members on this address instead of the one in peers. If that is a "
+	    "DNS name, the default is 0.0.0.0 and its port."),
+	KEY("admin-socket", PATH, admin_socket, "/run/regentd/admin.sock", 0, 0, "",
+	    "Listen for the regent CLI on this Unix socket.", CONFIG_COMMON),
 	KEY("admin-address", TEXT, admin_address, "", 0, 0, "",
-	    "Listen on HOST:PORT for remote clients (regent --server). "
-	    "Requires pki-dir. Empty disables it.", CONFIG_COMMON),
+	    "Listen on HOST:PORT for remote clients (regent --server). Requires pki-dir. Empty "
+	    "disables it.",
+	    CONFIG_COMMON),
 	KEY("agent-address", TEXT, agent_address, "127.0.0.1:7410", 0, 0, "",
-	    "Listen for agents on this address. A non-loopback address requires "
-	    "pki-dir.", CONFIG_COMMON),
+	    "Listen for agents on this address. A non-loopback address requires pki-dir.",
+	    CONFIG_COMMON),
 	KEY("http-address", TEXT, http_address, "127.0.0.1:7413", 0, 0, "",
-	    "Serve the dashboard, /metrics, /health, the REST APIs and agent "
-	    "enrollment on this address. Empty disables it. A non-loopback "
-	    "address uses TLS with pki-dir, and requires a certificate or "
-	    "token for everything but /health.", CONFIG_COMMON),
+	    "Serve the dashboard, /metrics, /health, the REST APIs and agent enrollment on this "
+	    "address. Empty disables it. A non-loopback address uses TLS with pki-dir, and "
+	    "requires a certificate or token for everything but /health.",
+	    CONFIG_COMMON),
 	KEY("grpc-address", TEXT, grpc_address, "", 0, 0, "",
-	    "Serve gRPC on this address, such as 127.0.0.1:7416, with the same "
-	    "authentication as http-address. Empty disables it.", CONFIG_COMMON),
+	    "Serve gRPC on this address, such as 127.0.0.1:7416, with the same authentication as "
+	    "http-address. Empty disables it.",
+	    CONFIG_COMMON),
 	KEY("http-tokens", PATH, http_tokens, "", 0, 0, "",
-	    "Read bearer tokens from this file, one ROLE TOKEN per line. The "
-	    "only role is viewer.", CONFIG_COMMON),
-	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0,
-	    "regent.example",
-	    "Accept these names in the Host header, in addition to the names "
-	    "of this host and its certificate."),
+	    "Read bearer tokens from this file, one ROLE TOKEN per line. The only role is viewer.",
+	    CONFIG_COMMON),
+	KEY_WITH_EXAMPLE("http-hosts", TEXTS, http_hosts, 0, 0, "regent.example",
+	    "Accept these names in the Host header, in addition to the names of this host and its "
+	    "certificate."),
 	KEY_WITH_EXAMPLE("dashboard-links", TEXTS, dashboard_links, 0, 0,
 	    "us=https://regent-us.example:7413",
 	    "Link from the dashboard to those of other clusters, each as NAME=URL.",
 	    CONFIG_RELOADABLE),
 	KEY("front-proxy-ca-file", PATH, front_proxy, "", 0, 0, "",
-	    "Trust this PEM CA for the Kubernetes front proxy, so that the API "
-	    "server can read external metrics. It is "
-	    "requestheader-client-ca-file in the ConfigMap "
+	    "Trust this PEM CA for the Kubernetes front proxy, so that the API server can read "
+	    "external metrics. It is requestheader-client-ca-file in the ConfigMap "
 	    "kube-system/extension-apiserver-authentication."),
-	KEY("front-proxy-name", TEXT, front_proxy_name, "front-proxy-client", 0,
-	    0, "",
+	KEY("front-proxy-name", TEXT, front_proxy_name, "front-proxy-client", 0, 0, "",
 	    "Require this common name in the front proxy's certificate "
 	    "(requestheader-allowed-names)."),
 	KEY("oidc-issuer", TEXT, oidc.issuer, "", 0, 0, "",
-	    "Accept ID tokens of the OpenID Connect provider with this issuer "
-	    "URL. Requires oidc-audience.", CONFIG_COMMON),
+	    "Accept ID tokens of the OpenID Connect provider with this issuer URL. Requires "
+	    "oidc-audience.",
+	    CONFIG_COMMON),
 	KEY("oidc-audience", TEXT, oidc.audience, "", 0, 0, "",
-	    "Require this audience in tokens. It is Regent's client ID at the "
-	    "provider.", CONFIG_COMMON),
+	    "Require this audience in tokens. It is Regent's client ID at the provider.",
+	    CONFIG_COMMON),
 	KEY("oidc-ca-file", PATH, oidc.ca_file, "", 0, 0, "",
 	    "Verify the provider's certificate with the CAs in this PEM file."),
 	KEY("oidc-username-claim", TEXT, oidc.username_claim, "sub", 0, 0, "",
@@ -85,60 +87,55 @@ static const struct config_key controller_keys[] = {
 	KEY("oidc-groups-claim", TEXT, oidc.groups_claim, "groups", 0, 0, "",
 	    "Read groups from this claim. Roles are granted to group:NAME."),
 	KEY("oidc-scopes", TEXT, oidc.scopes, "openid email profile", 0, 0, "",
-	    "Request these scopes, separated by spaces, when a user signs in "
-	    "to the dashboard."),
+	    "Request these scopes, separated by spaces, when a user signs in to the dashboard."),
 	KEY("anonymous-data-api", BOOL, anonymous_data_api, "false", 0, 0, "",
-	    "Let any local user read the policies and documents of all regions "
-	    "through the OPA REST API, as --dev does. Otherwise a role or a "
-	    "token is required."),
+	    "Let any local user read the policies and documents of all regions through the OPA "
+	    "REST API, as --dev does. Otherwise a role or a token is required."),
 	KEY("authorization", BOOL, authorization, "false", 0, 0, "",
-	    "Authorize OPA REST API requests with the bundle's "
-	    "data.system.authz.allow, like OPA's --authorization=basic. A "
-	    "bearer token is input.identity. Roles are checked first; "
+	    "Authorize OPA REST API requests with the bundle's data.system.authz.allow, like OPA's "
+	    "--authorization=basic. A bearer token is input.identity. Roles are checked first; "
 	    "document writes are authorized by roles only."),
 	KEY("prometheus-url", TEXT, prometheus_url, "", 0, 0, "",
-	    "Send targets' PromQL queries to this server, http://HOST:PORT.",
-	    CONFIG_RELOADABLE, CONFIG_COMMON),
+	    "Send targets' PromQL queries to this server, http://HOST:PORT.", CONFIG_RELOADABLE,
+	    CONFIG_COMMON),
 	KEY("prometheus-headers", PATH, prometheus_headers, "", 0, 0, "",
 	    "Send the Name: value lines of this file as headers to prometheus-url.",
 	    CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY("prometheus-pki", PATH, prometheus_pki, "", 0, 0, "",
-	    "Verify prometheus-url with ca.pem in this directory, and authenticate "
-	    "with cert.pem and key.pem if they exist.", CONFIG_RELOADABLE, CONFIG_COMMON),
+	    "Verify prometheus-url with ca.pem in this directory, and authenticate with cert.pem "
+	    "and key.pem if they exist.",
+	    CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY_WITH_EXAMPLE("prometheus-servers", TEXTS, prometheus_servers, 0, 0,
 	    "thanos https://thanos.example allow=eu/shop",
-	    "Define servers that a target's metrics select by name. Each entry is "
-	    "NAME URL [headers=FILE] [token=FILE] [pki=DIR] "
-	    "[allow=REGION/NAMESPACE,...].", CONFIG_RELOADABLE,
-	    .paths = (const char *const[]){ "headers", "token", "pki", NULL }),
+	    "Define servers that a target's metrics select by name. Each entry is NAME URL "
+	    "[headers=FILE] [token=FILE] [pki=DIR] [allow=REGION/NAMESPACE,...].",
+	    CONFIG_RELOADABLE, .paths = (const char *const[]){ "headers", "token", "pki", NULL }),
 	KEY_WITH_EXAMPLE("notify-allowlist", TEXTS, notify_allowlist, 0, 0,
 	    "10.1.0.0/16, 192.0.2.7",
-	    "Send notifications only to these networks. By default, public "
-	    "addresses are allowed, and an admin of all regions may also use "
-	    "private networks and this host.", CONFIG_RELOADABLE),
-	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0,
-	    "10.1.0.0/16, 192.0.2.7",
-	    "Allow bundle and data sources only in these networks. By default, public "
-	    "addresses other than this host's are allowed, and an author of all regions "
-	    "may also use private networks.", CONFIG_RELOADABLE),
+	    "Send notifications only to these networks. By default, public addresses are allowed, "
+	    "and an admin of all regions may also use private networks and this host.",
+	    CONFIG_RELOADABLE),
+	KEY_WITH_EXAMPLE("pull-allowlist", TEXTS, pull_allowlist, 0, 0, "10.1.0.0/16, 192.0.2.7",
+	    "Allow bundle and data sources only in these networks. By default, public addresses "
+	    "other than this host's are allowed, and an author of all regions may also use private "
+	    "networks.",
+	    CONFIG_RELOADABLE),
 	KEY_WITH_EXAMPLE("pull-tokens", TEXTS, pull_tokens, 0, 0,
 	    "https://bundles.example/ /etc/regent/bundles.token",
-	    "Send bearer tokens to bundle and data sources. Each entry is "
-	    "[REGION] URL FILE, where URL is a prefix that ends with a slash. "
-	    "Without REGION, the token is only for sources that an author in all "
-	    "regions has set.", CONFIG_RELOADABLE),
-	KEY_WITH_EXAMPLE("resource-agents", TEXTS, resource_agents, 0, 0,
-	    "default/kubernetes",
-	    "Let these agents, as REGION/ID, write the targets, circuits and bundle "
-	    "of their region from Kubernetes custom resources. An entry may be a "
-	    "comma-separated list.", CONFIG_RELOADABLE, CONFIG_COMMON),
+	    "Send bearer tokens to bundle and data sources. Each entry is [REGION] URL FILE, where "
+	    "URL is a prefix that ends with a slash. Without REGION, the token is only for sources "
+	    "that an author in all regions has set.",
+	    CONFIG_RELOADABLE),
+	KEY_WITH_EXAMPLE("resource-agents", TEXTS, resource_agents, 0, 0, "default/kubernetes",
+	    "Let these agents, as REGION/ID, write the targets, circuits and bundle of their "
+	    "region from Kubernetes custom resources. An entry may be a comma-separated list.",
+	    CONFIG_RELOADABLE, CONFIG_COMMON),
 	KEY("pki-dir", PATH, pki_dir, "", 0, 0, "",
-	    "Read this member's certificate from this directory (see regent "
-	    "auth cert issue). Without one, all members must run on this host, and "
-	    "agents are not authenticated.", CONFIG_COMMON),
+	    "Read this member's certificate from this directory (see regent auth cert issue). "
+	    "Without one, all members must run on this host, and agents are not authenticated.",
+	    CONFIG_COMMON),
 	KEY("insecure", BOOL, insecure, "false", 0, 0, "",
-	    "Allow unencrypted HTTP, and agents without certificates, on "
-	    "non-loopback addresses."),
+	    "Allow unencrypted HTTP, and agents without certificates, on non-loopback addresses."),
 #include "opa/decision_log/config_keys.def"
 #include "daemon/otlp_config_keys.def"
 	KEY("decision-log-ticks", BOOL, log_ticks, "false", 0, 0, "",
@@ -147,58 +144,51 @@ static const struct config_key controller_keys[] = {
 	    "Keep audit records for at least this long. The leader's value applies.",
 	    CONFIG_RELOADABLE),
 	KEY("audit-log", PATH, audit_log.to, "", 0, 0, "",
-	    "Export audit records to an http or https collector, to a file (one "
-	    "record per line), or to standard output (-). A URL without a path gets /audit."),
+	    "Export audit records to an http or https collector, to a file (one record per line), "
+	    "or to standard output (-). A URL without a path gets /audit."),
 	KEY("audit-log-token-file", PATH, audit_log.token, "", 0, 0, "",
 	    "Read the audit collector's bearer token from this file."),
 	KEY("audit-log-pki", PATH, audit_log.pki, "", 0, 0, "",
-	    "Read the audit collector's CA and a client certificate from this "
-	    "directory, as for decision-log-pki."),
+	    "Read the audit collector's CA and a client certificate from this directory, as for "
+	    "decision-log-pki."),
 	KEY("write-rate-limit", NUMBER, write_rate, "50", 0, 1000000, "",
-	    "Limit each user to this many changes per second, after a burst of "
-	    "ten times as many. Root on the admin socket is exempt. 0 disables "
-	    "the limit.", CONFIG_RELOADABLE),
+	    "Limit each user to this many changes per second, after a burst of ten times as many. "
+	    "Root on the admin socket is exempt. 0 disables the limit.",
+	    CONFIG_RELOADABLE),
 	KEY("log-format", TEXT, log_format, "text", 0, 0, "",
 	    "Log to standard error as text (logfmt) or json.", CONFIG_RELOADABLE, CONFIG_COMMON),
-	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages.",
-	    CONFIG_RELOADABLE, CONFIG_COMMON),
+	KEY("verbose", BOOL, verbose, "false", 0, 0, "", "Log debug messages.", CONFIG_RELOADABLE,
+	    CONFIG_COMMON),
 	KEY("db-max-size", SIZE, db_max_mib, "1GiB", 16, 1 << 20, "",
-	    "Limit the size of the state database. The space is preallocated "
-	    "on disk."),
-	KEY("metrics-retention-size", SIZE, metrics_retention_mib, "4GiB", 0,
-	    1 << 20, "",
+	    "Limit the size of the state database. The space is preallocated on disk."),
+	KEY("metrics-retention-size", SIZE, metrics_retention_mib, "4GiB", 0, 1 << 20, "",
 	    "Limit the disk space for the last 7 days of metrics. 0 stores none."),
-	KEY("history-retention-size", SIZE, history_retention_mib, "1GiB", 0,
-	    1 << 20, "",
-	    "Limit the disk space for the last 7 days of decisions and their "
-	    "inputs. Reports may use half as much again. 0 stores none."),
-	KEY("snapshot-entries", NUMBER, snapshot_entries, "8192", 128, 1 << 20,
-	    "",
-	    "Take a Raft snapshot after this many log entries, or "
-	    "after 32 MiB of entries."),
+	KEY("history-retention-size", SIZE, history_retention_mib, "1GiB", 0, 1 << 20, "",
+	    "Limit the disk space for the last 7 days of decisions and their inputs. Reports may "
+	    "use half as much again. 0 stores none."),
+	KEY("snapshot-entries", NUMBER, snapshot_entries, "8192", 128, 1 << 20, "",
+	    "Take a Raft snapshot after this many log entries, or after 32 MiB of entries."),
 	KEY("election-timeout", DURATION, election_ms, "1s", 100, 60000, "ms",
 	    "Start an election after this long without contact from the leader."),
 	KEY("agent-ttl", DURATION, agent_ttl_s, "7d", 0, 31536000, "s",
-	    "Remove agents that have been gone for this long. 0 keeps them.",
-	    CONFIG_RELOADABLE),
+	    "Remove agents that have been gone for this long. 0 keeps them.", CONFIG_RELOADABLE),
 	KEY("circuit-interval", DURATION, circuit_ms, "1s", 1000, 60000, "ms",
 	    "Evaluate circuits at this interval."),
 	KEY("scaling-interval", DURATION, scale_ms, "10s", 1000, 600000, "ms",
 	    "Evaluate targets at this interval."),
 	KEY("dev", BOOL, dev, "false", 0, 0, "",
-	    "Run a single member, for development. Its state is temporary, unless "
-	    "data-dir is set.", CONFIG_COMMON),
+	    "Run a single member, for development. Its state is temporary, unless data-dir is set.",
+	    CONFIG_COMMON),
 	{ 0 },
 };
 
-static const char *const controller_subcommands[] = { "init", "join", "rejoin",
-	"recover", NULL };
+static const char *const controller_subcommands[] = { "init", "join", "rejoin", "recover", NULL };
 
 static const struct config_section controller_sections[] = {
 	{ "DECISION LOG",
-	    "With --decision-log, the leader logs its decisions for targets "
-	    "and circuits: path is the evaluated package, input is its "
-	    "input, and result is the decision. " DECISION_LOG_MANUAL,
+	    "With --decision-log, the leader logs its decisions for targets and circuits: path is "
+	    "the evaluated package, input is its input, and result is the "
+	    "decision. " DECISION_LOG_MANUAL,
 	    DECISION_LOG_EXAMPLE },
 	{ "OPENTELEMETRY EXPORT", OTLP_EXPORT_MANUAL, OTLP_EXPORT_EXAMPLE },
 	{ 0 },
@@ -207,33 +197,28 @@ static const struct config_section controller_sections[] = {
 const struct config_program controller_program = {
 	.name = "regentd",
 	.summary = "the Regent controller",
-	.about = "regentd is a member of a Raft cluster of controllers. It "
-	    "stores bundles, targets and circuits in the replicated state. "
-	    "The leader evaluates each region's policies on the metrics that "
-	    "agents report, and publishes the decisions. A storage error "
-	    "terminates the process deliberately, so run it under a "
-	    "supervisor.\n\nregentd init initializes a member's data "
-	    "directory, which is required before the first start. regentd "
-	    "join initializes it for a member that is added to a running "
-	    "cluster with regent cluster member add. regentd rejoin makes a member "
-	    "with a damaged or new disk resynchronize from the others; its old data "
-	    "is moved to the subdirectory `before`. If a majority is "
-	    "permanently lost, run regent cluster recover against a "
-	    "surviving member, or regentd recover while it is stopped. That "
-	    "member becomes the only voter, and the others resynchronize "
-	    "from it.\n\n--http-address serves the dashboard and the OPA "
-	    "REST API. POST /v1/data/PATH?region=NAME evaluates a region's "
-	    "policy. PUT and DELETE on /v1/data/external/PATH write "
-	    "documents, and require an operator's certificate. OPA instances "
-	    "can download a region's active bundle as the resource "
+	.about =
+	    "regentd is a member of a Raft cluster of controllers. It stores bundles, targets and "
+	    "circuits in the replicated state. The leader evaluates each region's policies on the "
+	    "metrics that agents report, and publishes the decisions. A storage error terminates "
+	    "the process deliberately, so run it under a supervisor.\n\nregentd init initializes a "
+	    "member's data "
+	    "directory, which is required before the first start. regentd join initializes it for "
+	    "a member that is added to a running cluster with regent cluster member add. regentd "
+	    "rejoin makes a member with a damaged or new disk resynchronize from the others; its "
+	    "old data is moved to the subdirectory `before`. If a majority is permanently lost, "
+	    "run regent cluster recover against a surviving member, or regentd recover while it is "
+	    "stopped. That member becomes the only voter, and the others resynchronize from "
+	    "it.\n\n--http-address serves the dashboard and the OPA "
+	    "REST API. POST /v1/data/PATH?region=NAME evaluates a region's policy. PUT and DELETE "
+	    "on /v1/data/external/PATH write documents, and require an operator's certificate. OPA "
+	    "instances can download a region's active bundle as the resource "
 	    "bundles/REGION.tar.gz.\n\nThe Kubernetes "
-	    "HorizontalPodAutoscaler can follow a target through the "
-	    "external metric regent_desired_replicas, selected by the labels "
-	    "region, kind and target. KEDA can follow it with the "
-	    "metrics-api scaler (GET /v1/keda/REGION/NAMESPACE/KIND/NAME), "
-	    "or with the external and external-push scalers on "
-	    "--grpc-address. Both receive an error if the current decision "
-	    "is unknown. regent-kubernetes(7) describes the setup.",
+	    "HorizontalPodAutoscaler can follow a target through the external metric "
+	    "regent_desired_replicas, selected by the labels region, kind and target. KEDA can "
+	    "follow it with the metrics-api scaler (GET /v1/keda/REGION/NAMESPACE/KIND/NAME), or "
+	    "with the external and external-push scalers on --grpc-address. Both receive an error "
+	    "if the current decision is unknown. regent-kubernetes(7) describes the setup.",
 	.subcommands = controller_subcommands,
 	.keys = controller_keys,
 	.sections = controller_sections,
@@ -262,12 +247,13 @@ check_pull_token(const char *entry, size_t index, struct diag *diag)
 	const char *host = strstr(text, "://");
 
 	if (space != NULL && host != NULL && host < space && space[-1] == '/' &&
-	    memchr(host + 3, '/', (size_t)(space - host) - 3) != NULL &&
-	    space[1] == '/')
+	    memchr(host + 3, '/', (size_t)(space - host) - 3) != NULL && space[1] == '/')
 		return OK;
 	/* The entry is not quoted, because it may have a token in place of the file. */
-	return err_set(diag, ERR_INVAL, "pull-tokens: entry %zu is not [REGION] URL FILE, such "
-	    "as https://bundles.example/ /etc/regent/bundles.token", index + 1);
+	return err_set(diag, ERR_INVAL,
+	    "pull-tokens: entry %zu is not [REGION] URL FILE, such as https://bundles.example/ "
+	    "/etc/regent/bundles.token",
+	    index + 1);
 }
 
 /* Returns true if the URL could escape its prefix by path traversal. */
@@ -279,9 +265,8 @@ may_traverse(const char *url)
 }
 
 enum err
-controller_config_find_token(const struct controller_config *config,
-    const char *url, struct str region, bool regional, struct arena *arena,
-    const char **ret, struct diag *diag)
+controller_config_find_token(const struct controller_config *config, const char *url,
+    struct str region, bool regional, struct arena *arena, const char **ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	const char *file = NULL;
@@ -300,15 +285,14 @@ controller_config_find_token(const struct controller_config *config,
 	if (file == NULL)
 		return OK;
 	if (may_traverse(url))
-		return err_set(diag, ERR_INVAL, "%s: cannot use a token from "
-		    "pull-tokens for a path that contains ..", url);
+		return err_set(diag, ERR_INVAL,
+		    "%s: cannot use a token from pull-tokens for a path that contains ..", url);
 	e = file_read(file, PULL_TOKEN_MAX, &text, diag);
 	while (text.len > 0 && strchr("\r\n", text.data[text.len - 1]) != NULL)
 		text.len--;
 	for (size_t i = 0; e == OK && i < MAX(text.len, (size_t)1); i++)
 		if (text.len == 0 || text.data[i] <= ' ' || text.data[i] > '~')
-			e = err_set(diag, ERR_INVAL, "%s: the file must "
-			    "contain exactly one token",
+			e = err_set(diag, ERR_INVAL, "%s: the file must contain exactly one token",
 			    file);
 	if (e == OK)
 		*ret = arena_strndup(arena, text.data, text.len);
@@ -335,8 +319,10 @@ check_resource_agents(const char *list, struct diag *diag)
 
 		if (slash >= item.len || !name_is_valid(NAME_ID, str_from(item.p, slash)) ||
 		    !name_is_valid(NAME_ID, str_from(item.p + slash + 1, item.len - slash - 1)))
-			return err_set(diag, ERR_INVAL, "resource-agents: " STR_FMT " is not "
-			    "REGION/ID, such as default/kubernetes", STR_ARG(item));
+			return err_set(diag, ERR_INVAL,
+			    "resource-agents: " STR_FMT
+			    " is not REGION/ID, such as default/kubernetes",
+			    STR_ARG(item));
 	}
 	return OK;
 }
@@ -359,8 +345,8 @@ check_dashboard_link(const char *link, struct diag *diag)
 
 	if (url != link && (strncmp(url, "=https://", 9) == 0 || strncmp(url, "=http://", 8) == 0))
 		return OK;
-	return err_set(diag, ERR_INVAL, "dashboard-links: %s is not NAME=URL, such as "
-	    "us=https://regent-us.example:7413", link);
+	return err_set(diag, ERR_INVAL,
+	    "dashboard-links: %s is not NAME=URL, such as us=https://regent-us.example:7413", link);
 }
 
 static enum err
@@ -370,13 +356,11 @@ parse_peer(const char *text, struct cluster_peer *peer, struct diag *diag)
 	char *end;
 	unsigned long long id = strtoull(text, &end, 10);
 
-	if (equals == NULL || end != equals || *text < '0' || *text > '9' ||
-	    id == 0 || strlen(equals + 1) >= sizeof(peer->address))
-		return err_set(diag, ERR_INVAL, "peers: %s is not ID=HOST:PORT",
-		    text);
+	if (equals == NULL || end != equals || *text < '0' || *text > '9' || id == 0 ||
+	    strlen(equals + 1) >= sizeof(peer->address))
+		return err_set(diag, ERR_INVAL, "peers: %s is not ID=HOST:PORT", text);
 	peer->id = id;
-	IGNORE_RESULT(snprintf(peer->address, sizeof(peer->address), "%s",
-	    equals + 1));
+	IGNORE_RESULT(snprintf(peer->address, sizeof(peer->address), "%s", equals + 1));
 	return OK;
 }
 
@@ -388,12 +372,10 @@ parse_members(struct controller_config *config, struct diag *diag)
 	enum err e;
 
 	if (config->peers.n == 0 || config->peers.n > CLUSTER_MEMBERS_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "peers: list 1 to %d members, including this one",
+		return err_set(diag, ERR_INVAL, "peers: list 1 to %d members, including this one",
 		    CLUSTER_MEMBERS_MAX);
 	for (i = 0; i < config->peers.n; i++) {
-		e = parse_peer(config->peers.items[i], &config->members[i],
-		    diag);
+		e = parse_peer(config->peers.items[i], &config->members[i], diag);
 		if (e != OK)
 			return e;
 		for (k = 0; k < i; k++)
@@ -404,8 +386,8 @@ parse_members(struct controller_config *config, struct diag *diag)
 		self |= config->members[i].id == config->id;
 	}
 	if (!self)
-		return err_set(diag, ERR_INVAL, "peers: this member (id %llu) "
-		    "is not listed", (unsigned long long)config->id);
+		return err_set(diag, ERR_INVAL, "peers: this member (id %llu) is not listed",
+		    (unsigned long long)config->id);
 	config->n_members = config->peers.n;
 	return OK;
 }
@@ -421,7 +403,7 @@ check_prometheus(struct controller_config *config, struct diag *diag)
 	config->prometheus.n = 0;
 	for (size_t i = 0; i < config->prometheus_servers.n; i++)
 		if (prometheus_server_parse(str_from_c(config->prometheus_servers.items[i]),
-		    &server, &cause) != OK ||
+			&server, &cause) != OK ||
 		    prometheus_servers_add(&config->prometheus, &server, &cause) != OK)
 			return err_set(diag, ERR_INVAL, "prometheus-servers: entry %zu: %s%s%s",
 			    i + 1, cause.file, cause.file[0] == '\0' ? "" : ": ", cause.text);
@@ -456,8 +438,8 @@ set_dev_defaults(struct controller_config *config)
 
 /* Builds the policy for users of all regions, with `fallback`, and the one for tenants. */
 static enum err
-parse_allowlist(const char *key, const struct config_list *networks,
-    enum egress_fallback fallback, struct egress_allowlist ret[2], struct diag *diag)
+parse_allowlist(const char *key, const struct config_list *networks, enum egress_fallback fallback,
+    struct egress_allowlist ret[2], struct diag *diag)
 {
 	struct egress_allowlist allowlist = { .fallback = fallback, .key = key };
 	struct diag cause = { 0 };
@@ -478,18 +460,17 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 	if (config->dev)
 		set_dev_defaults(config);
 	if (!log_format_parse(config->log_format, &format))
-		return err_set(diag, ERR_INVAL,
-		    "log-format: %s is neither text nor json",
+		return err_set(diag, ERR_INVAL, "log-format: %s is neither text nor json",
 		    config->log_format);
 	if (check_prometheus(config, diag) != OK)
 		return ERR_INVAL;
 	if (config->admin_address[0] != '\0' && config->pki_dir[0] == '\0')
-		return err_set(diag, ERR_INVAL, "admin-address: remote clients "
-		    "authenticate with certificates; set --pki-dir");
+		return err_set(diag, ERR_INVAL,
+		    "admin-address: remote clients authenticate with certificates; set --pki-dir");
 	if (parse_allowlist("pull-allowlist", &config->pull_allowlist,
-	    config->dev ? EGRESS_WITH_HOST : EGRESS_REMOTE, config->pull_egress, diag) != OK ||
+		config->dev ? EGRESS_WITH_HOST : EGRESS_REMOTE, config->pull_egress, diag) != OK ||
 	    parse_allowlist("notify-allowlist", &config->notify_allowlist, EGRESS_WITH_HOST,
-	    config->notify_egress, diag) != OK)
+		config->notify_egress, diag) != OK)
 		return ERR_INVAL;
 	for (size_t i = 0; i < config->pull_tokens.n; i++)
 		if (check_pull_token(config->pull_tokens.items[i], i, diag) != OK)
@@ -501,17 +482,15 @@ controller_config_check(struct controller_config *config, struct diag *diag)
 		if (check_dashboard_link(config->dashboard_links.items[i], diag) != OK)
 			return ERR_INVAL;
 	if (config->id == 0)
-		return err_set(diag, ERR_INVAL,
-		    "id: missing: a member requires id and peers");
+		return err_set(diag, ERR_INVAL, "id: missing: a member requires id and peers");
 	if (config->scale_ms % 1000 != 0 || config->circuit_ms % 1000 != 0)
-		return err_set(diag, ERR_INVAL, "scaling-interval and "
-		    "circuit-interval must be whole seconds");
+		return err_set(diag, ERR_INVAL,
+		    "scaling-interval and circuit-interval must be whole seconds");
 	return parse_members(config, diag);
 }
 
 enum err
-controller_config_dev(struct arena *arena, struct controller_config *config,
-    struct diag *diag)
+controller_config_dev(struct arena *arena, struct controller_config *config, struct diag *diag)
 {
 	const char *parent = getenv("TMPDIR");
 	char *dir = arena_printf(arena, "%s/regentd-dev-XXXXXX",
@@ -528,7 +507,6 @@ controller_config_dev(struct arena *arena, struct controller_config *config,
 	if (strcmp(config->cluster_name, "regent") == 0)
 		config->cluster_name = strrchr(dir, '/') + 1;
 	if (strcmp(config->admin_socket, "/run/regentd/admin.sock") == 0)
-		config->admin_socket = arena_printf(arena, "%s/admin.sock",
-		    dir);
+		config->admin_socket = arena_printf(arena, "%s/admin.sock", dir);
 	return OK;
 }

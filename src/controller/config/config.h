@@ -71,22 +71,19 @@ extern const struct config_program controller_program;
 
 /* Validates what the key table cannot express, and fills in the derived
  * fields and the defaults of --dev. Returns ERR_INVAL with the name of the key. */
-MUST_CHECK enum err controller_config_check(struct controller_config *config,
-    struct diag *diag);
+MUST_CHECK enum err controller_config_check(struct controller_config *config, struct diag *diag);
 /* Finds the bearer token for `url` in the first pull-tokens entry that is a
  * prefix of it and belongs to `region`. An entry without a region matches
  * unless the source is `regional` (api/row/polled_source.def).
  * Stores the token, allocated in `arena`, or NULL. Reads the file
  * on every call, so that tokens can be rotated. Returns ERR_INVAL for a
  * malformed token or a URL with "..", or the error from reading the file. */
-MUST_CHECK enum err
-controller_config_find_token(const struct controller_config *config,
-    const char *url, struct str region, bool regional, struct arena *arena,
-    const char **ret, struct diag *diag);
+MUST_CHECK enum err controller_config_find_token(const struct controller_config *config,
+    const char *url, struct str region, bool regional, struct arena *arena, const char **ret,
+    struct diag *diag);
 /* Returns true if resource-agents lists `agent`, which is REGION/ID. */
-bool controller_config_has_resource_agent(const struct controller_config *config,
-    struct str agent);
+bool controller_config_has_resource_agent(const struct controller_config *config, struct str agent);
 /* Chooses the data directory of --dev, and names the cluster after it. A temporary one
  * is created. */
-MUST_CHECK enum err controller_config_dev(struct arena *arena,
-    struct controller_config *config, struct diag *diag);
+MUST_CHECK enum err controller_config_dev(struct arena *arena, struct controller_config *config,
+    struct diag *diag);

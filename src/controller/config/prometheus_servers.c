@@ -33,29 +33,31 @@ prometheus_server_parse(struct str entry, struct prometheus_server *ret, struct 
 		struct str value = take_until(&entry, " ");
 		struct str name = take_until(&value, "=");
 		struct str *option = str_eq_c(name, "headers") ? &server.headers :
-		    str_eq_c(name, "token") ? &server.token :
-		    str_eq_c(name, "pki") ? &server.pki :
-		    str_eq_c(name, "allow") ? &server.allow : NULL;
+		    str_eq_c(name, "token")		       ? &server.token :
+		    str_eq_c(name, "pki")		       ? &server.pki :
+		    str_eq_c(name, "allow")		       ? &server.allow :
+								 NULL;
 
 		if (option == NULL || option->len != 0 || value.len == 0)
-			return err_set(diag, ERR_INVAL, "the options are headers=FILE, "
-			    "token=FILE, pki=DIR and allow=REGION/NAMESPACE,..., once each");
+			return err_set(diag, ERR_INVAL,
+			    "the options are headers=FILE, token=FILE, pki=DIR and "
+			    "allow=REGION/NAMESPACE,..., once each");
 		*option = value;
 	}
 	for (struct str rest = server.allow; rest.len != 0;) {
 		struct str scope = take_until(&rest, ",");
 
 		if (!is_pattern(take_until(&scope, "/")) || !is_pattern(scope))
-			return err_set(diag, ERR_INVAL, "allow: expected REGION/NAMESPACE,..., "
-			    "where either part may be *");
+			return err_set(diag, ERR_INVAL,
+			    "allow: expected REGION/NAMESPACE,..., where either part may be *");
 	}
 	*ret = server;
 	return OK;
 }
 
 enum err
-prometheus_servers_add(struct prometheus_servers *servers,
-    const struct prometheus_server *server, struct diag *diag)
+prometheus_servers_add(struct prometheus_servers *servers, const struct prometheus_server *server,
+    struct diag *diag)
 {
 	bool tls = str_starts_with(server->url, STR("https://"));
 	struct prometheus_credentials credentials;
@@ -98,8 +100,8 @@ is_allowed(const struct prometheus_server *server, struct str region, struct str
 }
 
 enum err
-prometheus_servers_find(const struct prometheus_servers *servers, struct str name,
-    struct str key, const struct prometheus_server **ret, struct diag *diag)
+prometheus_servers_find(const struct prometheus_servers *servers, struct str name, struct str key,
+    const struct prometheus_server **ret, struct diag *diag)
 {
 	struct str region = take_until(&key, "/");
 	struct str space = take_until(&key, "/");
@@ -111,9 +113,10 @@ prometheus_servers_find(const struct prometheus_servers *servers, struct str nam
 			*ret = &servers->items[i];
 			return OK;
 		}
-	return err_set(diag, ERR_NOTFOUND, "no Prometheus server \"" STR_FMT "\" is "
-	    "configured for " STR_FMT "/" STR_FMT ": see the controllers' %s", STR_ARG(wanted),
-	    STR_ARG(region), STR_ARG(space),
+	return err_set(diag, ERR_NOTFOUND,
+	    "no Prometheus server \"" STR_FMT "\" is configured for " STR_FMT "/" STR_FMT
+	    ": see the controllers' %s",
+	    STR_ARG(wanted), STR_ARG(region), STR_ARG(space),
 	    name.len == 0 ? "prometheus-url" : "prometheus-servers");
 }
 
@@ -146,10 +149,12 @@ prometheus_credentials_read(const struct prometheus_server *server, struct arena
 		e = http_header_file_read(path_text(arena, server->headers), &text, headers, diag);
 	http_trust_find(&trust, path_text(arena, server->pki));
 	/* A mistyped directory must not fall back to the system's CAs. */
-	if (e == OK && server->pki.len != 0 && ((trust.ca == NULL && trust.key == NULL) ||
-	    (trust.certificate == NULL) != (trust.key == NULL)))
-		e = err_set(diag, ERR_INVAL, STR_FMT " must contain ca.pem, or cert.pem and "
-		    "key.pem, or all three", STR_ARG(server->pki));
+	if (e == OK && server->pki.len != 0 &&
+	    ((trust.ca == NULL && trust.key == NULL) ||
+		(trust.certificate == NULL) != (trust.key == NULL)))
+		e = err_set(diag, ERR_INVAL,
+		    STR_FMT " must contain ca.pem, or cert.pem and key.pem, or all three",
+		    STR_ARG(server->pki));
 	if (e == OK) {
 		for (size_t i = 0; i < ARRAY_LEN(headers); i++)
 			ret->headers[i] = copy_optional(arena, headers[i]);

@@ -24,8 +24,8 @@ struct prometheus_credentials {
 };
 
 /* Parses "NAME URL [OPTION=VALUE]...". Returns ERR_INVAL without quoting the entry. */
-MUST_CHECK enum err prometheus_server_parse(struct str entry,
-    struct prometheus_server *ret, struct diag *diag);
+MUST_CHECK enum err prometheus_server_parse(struct str entry, struct prometheus_server *ret,
+    struct diag *diag);
 
 /* Appends a server, after checking its URL and that its credentials can be read. */
 MUST_CHECK enum err prometheus_servers_add(struct prometheus_servers *servers,
@@ -34,8 +34,7 @@ MUST_CHECK enum err prometheus_servers_add(struct prometheus_servers *servers,
 /* Finds the first server called `name` (empty for "default") that the target `key`
  * may use. Returns ERR_NOTFOUND, with a message for the target's author. */
 MUST_CHECK enum err prometheus_servers_find(const struct prometheus_servers *servers,
-    struct str name, struct str key, const struct prometheus_server **ret,
-    struct diag *diag);
+    struct str name, struct str key, const struct prometheus_server **ret, struct diag *diag);
 
 /* Reads the server's current credentials from its files into `arena`. */
 MUST_CHECK enum err prometheus_credentials_read(const struct prometheus_server *server,

@@ -35,8 +35,7 @@ static const struct {
 
 /* Returns a label such as "checkout overridden to 12" or "eu rolled back to bundle 14". */
 static const char *
-short_text(struct arena *arena, struct str key, const char *label,
-    struct value args)
+short_text(struct arena *arena, struct str key, const char *label, struct value args)
 {
 	struct audit_args audit_args;
 	size_t name = key.len;
@@ -45,13 +44,13 @@ short_text(struct arena *arena, struct str key, const char *label,
 	while (name > 0 && key.p[name - 1] != '/')
 		name--;
 	key = stop_is_key(key) ? str_from_c(stop_scope_text(arena, key)) :
-	    str_from(key.p + name, key.len - name);
+				 str_from(key.p + name, key.len - name);
 	if (audit_args.version != 0)
-		return arena_printf(arena, STR_FMT " %s %llu", STR_ARG(key),
-		    label, (unsigned long long)audit_args.version);
+		return arena_printf(arena, STR_FMT " %s %llu", STR_ARG(key), label,
+		    (unsigned long long)audit_args.version);
 	if (audit_args.replicas != UINT64_MAX)
-		return arena_printf(arena, STR_FMT " %s to %llu", STR_ARG(key),
-		    label, (unsigned long long)audit_args.replicas);
+		return arena_printf(arena, STR_FMT " %s to %llu", STR_ARG(key), label,
+		    (unsigned long long)audit_args.replicas);
 	return arena_printf(arena, STR_FMT " %s%s" STR_FMT, STR_ARG(key), label,
 	    audit_args.state.len != 0 ? " to " : "", STR_ARG(audit_args.state));
 }
@@ -67,33 +66,28 @@ annotation_value(struct arena *arena, const struct row_audit *row, size_t i)
 {
 	bool object = is_about_object(i);
 
-	return OBJECT(arena,
-	    { "time", value_int(row->time / NS_PER_S) },
-		{ "kind", value_string_c(annotations[i].kind) },
-		{ "key", object ? value_string(row->key) : VALUE_UNDEF },
-		{ "region", value_string(state_path_scope(row->key).region) },
-		{ "user", row_text(row->user) }, { "note", row_text(row->note) },
-		{ "label",
-		    value_string_c(short_text(arena, row->key,
-			annotations[i].label, row->args)) });
+	return OBJECT(arena, { "time", value_int(row->time / NS_PER_S) },
+	    { "kind", value_string_c(annotations[i].kind) },
+	    { "key", object ? value_string(row->key) : VALUE_UNDEF },
+	    { "region", value_string(state_path_scope(row->key).region) },
+	    { "user", row_text(row->user) }, { "note", row_text(row->note) },
+	    { "label",
+		value_string_c(short_text(arena, row->key, annotations[i].label, row->args)) });
 }
 
 enum err
-timeline_annotations_read(struct region_filter *filter, struct arena *arena,
-    uint64_t first, struct value *ret, uint64_t *ret_next, struct diag *diag)
+timeline_annotations_read(struct region_filter *filter, struct arena *arena, uint64_t first,
+    struct value *ret, uint64_t *ret_next, struct diag *diag)
 {
 	const struct state_list_query query = { .newest_first = true,
 		.limit = 3 * ANNOTATIONS_MAX };
 	int64_t oldest_ns = clock_wall_ns() - CHART_SPAN_S * NS_PER_S;
-	struct value rows, *list = arena_array(arena, ANNOTATIONS_MAX,
-	    sizeof(*list));
-	enum err e = state_list(filter->view, STATE_TABLE_AUDIT, &query, arena,
-	    &rows, diag);
+	struct value rows, *list = arena_array(arena, ANNOTATIONS_MAX, sizeof(*list));
+	enum err e = state_list(filter->view, STATE_TABLE_AUDIT, &query, arena, &rows, diag);
 	size_t n = 0;
 
 	*ret_next = first;
-	for (uint32_t i = 0; e == OK && i < rows.len && n < ANNOTATIONS_MAX;
-	    i++) {
+	for (uint32_t i = 0; e == OK && i < rows.len && n < ANNOTATIONS_MAX; i++) {
 		struct row_audit row;
 		size_t k = 0;
 
@@ -101,12 +95,12 @@ timeline_annotations_read(struct region_filter *filter, struct arena *arena,
 		*ret_next = MAX(*ret_next, row.number + 1);
 		if (row.number < first || row.time < oldest_ns)
 			break;
-		while (k < ARRAY_LEN(annotations) && !str_eq_c(row.command,
-		    state_command_name(annotations[k].command)))
+		while (k < ARRAY_LEN(annotations) &&
+		    !str_eq_c(row.command, state_command_name(annotations[k].command)))
 			k++;
 		if (k < ARRAY_LEN(annotations) &&
-		    region_filter_allows(filter, is_about_object(k) ? row.key :
-		    state_path_scope(row.key).region))
+		    region_filter_allows(filter,
+			is_about_object(k) ? row.key : state_path_scope(row.key).region))
 			list[n++] = annotation_value(arena, &row, k);
 	}
 	*ret = value_array(list, n);

@@ -38,16 +38,17 @@ dashboard_serve_oidc(const struct runtime *rt, struct http_response *response)
 	}
 	endpoints = oidc_get_endpoints(rt->oidc);
 	if (endpoints->authorization[0] == '\0' || endpoints->token[0] == '\0') {
-		http_fail(response, 503, "the OIDC provider's sign-in endpoints "
-		    "are unknown: see the controller's log");
+		http_fail(response, 503,
+		    "the OIDC provider's sign-in endpoints are unknown: see the controller's log");
 		return;
 	}
 	response->arena = arena_new();
 	value_to_json(OBJECT(response->arena,
-	    { "client_id", value_string_c(rt->config->oidc.audience) },
-	    { "scope", value_string_c(rt->config->oidc.scopes) },
-	    { "authorization_endpoint", value_string_c(endpoints->authorization) },
-	    { "token_endpoint", value_string_c(endpoints->token) }), JSON_COMPACT, &response->body);
+			  { "client_id", value_string_c(rt->config->oidc.audience) },
+			  { "scope", value_string_c(rt->config->oidc.scopes) },
+			  { "authorization_endpoint", value_string_c(endpoints->authorization) },
+			  { "token_endpoint", value_string_c(endpoints->token) }),
+	    JSON_COMPACT, &response->body);
 }
 
 void
@@ -55,9 +56,9 @@ dashboard_serve_page(const struct runtime *rt, const struct http_request *reques
     struct http_response *response)
 {
 	if (strstr(http_header(request, "Accept-Encoding"), "gzip") == NULL) {
-		http_fail(response, 406, "the dashboard requires gzip encoding "
-		    "(curl --compressed); for a status, use `regent status` "
-		    "or /v1/regent/overview");
+		http_fail(response, 406,
+		    "the dashboard requires gzip encoding (curl --compressed); for a status, use "
+		    "`regent status` or /v1/regent/overview");
 		return;
 	}
 	response->content_type = "text/html; charset=utf-8";
@@ -79,10 +80,9 @@ dashboard_serve_icon(void *owner, const struct http_request *request,
 	UNUSED(owner);
 	UNUSED(request);
 	response->content_type = "image/svg+xml";
-	buf_add_c(&response->body, "<svg xmlns=\"http://www.w3.org/2000/svg\" "
-	    "viewBox=\"0 0 24 24\"><rect width=\"24\" height=\"24\" rx=\"5\" "
-	    "fill=\"#16756b\"/><path fill=\"none\" stroke=\"#fff\" "
-	    "stroke-width=\"1.8\" stroke-linecap=\"round\" "
-	    "stroke-linejoin=\"round\" d=\"M5 18h14M5.500 15 4.500 8l4.200 3.500L12 "
-	    "6l3.300 5.500L19.500 8l-1 7z\"/></svg>");
+	buf_add_c(&response->body,
+	    "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 24 24\"><rect width=\"24\" "
+	    "height=\"24\" rx=\"5\" fill=\"#16756b\"/><path fill=\"none\" stroke=\"#fff\" "
+	    "stroke-width=\"1.8\" stroke-linecap=\"round\" stroke-linejoin=\"round\" d=\"M5 "
+	    "18h14M5.500 15 4.500 8l4.200 3.500L12 6l3.300 5.500L19.500 8l-1 7z\"/></svg>");
 }

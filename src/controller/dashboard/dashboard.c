@@ -6,9 +6,8 @@
 enum { DASHBOARD_REQUESTS_MAX = 64 }; /* in progress at a time */
 
 struct dashboard *
-dashboard_new(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct status_cache *status_cache,
-    const struct agent_registry *registry, struct health *health,
+dashboard_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct status_cache *status_cache, const struct agent_registry *registry, struct health *health,
     const struct block_store *blocks)
 {
 	struct dashboard *dashboard = mem_alloc(sizeof(*dashboard));
@@ -20,11 +19,9 @@ dashboard_new(const struct runtime *rt, struct replica *replica,
 		.health = health,
 		.blocks = blocks,
 		.registry = registry };
-	dashboard->request_quota = (struct client_quota){
-		.resource = "dashboard request",
+	dashboard->request_quota = (struct client_quota){ .resource = "dashboard request",
 		.max = DASHBOARD_REQUESTS_MAX,
-		.warning = { .log = daemon_log_warning }
-	};
+		.warning = { .log = daemon_log_warning } };
 	rpc_register(rpc, overview_commands, dashboard);
 	rpc_register(rpc, timeseries_commands, dashboard);
 	rpc_register(rpc, inventory_commands, dashboard);

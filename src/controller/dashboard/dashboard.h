@@ -14,21 +14,20 @@ struct dashboard;
 
 /* Creates the dashboard and registers its commands. It lives until the process
  * exits. `blocks` may be NULL. */
-struct dashboard *dashboard_new(const struct runtime *rt,
-    struct replica *replica, struct rpc *rpc, struct status_cache *status_cache,
-    const struct agent_registry *registry, struct health *health,
+struct dashboard *dashboard_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct status_cache *status_cache, const struct agent_registry *registry, struct health *health,
     const struct block_store *blocks);
 
 /* Ends all event streams. Call before the HTTP server is freed. */
 void dashboard_close(struct dashboard *dashboard);
 
 /* Handles a GET request under /v1/regent/. The response may be deferred. */
-void dashboard_serve(struct dashboard *dashboard,
-    const struct http_request *request, struct http_response *response);
+void dashboard_serve(struct dashboard *dashboard, const struct http_request *request,
+    struct http_response *response);
 
 /* Handles a POST request for an operator action. The response may be deferred. */
-void dashboard_serve_action(struct dashboard *dashboard,
-    const struct http_request *request, struct http_response *response);
+void dashboard_serve_action(struct dashboard *dashboard, const struct http_request *request,
+    struct http_response *response);
 
 /* Serves the single-page application. */
 void dashboard_serve_page(const struct runtime *rt, const struct http_request *request,

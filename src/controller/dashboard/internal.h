@@ -9,8 +9,7 @@ struct stored_steps { /* of one object, from the decision history */
 };
 
 enum {
-	DASHBOARD_ALERTS_MAX =
-	    70, /* listed in the overview; the rest are counted */
+	DASHBOARD_ALERTS_MAX = 70, /* listed in the overview; the rest are counted */
 	DASHBOARD_SPARKLINE_POINTS = 180, /* of 10 s, per series in the object list */
 };
 
@@ -27,8 +26,7 @@ struct dashboard {
 	struct client_quota request_quota; /* API requests in progress */
 };
 
-extern const struct rpc_command overview_commands[], timeseries_commands[],
-    inventory_commands[];
+extern const struct rpc_command overview_commands[], timeseries_commands[], inventory_commands[];
 
 /* Returns the dashboard that the request was dispatched to. Thread-safe. */
 static inline struct dashboard *
@@ -59,8 +57,7 @@ struct response_ctx {
 };
 
 /* Builds a response in ctx->arena. */
-typedef enum err response_build_fn(struct response_ctx *ctx, struct value *ret,
-    struct diag *diag);
+typedef enum err response_build_fn(struct response_ctx *ctx, struct value *ret, struct diag *diag);
 
 /* Responds from the cache, calling `build` first if the entry is missing or
  * stale. `older` may be NULL. */
@@ -98,6 +95,5 @@ time_value(int64_t s)
 
 /* Reads timeline annotations, newest first, from the audit rows numbered
  * `first` and later. Sets `*ret_next` to the number of the next audit row. */
-MUST_CHECK enum err timeline_annotations_read(struct region_filter *filter,
-    struct arena *arena, uint64_t first, struct value *ret, uint64_t *ret_next,
-    struct diag *diag);
+MUST_CHECK enum err timeline_annotations_read(struct region_filter *filter, struct arena *arena,
+    uint64_t first, struct value *ret, uint64_t *ret_next, struct diag *diag);

@@ -11,8 +11,7 @@ enum {
 	AGENT_ITEMS_MAX = 5, /* targets, and problems, that are listed per agent */
 };
 
-#define FILES_ARGS(FIELD) \
-	FIELD(version, U64, OPTIONAL, "bundle version")
+#define FILES_ARGS(FIELD) FIELD(version, U64, OPTIONAL, "bundle version")
 RPC_ARGS(files_args, FILES_ARGS)
 
 /* Bundles */
@@ -23,19 +22,16 @@ version_value(struct arena *arena, struct value row)
 	struct row_version version;
 
 	row_version_read(row, &version);
-	return OBJECT(arena,
-	    { "version", wire_u64(arena, version.version) },
-	    { "time", value_int(version.time / NS_PER_S) },
-	    { "user", row_text(version.user) },
-	    { "note", row_text(version.note) },
-	    { "from", row_text(version.from) },
+	return OBJECT(arena, { "version", wire_u64(arena, version.version) },
+	    { "time", value_int(version.time / NS_PER_S) }, { "user", row_text(version.user) },
+	    { "note", row_text(version.note) }, { "from", row_text(version.from) },
 	    { "size", wire_u64(arena, version.size) });
 }
 
 /* Returns the versions of one region, newest first. */
 static struct value
-region_value(struct arena *arena, const struct row_active *active,
-    struct value versions, struct str region)
+region_value(struct arena *arena, const struct row_active *active, struct value versions,
+    struct str region)
 {
 	struct value *list = arena_array(arena, versions.len, sizeof(*list));
 	size_t n = 0;
@@ -48,17 +44,14 @@ region_value(struct arena *arena, const struct row_active *active,
 			list[n++] = version_value(arena, versions.items[i]);
 	}
 	return OBJECT(arena,
-	    { "active", active->version == 0 ? VALUE_UNDEF :
-		wire_u64(arena, active->version) },
-	    { "since", active->version == 0 ? VALUE_UNDEF :
-		value_int(active->time / NS_PER_S) },
+	    { "active", active->version == 0 ? VALUE_UNDEF : wire_u64(arena, active->version) },
+	    { "since", active->version == 0 ? VALUE_UNDEF : value_int(active->time / NS_PER_S) },
 	    { "versions", value_array(list, n) },
 	    { "rollout", rollout_for_display(arena, &active->rollout) });
 }
 
 static struct value
-bundles_value(struct request *request, struct value active,
-    struct value versions)
+bundles_value(struct request *request, struct value active, struct value versions)
 {
 	struct arena *arena = request->arena;
 	struct value all = value_object_from(NULL, 0);
@@ -95,15 +88,12 @@ run_bundles(struct request *request)
 
 	if (view == NULL)
 		return;
-	e = state_list(view, STATE_TABLE_ACTIVE, &query, request->arena,
-	    &active, &diag);
+	e = state_list(view, STATE_TABLE_ACTIVE, &query, request->arena, &active, &diag);
 	if (e == OK)
-		e = state_list(view, STATE_TABLE_VERSION, &query,
-		    request->arena, &versions, &diag);
+		e = state_list(view, STATE_TABLE_VERSION, &query, request->arena, &versions, &diag);
 	state_view_close(view);
 	if (e == OK)
-		request_done(request, bundles_value(request, active, versions),
-		    0);
+		request_done(request, bundles_value(request, active, versions), 0);
 	else
 		request_fail_diag(request, &diag);
 }
@@ -121,20 +111,19 @@ struct files_job {
 static struct value
 file_texts(struct arena *arena, const struct bundle *bundle)
 {
-	struct value_pair *pairs = arena_array(arena, bundle->n_sources + 1,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, bundle->n_sources + 1, sizeof(*pairs));
 	struct buf data = { 0 };
 	size_t n = 0;
 
 	for (; n < bundle->n_sources; n++)
-		pairs[n] = (struct value_pair){
-			value_string_c(bundle->sources[n].file),
+		pairs[n] = (struct value_pair){ value_string_c(bundle->sources[n].file),
 			value_string(bundle->sources[n].text) };
 	if (bundle->n_data_files != 0) {
 		value_to_json(bundle->data, JSON_INDENT, &data);
-		pairs[n++] = (struct value_pair){ value_string_c("data.json"),
-			value_string(str_from(arena_strndup(arena, data.data,
-			data.len), data.len)) };
+		pairs[n++] = (struct value_pair){
+			value_string_c("data.json"),
+			value_string(str_from(arena_strndup(arena, data.data, data.len), data.len))
+		};
 	}
 	buf_fini(&data);
 	return value_object_from(pairs, n);
@@ -154,20 +143,20 @@ files_read(void *data)
 	files->e = replica_open_view(request->replica, &view, &files->diag);
 	if (files->e != OK)
 		return;
-	files->e = state_bundle_read(view, files->version.sha256, 0,
-	    STATE_BUNDLE_MAX, &archive, &size, &files->diag);
+	files->e = state_bundle_read(view, files->version.sha256, 0, STATE_BUNDLE_MAX, &archive,
+	    &size, &files->diag);
 	state_view_close(view);
 	if (files->e == OK)
-		files->e = bundle_read_archive(request->arena,
-		    buf_str(&archive), &bundle, &files->diag);
+		files->e = bundle_read_archive(request->arena, buf_str(&archive), &bundle,
+		    &files->diag);
 	buf_fini(&archive);
 	if (files->e != OK)
 		return;
 	for (size_t i = 0; i < bundle.n_sources; i++)
 		all += bundle.sources[i].text.len;
 	/* Estimate the JSON size with two spaces of indentation per level. */
-	all += value_total_size(bundle.data) * MAX(sizeof(struct value),
-	    2 * (size_t)value_depth(bundle.data));
+	all += value_total_size(bundle.data) *
+	    MAX(sizeof(struct value), 2 * (size_t)value_depth(bundle.data));
 	if (all > BUNDLE_TEXT_BYTES_MAX)
 		files->e = err_set(&files->diag, ERR_LIMIT,
 		    "the bundle's files are too large to display");
@@ -208,14 +197,13 @@ run_files(struct request *request)
 	if (e != OK)
 		request_fail_diag(request, &diag);
 	else
-		request_submit_read(request, get_dashboard(request)->rt->pool,
-		    files_read, files_done, files);
+		request_submit_read(request, get_dashboard(request)->rt->pool, files_read,
+		    files_done, files);
 }
 
 /* Agents */
 
-#define AGENTS_ARGS(FIELD) \
-	FIELD(filter, STR, OPTIONAL, "part of REGION/ID or of the version")
+#define AGENTS_ARGS(FIELD) FIELD(filter, STR, OPTIONAL, "part of REGION/ID or of the version")
 RPC_ARGS(agents_args, AGENTS_ARGS)
 
 struct agents_job {
@@ -257,7 +245,7 @@ index_targets(struct agents_job *agents, struct state_view *view)
 	enum err e;
 
 	while ((e = state_list_page(view, STATE_TABLE_TARGET, &query, scratch, &page,
-	    &agents->diag)) == OK) {
+		    &agents->diag)) == OK) {
 		for (uint32_t i = 0; i < page.rows.len; i++) {
 			struct agent_details *details;
 			struct row_target row;
@@ -269,8 +257,8 @@ index_targets(struct agents_job *agents, struct state_view *view)
 				continue;
 			details = get_details(agents, OBJECT_AGENT_KEY(row.key, agent));
 			if (details->n_targets++ < AGENT_ITEMS_MAX)
-				details->targets[details->n_targets - 1] =
-				    value_copy(arena, value_string(row.key));
+				details->targets[details->n_targets - 1] = value_copy(arena,
+				    value_string(row.key));
 		}
 		if (page.next.len == 0)
 			break;
@@ -288,13 +276,12 @@ agents_read(void *data)
 	const struct state_list_query query = { .limit = 0 };
 	struct state_view *view;
 
-	agents->e = replica_open_view(agents->request->replica, &view,
-	    &agents->diag);
+	agents->e = replica_open_view(agents->request->replica, &view, &agents->diag);
 	if (agents->e != OK)
 		return;
 	state_view_restrict(view, agents->request->access);
-	agents->e = state_list(view, STATE_TABLE_AGENT, &query,
-	    agents->request->arena, &agents->rows, &agents->diag);
+	agents->e = state_list(view, STATE_TABLE_AGENT, &query, agents->request->arena,
+	    &agents->rows, &agents->diag);
 	if (agents->e == OK)
 		agents->e = index_targets(agents, view);
 	state_view_close(view);
@@ -329,12 +316,11 @@ agent_value(struct request *request, const struct row_agent *row,
 
 	for (size_t i = 0; i < n; i++)
 		items[i] = problem_to_value(details->problems[i], arena);
-	return OBJECT(arena,
-	    { "agent", value_string(row->agent) },
-	    { "region", value_string(row->region) },
-	    { "program", row_text(row->program) },
-	    { "liveness", agent_registry_describe(get_dashboard(request)->registry, arena,
-		AGENT_KEY(row->region, row->agent)) },
+	return OBJECT(arena, { "agent", value_string(row->agent) },
+	    { "region", value_string(row->region) }, { "program", row_text(row->program) },
+	    { "liveness",
+		agent_registry_describe(get_dashboard(request)->registry, arena,
+		    AGENT_KEY(row->region, row->agent)) },
 	    { "actuates", value_array(details->targets, listed) },
 	    { "actuates_omitted", wire_u64(arena, details->n_targets - listed) },
 	    { "problems", value_array(items, n) });
@@ -345,7 +331,7 @@ static struct value
 versions_value(struct arena *arena, struct value agents)
 {
 	struct value *rows = arena_array(arena, AGENT_GROUPS_MAX, sizeof(*rows));
-	struct value (*cells)[3] = arena_array(arena, AGENT_GROUPS_MAX, sizeof(*cells));
+	struct value(*cells)[3] = arena_array(arena, AGENT_GROUPS_MAX, sizeof(*cells));
 	size_t n = 0, k;
 
 	for (uint32_t i = 0; i < agents.len; i++) {
@@ -401,12 +387,13 @@ agents_done(void *data)
 				avec_push(arena, &list, agent_value(request, &row, details));
 		}
 	map_fini(&agents->details);
-	request_done(request, OBJECT(arena,
-	    { "count", value_int(agents->rows.len) },
-	    { "with_problems", wire_u64(arena, with_problems) },
-	    { "versions", versions_value(arena, agents->rows) },
-	    { "agents", value_array(list.items, list.n) },
-	    { "omitted", wire_u64(arena, matching - list.n) }), 0);
+	request_done(request,
+	    OBJECT(arena, { "count", value_int(agents->rows.len) },
+		{ "with_problems", wire_u64(arena, with_problems) },
+		{ "versions", versions_value(arena, agents->rows) },
+		{ "agents", value_array(list.items, list.n) },
+		{ "omitted", wire_u64(arena, matching - list.n) }),
+	    0);
 }
 
 static void
@@ -415,16 +402,14 @@ run_agents(struct request *request)
 	struct agents_job *agents = arena_zalloc(request->arena, sizeof(*agents));
 
 	agents->request = request;
-	request_submit_read(request, get_dashboard(request)->rt->pool,
-	    agents_read, agents_done, agents);
+	request_submit_read(request, get_dashboard(request)->rt->pool, agents_read, agents_done,
+	    agents);
 }
 
 const struct rpc_command inventory_commands[] = {
-	{ "dashboard agents", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
-	    run_agents, agents_args_specs },
-	{ "dashboard bundles", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
-	    run_bundles, NULL },
-	{ "dashboard files", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_files, files_args_specs },
+	{ "dashboard agents", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER, run_agents,
+	    agents_args_specs },
+	{ "dashboard bundles", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ, run_bundles, NULL },
+	{ "dashboard files", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_files, files_args_specs },
 	{ NULL },
 };

@@ -10,21 +10,20 @@ alert_value(const struct problem *problem, struct arena *arena)
 {
 	const struct problem_type_info *type = &problem_types[problem->type];
 
-	return value_copy(arena, OBJECT(arena,
-	    { "type", value_string_c(type->name) },
-	    { "severity", value_int(type->severity) },
-	    { "status", value_string_c(problem->label) },
-	    { "key", row_text(problem->key) },
-	    { "agent", row_text(problem->agent) },
-	    /* The page links an alert with a region to that region's policies. */
-	    { "region", type->category == CATEGORY_ROLLOUT ? row_text(problem->region) :
-		VALUE_UNDEF },
-	    { "since", time_value(problem->since_s) },
-	    { "until", time_value(problem->until_s) },
-	    { "summary", value_string_c(problem->summary) },
-	    { "cause", value_string_c(problem->cause) },
-	    { "remedy", value_string_c(problem->remedy) },
-	    { "command", value_string_c(problem->command) }));
+	return value_copy(arena,
+	    OBJECT(arena, { "type", value_string_c(type->name) },
+		{ "severity", value_int(type->severity) },
+		{ "status", value_string_c(problem->label) }, { "key", row_text(problem->key) },
+		{ "agent", row_text(problem->agent) },
+		/* The page links an alert with a region to that region's policies. */
+		{ "region",
+		    type->category == CATEGORY_ROLLOUT ? row_text(problem->region) : VALUE_UNDEF },
+		{ "since", time_value(problem->since_s) },
+		{ "until", time_value(problem->until_s) },
+		{ "summary", value_string_c(problem->summary) },
+		{ "cause", value_string_c(problem->cause) },
+		{ "remedy", value_string_c(problem->remedy) },
+		{ "command", value_string_c(problem->command) }));
 }
 
 static enum err
@@ -37,18 +36,15 @@ build_overview(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	struct value *alerts = arena_array(arena, report.n, sizeof(*alerts));
 	struct value annotations, summary;
 	uint64_t next;
-	enum err e = timeline_annotations_read(&ctx->filter, arena, 0, &annotations,
-	    &next, diag);
+	enum err e = timeline_annotations_read(&ctx->filter, arena, 0, &annotations, &next, diag);
 
 	if (e != OK)
 		return e;
 	for (size_t i = 0; i < report.n; i++)
 		alerts[i] = alert_value(report.problems[i], arena);
-	*ret = OBJECT(arena,
-	    { "time", value_int(ctx->now_s) },
+	*ret = OBJECT(arena, { "time", value_int(ctx->now_s) },
 	    { "revision", wire_u64(arena, replica_revision(dashboard->replica)) },
-	    { "alerts", value_array(alerts, report.n) },
-	    { "annotations", annotations },
+	    { "alerts", value_array(alerts, report.n) }, { "annotations", annotations },
 	    { "groups", status_cache_list_groups(dashboard->status_cache, arena) });
 	summary = health_summary(dashboard->health, &report, ctx->filter.access, arena);
 	for (uint32_t i = 0; i < summary.len; i++)
@@ -64,9 +60,8 @@ run_overview(struct request *request)
 
 /* "dashboard overview local" is the fallback for a member that cannot reach a leader. */
 const struct rpc_command overview_commands[] = {
-	{ "dashboard overview", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
-	    run_overview, NULL },
-	{ "dashboard overview local", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL,
-	    run_overview, NULL },
+	{ "dashboard overview", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER, run_overview, NULL },
+	{ "dashboard overview local", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL, run_overview,
+	    NULL },
 	{ NULL },
 };

@@ -67,13 +67,12 @@ response_cache_clear(struct dashboard *dashboard)
 static bool
 is_fresh(int64_t built_ns)
 {
-	return built_ns != 0 &&
-	    clock_mono_ns() - built_ns < CACHE_TTL_MS * NS_PER_MS;
+	return built_ns != 0 && clock_mono_ns() - built_ns < CACHE_TTL_MS * NS_PER_MS;
 }
 
 static enum err
-rebuild(struct cache_entry *entry, struct response_ctx *ctx,
-    response_build_fn *build, struct diag *diag)
+rebuild(struct cache_entry *entry, struct response_ctx *ctx, response_build_fn *build,
+    struct diag *diag)
 {
 	enum err e;
 
@@ -82,8 +81,8 @@ rebuild(struct cache_entry *entry, struct response_ctx *ctx,
 	entry->built_ns = 0;
 	/* The scan labels the objects in the status cache. */
 	IGNORE_RESULT(health_problems(ctx->dashboard->health).n);
-	status_cache_set_visibility(ctx->dashboard->status_cache,
-	    region_filter_allows, &ctx->filter);
+	status_cache_set_visibility(ctx->dashboard->status_cache, region_filter_allows,
+	    &ctx->filter);
 	e = build(ctx, &entry->value, diag);
 	if (e == OK)
 		entry->built_ns = clock_mono_ns();
@@ -124,8 +123,7 @@ response_cache_serve(struct request *request, response_build_fn *build,
 	if (ctx.filter.view == NULL)
 		return;
 	if (get_dashboard(request)->cache == NULL)
-		get_dashboard(request)->cache =
-		    mem_zalloc(sizeof(*get_dashboard(request)->cache));
+		get_dashboard(request)->cache = mem_zalloc(sizeof(*get_dashboard(request)->cache));
 	state_view_restrict(ctx.filter.view, NULL);
 	build_key(request, &key);
 	entry = get_entry(get_dashboard(request)->cache, buf_str(&key));
@@ -146,9 +144,8 @@ read_object_row(struct response_ctx *ctx, const struct status_object *object,
 	struct value row = VALUE_UNDEF;
 	bool circuit = object->kind == ROW_CIRCUIT;
 
-	if (state_get(ctx->filter.view, circuit ? STATE_TABLE_CIRCUIT :
-	    STATE_TABLE_TARGET, str_from_c(object->key), ctx->arena, &row,
-	    NULL) != OK)
+	if (state_get(ctx->filter.view, circuit ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET,
+		str_from_c(object->key), ctx->arena, &row, NULL) != OK)
 		row = VALUE_UNDEF;
 	row_circuit_read(circuit ? row : VALUE_UNDEF, ret_circuit);
 	row_target_read(circuit ? VALUE_UNDEF : row, ret_target);

@@ -24,33 +24,31 @@ static const struct http_field fields[] = {
 /* The viewer */
 
 void
-viewer_from_http(const struct dashboard *dashboard,
-    const struct http_request *request, struct viewer *ret)
+viewer_from_http(const struct dashboard *dashboard, const struct http_request *request,
+    struct viewer *ret)
 {
 	struct http_principal client;
 	struct rpc_principal principal;
 
 	http_get_principal(request, &client);
-	*ret = (struct viewer){ .authenticated = principal_from_http(dashboard->rt,
-				    &client, &principal) };
+	*ret = (struct viewer){ .authenticated = principal_from_http(dashboard->rt, &client,
+				    &principal) };
 	ret->rbac_enforced = ret->authenticated && !principal.owner;
-	ret->can_read_policies = ret->authenticated ||
-	    client.token >= HTTP_VIEWER ||
+	ret->can_read_policies = ret->authenticated || client.token >= HTTP_VIEWER ||
 	    (client.same_host && dashboard->rt->config->anonymous_data_api);
 	ret->principal = principal;
 }
 
 const struct state_access *
-viewer_access(const struct dashboard *dashboard, const struct viewer *viewer,
-    struct arena *arena)
+viewer_access(const struct dashboard *dashboard, const struct viewer *viewer, struct arena *arena)
 {
-	return rbac_load(dashboard->replica,
-	    viewer->authenticated ? &viewer->principal : NULL, arena);
+	return rbac_load(dashboard->replica, viewer->authenticated ? &viewer->principal : NULL,
+	    arena);
 }
 
 struct request *
-viewer_new_request(struct dashboard *dashboard, const struct viewer *viewer,
-    request_respond_fn *fn, void *owner)
+viewer_new_request(struct dashboard *dashboard, const struct viewer *viewer, request_respond_fn *fn,
+    void *owner)
 {
 	struct request *request = request_new(dashboard->rpc);
 
@@ -61,12 +59,10 @@ viewer_new_request(struct dashboard *dashboard, const struct viewer *viewer,
 }
 
 void
-viewer_start_request(struct request *request, const char *command,
-    struct value args)
+viewer_start_request(struct request *request, const char *command, struct value args)
 {
-	const struct wire_message message =
-	    request_build_message(request->arena, command, args,
-		REQUEST_TIMEOUT_MS);
+	const struct wire_message message = request_build_message(request->arena, command, args,
+	    REQUEST_TIMEOUT_MS);
 
 	request_start(request, &message);
 }
@@ -111,9 +107,15 @@ set_error(struct http_response *response, enum err code, const char *text)
 		enum err code;
 		unsigned status;
 	} known[] = {
-		{ ERR_DENIED, 403 }, { ERR_NOTFOUND, 404 }, { ERR_INVAL, 400 },
-		{ ERR_SYNTAX, 400 }, { ERR_LIMIT, 400 }, { ERR_REFUSED, 400 },
-		{ ERR_HELD, 400 }, { ERR_CONFLICT, 409 }, { ERR_EXISTS, 409 },
+		{ ERR_DENIED, 403 },
+		{ ERR_NOTFOUND, 404 },
+		{ ERR_INVAL, 400 },
+		{ ERR_SYNTAX, 400 },
+		{ ERR_LIMIT, 400 },
+		{ ERR_REFUSED, 400 },
+		{ ERR_HELD, 400 },
+		{ ERR_CONFLICT, 409 },
+		{ ERR_EXISTS, 409 },
 	};
 	unsigned status = 503;
 
@@ -147,12 +149,10 @@ redact_policies(struct arena *arena, struct value result)
 {
 	static const char *const parts[] = { "object", "hook", "local_breakers", "missing",
 		"now_error", "newest", "decision" };
-	static const char *const now_parts[] = { "time", "observed", "ready",
-		"requested", "size",
+	static const char *const now_parts[] = { "time", "observed", "ready", "requested", "size",
 		"proposed", "desired", "failure", "text", "trace", "state", "thresholds",
 		"missing_metrics", "explanation" };
-	struct value ret = wire_select_fields(arena, result, parts,
-	    ARRAY_LEN(parts));
+	struct value ret = wire_select_fields(arena, result, parts, ARRAY_LEN(parts));
 	struct explanation parsed, now;
 
 	explanation_read(result, &parsed);
@@ -162,15 +162,15 @@ redact_policies(struct arena *arena, struct value result)
 		    wire_select_fields(arena, parsed.now, now_parts,
 			ARRAY_LEN(now_parts) - (now.explanation.tag != VALUE_ARRAY)));
 	return value_object_with(arena, ret, value_string_c("rules_error"),
-	    value_string_c("viewing rules requires a role, or "
-	    "anonymous-data-api: true for local clients"));
+	    value_string_c(
+		"viewing rules requires a role, or anonymous-data-api: true for local clients"));
 }
 
 static void call_run(struct api_call *view, const char *command);
 
 static void
-on_response(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_response(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct api_call *view = request->owner;
 	const struct route *path = view->path;
@@ -186,8 +186,8 @@ on_response(struct request *request, enum err code, const char *text,
 			result = value_object_from(NULL, 0);
 		value_to_json(result, JSON_COMPACT, &view->response.body);
 		buf_add_byte(&view->response.body, '\n');
-	} else if (path != NULL && path->fallback != NULL &&
-	    view->command != path->fallback && code != ERR_DENIED) {
+	} else if (path != NULL && path->fallback != NULL && view->command != path->fallback &&
+	    code != ERR_DENIED) {
 		next = path->fallback;
 	} else {
 		set_error(&view->response, code, text);
@@ -203,8 +203,7 @@ static void
 call_run(struct api_call *view, const char *command)
 {
 	view->command = command;
-	viewer_start_request(viewer_new_request(view->dashboard, &view->viewer,
-				 on_response, view),
+	viewer_start_request(viewer_new_request(view->dashboard, &view->viewer, on_response, view),
 	    command, view->args);
 }
 
@@ -218,8 +217,7 @@ on_timer(void *data)
 
 	call_run(view,
 	    path != NULL && path->fallback != NULL &&
-		    cluster_leader(replica_cluster(view->dashboard->replica)) ==
-			0 ?
+		    cluster_leader(replica_cluster(view->dashboard->replica)) == 0 ?
 		path->fallback :
 		view->command);
 }
@@ -265,45 +263,40 @@ number_read(const char *text, struct value *ret)
 /* Builds the arguments from the query and the path. Returns false after it has
  * written an error response. */
 static bool
-args_read(const struct http_request *request, const struct route *path,
-    struct api_call *view, struct http_response *response)
+args_read(const struct http_request *request, const struct route *path, struct api_call *view,
+    struct http_response *response)
 {
 	static const char *const texts[] = { "group", "filter", "after" };
 	static const char *const numbers[][2] = { /* query parameter, and command argument */
-		{ "limit", "limit" }, { "points", "points" }, { "at", "at" },
-		{ "from", "begin" }, { "to", "end" } };
+		{ "limit", "limit" }, { "points", "points" }, { "at", "at" }, { "from", "begin" },
+		{ "to", "end" }
+	};
 	struct arena *arena = view->arena;
 	struct value args = value_object_from(NULL, 0), number;
 	const char *rest = request->rest + strlen(path->path), *slash, *text;
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		if ((text = http_query(request, texts[i])) != NULL)
-			args = value_object_with(arena, args,
-			    value_string_c(texts[i]),
+			args = value_object_with(arena, args, value_string_c(texts[i]),
 			    value_string_c(arena_strdup(arena, text)));
 	for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
 		if ((text = http_query(request, numbers[i][0])) == NULL)
 			continue;
 		if (!number_read(text, &number)) {
-			http_fail(response, 400, "%s=%s is not a number",
-			    numbers[i][0], text);
+			http_fail(response, 400, "%s=%s is not a number", numbers[i][0], text);
 			return false;
 		}
-		args = value_object_with(arena, args,
-		    value_string_c(numbers[i][1]), number);
+		args = value_object_with(arena, args, value_string_c(numbers[i][1]), number);
 	}
 	slash = strchr(rest, '/');
 	if (strcmp(path->path, "bundles/") == 0) {
 		if (slash == NULL || !number_read(slash + 1, &number)) {
-			http_fail(response, 404, "the path must be "
-			    "bundles/REGION/VERSION");
+			http_fail(response, 404, "the path must be bundles/REGION/VERSION");
 			return false;
 		}
 		args = value_object_with(arena, args, value_string_c("region"),
-		    value_string_c(arena_strndup(arena, rest,
-		    (size_t)(slash - rest))));
-		args = value_object_with(arena, args, value_string_c("version"),
-		    number);
+		    value_string_c(arena_strndup(arena, rest, (size_t)(slash - rest))));
+		args = value_object_with(arena, args, value_string_c("version"), number);
 	} else if (*rest != '\0') {
 		args = value_object_with(arena, args, value_string_c("key"),
 		    value_string_c(arena_strdup(arena, rest)));
@@ -318,9 +311,8 @@ find_route(const char *text)
 	for (size_t i = 0; i < ARRAY_LEN(routes); i++) {
 		size_t len = strlen(routes[i].path);
 
-		if (routes[i].path[len - 1] == '/' ?
-		    strncmp(text, routes[i].path, len) == 0 :
-		    strcmp(text, routes[i].path) == 0)
+		if (routes[i].path[len - 1] == '/' ? strncmp(text, routes[i].path, len) == 0 :
+						     strcmp(text, routes[i].path) == 0)
 			return &routes[i];
 	}
 	return NULL;
@@ -329,25 +321,24 @@ find_route(const char *text)
 /* Identity and roles */
 
 static struct value
-roles_value(struct dashboard *dashboard, struct arena *arena,
-    const struct viewer *viewer)
+roles_value(struct dashboard *dashboard, struct arena *arena, const struct viewer *viewer)
 {
 	const struct state_access *access = viewer_access(dashboard, viewer, arena);
 	struct value roles = value_object_from(NULL, 0);
 
 	if (access == NULL)
 		return value_object_with(arena, roles, value_string_c("*"),
-		    row_enum_value(ROW_ENUM_role,
-		    viewer->authenticated ? ROW_ADMIN : ROW_VIEWER));
+		    row_enum_value(ROW_ENUM_role, viewer->authenticated ? ROW_ADMIN : ROW_VIEWER));
 	for (size_t i = 0; i < access->grants.n; i++) {
 		const struct row_grant *grant = &access->grants.items[i];
-		struct str scope = grant->namespace.len == 0 ? grant->region :
-		    str_from_c(arena_printf(arena, STR_FMT "/" STR_FMT,
-		    STR_ARG(grant->region), STR_ARG(grant->namespace)));
+		struct str scope = grant->namespace.len == 0 ?
+		    grant->region :
+		    str_from_c(arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(grant->region),
+			STR_ARG(grant->namespace)));
 
 		roles = value_object_with(arena, roles, value_string(scope),
 		    row_enum_value(ROW_ENUM_role,
-		    state_access_role(access, grant->region, grant->namespace)));
+			state_access_role(access, grant->region, grant->namespace)));
 	}
 	return roles;
 }
@@ -361,8 +352,7 @@ links_value(const struct config_list *links, struct arena *arena)
 		const char *link = links->items[i];
 		size_t len = strcspn(link, "=");
 
-		items[i] = OBJECT(arena,
-		    { "name", value_string(str_from(link, len)) },
+		items[i] = OBJECT(arena, { "name", value_string(str_from(link, len)) },
 		    { "url", value_string_c(link + len + 1) });
 	}
 	return links->n == 0 ? VALUE_UNDEF : value_array(items, links->n);
@@ -375,12 +365,14 @@ serve_whoami(struct dashboard *dashboard, const struct viewer *viewer,
 	struct arena *arena = arena_new();
 
 	value_to_json(OBJECT(arena,
-	    { "name", viewer->authenticated ? value_string_c(viewer->principal.name) :
-		VALUE_UNDEF },
-	    { "can_write", value_bool(viewer->authenticated) },
-	    { "oidc", dashboard->rt->oidc == NULL ? VALUE_UNDEF : value_bool(true) },
-	    { "roles", roles_value(dashboard, arena, viewer) },
-	    { "links", links_value(&dashboard->rt->config->dashboard_links, arena) }), JSON_COMPACT, &response->body);
+			  { "name",
+			      viewer->authenticated ? value_string_c(viewer->principal.name) :
+						      VALUE_UNDEF },
+			  { "can_write", value_bool(viewer->authenticated) },
+			  { "oidc", dashboard->rt->oidc == NULL ? VALUE_UNDEF : value_bool(true) },
+			  { "roles", roles_value(dashboard, arena, viewer) },
+			  { "links", links_value(&dashboard->rt->config->dashboard_links, arena) }),
+	    JSON_COMPACT, &response->body);
 	buf_add_byte(&response->body, '\n');
 	arena_free(arena);
 }
@@ -401,8 +393,9 @@ dashboard_serve(struct dashboard *dashboard, const struct http_request *request,
 	} else if (path == NULL) {
 		http_fail(response, 404, "no such path: %s", request->path);
 	} else if (path->policies && !view.viewer.can_read_policies) {
-		http_fail(response, 403, "reading policies requires a role, or "
-		    "anonymous-data-api: true for local clients");
+		http_fail(response, 403,
+		    "reading policies requires a role, or anonymous-data-api: true for local "
+		    "clients");
 	} else {
 		view.arena = arena_new();
 		view.command = path->command;
@@ -457,24 +450,21 @@ parse_action(struct arena *arena, struct str body, struct value *ret,
     struct http_response *response)
 {
 	static const struct wire_spec specs[] = { ACT(WIRE_SPEC) };
-	const struct json_limits limits = { .bytes = ACTION_BODY_MAX,
-		.depth = 4 };
+	const struct json_limits limits = { .bytes = ACTION_BODY_MAX, .depth = 4 };
 	struct diag diag = { 0 };
 	int64_t for_s = 0;
 
 	if (value_from_json(arena, body, &limits, ret, &diag) != OK) {
-		http_fail(response, 400, "the body is not valid JSON: %s",
-		    diag.text);
+		http_fail(response, 400, "the body is not valid JSON: %s", diag.text);
 		return false;
 	}
 	if (wire_str_or(*ret, "note", STR("")).len == 0) {
-		http_fail(response, 400, "`note` is required: give a reason for "
-		    "the audit log");
+		http_fail(response, 400, "`note` is required: give a reason for the audit log");
 		return false;
 	}
 	if (wire_check(*ret, specs, ARRAY_LEN(specs), "body", &diag) != OK ||
 	    duration_read_optional(wire_get(*ret, "for"), "for", NS_PER_S, 1, STATE_OVERRIDE_MAX_S,
-	    &for_s, &diag) != OK) {
+		&for_s, &diag) != OK) {
 		http_fail(response, 400, "%s", diag.text);
 		return false;
 	}
@@ -486,25 +476,25 @@ parse_action(struct arena *arena, struct str body, struct value *ret,
 }
 
 void
-dashboard_serve_action(struct dashboard *dashboard,
-    const struct http_request *request, struct http_response *response)
+dashboard_serve_action(struct dashboard *dashboard, const struct http_request *request,
+    struct http_response *response)
 {
 	struct api_call view = { .path = NULL };
 	size_t i = 0;
 
 	response->fields = fields;
 	viewer_from_http(dashboard, request, &view.viewer);
-	while (i < ARRAY_LEN(actions) &&
-	    strcmp(request->rest, actions[i].name) != 0)
+	while (i < ARRAY_LEN(actions) && strcmp(request->rest, actions[i].name) != 0)
 		i++;
 	if (i == ARRAY_LEN(actions)) {
 		http_fail(response, 404, "no such path: %s", request->path);
 	} else if (!is_same_origin(request)) {
-		http_fail(response, 403, "actions require the header " CSRF_HEADER
+		http_fail(response, 403,
+		    "actions require the header " CSRF_HEADER
 		    ": 1 and cannot come from another site");
 	} else if (!view.viewer.authenticated) {
-		http_fail(response, 403, "actions require an operator "
-		    "certificate or an OIDC token; or use `regent %s`",
+		http_fail(response, 403,
+		    "actions require an operator certificate or an OIDC token; or use `regent %s`",
 		    actions[i].command);
 	} else {
 		view.arena = arena_new();

@@ -71,8 +71,8 @@ struct viewer {
 };
 
 /* Identifies the client of an HTTP request and its permissions. */
-void viewer_from_http(const struct dashboard *dashboard,
-    const struct http_request *request, struct viewer *ret);
+void viewer_from_http(const struct dashboard *dashboard, const struct http_request *request,
+    struct viewer *ret);
 
 /* Loads the viewer's roles into `arena`, as rbac_load() does. */
 const struct state_access *viewer_access(const struct dashboard *dashboard,
@@ -80,12 +80,11 @@ const struct state_access *viewer_access(const struct dashboard *dashboard,
 
 /* Creates a request on behalf of the viewer. `fn` receives the response and
  * finds `owner` in the request. */
-struct request *viewer_new_request(struct dashboard *dashboard,
-    const struct viewer *viewer, request_respond_fn *fn, void *owner);
+struct request *viewer_new_request(struct dashboard *dashboard, const struct viewer *viewer,
+    request_respond_fn *fn, void *owner);
 
 /* Starts such a request, with the dashboard's timeout. */
-void viewer_start_request(struct request *request, const char *command,
-    struct value args);
+void viewer_start_request(struct request *request, const char *command, struct value args);
 
 /* Turns an HTTP request into a stream of server-sent events. */
 void sse_serve(struct dashboard *dashboard, const struct http_request *request,

@@ -50,8 +50,7 @@ subscriber_drop(struct subscriber **link)
 static bool
 has_new(const struct audience *audience)
 {
-	for (const struct subscriber *subscriber =
-		 audience->dashboard->sse->subscribers;
+	for (const struct subscriber *subscriber = audience->dashboard->sse->subscribers;
 	     subscriber != NULL; subscriber = subscriber->next)
 		if (subscriber->audience == audience && !subscriber->initialized)
 			return true;
@@ -69,13 +68,10 @@ broadcast(struct audience *audience, unsigned recipients, const struct buf *even
 		struct subscriber *subscriber = *link;
 
 		if (subscriber->audience == audience &&
-		    (recipients &
-			(subscriber->initialized ? TO_EXISTING : TO_NEW)) !=
-			0) {
+		    (recipients & (subscriber->initialized ? TO_EXISTING : TO_NEW)) != 0) {
 			subscriber->initialized = true;
 			subscriber->last_sent_ns = clock_mono_ns();
-			if (!http_stream_send(subscriber->stream,
-			    buf_str(event))) {
+			if (!http_stream_send(subscriber->stream, buf_str(event))) {
 				subscriber_drop(link);
 				continue;
 			}
@@ -88,13 +84,11 @@ static void
 event_begin(struct buf *event, const char *name, uint64_t revision)
 {
 	buf_clear(event);
-	buf_printf(event, "event: %s\nid: %llu\ndata: ", name,
-	    (unsigned long long)revision);
+	buf_printf(event, "event: %s\nid: %llu\ndata: ", name, (unsigned long long)revision);
 }
 
 static void
-send_event(struct audience *audience, const char *name, uint64_t revision,
-    struct value data)
+send_event(struct audience *audience, const char *name, uint64_t revision, struct value data)
 {
 	struct buf event = { 0 };
 
@@ -113,23 +107,22 @@ decision_value(struct arena *arena, const struct row_decision *row)
 	struct row_breaker_state breaker;
 
 	row_breaker_state_read(row->circuit, &breaker);
-	return OBJECT(arena,
-	    { "key", value_string(row->key) },
-	    { "time", value_int(row->time / NS_PER_S) },
-	    { "before", row->before },
-	    { "after", row->desired != UINT64_MAX ?
-		wire_u64(arena, row->desired) :
-		!breaker.known || breaker.raw.len == 0 ? VALUE_UNDEF :
-		row_enum_value(ROW_ENUM_state, (int)breaker.state) },
+	return OBJECT(arena, { "key", value_string(row->key) },
+	    { "time", value_int(row->time / NS_PER_S) }, { "before", row->before },
+	    { "after",
+		row->desired != UINT64_MAX ? wire_u64(arena, row->desired) :
+		    !breaker.known || breaker.raw.len == 0 ?
+					     VALUE_UNDEF :
+					     row_enum_value(ROW_ENUM_state, (int)breaker.state) },
 	    { "reason", row_text(row->reason) });
 }
 
 static void
-send_changes(struct audience *audience, struct region_filter *filter,
-    struct arena *arena)
+send_changes(struct audience *audience, struct region_filter *filter, struct arena *arena)
 {
-	const struct state_decision_query query = { .oldest_first = true,
-		.after = audience->revision, .limit = DECISIONS_MAX };
+	const struct state_decision_query query = {
+		.oldest_first = true, .after = audience->revision, .limit = DECISIONS_MAX
+	};
 	struct state_status status;
 	struct value rows, annotations;
 	uint64_t next_audit_row;
@@ -137,20 +130,18 @@ send_changes(struct audience *audience, struct region_filter *filter,
 	if (state_status(filter->view, &status, NULL) != OK ||
 	    status.revision == audience->revision ||
 	    state_decisions(filter->view, &query, arena, &rows, NULL) != OK ||
-	    timeline_annotations_read(filter, arena, audience->next_audit_row,
-		&annotations, &next_audit_row, NULL) != OK)
+	    timeline_annotations_read(filter, arena, audience->next_audit_row, &annotations,
+		&next_audit_row, NULL) != OK)
 		return;
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_decision row;
 
 		row_decision_read(rows.items[i], &row);
 		if (region_filter_allows(filter, row.key))
-			send_event(audience, "decision", row.revision,
-			    decision_value(arena, &row));
+			send_event(audience, "decision", row.revision, decision_value(arena, &row));
 	}
 	for (uint32_t i = annotations.len; i-- > 0;)
-		send_event(audience, "audit", status.revision,
-		    annotations.items[i]);
+		send_event(audience, "audit", status.revision, annotations.items[i]);
 	audience->revision = status.revision;
 	audience->next_audit_row = next_audit_row;
 }
@@ -159,12 +150,10 @@ static void
 changes_poll(struct audience *audience)
 {
 	struct arena *arena = arena_new();
-	struct region_filter filter = {
-		.access = viewer_access(audience->dashboard, &audience->viewer, arena)
-	};
+	struct region_filter filter = { .access = viewer_access(audience->dashboard,
+					    &audience->viewer, arena) };
 
-	if (replica_open_view(audience->dashboard->replica, &filter.view,
-		NULL) == OK) {
+	if (replica_open_view(audience->dashboard->replica, &filter.view, NULL) == OK) {
 		send_changes(audience, &filter, arena);
 		state_view_close(filter.view);
 	}
@@ -173,8 +162,7 @@ changes_poll(struct audience *audience)
 
 /* The overview */
 
-#define OVERVIEW(FIELD) \
-	FIELD(revision, U64, REQUIRED, "revision of the state")
+#define OVERVIEW(FIELD) FIELD(revision, U64, REQUIRED, "revision of the state")
 WIRE_STRUCT(overview, OVERVIEW)
 
 /* Sends the overview if it has changed, ignoring its time and revision, and to
@@ -182,14 +170,15 @@ WIRE_STRUCT(overview, OVERVIEW)
 static void
 send_overview(struct audience *audience, struct arena *arena, struct value result)
 {
-	struct value normalized = value_object_with(arena, result,
-	    value_string_c("time"), value_int(0));
+	struct value normalized = value_object_with(arena, result, value_string_c("time"),
+	    value_int(0));
 	struct buf text = { 0 }, event = { 0 };
 	struct overview now;
 	bool changed;
 
-	value_to_json(value_object_with(arena, normalized,
-	    value_string_c("revision"), value_int(0)), JSON_COMPACT, &text);
+	value_to_json(value_object_with(arena, normalized, value_string_c("revision"),
+			  value_int(0)),
+	    JSON_COMPACT, &text);
 	changed = !str_eq(buf_str(&text), buf_str(&audience->overview));
 	buf_fini(&audience->overview);
 	audience->overview = text;
@@ -198,8 +187,7 @@ send_overview(struct audience *audience, struct arena *arena, struct value resul
 		event_begin(&event, "overview", now.revision);
 		value_to_json(result, JSON_COMPACT, &event);
 		buf_add_c(&event, "\n\n");
-		broadcast(audience, changed ? TO_NEW | TO_EXISTING : TO_NEW,
-		    &event);
+		broadcast(audience, changed ? TO_NEW | TO_EXISTING : TO_NEW, &event);
 	}
 	buf_fini(&event);
 }
@@ -218,8 +206,8 @@ audience_end(struct audience *audience)
 }
 
 static void
-on_overview(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_overview(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct audience *audience = request->owner;
 	bool is_fallback = strcmp(request->command->name, "dashboard overview local") == 0;
@@ -233,12 +221,11 @@ on_overview(struct request *request, enum err code, const char *text,
 	else if (code == ERR_DENIED)
 		audience_end(audience);
 	request_free(request);
-	if (code == OK || code == ERR_DENIED || is_fallback ||
-	    audience->dashboard->rt->stopping)
+	if (code == OK || code == ERR_DENIED || is_fallback || audience->dashboard->rt->stopping)
 		return;
 	audience->pending = true;
-	viewer_start_request(viewer_new_request(audience->dashboard,
-				 &audience->viewer, on_overview, audience),
+	viewer_start_request(viewer_new_request(audience->dashboard, &audience->viewer, on_overview,
+				 audience),
 	    "dashboard overview local", value_object_from(NULL, 0));
 }
 
@@ -301,12 +288,9 @@ on_timer(void *data)
 		} else if (audience_keepalive(audience)) {
 			changes_poll(audience);
 			audience->pending = true;
-			viewer_start_request(viewer_new_request(dashboard,
-						 &audience->viewer, on_overview,
-						 audience),
-			    cluster_leader(replica_cluster(dashboard
-							       ->replica)) ==
-				    0 ?
+			viewer_start_request(viewer_new_request(dashboard, &audience->viewer,
+						 on_overview, audience),
+			    cluster_leader(replica_cluster(dashboard->replica)) == 0 ?
 				"dashboard overview local" :
 				"dashboard overview",
 			    value_object_from(NULL, 0));
@@ -349,8 +333,8 @@ get_audience(struct dashboard *dashboard, const struct viewer *viewer)
 		return audience;
 	arena = arena_new();
 	if (state_status(filter.view, &status, NULL) == OK &&
-	    timeline_annotations_read(&filter, arena, 0, &annotations,
-		&audience->next_audit_row, NULL) == OK)
+	    timeline_annotations_read(&filter, arena, 0, &annotations, &audience->next_audit_row,
+		NULL) == OK)
 		audience->revision = status.revision;
 	arena_free(arena);
 	state_view_close(filter.view);
@@ -371,8 +355,7 @@ sse_serve(struct dashboard *dashboard, const struct http_request *request,
 	if (dashboard->sse == NULL)
 		dashboard->sse = mem_zalloc(sizeof(*dashboard->sse));
 	if (dashboard->sse->timer == NULL)
-		dashboard->sse->timer = net_timer_new(dashboard->rt->loop,
-		    on_timer, dashboard);
+		dashboard->sse->timer = net_timer_new(dashboard->rt->loop, on_timer, dashboard);
 	/* Poll at once, so that the new client gets the overview immediately. */
 	net_timer_start(dashboard->sse->timer, 0, POLL_MS);
 	subscriber = mem_zalloc(sizeof(*subscriber));

@@ -83,7 +83,8 @@ decided_state(const struct row_decision *row, const struct row_status *status)
 	if (state != ROW_CLOSED || !status->incident.known)
 		return (enum row_state)state;
 	return value_eq(row->before, row_enum_value(ROW_ENUM_state, ROW_HALF_OPEN)) ?
-	    ROW_HALF_OPEN : ROW_OPEN;
+	    ROW_HALF_OPEN :
+	    ROW_OPEN;
 }
 
 struct status_step
@@ -97,7 +98,8 @@ step_from_decision(struct arena *arena, enum row_object kind, struct value decis
 	row_status_read(row.status, &status);
 	if (kind == ROW_CIRCUIT)
 		return (struct status_step){ .tick_s = row.tick / NS_PER_S,
-			.guard = "", .state = decided_state(&row, &status) };
+			.guard = "",
+			.state = decided_state(&row, &status) };
 	if (!value_to_int64(row.proposed, &proposed))
 		proposed = (int64_t)row.desired;
 	return (struct status_step){ .tick_s = row.tick / NS_PER_S,
@@ -113,8 +115,9 @@ step_from_decision(struct arena *arena, enum row_object kind, struct value decis
 static int64_t
 previous_gap_ns(const struct stored_job *job, int64_t to_ns)
 {
-	struct history_reader *reader = history_read(job->history, &(struct history_query){
-	    .kinds = 1u << HISTORY_GAP, .to_ns = to_ns, .newest_first = true });
+	struct history_reader *reader = history_read(job->history,
+	    &(struct history_query){
+		.kinds = 1u << HISTORY_GAP, .to_ns = to_ns, .newest_first = true });
 	struct history_record record;
 	int64_t time_ns = history_next(reader, &record) ? record.time_ns : 0;
 
@@ -127,10 +130,12 @@ static void
 read_steps(struct stored_job *job, struct arena *scratch)
 {
 	struct stored_object *object = &job->objects.items[0];
-	struct history_reader *reader = history_read(job->history, &(struct history_query){
-	    .key = object->key, .kinds = 1u << HISTORY_DECISION, .newest_first = true,
-	    /* The step in effect at the start is an earlier one. */
-	    .from_ns = (job->steps_from_s - CHART_SPAN_S) * NS_PER_S });
+	struct history_reader *reader = history_read(job->history,
+	    &(struct history_query){ .key = object->key,
+		.kinds = 1u << HISTORY_DECISION,
+		.newest_first = true,
+		/* The step in effect at the start is an earlier one. */
+		.from_ns = (job->steps_from_s - CHART_SPAN_S) * NS_PER_S });
 	int64_t gap_ns = previous_gap_ns(job, 0);
 	struct history_record record;
 
@@ -141,15 +146,17 @@ read_steps(struct stored_job *job, struct arena *scratch)
 
 		arena_reset(scratch);
 		if (value_from_msgpack(scratch, record.body, &msgpack_limits_default, &body,
-		    NULL) != OK)
+			NULL) != OK)
 			break;
 		row_history_entry_read(body, &entry);
 		step = step_from_decision(job->arena, object->kind, entry.decision);
 		if (record.time_ns < gap_ns) {
 			/* This member may have missed the decision that ended the step. */
-			avec_push(job->arena, &object->steps.list, ((struct status_step){
-			    .tick_s = step.tick_s + 1, .guard = "", .size_unknown = true,
-			    .observed = UINT32_MAX }));
+			avec_push(job->arena, &object->steps.list,
+			    ((struct status_step){ .tick_s = step.tick_s + 1,
+				.guard = "",
+				.size_unknown = true,
+				.observed = UINT32_MAX }));
 			gap_ns = previous_gap_ns(job, record.time_ns + 1);
 		}
 		if (object->steps.list.n != 0 &&
@@ -199,8 +206,8 @@ add_blocks(struct stored_job *job, struct str records, int64_t to_s)
 	    metric_block_peek(records, &size, &span, NULL) == OK && size <= records.len) {
 		if (span.start_s < to_s &&
 		    span.known_s * 100 >= span.width_s * WINDOW_COMPLETE_PERCENT)
-			IGNORE_RESULT(metric_block_visit(str_from(records.p, size),
-			    on_block_series, job, NULL));
+			IGNORE_RESULT(metric_block_visit(str_from(records.p, size), on_block_series,
+			    job, NULL));
 		records = str_from(records.p + size, records.len - size);
 	}
 	return span.start_s < to_s + BLOCK_DISORDER_S;
@@ -212,7 +219,7 @@ read_blocks(struct stored_job *job)
 	struct buf records = { 0 };
 
 	for (int64_t to_s = job->metrics_to_s; to_s > job->metrics_from_s && has_time(job);
-	    to_s -= BLOCK_CHUNK_S) {
+	     to_s -= BLOCK_CHUNK_S) {
 		uint64_t position = 0;
 
 		do {
@@ -245,10 +252,10 @@ flush_queried(struct stored_object *object, int64_t until_s)
 static void
 read_checkpoints(struct stored_job *job, struct arena *scratch)
 {
-	struct history_reader *reader = history_read(job->history, &(struct history_query){
-	    .kinds = 1u << HISTORY_CHECKPOINT | 1u << HISTORY_GAP,
-	    .from_ns = (job->metrics_from_s - CHECKPOINT_FULL_INTERVAL_S) * NS_PER_S,
-	    .to_ns = job->metrics_to_s * NS_PER_S });
+	struct history_reader *reader = history_read(job->history,
+	    &(struct history_query){ .kinds = 1u << HISTORY_CHECKPOINT | 1u << HISTORY_GAP,
+		.from_ns = (job->metrics_from_s - CHECKPOINT_FULL_INTERVAL_S) * NS_PER_S,
+		.to_ns = job->metrics_to_s * NS_PER_S });
 	struct history_record record;
 	int64_t last_s = 0;
 
@@ -258,8 +265,9 @@ read_checkpoints(struct stored_job *job, struct arena *scratch)
 		int64_t tick_s;
 
 		arena_reset(scratch);
-		if (record.kind == HISTORY_CHECKPOINT && value_from_msgpack(scratch, record.body,
-		    &msgpack_limits_default, &body, NULL) == OK)
+		if (record.kind == HISTORY_CHECKPOINT &&
+		    value_from_msgpack(scratch, record.body, &msgpack_limits_default, &body,
+			NULL) == OK)
 			row_checkpoint_read(body, &row);
 		tick_s = row.tick / NS_PER_S;
 		for (size_t i = 0; i < job->objects.n; i++) {
@@ -323,7 +331,8 @@ job_done(void *data)
 		}
 		if (object != NULL && job->steps_from_s != 0 && !job->truncated) {
 			object->no_steps_from_s = job->steps_from_s;
-			object->no_steps_to_s = stored->steps.list.n == 0 ? stored->first_s :
+			object->no_steps_to_s = stored->steps.list.n == 0 ?
+			    stored->first_s :
 			    vec_last(&stored->steps.list).tick_s;
 		}
 		chart_series_clear(&stored->metrics);
@@ -352,10 +361,14 @@ job_add(struct stored_job *job, const struct status_object *object, struct str s
 {
 	struct str key = str_from_c(arena_strdup(job->arena, object->key));
 
-	avec_push(job->arena, &job->objects, ((struct stored_object){ .key = key,
-	    .metric_key = object->kind == ROW_CIRCUIT ? key :
-		pipeline_metric_key(job->arena, key, service),
-	    .kind = object->kind, .first_s = object->first_s, .queried = VALUE_UNDEF }));
+	avec_push(job->arena, &job->objects,
+	    ((struct stored_object){ .key = key,
+		.metric_key = object->kind == ROW_CIRCUIT ?
+		    key :
+		    pipeline_metric_key(job->arena, key, service),
+		.kind = object->kind,
+		.first_s = object->first_s,
+		.queried = VALUE_UNDEF }));
 	if (!object->restored && object->first_s > job->metrics_from_s)
 		job->metrics_to_s = MAX(job->metrics_to_s, object->first_s);
 }
@@ -382,8 +395,8 @@ job_submit(struct stored_job *job, const struct request *request)
 }
 
 void
-stored_series_restore_circuits(struct request *request,
-    const struct status_object *const *objects, size_t n)
+stored_series_restore_circuits(struct request *request, const struct status_object *const *objects,
+    size_t n)
 {
 	struct stored_job *job = job_new(get_dashboard(request));
 
@@ -394,8 +407,8 @@ stored_series_restore_circuits(struct request *request,
 }
 
 void
-stored_series_serve(struct request *request, const struct status_object *object,
-    struct str service, int64_t steps_from_s, response_build_fn *build)
+stored_series_serve(struct request *request, const struct status_object *object, struct str service,
+    int64_t steps_from_s, response_build_fn *build)
 {
 	struct stored_job *job = job_new(get_dashboard(request));
 

@@ -44,11 +44,11 @@ add_older_step(struct arena *arena, struct stored_steps *steps, struct status_st
 /* Returns a copy of the object with the steps from before its first cached one. They
  * come from at most `limit` decisions in the state, and before those from ctx->older. */
 static struct status_object
-with_older_steps(struct response_ctx *ctx, const struct status_object *object,
-    int64_t from_s, size_t limit)
+with_older_steps(struct response_ctx *ctx, const struct status_object *object, int64_t from_s,
+    size_t limit)
 {
-	const struct state_decision_query query = {
-		.key = str_from_c(object->key), .limit = limit };
+	const struct state_decision_query query = { .key = str_from_c(object->key),
+		.limit = limit };
 	struct status_object all = *object;
 	struct stored_steps steps = { 0 };
 	struct arena *arena = ctx->arena, *scratch;
@@ -107,7 +107,7 @@ current_value(const struct response_ctx *ctx, const struct status_object *object
 {
 	const struct runtime *rt = ctx->dashboard->rt;
 	uint64_t interval_ms = object->kind == ROW_CIRCUIT ? rt->config->circuit_ms :
-	    rt->config->scale_ms;
+							     rt->config->scale_ms;
 
 	if (ctx->now_s - object->measured_s > (int64_t)interval_ms / 1000 + CURRENT_GRACE_S)
 		return value_object_from(NULL, 0);
@@ -117,8 +117,7 @@ current_value(const struct response_ctx *ctx, const struct status_object *object
 /* Returns the last change of the desired count as [time, before, after], or as
  * [time]. */
 static struct value
-decided_value(struct arena *arena, const struct status_object *object,
-    const struct row_target *row)
+decided_value(struct arena *arena, const struct status_object *object, const struct row_target *row)
 {
 	struct value *items = arena_array(arena, 3, sizeof(*items));
 	const struct status_step *steps = object->steps.items;
@@ -142,11 +141,12 @@ decided_value(struct arena *arena, const struct status_object *object,
 static struct value
 override_value(struct arena *arena, const struct row_override *override)
 {
-	return !override->known ? VALUE_UNDEF : OBJECT(arena,
-	    { "user", row_text(override->user) },
-	    { "note", row_text(override->note) },
-	    { "until", time_value(override->until == INT64_MAX ? 0 :
-		override->until / NS_PER_S) });
+	return !override->known ?
+	    VALUE_UNDEF :
+	    OBJECT(arena, { "user", row_text(override->user) },
+		{ "note", row_text(override->note) },
+		{ "until",
+		    time_value(override->until == INT64_MAX ? 0 : override->until / NS_PER_S) });
 }
 
 /* Returns the values that a target's spec sets for its metrics, by metric name. */
@@ -163,13 +163,16 @@ thresholds_value(struct arena *arena, const struct row_target_spec *spec)
 		metric_entry_read(spec->metrics.items[i], &entry);
 		v = value_is_number(entry.utilization) ?
 		    metric_round(arena, value_to_double(entry.utilization) / 100) :
-		    value_defined(entry.average) ? entry.average : entry.value;
+		    value_defined(entry.average) ? entry.average :
+						   entry.value;
 		if (value_is_number(v))
 			all = value_object_with(arena, all,
 			    value_string(metric_entry_name(arena, &entry)), v);
 	}
-	return !scaling_spec_slo(spec, &latency_ms, &budget) ? all : value_object_with(arena,
-	    all, value_string_c("p99_latency_ms"), metric_round(arena, latency_ms));
+	return !scaling_spec_slo(spec, &latency_ms, &budget) ?
+	    all :
+	    value_object_with(arena, all, value_string_c("p99_latency_ms"),
+		metric_round(arena, latency_ms));
 }
 
 /* Returns the names of the metrics for which a target's spec sets a goal. */
@@ -202,54 +205,42 @@ object_value(struct response_ctx *ctx, const struct status_object *object,
 	const struct row_override *stop = is_circuit ? &circuit.stop : &target.stop;
 
 	read_object_row(ctx, object, &target, &circuit);
-	return OBJECT(arena,
-		{ "key", value_string_c(arena_strdup(arena, object->key)) },
-		{ "circuit", value_bool(is_circuit) },
-		{ "alert",
-		    value_string_c(
-			object->alert) },
-		{ "desired",
-		    is_circuit || step->size_unknown ? VALUE_UNDEF :
-			value_int(step->desired) },
-		{ "observed",
-		    is_circuit || step->observed == UINT32_MAX ?
-			VALUE_UNDEF :
-			value_int(step->observed) },
-		{ "max",
-		    !target.known || target.spec.max == UINT32_MAX ?
-			VALUE_UNDEF :
-			wire_u64(arena, target.spec.max) },
-		{ "override",
-		    override_value(arena, stop->known ? stop :
-			is_circuit ? &circuit.override : &target.override) },
-		{ "guard", row_text(str_from_c(step->guard)) },
-		{ "state",
-		    is_circuit ?
-			row_enum_value(ROW_ENUM_state, (int)step->state) :
-			VALUE_UNDEF },
-		{ "reason",
-		    row_text(is_circuit ? circuit.reason : target.reason) },
-		{ "decided",
-		    is_circuit ? VALUE_UNDEF :
-				 decided_value(arena, &all, &target) },
-		{ "steps", status_object_steps(&all, span, arena) },
-		{ "current", current_value(ctx, object) },
-		{ "goals", target.known ? goals_value(arena, &target.spec) : VALUE_UNDEF },
-		{ "thresholds",
-		    target.known ? thresholds_value(arena, &target.spec) : VALUE_UNDEF },
-		{ "signals",
-		    is_circuit ? chart_series_read(&object->metrics, span,
-				     "error_rate", arena) :
-				 VALUE_UNDEF });
+	return OBJECT(arena, { "key", value_string_c(arena_strdup(arena, object->key)) },
+	    { "circuit", value_bool(is_circuit) }, { "alert", value_string_c(object->alert) },
+	    { "desired",
+		is_circuit || step->size_unknown ? VALUE_UNDEF : value_int(step->desired) },
+	    { "observed",
+		is_circuit || step->observed == UINT32_MAX ? VALUE_UNDEF :
+							     value_int(step->observed) },
+	    { "max",
+		!target.known || target.spec.max == UINT32_MAX ? VALUE_UNDEF :
+								 wire_u64(arena, target.spec.max) },
+	    { "override",
+		override_value(arena,
+		    stop->known	   ? stop :
+			is_circuit ? &circuit.override :
+				     &target.override) },
+	    { "guard", row_text(str_from_c(step->guard)) },
+	    { "state",
+		is_circuit ? row_enum_value(ROW_ENUM_state, (int)step->state) : VALUE_UNDEF },
+	    { "reason", row_text(is_circuit ? circuit.reason : target.reason) },
+	    { "decided", is_circuit ? VALUE_UNDEF : decided_value(arena, &all, &target) },
+	    { "steps", status_object_steps(&all, span, arena) },
+	    { "current", current_value(ctx, object) },
+	    { "goals", target.known ? goals_value(arena, &target.spec) : VALUE_UNDEF },
+	    { "thresholds", target.known ? thresholds_value(arena, &target.spec) : VALUE_UNDEF },
+	    { "signals",
+		is_circuit ? chart_series_read(&object->metrics, span, "error_rate", arena) :
+			     VALUE_UNDEF });
 }
 
 static enum err
 build_objects(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 {
 	const struct objects_args args = get_objects_args(ctx->request);
-	const struct chart_span span = chart_span_fit(
-	    ctx->now_s - DASHBOARD_SPARKLINE_POINTS * CHART_FINE_S, ctx->now_s,
-	    DASHBOARD_SPARKLINE_POINTS, ctx->now_s);
+	const struct chart_span span = chart_span_fit(ctx->now_s -
+		DASHBOARD_SPARKLINE_POINTS * CHART_FINE_S,
+	    ctx->now_s, DASHBOARD_SPARKLINE_POINTS, ctx->now_s);
 	struct status_query query = { .after = args.after,
 		.limit = MIN(MAX(ctx->request->routing.limit, (uint64_t)1),
 		    (uint64_t)OBJECTS_PER_PAGE_MAX) };
@@ -262,17 +253,13 @@ build_objects(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	UNUSED(diag);
 	query.group = args.group;
 	query.filter = args.filter;
-	n = status_cache_list_page(ctx->dashboard->status_cache, &query, arena,
-	    &list, &next);
+	n = status_cache_list_page(ctx->dashboard->status_cache, &query, arena, &list, &next);
 	stored_series_restore_circuits(ctx->request, list, n);
 	rows = arena_array(arena, n, sizeof(*rows));
 	for (size_t i = 0; i < n; i++)
 		rows[i] = object_value(ctx, list[i], &span);
-	*ret = OBJECT(arena,
-	    { "from", value_int(span.from_s) },
-	    { "to", value_int(span.to_s) },
-	    { "step", value_int(span.step_s) },
-	    { "objects", value_array(rows, n) },
+	*ret = OBJECT(arena, { "from", value_int(span.from_s) }, { "to", value_int(span.to_s) },
+	    { "step", value_int(span.step_s) }, { "objects", value_array(rows, n) },
 	    { "next", row_text(next) });
 	return OK;
 }
@@ -287,17 +274,14 @@ run_objects(struct request *request)
 static enum err
 fail_not_cached(struct response_ctx *ctx, struct str key, struct diag *diag)
 {
-	const enum state_table tables[] = { STATE_TABLE_TARGET,
-		STATE_TABLE_CIRCUIT };
+	const enum state_table tables[] = { STATE_TABLE_TARGET, STATE_TABLE_CIRCUIT };
 	struct value row;
 
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
-		if (state_get(ctx->filter.view, tables[i], key, ctx->arena,
-			&row, NULL) == OK)
-			return err_set(diag, ERR_NOTFOUND,
-			    "no decision for " STR_FMT " yet", STR_ARG(key));
-	return err_set(diag, ERR_NOTFOUND, "no such target or circuit: "
-	    STR_FMT, STR_ARG(key));
+		if (state_get(ctx->filter.view, tables[i], key, ctx->arena, &row, NULL) == OK)
+			return err_set(diag, ERR_NOTFOUND, "no decision for " STR_FMT " yet",
+			    STR_ARG(key));
+	return err_set(diag, ERR_NOTFOUND, "no such target or circuit: " STR_FMT, STR_ARG(key));
 }
 
 static enum err
@@ -306,7 +290,7 @@ read_span(const struct response_ctx *ctx, struct chart_span *ret, struct diag *d
 	const struct series_args args = get_series_args(ctx->request);
 	int64_t to_s = args.end <= 0 ? ctx->now_s : MIN(args.end, ctx->now_s);
 	int64_t from_s = args.begin <= 0 ? to_s - CHART_SPAN_S :
-	    MAX(args.begin, to_s - HISTORY_SPAN_MAX_S);
+					   MAX(args.begin, to_s - HISTORY_SPAN_MAX_S);
 
 	if (from_s >= to_s)
 		return err_set(diag, ERR_INVAL, "the time range ends before it begins");
@@ -319,8 +303,7 @@ static enum err
 build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 {
 	struct str key = ctx->request->routing.key;
-	const struct status_object *object =
-	    status_cache_find(ctx->dashboard->status_cache, key);
+	const struct status_object *object = status_cache_find(ctx->dashboard->status_cache, key);
 	struct arena *arena = ctx->arena;
 	struct status_object all;
 	struct chart_span span = { 0 };
@@ -335,9 +318,7 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	if (object->kind == ROW_CIRCUIT)
 		use_commit_times(ctx, &all);
 	read_object_row(ctx, object, &target, &circuit);
-	*ret = OBJECT(arena,
-	    { "from", value_int(span.from_s) },
-	    { "to", value_int(span.to_s) },
+	*ret = OBJECT(arena, { "from", value_int(span.from_s) }, { "to", value_int(span.to_s) },
 	    { "step", value_int(span.step_s) },
 	    { "known_since", value_int(all.steps.items[0].tick_s) },
 	    { "measured_until", value_int(object->measured_s - object->measured_s % CHART_FINE_S) },
@@ -347,18 +328,22 @@ build_series(struct response_ctx *ctx, struct value *ret, struct diag *diag)
 	    { "current", current_value(ctx, object) },
 	    { "forecast", status_object_forecast(object, &span, arena) },
 	    { "thresholds", target.known ? thresholds_value(arena, &target.spec) : VALUE_UNDEF },
-	    { "limits", !target.known ? VALUE_UNDEF : OBJECT(arena,
-		{ "min", wire_u64(arena, target.spec.min) },
-		{ "max", target.spec.max == UINT32_MAX ? VALUE_UNDEF :
-		    wire_u64(arena, target.spec.max) }) });
+	    { "limits",
+		!target.known ?
+		    VALUE_UNDEF :
+		    OBJECT(arena, { "min", wire_u64(arena, target.spec.min) },
+			{ "max",
+			    target.spec.max == UINT32_MAX ? VALUE_UNDEF :
+							    wire_u64(arena, target.spec.max) }) });
 	return OK;
 }
 
 static void
 run_series(struct request *request)
 {
-	struct response_ctx ctx = { .request = request, .arena = request->arena,
-		.now_s = clock_wall_ns() / NS_PER_S };
+	struct response_ctx ctx = {
+		.request = request, .arena = request->arena, .now_s = clock_wall_ns() / NS_PER_S
+	};
 	const struct status_object *object;
 	struct chart_span span = { 0 };
 	struct diag diag = { 0 };
@@ -380,8 +365,8 @@ run_series(struct request *request)
 	if (ctx.filter.view == NULL)
 		return;
 	read_object_row(&ctx, object, &target, &circuit);
-	known_s = with_older_steps(&ctx, object, span.from_s,
-	    SERIES_DECISIONS_MAX).steps.items[0].tick_s;
+	known_s =
+	    with_older_steps(&ctx, object, span.from_s, SERIES_DECISIONS_MAX).steps.items[0].tick_s;
 	state_view_close(ctx.filter.view);
 	if (span.from_s >= object->no_steps_from_s && known_s <= object->no_steps_to_s)
 		known_s = span.from_s;
@@ -390,9 +375,8 @@ run_series(struct request *request)
 }
 
 const struct rpc_command timeseries_commands[] = {
-	{ "dashboard objects", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
-	    run_objects, objects_args_specs },
-	{ "dashboard history", ROW_VIEWER, SCOPE_KEY, ROUTE_LEADER,
-	    run_series, series_args_specs },
+	{ "dashboard objects", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER, run_objects,
+	    objects_args_specs },
+	{ "dashboard history", ROW_VIEWER, SCOPE_KEY, ROUTE_LEADER, run_series, series_args_specs },
 	{ NULL },
 };

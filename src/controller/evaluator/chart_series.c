@@ -28,8 +28,7 @@ struct frame {
 
 static const struct ring {
 	int64_t step_s, n, offset;
-} fine = { CHART_FINE_S, FINE_POINTS, 0 },
-  coarse = { CHART_COARSE_S, COARSE_POINTS, FINE_POINTS };
+} fine = { CHART_FINE_S, FINE_POINTS, 0 }, coarse = { CHART_COARSE_S, COARSE_POINTS, FINE_POINTS };
 
 struct chart_metric {
 	int64_t last_s; /* start of the newest 10-second interval */
@@ -48,8 +47,9 @@ block_get(const struct chart_metric *metric, size_t i)
 
 	for (unsigned j = 0; j < frame->bits; j++)
 		code |= (uint32_t)(metric->words[frame->offset + j] >> i % BLOCK_POINTS & 1) << j;
-	return code == CODE_NO_POINT ? NO_POINT : code == CODE_ZERO ? 0 :
-	    (uint16_t)(frame->base + code - CODE_BASE);
+	return code == CODE_NO_POINT ? NO_POINT :
+	    code == CODE_ZERO	     ? 0 :
+				       (uint16_t)(frame->base + code - CODE_BASE);
 }
 
 /* Returns false if the point does not fit the frame of its block. */
@@ -57,8 +57,9 @@ static bool
 block_try_set(struct chart_metric *metric, size_t i, uint16_t point)
 {
 	const struct frame *frame = &metric->frames[i / BLOCK_POINTS];
-	uint32_t code = point == NO_POINT ? CODE_NO_POINT : point == 0 ? CODE_ZERO :
-	    (uint16_t)(point - frame->base) + (uint32_t)CODE_BASE;
+	uint32_t code = point == NO_POINT ? CODE_NO_POINT :
+	    point == 0			  ? CODE_ZERO :
+					    (uint16_t)(point - frame->base) + (uint32_t)CODE_BASE;
 	uint64_t bit = UINT64_C(1) << i % BLOCK_POINTS;
 
 	if (code >> frame->bits != 0)
@@ -166,7 +167,7 @@ point_index(const struct chart_metric *metric, const struct ring *ring, int64_t 
 	int64_t step = at_s / ring->step_s, last = metric->last_s / ring->step_s;
 
 	return at_s < 0 || step > last || step <= last - ring->n ? -1 :
-	    ring->offset + step % ring->n;
+								   ring->offset + step % ring->n;
 }
 
 static float
@@ -199,8 +200,7 @@ point_set(struct chart_metric *metric, const struct ring *ring, int64_t at_s, fl
 
 /* Returns the maximum in [from_s, to_s), or NaN if there is no point. */
 static float
-ring_max(const struct chart_metric *metric, const struct ring *ring, int64_t from_s,
-    int64_t to_s)
+ring_max(const struct chart_metric *metric, const struct ring *ring, int64_t from_s, int64_t to_s)
 {
 	float max = NAN;
 
@@ -277,15 +277,15 @@ chart_series_put(struct chart_series *set, struct str name, int64_t from_s, int6
 		if (!point_set(metric, &fine, s, f))
 			continue;
 		/* Recompute the maximum if possible, because a correction may lower it. */
-		point_set(metric, &coarse, s, point_index(metric, &fine, minute_s) < 0 ?
-		    fmaxf(f, point_get(metric, &coarse, s)) :
-		    ring_max(metric, &fine, minute_s, minute_s + CHART_COARSE_S));
+		point_set(metric, &coarse, s,
+		    point_index(metric, &fine, minute_s) < 0 ?
+			fmaxf(f, point_get(metric, &coarse, s)) :
+			ring_max(metric, &fine, minute_s, minute_s + CHART_COARSE_S));
 	}
 }
 
 void
-chart_series_put_all(struct chart_series *set, struct value metrics, int64_t from_s,
-    int64_t to_s)
+chart_series_put_all(struct chart_series *set, struct value metrics, int64_t from_s, int64_t to_s)
 {
 	for (uint32_t i = 0; metrics.tag == VALUE_OBJECT && i < metrics.len; i++)
 		if (metrics.pairs[i].key.tag == VALUE_STRING &&
@@ -317,7 +317,7 @@ struct chart_span
 chart_span_fit(int64_t from_s, int64_t to_s, unsigned points, int64_t now_s)
 {
 	int64_t unit_s = from_s > now_s - (FINE_POINTS - 1) * CHART_FINE_S ? CHART_FINE_S :
-	    CHART_COARSE_S;
+									     CHART_COARSE_S;
 	int64_t step_s = ((to_s - from_s - 1) / (unit_s * points) + 1) * unit_s;
 
 	return (struct chart_span){ from_s - from_s % step_s, to_s, step_s };
@@ -335,12 +335,12 @@ number_value(struct arena *arena, float number)
 		return value_int(0);
 	IGNORE_RESULT(snprintf(text, sizeof(text), "%.3g", (double)number));
 	return fabsf(number) >= 100 ? value_int(llround(strtod(text, NULL))) :
-	    value_number_from_double(arena, strtod(text, NULL));
+				      value_number_from_double(arena, strtod(text, NULL));
 }
 
 struct value
-chart_series_read(const struct chart_series *set, const struct chart_span *span,
-    const char *only, struct arena *arena)
+chart_series_read(const struct chart_series *set, const struct chart_span *span, const char *only,
+    struct arena *arena)
 {
 	struct value_pair *pairs = arena_array(arena, set->metrics.n, sizeof(*pairs));
 	const struct ring *ring = span->step_s % CHART_COARSE_S == 0 ? &coarse : &fine;
@@ -383,7 +383,8 @@ chart_series_at(const struct chart_series *set, int64_t at_s, struct arena *aren
 		if (!isnan(f))
 			pairs[n++] = (struct value_pair){
 				value_string_c(arena_strdup(arena, metric->name)),
-				number_value(arena, f) };
+				number_value(arena, f)
+			};
 	}
 	return value_object_from(pairs, n);
 }

@@ -25,32 +25,30 @@ struct chart_span { /* the period [from_s, to_s), with a point every `step_s` */
 
 /* Returns the finest span that covers the period, with the start rounded down to a
  * whole step. It has at most `points` points plus one for that rounding. */
-struct chart_span chart_span_fit(int64_t from_s, int64_t to_s, unsigned points,
-    int64_t now_s);
+struct chart_span chart_span_fit(int64_t from_s, int64_t to_s, unsigned points, int64_t now_s);
 
 /* Frees all series and leaves the set empty. */
 void chart_series_clear(struct chart_series *set);
 
 /* Sets the metric in the 10-second intervals that end in (from_s, to_s]. In a full
  * set, a new metric replaces the one that was measured longest ago. */
-void chart_series_put(struct chart_series *set, struct str name, int64_t from_s,
-    int64_t to_s, double number);
+void chart_series_put(struct chart_series *set, struct str name, int64_t from_s, int64_t to_s,
+    double number);
 
 /* Calls chart_series_put() for each number in `metrics`, if that is an object. */
-void chart_series_put_all(struct chart_series *set, struct value metrics,
-    int64_t from_s, int64_t to_s);
+void chart_series_put_all(struct chart_series *set, struct value metrics, int64_t from_s,
+    int64_t to_s);
 
 /* Fills the gaps of `set` from `older`. */
 void chart_series_merge(struct chart_series *set, const struct chart_series *older);
 
 /* Returns {metric: [maximum per step, or null]} in `arena`, for the metric `only`
  * or, if that is NULL, for all. */
-struct value chart_series_read(const struct chart_series *set,
-    const struct chart_span *span, const char *only, struct arena *arena);
+struct value chart_series_read(const struct chart_series *set, const struct chart_span *span,
+    const char *only, struct arena *arena);
 
 /* Returns a metric's value in the last interval that ends by `at_s`, or NaN. */
 double chart_series_get(const struct chart_series *set, const char *name, int64_t at_s);
 
 /* Returns {metric: value} in `arena` for that interval. */
-struct value chart_series_at(const struct chart_series *set, int64_t at_s,
-    struct arena *arena);
+struct value chart_series_at(const struct chart_series *set, int64_t at_s, struct arena *arena);

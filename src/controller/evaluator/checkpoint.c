@@ -44,8 +44,7 @@ update_hash(struct checkpointer *checkpointer, struct str name, struct value v)
 	if (last == NULL) {
 		last = mem_zalloc(sizeof(*last) + name.len + 1);
 		memcpy(last->name, name.p, name.len);
-		IGNORE_RESULT(map_put(&checkpointer->hashes,
-		    str_from(last->name, name.len), last));
+		IGNORE_RESULT(map_put(&checkpointer->hashes, str_from(last->name, name.len), last));
 	}
 	last->sum = sum;
 	return true;
@@ -59,29 +58,25 @@ observed_value(struct arena *arena, const struct pipeline_observed *observed)
 	if (!observed->known)
 		return VALUE_NIL;
 	parts[0] = value_int(observed->replicas);
-	parts[1] = observed->ready_known ? value_int(observed->ready) :
-					   VALUE_NIL;
+	parts[1] = observed->ready_known ? value_int(observed->ready) : VALUE_NIL;
 	return value_array(parts, 2);
 }
 
 static struct value
-finish_row(struct arena *arena, const struct checkpoint_region *region,
-    int64_t tick_ns, bool full, struct row_builder *builder)
+finish_row(struct arena *arena, const struct checkpoint_region *region, int64_t tick_ns, bool full,
+    struct row_builder *builder)
 {
-	struct value row = ROW_WRITE(arena, checkpoint,
-	    .region = value_string_c(region->name), .tick = value_int(tick_ns),
-	    .version = value_number_from_u64(arena, region->version),
+	struct value row = ROW_WRITE(arena, checkpoint, .region = value_string_c(region->name),
+	    .tick = value_int(tick_ns), .version = value_number_from_u64(arena, region->version),
 	    .external = row_text(str_from_c(region->external)),
 	    .full = full ? value_bool(true) : VALUE_UNDEF,
 	    .observed = value_object_from(arena_memdup(arena, builder->observed,
-					      builder->n *
-						  sizeof(*builder->observed)),
+					      builder->n * sizeof(*builder->observed)),
 		builder->n),
 	    .queried = builder->n_queried == 0 ?
 		VALUE_UNDEF :
 		value_object_from(arena_memdup(arena, builder->queried,
-				      builder->n_queried *
-					  sizeof(*builder->queried)),
+				      builder->n_queried * sizeof(*builder->queried)),
 		    builder->n_queried));
 
 	builder->n = builder->n_queried = builder->n_results = 0;
@@ -100,20 +95,16 @@ without_errors(struct arena *arena, struct value results)
 }
 
 static void
-add_target(struct checkpointer *checkpointer,
-    const struct checkpoint_target *target, struct row_builder *builder,
-    struct arena *arena)
+add_target(struct checkpointer *checkpointer, const struct checkpoint_target *target,
+    struct row_builder *builder, struct arena *arena)
 {
 	struct value both[] = { observed_value(arena, target->observed),
 		value_defined(target->queried) ? without_errors(arena, target->queried) :
 						 VALUE_NIL };
 
-	if (!update_hash(checkpointer, target->key,
-		value_array(both, ARRAY_LEN(both))))
+	if (!update_hash(checkpointer, target->key, value_array(both, ARRAY_LEN(both))))
 		return;
-	builder->observed[builder->n++] = (struct value_pair){
-		value_string(target->key), both[0]
-	};
+	builder->observed[builder->n++] = (struct value_pair){ value_string(target->key), both[0] };
 	builder->n_results += both[1].len;
 	if (value_defined(target->queried))
 		builder->queried[builder->n_queried++] = (struct value_pair){
@@ -124,16 +115,14 @@ add_target(struct checkpointer *checkpointer,
 struct value
 checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
     const struct checkpoint_region regions[], size_t n_regions,
-    const struct checkpoint_target targets[], size_t n_targets,
-    struct arena *arena)
+    const struct checkpoint_target targets[], size_t n_targets, struct arena *arena)
 {
 	int64_t tick_s = tick_ns / NS_PER_S;
 	struct row_builder *builder;
 	VEC(struct value) rows = { 0 };
 	bool full;
 
-	if (tick_s / CHECKPOINT_INTERVAL_S ==
-	    checkpointer->last_s / CHECKPOINT_INTERVAL_S)
+	if (tick_s / CHECKPOINT_INTERVAL_S == checkpointer->last_s / CHECKPOINT_INTERVAL_S)
 		return value_array(NULL, 0);
 	full = tick_s / CHECKPOINT_FULL_INTERVAL_S !=
 	    checkpointer->last_full_s / CHECKPOINT_FULL_INTERVAL_S;
@@ -145,11 +134,9 @@ checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
 	for (size_t r = 0; r < n_regions; r++) {
 		const struct checkpoint_region *region = &regions[r];
 		struct str name = str_from_c(region->name);
-		struct value policy[] = { value_number_from_u64(arena,
-					      region->version),
+		struct value policy[] = { value_number_from_u64(arena, region->version),
 			value_string_c(region->external) };
-		bool changed = update_hash(checkpointer, name,
-		    value_array(policy, 2));
+		bool changed = update_hash(checkpointer, name, value_array(policy, 2));
 
 		for (size_t i = 0; i < n_targets; i++) {
 			if (!str_is_below(targets[i].key, name))
@@ -157,13 +144,11 @@ checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
 			if (builder->n == CHECKPOINT_TARGETS_MAX ||
 			    builder->n_results >= CHECKPOINT_RESULTS_MAX)
 				avec_push(arena, &rows,
-				    finish_row(arena, region, tick_ns, full,
-					builder));
+				    finish_row(arena, region, tick_ns, full, builder));
 			add_target(checkpointer, &targets[i], builder, arena);
 		}
 		if (changed || builder->n != 0)
-			avec_push(arena, &rows,
-			    finish_row(arena, region, tick_ns, full, builder));
+			avec_push(arena, &rows, finish_row(arena, region, tick_ns, full, builder));
 	}
 	return value_array(rows.items, rows.n);
 }

@@ -34,7 +34,6 @@ struct checkpoint_target {
 void checkpointer_reset(struct checkpointer *checkpointer);
 /* Returns the checkpoint rows for a tick in `arena`. The array is empty if none
  * is due or nothing changed. */
-struct value checkpointer_build_rows(struct checkpointer *checkpointer,
-    int64_t tick_ns, const struct checkpoint_region regions[], size_t n_regions,
-    const struct checkpoint_target targets[], size_t n_targets,
-    struct arena *arena);
+struct value checkpointer_build_rows(struct checkpointer *checkpointer, int64_t tick_ns,
+    const struct checkpoint_region regions[], size_t n_regions,
+    const struct checkpoint_target targets[], size_t n_targets, struct arena *arena);

@@ -41,8 +41,7 @@ key_cmp(struct str a, struct str b)
 }
 
 bool
-cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
-    int64_t now_ns)
+cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key, int64_t now_ns)
 {
 	if (budget->tick != tick)
 		begin_tick(budget, tick, now_ns);
@@ -50,8 +49,7 @@ cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
 }
 
 bool
-cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns,
-    int64_t now_ns)
+cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns, int64_t now_ns)
 {
 	int64_t allowance_ns = (int64_t)++budget->n * OBJECT_ALLOWANCE_US * NS_PER_US;
 

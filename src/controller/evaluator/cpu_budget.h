@@ -19,8 +19,7 @@ struct cpu_budget { /* of one region or namespace, and tick kind; zero-initializ
 
 /* Returns true if the object may be evaluated in tick number `tick`. Call in
  * key order. */
-bool cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
-    int64_t now_ns);
+bool cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key, int64_t now_ns);
 /* Charges an object's CPU time. Returns true if the budget is now exhausted for
  * this tick. */
 bool cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns,

@@ -48,24 +48,21 @@ struct region {
 /* Policy cache */
 
 static void
-region_load(struct region *region, struct state_view *view,
-    const struct row_active *active, struct value external)
+region_load(struct region *region, struct state_view *view, const struct row_active *active,
+    struct value external)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	struct buf error = { 0 };
 	struct diag diag = { 0 };
 
-	if (compile_active_bundle(view, active, external, &region->policy,
-		&errors, &diag) != OK) {
+	if (compile_active_bundle(view, active, external, &region->policy, &errors, &diag) != OK) {
 		if (errors.list.n != 0)
 			rego_errors_format(&errors, &error);
 		else
 			buf_add_c(&error, diag.text);
-		log_error("cannot compile active bundle: region=%s "
-		    "version=%llu error=%s",
-		    region->name, (unsigned long long)active->version,
-		    buf_cstr(&error));
+		log_error("cannot compile active bundle: region=%s version=%llu error=%s",
+		    region->name, (unsigned long long)active->version, buf_cstr(&error));
 	} else if (!region->quiet) {
 		log_info("bundle is active: region=%s version=%llu", region->name,
 		    (unsigned long long)active->version);
@@ -100,17 +97,16 @@ region_refresh(struct region *region, struct state_view *view)
 	if (e == OK && active.activation != 0)
 		e = state_external(view, name, arena, &external, digest, &diag);
 	if (e != OK) {
-		log_error("cannot read documents: region=%s error=%s",
-		    region->name, diag.text);
+		log_error("cannot read documents: region=%s error=%s", region->name, diag.text);
 		region->external[0] = '?'; /* forces a retry at the next tick */
 	} else if (active.activation != 0) {
 		region_load(region, view, &active, external);
 		if (region->history != NULL && digest[0] != '\0')
-			history_writer_cache_documents(region->history, digest,
-			    external);
+			history_writer_cache_documents(region->history, digest, external);
 	}
 	region->active = (struct pipeline_active){ .policy = region->policy,
-		.version = active.version, .activation = active.activation,
+		.version = active.version,
+		.activation = active.activation,
 		.external = region->external };
 out:
 	rollout_sync(&region->rollout, view, &active, &region->active);
@@ -128,8 +124,8 @@ get_region(const struct tick_job *job, struct state_view *view, struct str name)
 		region = mem_zalloc(sizeof(*region));
 		region->name = mem_memdup0(name.p, name.len);
 		region->history = replica_history(evaluator->replica);
-		IGNORE_RESULT(map_put(&evaluator->regions,
-		    str_from(region->name, name.len), region));
+		IGNORE_RESULT(map_put(&evaluator->regions, str_from(region->name, name.len),
+		    region));
 	}
 	if (region->job != job->number)
 		region_refresh(region, view);
@@ -153,12 +149,13 @@ get_namespace(const struct tick_job *job, struct region *region, struct str key)
 		IGNORE_RESULT(map_put(&region->namespaces, str_from_c(namespace->scope),
 		    namespace));
 		for (size_t k = 0; k < TICK_KINDS; k++) {
-			int64_t share_ns = (int64_t)fair_share((uint64_t)
-			    job->evaluator->scheduler.period_ns[k], 0, FAIR_ANY_NUMBER);
+			int64_t share_ns = (int64_t)
+			    fair_share((uint64_t)job->evaluator->scheduler.period_ns[k], 0,
+				FAIR_ANY_NUMBER);
 
-			namespace->budgets[k].allowance_max_ns =
-			    MIN(share_ns - LIMIT_REGION_CPU_MS * NS_PER_MS,
-				NAMESPACE_ALLOWANCE_MAX_MS * NS_PER_MS);
+			namespace->budgets[k].allowance_max_ns = MIN(share_ns -
+				LIMIT_REGION_CPU_MS * NS_PER_MS,
+			    NAMESPACE_ALLOWANCE_MAX_MS * NS_PER_MS);
 		}
 	}
 	namespace->job = job->number;
@@ -227,13 +224,14 @@ static struct str
 package_path(const struct tick_job *job, const struct pipeline_active *active)
 {
 	const struct pipeline_policy *policy = job->kind == TICK_CIRCUITS ?
-	    active->policy : pipeline_scaling_policy(active);
-	const char *name = policy == NULL ? "" : job->kind == TICK_CIRCUITS ?
-	    pipeline_policy_circuit(policy) : pipeline_policy_scaling(policy);
+	    active->policy :
+	    pipeline_scaling_policy(active);
+	const char *name = policy == NULL ? "" :
+	    job->kind == TICK_CIRCUITS	  ? pipeline_policy_circuit(policy) :
+					    pipeline_policy_scaling(policy);
 	char *path;
 
-	if (strncmp(name, "data.", 5) != 0 ||
-	    job->evaluator->logger.log == NULL)
+	if (strncmp(name, "data.", 5) != 0 || job->evaluator->logger.log == NULL)
 		return STR("");
 	path = arena_strdup(job->arena, name + 5);
 	for (char *dot = path; (dot = strchr(dot, '.')) != NULL;)
@@ -282,13 +280,12 @@ read_intervals(struct tick_job *job, struct str key)
 /* Evaluates one object and returns the outcome, in the job's arena. `rollout`
  * is NULL if the tick has already compared the object with the candidate. */
 static struct tick_outcome
-decide_one(struct walk *walk, struct rollout *rollout, struct value row,
-    struct str key, struct arena *arena)
+decide_one(struct walk *walk, struct rollout *rollout, struct value row, struct str key,
+    struct arena *arena)
 {
 	struct tick_job *job = walk->job;
 	struct pipeline_tick *tick = &walk->tick;
-	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT :
-							    ROW_TARGET;
+	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
 	struct tick_outcome outcome = { .key = key, .recorded_inputs = VALUE_UNDEF };
 
 	if (rollout != NULL)
@@ -302,27 +299,23 @@ decide_one(struct walk *walk, struct rollout *rollout, struct value row,
 		pipeline_circuit(tick, row, arena, &outcome.result);
 		outcome.sums = read_intervals(job, key);
 	} else {
-		outcome.observed = windows_get_observed(job->evaluator->windows,
-		    key);
+		outcome.observed = windows_get_observed(job->evaluator->windows, key);
 		outcome.observed.woken = job->woken.n != 0 && !job->is_polled;
-		outcome.observed.own_size = !tick_job_is_tick(job) ? NULL :
+		outcome.observed.own_size = !tick_job_is_tick(job) ?
+		    NULL :
 		    rollup_recorder_own_size(&job->evaluator->recorder, key);
-		pipeline_target(tick, row, &outcome.observed, arena,
-		    &outcome.result);
+		pipeline_target(tick, row, &outcome.observed, arena, &outcome.result);
 	}
 	if (rollout != NULL && rollout->analysis != NULL && tick_job_is_tick(job) &&
 	    !rollout_analysis_has_counted(rollout->analysis, tick))
 		rollout_analysis_compare(rollout->analysis, &outcome.result, tick, arena);
 	tick->shadow = NULL;
-	if (job->records_inputs && value_defined(outcome.result.row) &&
-	    !outcome.result.memory_only)
+	if (job->records_inputs && value_defined(outcome.result.row) && !outcome.result.memory_only)
 		outcome.recorded_inputs = pipeline_record(tick,
-		    windows_store(job->evaluator->windows), kind, row,
-		    &outcome.observed, arena);
+		    windows_store(job->evaluator->windows), kind, row, &outcome.observed, arena);
 	windows_unlock(job->evaluator->windows);
 	outcome.recorded_inputs = value_copy(job->arena, outcome.recorded_inputs);
-	pipeline_result_copy(&outcome.result, tick_job_should_log(job, &outcome),
-	    job->arena);
+	pipeline_result_copy(&outcome.result, tick_job_should_log(job, &outcome), job->arena);
 	return outcome;
 }
 
@@ -332,7 +325,7 @@ static bool
 check_budget(struct tick_job *job, struct cpu_budget *budget, struct str scope, struct str key)
 {
 	if (!tick_job_is_tick(job) ? clock_mono_ns() >= budget->suspended_until_ns :
-	    cpu_budget_allows(budget, job->number, key, clock_mono_ns()))
+				     cpu_budget_allows(budget, job->number, key, clock_mono_ns()))
 		return true;
 	avec_push(job->arena, &job->skipped, key);
 	if (job->throttled.n == 0 || !str_eq(vec_last(&job->throttled), scope))
@@ -348,15 +341,16 @@ charge_budget(struct region *region, struct cpu_budget *budget, struct str scope
 		return;
 	region->slow_logged = true;
 	log_warn("policy exceeds its CPU budget, evaluating its objects in turns: scope=" STR_FMT
-	    " budget_ms=%d", STR_ARG(scope), LIMIT_REGION_CPU_MS);
+		 " budget_ms=%d",
+	    STR_ARG(scope), LIMIT_REGION_CPU_MS);
 }
 
 /* Evaluates the object if its region and namespace have CPU budget left, and returns true if
  * so. The only region or namespace of a cluster is never throttled. A region is not charged
  * for its costliest namespace, which could otherwise suspend the others. */
 static bool
-decide_within_budget(struct walk *walk, struct region *region, struct value row,
-    struct str key, struct arena *arena)
+decide_within_budget(struct walk *walk, struct region *region, struct value row, struct str key,
+    struct arena *arena)
 {
 	struct tick_job *job = walk->job;
 	struct cpu_budget *outer = &region->budgets[job->kind];
@@ -397,10 +391,9 @@ collect_cpu_usage(struct tick_job *job)
 
 	for (size_t i = 0; (entry = map_next(regions, &i)) != NULL;) {
 		struct region *region = entry->data;
-		struct region_usage usage = { arena_strdup(job->arena,
-						  region->name),
-			arena_strdup(job->arena, region->external),
-			region->active.version, region->spent_ns[job->kind] };
+		struct region_usage usage = { arena_strdup(job->arena, region->name),
+			arena_strdup(job->arena, region->external), region->active.version,
+			region->spent_ns[job->kind] };
 
 		region->spent_ns[job->kind] = 0;
 		if (region->tick[job->kind] == job->number)
@@ -413,21 +406,18 @@ store_documents(const struct tick_job *job)
 {
 	struct map_entry *entry;
 
-	for (size_t i = 0;
-	     (entry = map_next(&job->evaluator->regions, &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&job->evaluator->regions, &i)) != NULL;) {
 		struct region *region = entry->data;
 
 		if (region->recorded && region->history != NULL)
-			history_writer_store_documents(region->history,
-			    region->external);
+			history_writer_store_documents(region->history, region->external);
 		region->recorded = false;
 	}
 }
 
 /* Applies the rollout rules of every region and collects the resulting commands. */
 static void
-evaluate_rollouts(struct tick_job *job, struct state_view *view,
-    const struct pipeline_tick *tick)
+evaluate_rollouts(struct tick_job *job, struct state_view *view, const struct pipeline_tick *tick)
 {
 	struct map *regions = &job->evaluator->regions;
 	struct map_entry *entry;
@@ -438,9 +428,9 @@ evaluate_rollouts(struct tick_job *job, struct state_view *view,
 
 		if (region->job != job->number)
 			region_refresh(region, view); /* the region has only circuits */
-		for (size_t n = rollout_evaluate(&region->rollout, view,
-				tick, job->arena, commands),
-			    k = 0;
+		for (size_t
+			 n = rollout_evaluate(&region->rollout, view, tick, job->arena, commands),
+			 k = 0;
 		     k < n; k++)
 			avec_push(job->arena, &job->commands, commands[k]);
 	}
@@ -459,9 +449,10 @@ expire_stops(struct tick_job *job, struct state_view *view)
 		row_override_read(rows.items[i], &stop);
 		if (stop.until > clock_wall_ns())
 			continue;
-		avec_push(job->arena, &job->commands, ((struct state_command){ .kind = STATE_DECIDE,
-		    .args = wire_object(job->arena, ARGS_FIELDS(decide,
-			.rows = value_array(NULL, 0))) }));
+		avec_push(job->arena, &job->commands,
+		    ((struct state_command){ .kind = STATE_DECIDE,
+			.args = wire_object(job->arena,
+			    ARGS_FIELDS(decide, .rows = value_array(NULL, 0))) }));
 		return;
 	}
 }
@@ -570,7 +561,8 @@ decide_circuit(struct walk *walk, struct circuit_entry *entry, struct value row,
 
 	row_object_ref_read(row, &ref);
 	result = decide_object(walk, row, &ref, arena);
-	entry->quiet_until_s = result == NULL || region->rollout.analysis != NULL ? 0 :
+	entry->quiet_until_s = result == NULL || region->rollout.analysis != NULL ?
+	    0 :
 	    result->quiet_until_s;
 	entry->policy_loads = region->policy_loads;
 }
@@ -651,8 +643,8 @@ limit_groups(struct walk *walk, struct diag *diag)
 		arena_reset(arena);
 		e = state_key_parse(member->key, &parts, diag);
 		if (e == OK)
-			e = state_get(walk->view, STATE_TABLE_TARGET, member->key,
-			    arena, &row, diag);
+			e = state_get(walk->view, STATE_TABLE_TARGET, member->key, arena, &row,
+			    diag);
 		if (e != OK)
 			break;
 		outcome = &job->outcomes.items[member->index];
@@ -690,15 +682,16 @@ decide_woken(struct walk *walk, struct diag *diag)
 		struct value row;
 
 		arena_reset(arena);
-		if (state_get(walk->view, STATE_TABLE_TARGET, job->woken.items[i],
-			arena, &row, NULL) != OK)
+		if (state_get(walk->view, STATE_TABLE_TARGET, job->woken.items[i], arena, &row,
+			NULL) != OK)
 			continue;
 		row_target_read(row, &target);
 		if (pipeline_can_wake(&target))
 			decide_target(walk, row, arena);
 	}
 	arena_free(arena);
-	return walk->groups.members.n == 0 ? OK :
+	return walk->groups.members.n == 0 ?
+	    OK :
 	    table_scan(walk->view, STATE_TABLE_TARGET, claim_row, walk, diag);
 }
 
@@ -717,8 +710,9 @@ decide_event(struct walk *walk, struct str key, struct arena *arena)
 		if (str_eq(job->outcomes.items[i].key, key))
 			return;
 	if (state_get(walk->view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT, key, arena,
-	    &row, NULL) != OK || (is_target &&
-	    get_region(job, walk->view, region_key_region(key))->rollout.analysis != NULL))
+		&row, NULL) != OK ||
+	    (is_target &&
+		get_region(job, walk->view, region_key_region(key))->rollout.analysis != NULL))
 		return;
 	if (is_target)
 		read_circuits(walk);
@@ -806,16 +800,15 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	if (job->tick_ns == 0)
 		return table_scan(view, targets ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
 		    find_newest, job, diag);
-	*tick = pipeline_tick_init(windows_store(job->evaluator->windows),
-	    job->tick_ns, job->period_ns, NULL);
+	*tick = pipeline_tick_init(windows_store(job->evaluator->windows), job->tick_ns,
+	    job->period_ns, NULL);
 	tick->queried = job->queried;
 	tick->store_baselines = true;
 	tick->learn = is_tick;
 	tick->is_event = job->is_event;
 	tick->scratch = arena_new();
 	windows_lock(job->evaluator->windows);
-	window_store_tick(windows_store(job->evaluator->windows),
-	    clock_wall_ns() / NS_PER_S);
+	window_store_tick(windows_store(job->evaluator->windows), clock_wall_ns() / NS_PER_S);
 	windows_unlock(job->evaluator->windows);
 	if (job->is_event)
 		decide_events(&walk);
@@ -844,8 +837,8 @@ decide_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 /* Explanation, on any worker */
 
 struct value
-evaluator_explain_circuit(struct windows *windows, struct state_view *view,
-    struct value row, struct arena *arena)
+evaluator_explain_circuit(struct windows *windows, struct state_view *view, struct value row,
+    struct arena *arena)
 {
 	struct region region = { .quiet = true };
 	struct pipeline_result result;
@@ -859,8 +852,8 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view,
 		return VALUE_UNDEF;
 	region.name = mem_memdup0(parts.region.p, parts.region.len);
 	region_refresh(&region, view);
-	tick = pipeline_tick_init(windows_store(windows),
-	    latest_tick_ns(ref.tick), NS_PER_S, &region.active);
+	tick = pipeline_tick_init(windows_store(windows), latest_tick_ns(ref.tick), NS_PER_S,
+	    &region.active);
 	rollout_begin(&region.rollout, ROW_CIRCUIT, row, ref.key, &tick);
 	tick.explain = true;
 	windows_lock(windows);
@@ -875,8 +868,8 @@ evaluator_explain_circuit(struct windows *windows, struct state_view *view,
 /* Window subscriptions */
 
 static void
-subscribe_policy(const struct walk *walk, const struct pipeline_policy *policy,
-    struct value row, struct arena *arena)
+subscribe_policy(const struct walk *walk, const struct pipeline_policy *policy, struct value row,
+    struct arena *arena)
 {
 	struct window_watch watch;
 
@@ -895,9 +888,10 @@ index_service(struct evaluator *evaluator, struct value row)
 
 	row_target_read(row, &target);
 	if (target.spec.service.len != 0)
-		avec_push(arena, &evaluator->services, ((struct service_target){
-		    pipeline_metric_key(arena, target.key, target.spec.service),
-		    str_from_c(arena_strndup(arena, target.key.p, target.key.len)) }));
+		avec_push(arena, &evaluator->services,
+		    ((struct service_target){
+			pipeline_metric_key(arena, target.key, target.spec.service),
+			str_from_c(arena_strndup(arena, target.key.p, target.key.len)) }));
 }
 
 /* Subscribes to the windows that the object's policies read. Every member does
@@ -937,8 +931,7 @@ subscribe_all(struct tick_job *job, struct state_view *view, struct diag *diag)
 	e = table_scan(view, STATE_TABLE_TARGET, subscribe_row, &walk, diag);
 	walk.kind = ROW_CIRCUIT;
 	if (e == OK)
-		e = table_scan(view, STATE_TABLE_CIRCUIT, subscribe_row, &walk,
-		    diag);
+		e = table_scan(view, STATE_TABLE_CIRCUIT, subscribe_row, &walk, diag);
 	if (e != OK)
 		return e; /* the previous subscriptions remain */
 	regions_sweep(job);

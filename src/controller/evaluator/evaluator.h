@@ -25,16 +25,14 @@ struct tick_logger {
 	struct net_pool *(*get_pool)(void *data);
 
 	/* Logs one decision of `region`. */
-	void (*write)(void *data, struct str region,
-	    const struct opa_decision *decision);
+	void (*write)(void *data, struct str region, const struct opa_decision *decision);
 	void *data;
 };
 
 /* Starts the loop on the event loop thread. Copies `logger`. The evaluator
  * lives until the process exits. */
-struct evaluator *evaluator_start(const struct runtime *rt,
-    struct replica *replica, struct windows *windows,
-    struct prometheus *prometheus, const struct tick_logger *logger);
+struct evaluator *evaluator_start(const struct runtime *rt, struct replica *replica,
+    struct windows *windows, struct prometheus *prometheus, const struct tick_logger *logger);
 
 /* Stops starting new ticks. */
 void evaluator_stop(struct evaluator *evaluator);
@@ -45,5 +43,5 @@ struct status_cache *evaluator_status_cache(const struct evaluator *evaluator);
 /* Evaluates the circuit in `row` against the local windows, without side
  * effects. Returns the explanation in `arena`, or undefined. Call on a worker
  * of any member. */
-struct value evaluator_explain_circuit(struct windows *windows,
-    struct state_view *view, struct value row, struct arena *arena);
+struct value evaluator_explain_circuit(struct windows *windows, struct state_view *view,
+    struct value row, struct arena *arena);

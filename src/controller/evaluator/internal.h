@@ -110,11 +110,9 @@ struct evaluator {
 };
 
 /* Adds the job's outcomes to the open interval. If that ends, moves it to job->rollups. */
-void rollup_recorder_add(struct rollup_recorder *recorder, struct tick_job *job,
-    int64_t period_s);
+void rollup_recorder_add(struct rollup_recorder *recorder, struct tick_job *job, int64_t period_s);
 /* Returns a recorded target's state for the pipeline, valid during the tick, or NULL. */
-struct own_size *rollup_recorder_own_size(const struct rollup_recorder *recorder,
-    struct str key);
+struct own_size *rollup_recorder_own_size(const struct rollup_recorder *recorder, struct str key);
 /* Discards the open interval and frees the recorder's memory. */
 void rollup_recorder_reset(struct rollup_recorder *recorder);
 
@@ -124,8 +122,7 @@ void evaluator_hurry(struct evaluator *evaluator);
 void tick_job_run(void *data);
 /* Returns true if the outcome belongs in the decision log: a change does, and
  * with log-ticks so does every policy evaluation. */
-bool tick_job_should_log(const struct tick_job *job,
-    const struct tick_outcome *outcome);
+bool tick_job_should_log(const struct tick_job *job, const struct tick_outcome *outcome);
 /* Proposes the job's results. Call on the event loop thread. */
 void tick_job_propose(struct tick_job *job);
 /* If no proposal is in flight, parks the job or, after its last pass, frees it. */

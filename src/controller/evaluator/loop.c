@@ -29,21 +29,18 @@ export_outcome(struct evaluator *evaluator, const struct tick_job *job,
 	const struct pipeline_result *result = &outcome->result;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
 
-	if (result->failure != PIPELINE_OK &&
-	    result->failure != PIPELINE_NOT_EVALUATED)
-		metric_add(evaluator->rt->metrics, METRIC_EVAL_FAILED,
-		    tick_names[job->kind],
+	if (result->failure != PIPELINE_OK && result->failure != PIPELINE_NOT_EVALUATED)
+		metric_add(evaluator->rt->metrics, METRIC_EVAL_FAILED, tick_names[job->kind],
 		    pipeline_failure_name(result->failure), 1);
 	if (job->kind == TICK_CIRCUITS) {
-		tick_metrics_circuit(evaluator->gauges, outcome->key, job->number,
-		    result);
-		status_cache_update_circuit(evaluator->status_cache,
-		    outcome->key, tick_s, result, outcome->sums);
+		tick_metrics_circuit(evaluator->gauges, outcome->key, job->number, result);
+		status_cache_update_circuit(evaluator->status_cache, outcome->key, tick_s, result,
+		    outcome->sums);
 	} else {
-		tick_metrics_target(evaluator->gauges, outcome->key, job->number,
-		    result, &outcome->observed);
-		status_cache_update_target(evaluator->status_cache,
-		    outcome->key, tick_s, result, &outcome->observed);
+		tick_metrics_target(evaluator->gauges, outcome->key, job->number, result,
+		    &outcome->observed);
+		status_cache_update_target(evaluator->status_cache, outcome->key, tick_s, result,
+		    &outcome->observed);
 	}
 }
 
@@ -70,7 +67,8 @@ complete_tick(struct evaluator *evaluator, const struct tick_job *job)
 	enum row_object kind = job->kind == TICK_CIRCUITS ? ROW_CIRCUIT : ROW_TARGET;
 	int64_t tick_s = job->tick_ns / NS_PER_S;
 	int64_t gap_ns = job->tick_ns - evaluator->scheduler.last_ns[job->kind];
-	int64_t n_missed = status_cache_last_tick(evaluator->status_cache, kind) == 0 ? 0 :
+	int64_t n_missed = status_cache_last_tick(evaluator->status_cache, kind) == 0 ?
+	    0 :
 	    MAX(gap_ns / evaluator->scheduler.period_ns[job->kind] - 1, (int64_t)0);
 	bool has_throttled_region = false;
 
@@ -123,8 +121,7 @@ job_done(void *data)
 			export_outcome(evaluator, job, &job->outcomes.items[i]);
 		tick_job_propose(job);
 	} else if (job->tick_ns == 0) {
-		scheduler_advance(&evaluator->scheduler, job->kind,
-		    job->newest_ns, true);
+		scheduler_advance(&evaluator->scheduler, job->kind, job->newest_ns, true);
 	} else {
 		for (size_t i = job->first_outcome; i < job->outcomes.n; i++)
 			export_outcome(evaluator, job, &job->outcomes.items[i]);
@@ -207,8 +204,9 @@ job_take_woken(struct tick_job *job)
 		mem_free(key);
 	}
 	if (job->woken.n != 0)
-		job->queried = prometheus_results(evaluator->prometheus, parked != NULL ?
-		    parked->tick_ns : evaluator->scheduler.last_ns[TICK_TARGETS], job->arena);
+		job->queried = prometheus_results(evaluator->prometheus,
+		    parked != NULL ? parked->tick_ns : evaluator->scheduler.last_ns[TICK_TARGETS],
+		    job->arena);
 }
 
 /* Gives the job the targets at zero whose queries show work, except for those that the parked
@@ -285,8 +283,9 @@ job_start(struct evaluator *evaluator, const struct scheduler_step *step)
 	job->queried = job->waiting = job->waited = job->circuits = VALUE_UNDEF;
 	if (step->action == SCHEDULER_TICK && job->kind == TICK_CIRCUITS &&
 	    status_cache_last_tick(evaluator->status_cache, ROW_CIRCUIT) != 0)
-		job->period_ns = MAX(job->period_ns, MIN(job->tick_ns -
-		    scheduler->last_ns[TICK_CIRCUITS], CIRCUIT_GAP_MAX_S * NS_PER_S));
+		job->period_ns = MAX(job->period_ns,
+		    MIN(job->tick_ns - scheduler->last_ns[TICK_CIRCUITS],
+			CIRCUIT_GAP_MAX_S * NS_PER_S));
 	if (step->action == SCHEDULER_TICK && job->kind == TICK_TARGETS) {
 		job->slice_ns = SLICE_MIN_MS * NS_PER_MS;
 		job->queried = prometheus_results(evaluator->prometheus, job->tick_ns, job->arena);
@@ -324,11 +323,10 @@ rewind_start(struct evaluator *evaluator, const struct scheduler_step *step,
 	log_warn("rewinding tick times to the current clock: by_s=%lld",
 	    (long long)(step->by_ns / NS_PER_S));
 	command.principal = runtime_principal(evaluator->rt, arena);
-	command.args = wire_object(arena, ARGS_FIELDS(rewind_clock,
-	    .to = value_int(now->wall_ns),
-	    .by_ns = value_int(step->by_ns)));
-	e = replica_submit(evaluator->replica, &command, rewind_done, evaluator,
-	    &diag);
+	command.args = wire_object(arena,
+	    ARGS_FIELDS(rewind_clock, .to = value_int(now->wall_ns),
+		.by_ns = value_int(step->by_ns)));
+	e = replica_submit(evaluator->replica, &command, rewind_done, evaluator, &diag);
 	arena_free(arena);
 	return e == OK;
 }
@@ -341,7 +339,9 @@ prefer_queried_tick(const struct evaluator *evaluator, int64_t due_ns)
 	int64_t queried_ns = prometheus_latest_ns(evaluator->prometheus);
 
 	return queried_ns > evaluator->scheduler.last_ns[TICK_TARGETS] && queried_ns < due_ns &&
-	    due_ns - queried_ns <= PIPELINE_MISSED_S * NS_PER_S ? queried_ns : due_ns;
+		due_ns - queried_ns <= PIPELINE_MISSED_S * NS_PER_S ?
+	    queried_ns :
+	    due_ns;
 }
 
 /* Continues the current pass of the scaling tick, or starts one if a namespace is ready for it. */
@@ -353,7 +353,7 @@ scaling_start(struct evaluator *evaluator, struct scheduler_step step)
 	if (parked != NULL && parked->resume_after.len != 0)
 		return job_resume(evaluator);
 	step.tick_ns = parked != NULL ? parked->tick_ns :
-	    prefer_queried_tick(evaluator, step.tick_ns);
+					prefer_queried_tick(evaluator, step.tick_ns);
 	if (prometheus_poll(evaluator->prometheus, step.tick_ns) ||
 	    (!evaluator->has_throttled_region &&
 		prometheus_release(evaluator->prometheus, step.tick_ns)))
@@ -393,7 +393,7 @@ on_timer(void *data)
 		.timeline = replica_timeline(evaluator->replica),
 		.has_events = { [TURN_WAKES] = evaluator->woken.n != 0 ||
 			(evaluator->scheduler.term != 0 && !evaluator->rt->stopping &&
-			prometheus_poll_idle(evaluator->prometheus)),
+			    prometheus_poll_idle(evaluator->prometheus)),
 		    [TURN_TRIPS] = !event_queue_is_empty(evaluator->events[TICK_CIRCUITS]),
 		    [TURN_SURGES] = !event_queue_is_empty(evaluator->events[TICK_TARGETS]) } };
 	struct scheduler_step step;
@@ -415,8 +415,9 @@ on_timer(void *data)
 	for (size_t i = 0; i < TURNS; i++) {
 		step = scheduler_next(&evaluator->scheduler, &now);
 		if (step.noticed)
-			log_warn("last decision is in the future, evaluation is "
-			    "suspended; check the clock: ahead_s=%lld",
+			log_warn(
+			    "last decision is in the future, evaluation is suspended; check the "
+			    "clock: ahead_s=%lld",
 			    (long long)(step.by_ns / NS_PER_S));
 		if (step_start(evaluator, &step, &now))
 			scheduler_begin(&evaluator->scheduler, &step, &now);
@@ -429,9 +430,8 @@ on_timer(void *data)
 }
 
 struct evaluator *
-evaluator_start(const struct runtime *rt, struct replica *replica,
-    struct windows *windows, struct prometheus *prometheus,
-    const struct tick_logger *logger)
+evaluator_start(const struct runtime *rt, struct replica *replica, struct windows *windows,
+    struct prometheus *prometheus, const struct tick_logger *logger)
 {
 	struct evaluator *evaluator = mem_alloc(sizeof(*evaluator));
 
@@ -442,10 +442,8 @@ evaluator_start(const struct runtime *rt, struct replica *replica,
 		.logger = *logger,
 		.events = { event_queue_new(), event_queue_new() },
 		.services_arena = arena_new() };
-	evaluator->scheduler.period_ns[TICK_CIRCUITS] =
-	    (int64_t)rt->config->circuit_ms * NS_PER_MS;
-	evaluator->scheduler.period_ns[TICK_TARGETS] =
-	    (int64_t)rt->config->scale_ms * NS_PER_MS;
+	evaluator->scheduler.period_ns[TICK_CIRCUITS] = (int64_t)rt->config->circuit_ms * NS_PER_MS;
+	evaluator->scheduler.period_ns[TICK_TARGETS] = (int64_t)rt->config->scale_ms * NS_PER_MS;
 	evaluator->gauges = tick_metrics_new(rt->metrics);
 	evaluator->status_cache = status_cache_new((int64_t)(rt->config->scale_ms + 999) / 1000);
 	evaluator->timer = net_timer_new(rt->loop, on_timer, evaluator);

@@ -21,14 +21,13 @@ log_result(struct tick_job *job, const struct tick_outcome *outcome)
 		    .memory = VALUE_NIL, .memory_only = VALUE_NIL);
 	if (job->kind == TICK_CIRCUITS)
 		return ROW_WRITE(arena, proposed_decision, .key = value_string(outcome->key),
-		    .circuit = ROW_WRITE(arena, circuit, .state =
-			row_enum_value(ROW_ENUM_state, result->state)));
+		    .circuit = ROW_WRITE(arena, circuit,
+			.state = row_enum_value(ROW_ENUM_state, result->state)));
 	trace = arena_array(arena, result->n_trace, sizeof(*trace));
 	for (size_t i = 0; i < result->n_trace; i++)
 		trace[i] = value_string_c(result->trace[i]);
 	return ROW_WRITE(arena, proposed_decision, .key = value_string(outcome->key),
-	    .proposed = value_int(result->proposed),
-	    .desired = value_int(result->desired),
+	    .proposed = value_int(result->proposed), .desired = value_int(result->desired),
 	    .trace = value_array(trace, result->n_trace));
 }
 
@@ -39,8 +38,7 @@ tick_job_should_log(const struct tick_job *job, const struct tick_outcome *outco
 
 	if (value_defined(result->row) && !result->memory_only)
 		return outcome->package.len > 0;
-	return outcome->package.len > 0 &&
-	    job->evaluator->rt->config->log_ticks &&
+	return outcome->package.len > 0 && job->evaluator->rt->config->log_ticks &&
 	    result->failure != PIPELINE_NOT_EVALUATED;
 }
 
@@ -52,23 +50,22 @@ log_all(void *data)
 	for (size_t i = 0; i < job->outcomes.n; i++) {
 		const struct tick_outcome *outcome = &job->outcomes.items[i];
 		const struct pipeline_result *result = &outcome->result;
-		struct opa_decision decision = { .path = outcome->package,
-			.input = result->input, .at_ns = job->tick_ns };
+		struct opa_decision decision = {
+			.path = outcome->package, .input = result->input, .at_ns = job->tick_ns
+		};
 		struct row_proposed_decision decoded;
 		struct state_key parts;
 		struct diag diag = { 0 };
 
-		if (map_has(&job->stale, outcome->key) ||
-		    !tick_job_should_log(job, outcome))
+		if (map_has(&job->stale, outcome->key) || !tick_job_should_log(job, outcome))
 			continue;
 		row_proposed_decision_read(result->row, &decoded);
 		if (!value_defined(decision.input))
 			decision.input = decoded.input;
 		decision.result = log_result(job, outcome);
 		if (state_key_parse(outcome->key, &parts, &diag) == OK)
-			job->evaluator->logger
-			    .write(job->evaluator->logger.data, parts.region,
-				&decision);
+			job->evaluator->logger.write(job->evaluator->logger.data, parts.region,
+			    &decision);
 	}
 }
 
@@ -91,21 +88,20 @@ audit_ineffective_shedding(struct tick_job *job, const struct tick_outcome *outc
 	struct diag diag = { 0 };
 
 	command.principal = runtime_principal(job->evaluator->rt, job->arena);
-	command.args = wire_object(job->arena, ARGS_FIELDS(record_event,
-	    .event = value_string_c("no_help"),
-	    .key = value_string(outcome->key),
-	    .text = value_string_c(outcome->result.shedding_ineffective)));
-	if (replica_submit(job->evaluator->replica, &command, on_audit_done, NULL,
-		&diag) != OK)
-		log_warn("cannot audit ineffective load shedding: error=%s",
-		    diag.text);
+	command.args = wire_object(job->arena,
+	    ARGS_FIELDS(record_event, .event = value_string_c("no_help"),
+		.key = value_string(outcome->key),
+		.text = value_string_c(outcome->result.shedding_ineffective)));
+	if (replica_submit(job->evaluator->replica, &command, on_audit_done, NULL, &diag) != OK)
+		log_warn("cannot audit ineffective load shedding: error=%s", diag.text);
 }
 
 static void
 log_transition(const struct tick_outcome *outcome)
 {
 	static const enum log_level levels[] = { [TRANSITION_REPEATED] = LOG_DEBUG,
-		[TRANSITION_PROGRESS] = LOG_INFO, [TRANSITION_TRIP] = LOG_WARN };
+		[TRANSITION_PROGRESS] = LOG_INFO,
+		[TRANSITION_TRIP] = LOG_WARN };
 	struct row_proposed_decision decision;
 
 	row_proposed_decision_read(outcome->result.row, &decision);
@@ -130,8 +126,7 @@ job_free(void *data)
 static void
 job_log(struct tick_job *job)
 {
-	struct net_pool *logger = job->committed &&
-		job->evaluator->logger.log != NULL ?
+	struct net_pool *logger = job->committed && job->evaluator->logger.log != NULL ?
 	    job->evaluator->logger.get_pool(job->evaluator->logger.data) :
 	    NULL;
 	size_t i = 0;
@@ -144,8 +139,7 @@ job_log(struct tick_job *job)
 	} else if (net_pool_submit(logger, log_all, job_free, job) != OK) {
 		limit_reached(LIMIT_ID_LOG_EVENTS);
 		decision_log_count_lost(job->evaluator->logger.log,
-		    "the logger is behind, "
-		    "dropping a whole tick");
+		    "the logger is behind, dropping a whole tick");
 		job_free(job);
 	}
 }
@@ -194,14 +188,14 @@ on_decisions_done(enum err e, const struct state_result *result, void *data)
 		log_warn("decisions were rejected: error=%s", result->text);
 	job->committed = job->committed && e == OK && result->code == OK;
 	row_decisions_read(e == OK ? result->value : VALUE_UNDEF, &decoded);
-	for (uint32_t i = 0; decoded.dropped.tag == VALUE_ARRAY &&
-	    i < decoded.dropped.len; i++) {
+	for (uint32_t i = 0; decoded.dropped.tag == VALUE_ARRAY && i < decoded.dropped.len; i++) {
 		struct row_dropped_decision stale;
 
 		row_dropped_decision_read(decoded.dropped.items[i], &stale);
 		/* A dropped decision must not appear in the decision log. */
-		IGNORE_RESULT(map_put(&job->stale, str_from(arena_strndup(job->arena,
-		    stale.key.p, stale.key.len), stale.key.len), job));
+		IGNORE_RESULT(map_put(&job->stale,
+		    str_from(arena_strndup(job->arena, stale.key.p, stale.key.len), stale.key.len),
+		    job));
 		log_debug("dropped stale decision: key=" STR_FMT " reason=" STR_FMT,
 		    STR_ARG(stale.key), STR_ARG(stale.reason));
 	}
@@ -210,8 +204,8 @@ on_decisions_done(enum err e, const struct state_result *result, void *data)
 }
 
 static void
-propose_rows(struct tick_job *job, const struct value *rows,
-    const struct value *recordings, size_t n)
+propose_rows(struct tick_job *job, const struct value *rows, const struct value *recordings,
+    size_t n)
 {
 	struct state_command command = { .kind = STATE_DECIDE };
 	struct value recorded_inputs = VALUE_UNDEF;
@@ -221,10 +215,9 @@ propose_rows(struct tick_job *job, const struct value *rows,
 		if (recordings[i].tag != VALUE_NULL)
 			recorded_inputs = value_array(recordings, n);
 	command.args = wire_object(job->arena,
-	    ARGS_FIELDS(decide, .rows = value_array(rows, n),
-		.recorded_inputs = recorded_inputs));
-	if (replica_submit(job->evaluator->replica, &command, on_decisions_done,
-		job, &diag) == OK) {
+	    ARGS_FIELDS(decide, .rows = value_array(rows, n), .recorded_inputs = recorded_inputs));
+	if (replica_submit(job->evaluator->replica, &command, on_decisions_done, job, &diag) ==
+	    OK) {
 		job->proposing++;
 	} else {
 		job->committed = false;
@@ -237,10 +230,8 @@ propose_rows(struct tick_job *job, const struct value *rows,
 static void
 propose_all(struct tick_job *job)
 {
-	struct value *rows = arena_array(job->arena, job->outcomes.n,
-	    sizeof(*rows));
-	struct value *recordings = arena_array(job->arena, job->outcomes.n,
-	    sizeof(*recordings));
+	struct value *rows = arena_array(job->arena, job->outcomes.n, sizeof(*rows));
+	struct value *recordings = arena_array(job->arena, job->outcomes.n, sizeof(*recordings));
 	struct buf bytes = { 0 };
 	size_t i, n = 0;
 
@@ -254,8 +245,7 @@ propose_all(struct tick_job *job)
 			recorded_inputs = VALUE_NIL;
 		value_to_msgpack(row, &bytes);
 		value_to_msgpack(recorded_inputs, &bytes);
-		if (n > 0 &&
-		    (bytes.len > TICK_ROWS_BYTES || n == STATE_ROWS_MAX)) {
+		if (n > 0 && (bytes.len > TICK_ROWS_BYTES || n == STATE_ROWS_MAX)) {
 			propose_rows(job, rows, recordings, n);
 			rows += n;
 			recordings += n;
@@ -276,8 +266,8 @@ on_command_done(enum err e, const struct state_result *result, void *data)
 	struct tick_job *job = data;
 
 	if (e != OK || result->code != OK)
-		log_info("cannot advance rollout or expire stop, will retry: error=%s", e != OK ?
-		    err_text(e) : result->text);
+		log_info("cannot advance rollout or expire stop, will retry: error=%s",
+		    e != OK ? err_text(e) : result->text);
 	job->proposing--;
 	tick_job_finish(job);
 }
@@ -285,15 +275,14 @@ on_command_done(enum err e, const struct state_result *result, void *data)
 static void
 propose_commands(struct tick_job *job)
 {
-	struct str principal = runtime_principal(job->evaluator->rt,
-	    job->arena);
+	struct str principal = runtime_principal(job->evaluator->rt, job->arena);
 	enum err e;
 
 	for (size_t i = 0; i < job->commands.n; i++) {
 		job->commands.items[i].principal = principal;
 		job->proposing++;
-		e = replica_submit(job->evaluator->replica,
-		    &job->commands.items[i], on_command_done, job, NULL);
+		e = replica_submit(job->evaluator->replica, &job->commands.items[i],
+		    on_command_done, job, NULL);
 		if (e != OK)
 			on_command_done(e, NULL, job);
 	}
@@ -313,40 +302,33 @@ static void
 propose_checkpoint(struct tick_job *job)
 {
 	struct arena *arena = job->arena;
-	struct checkpoint_region *regions = arena_array(arena, job->usage.n,
-	    sizeof(*regions));
-	struct checkpoint_target *targets = arena_array(arena, job->outcomes.n,
-	    sizeof(*targets));
+	struct checkpoint_region *regions = arena_array(arena, job->usage.n, sizeof(*regions));
+	struct checkpoint_target *targets = arena_array(arena, job->outcomes.n, sizeof(*targets));
 	struct state_command command = { .kind = STATE_DECIDE };
 	struct diag diag = { 0 };
 	struct value rows;
 
 	for (size_t i = 0; i < job->usage.n; i++)
-		regions[i] = (struct checkpoint_region){
-			job->usage.items[i].region, job->usage.items[i].version,
-			job->usage.items[i].external
-		};
+		regions[i] = (struct checkpoint_region){ job->usage.items[i].region,
+			job->usage.items[i].version, job->usage.items[i].external };
 	for (size_t i = 0; i < job->outcomes.n; i++) {
 		const struct tick_outcome *outcome = &job->outcomes.items[i];
 
-		targets[i] = (struct checkpoint_target){ outcome->key,
-			&outcome->observed,
+		targets[i] = (struct checkpoint_target){ outcome->key, &outcome->observed,
 			value_get(job->queried, value_string(outcome->key)) };
 		if (value_defined(outcome->result.sampled))
 			targets[i].queried = value_object_with(arena, targets[i].queried,
 			    value_string_c(PIPELINE_SAMPLED), outcome->result.sampled);
 	}
-	rows = checkpointer_build_rows(&job->evaluator->checkpointer,
-	    job->tick_ns, regions, job->usage.n, targets, job->outcomes.n,
-	    arena);
+	rows = checkpointer_build_rows(&job->evaluator->checkpointer, job->tick_ns, regions,
+	    job->usage.n, targets, job->outcomes.n, arena);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		command.args = wire_object(arena,
 		    ARGS_FIELDS(decide, .rows = value_array(NULL, 0),
 			.checkpoints = value_array(&rows.items[i], 1)));
-		if (replica_submit(job->evaluator->replica, &command,
-			on_checkpoint_done, NULL, &diag) != OK)
-			log_debug("cannot store checkpoint: error=%s",
-			    diag.text);
+		if (replica_submit(job->evaluator->replica, &command, on_checkpoint_done, NULL,
+			&diag) != OK)
+			log_debug("cannot store checkpoint: error=%s", diag.text);
 	}
 }
 
@@ -367,8 +349,8 @@ on_forecasts_done(enum err e, const struct state_result *result, void *data)
 	}
 	if (first.known)
 		log_warn("cannot store forecaster checkpoints: count=%u key=" STR_FMT
-		    " reason=\"" STR_FMT "\"", decoded.dropped.len,
-		    STR_ARG(first.key), STR_ARG(first.reason));
+			 " reason=\"" STR_FMT "\"",
+		    decoded.dropped.len, STR_ARG(first.key), STR_ARG(first.reason));
 }
 
 static void
@@ -383,8 +365,8 @@ propose_forecasts(struct tick_job *job)
 		    ARGS_FIELDS(decide, .rows = value_array(NULL, 0),
 			.forecasts = value_array(job->forecasts.items + i,
 			    MIN(job->forecasts.n - i, (size_t)PER_COMMAND))));
-		if (replica_submit(job->evaluator->replica, &command,
-			on_forecasts_done, NULL, &diag) != OK)
+		if (replica_submit(job->evaluator->replica, &command, on_forecasts_done, NULL,
+			&diag) != OK)
 			log_debug("cannot store checkpoint: error=%s", diag.text);
 	}
 }
@@ -399,8 +381,8 @@ propose_rollups(struct tick_job *job)
 		command.args = wire_object(job->arena,
 		    ARGS_FIELDS(decide, .rows = value_array(NULL, 0),
 			.rollups = value_array(&job->rollups.items[i], 1)));
-		if (replica_submit(job->evaluator->replica, &command,
-			on_checkpoint_done, NULL, &diag) != OK) {
+		if (replica_submit(job->evaluator->replica, &command, on_checkpoint_done, NULL,
+			&diag) != OK) {
 			log_warn("cannot store rollups, reports will have a gap: error=%s",
 			    diag.text);
 			return;

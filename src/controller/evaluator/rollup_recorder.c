@@ -77,8 +77,7 @@ restore_startup(void *data, const struct rollup *rollup)
 static void
 restore(struct rollup_recorder *recorder, struct history *history)
 {
-	const struct history_query query = { .kinds = 1u << HISTORY_ROLLUP,
-		.newest_first = true };
+	const struct history_query query = { .kinds = 1u << HISTORY_ROLLUP, .newest_first = true };
 	struct history_reader *reader = history_read(history, &query);
 	struct history_record record;
 	int64_t oldest_ns = 0;

@@ -19,8 +19,7 @@ static bool
 subscribe_due(const struct scheduler *scheduler, const struct scheduler_now *now)
 {
 	return scheduler->watched_ns == 0 ||
-	    (now->mono_ns - scheduler->watched_ns >=
-		    SCHEDULER_SUBSCRIBE_MS * NS_PER_MS &&
+	    (now->mono_ns - scheduler->watched_ns >= SCHEDULER_SUBSCRIBE_MS * NS_PER_MS &&
 		(scheduler->watched_revision != now->revision ||
 		    scheduler->watched_timeline != now->timeline));
 }
@@ -31,8 +30,8 @@ static bool
 rewind_due(struct scheduler *scheduler, const struct scheduler_now *now,
     struct scheduler_step *step)
 {
-	step->by_ns = MAX(scheduler->last_ns[TICK_CIRCUITS],
-	    scheduler->last_ns[TICK_TARGETS]) - now->wall_ns;
+	step->by_ns = MAX(scheduler->last_ns[TICK_CIRCUITS], scheduler->last_ns[TICK_TARGETS]) -
+	    now->wall_ns;
 	if (step->by_ns < SCHEDULER_AHEAD_S * NS_PER_S) {
 		scheduler->ahead_ns = 0;
 		return false;
@@ -75,7 +74,8 @@ turn_step(const struct scheduler *scheduler, enum scheduler_turn turn,
     const struct scheduler_now *now)
 {
 	bool is_circuit = turn == TURN_CIRCUITS || turn == TURN_TRIPS;
-	struct scheduler_step step = { .action = SCHEDULER_IDLE, .turn = turn,
+	struct scheduler_step step = { .action = SCHEDULER_IDLE,
+		.turn = turn,
 		.kind = is_circuit ? TICK_CIRCUITS : TICK_TARGETS };
 
 	if (now->is_blocked[turn] || (turn != TURN_SUBSCRIBE && scheduler->term == 0))
@@ -115,8 +115,9 @@ scheduler_next(struct scheduler *scheduler, const struct scheduler_now *now)
 
 		other.noticed = step.noticed;
 		other.by_ns = step.by_ns;
-		if (other.action != SCHEDULER_IDLE && (step.action == SCHEDULER_IDLE ||
-		    scheduler->last_step[turn] < scheduler->last_step[step.turn]))
+		if (other.action != SCHEDULER_IDLE &&
+		    (step.action == SCHEDULER_IDLE ||
+			scheduler->last_step[turn] < scheduler->last_step[step.turn]))
 			step = other;
 	}
 	return step;
@@ -154,8 +155,7 @@ scheduler_begin(struct scheduler *scheduler, const struct scheduler_step *step,
 }
 
 void
-scheduler_advance(struct scheduler *scheduler, enum tick_kind kind, int64_t tick_ns,
-    bool found)
+scheduler_advance(struct scheduler *scheduler, enum tick_kind kind, int64_t tick_ns, bool found)
 {
 	if (scheduler->stale)
 		return;

@@ -75,16 +75,15 @@ struct scheduler_step {
 /* Sets the term in which this member leads, or 0. Returns true if it changed. */
 bool scheduler_set_term(struct scheduler *scheduler, uint64_t term);
 /* Returns the step that is due now. */
-struct scheduler_step scheduler_next(struct scheduler *scheduler,
-    const struct scheduler_now *now);
+struct scheduler_step scheduler_next(struct scheduler *scheduler, const struct scheduler_now *now);
 /* Returns the time until the next step is due, from 1 to SCHEDULER_POLL_MS. */
 uint64_t scheduler_wait_ms(const struct scheduler *scheduler, const struct scheduler_now *now);
 /* Marks the step as in flight. A step that was not begun is returned again. */
 void scheduler_begin(struct scheduler *scheduler, const struct scheduler_step *step,
     const struct scheduler_now *now);
 /* Records an evaluated tick, or with `found` the result of a FIND step. */
-void scheduler_advance(struct scheduler *scheduler, enum tick_kind kind,
-    int64_t tick_ns, bool found);
+void scheduler_advance(struct scheduler *scheduler, enum tick_kind kind, int64_t tick_ns,
+    bool found);
 /* Marks the step in flight as complete. */
 void scheduler_end(struct scheduler *scheduler);
 /* Completes a rewind, successful or not, so that the latest ticks are looked up

@@ -116,8 +116,7 @@ get_group(struct status_cache *cache, struct str key)
 	group = mem_zalloc(sizeof(*group));
 	group->name = mem_memdup0(name.p, name.len);
 	group->region = str_from(group->name, (size_t)region);
-	IGNORE_RESULT(map_put(&cache->groups, str_from(group->name, name.len),
-		    group));
+	IGNORE_RESULT(map_put(&cache->groups, str_from(group->name, name.len), group));
 	return group;
 }
 
@@ -133,10 +132,8 @@ get_object(struct status_cache *cache, enum row_object kind, struct str key)
 	object->kind = kind;
 	object->alert = "";
 	object->group = get_group(cache, key);
-	*(kind == ROW_CIRCUIT ? &object->group->circuits :
-				&object->group->targets) += 1;
-	IGNORE_RESULT(map_put(&cache->objects, str_from(object->key, key.len),
-		    object));
+	*(kind == ROW_CIRCUIT ? &object->group->circuits : &object->group->targets) += 1;
+	IGNORE_RESULT(map_put(&cache->objects, str_from(object->key, key.len), object));
 	cache->unsorted = true;
 	return object;
 }
@@ -147,8 +144,7 @@ object_drop(struct status_cache *cache, struct status_object *object)
 	struct status_group *group = object->group;
 
 	tick_facts_fini(&object->facts);
-	*(object->kind == ROW_CIRCUIT ? &group->circuits :
-					&group->targets) -= 1;
+	*(object->kind == ROW_CIRCUIT ? &group->circuits : &group->targets) -= 1;
 	if (group->targets + group->circuits == 0) {
 		IGNORE_RESULT(map_delete(&cache->groups, str_from_c(group->name)));
 		mem_free(group->name);
@@ -258,8 +254,7 @@ static void
 forecast_add(struct status_object *object, int64_t from_s, int64_t to_s, struct value forecast)
 {
 	static const char *const names[] = { "load", "expected", "provisioned" };
-	bool cpu = value_eq(value_get(forecast, value_string_c("signal")),
-	    value_string_c("cpu"));
+	bool cpu = value_eq(value_get(forecast, value_string_c("signal")), value_string_c("cpu"));
 
 	if (forecast.tag != VALUE_OBJECT)
 		return;
@@ -310,8 +305,7 @@ step_add(struct status_object *object, const struct status_step *now)
 		return;
 	if (object->steps.n == STATUS_STEPS_MAX) {
 		object->steps.n -= STATUS_STEPS_MAX / 4;
-		memmove(object->steps.items,
-		    object->steps.items + STATUS_STEPS_MAX / 4,
+		memmove(object->steps.items, object->steps.items + STATUS_STEPS_MAX / 4,
 		    object->steps.n * sizeof(*object->steps.items));
 	}
 	vec_push(&object->steps, *now);
@@ -348,8 +342,7 @@ add_override_step(struct status_object *object, int64_t tick_s,
 {
 	struct status_step step;
 
-	if (object->steps.n == 0 ||
-	    vec_last(&object->steps).desired == result->before ||
+	if (object->steps.n == 0 || vec_last(&object->steps).desired == result->before ||
 	    (result->guard != NULL && strcmp(result->guard, "override") == 0))
 		return;
 	step = vec_last(&object->steps);
@@ -360,9 +353,8 @@ add_override_step(struct status_object *object, int64_t tick_s,
 }
 
 void
-status_cache_update_target(struct status_cache *cache, struct str key,
-    int64_t tick_s, const struct pipeline_result *result,
-    const struct pipeline_observed *observed)
+status_cache_update_target(struct status_cache *cache, struct str key, int64_t tick_s,
+    const struct pipeline_result *result, const struct pipeline_observed *observed)
 {
 	struct status_object *object = get_object(cache, ROW_TARGET, key);
 
@@ -381,17 +373,14 @@ status_cache_update_target(struct status_cache *cache, struct str key,
 }
 
 void
-status_cache_update_circuit(struct status_cache *cache, struct str key,
-    int64_t tick_s, const struct pipeline_result *result,
-    const struct metric_sums *sums)
+status_cache_update_circuit(struct status_cache *cache, struct str key, int64_t tick_s,
+    const struct pipeline_result *result, const struct metric_sums *sums)
 {
 	struct status_object *object = get_object(cache, ROW_CIRCUIT, key);
 	enum row_state state = breaker_effective(result->mode, result->state);
 
 	tick_facts_set_circuit(&object->facts, result);
-	step_add(object,
-	    &(struct status_step){
-		.tick_s = tick_s, .guard = "", .state = state });
+	step_add(object, &(struct status_step){ .tick_s = tick_s, .guard = "", .state = state });
 	set_measured(object, tick_s);
 	for (int i = 0; i < STATUS_INTERVALS; i++)
 		status_put_sums(&object->metrics, tick_s - i * CHART_FINE_S, &sums[i]);
@@ -452,12 +441,10 @@ status_cache_list_groups(struct status_cache *cache, struct arena *arena)
 
 		if (group->visible)
 			rows[n++] = OBJECT(arena,
-				{ "name",
-				    value_string_c(arena_strdup(arena,
-					group->name)) },
-				{ "targets", value_int(group->targets) },
-				{ "circuits", value_int(group->circuits) },
-				{ "alerts", value_int(group->alerts) });
+			    { "name", value_string_c(arena_strdup(arena, group->name)) },
+			    { "targets", value_int(group->targets) },
+			    { "circuits", value_int(group->circuits) },
+			    { "alerts", value_int(group->alerts) });
 	}
 	return value_array(rows, n);
 }
@@ -480,9 +467,7 @@ parse_terms(struct str filter, struct terms *ret)
 	for (size_t i = 0; i < len; i++) {
 		bool space = isspace((unsigned char)filter.p[i]) != 0;
 
-		ret->text[i] = space ?
-		    '\0' :
-		    (char)tolower((unsigned char)filter.p[i]);
+		ret->text[i] = space ? '\0' : (char)tolower((unsigned char)filter.p[i]);
 		if (!space && !within && ret->n < STATUS_TERMS_MAX)
 			ret->items[ret->n++] = &ret->text[i];
 		within = !space;
@@ -497,14 +482,12 @@ matches(const struct status_object *object, const struct status_query *query,
 	char text[KEY_MAX + 32];
 
 	if (!object->group->visible ||
-	    (query->group.len != 0 &&
-		!str_eq_c(query->group, object->group->name)))
+	    (query->group.len != 0 && !str_eq_c(query->group, object->group->name)))
 		return false;
 	if (terms->n == 0)
 		return true;
 	IGNORE_RESULT(snprintf(text, sizeof(text), "%s %s %s", object->key,
-	    row_enum_name(ROW_ENUM_object, (int)object->kind),
-	    object->alert));
+	    row_enum_name(ROW_ENUM_object, (int)object->kind), object->alert));
 	for (char *c = text; *c != '\0'; c++)
 		*c = (char)tolower((unsigned char)*c);
 	for (size_t i = 0; i < terms->n; i++)
@@ -532,8 +515,7 @@ objects_sort(struct status_cache *cache)
 	for (size_t i = 0; (entry = map_next(&cache->objects, &i)) != NULL;)
 		vec_push(&cache->sorted, entry->data);
 	if (cache->sorted.n > 1)
-		qsort(cache->sorted.items, cache->sorted.n,
-		    sizeof(*cache->sorted.items), by_key);
+		qsort(cache->sorted.items, cache->sorted.n, sizeof(*cache->sorted.items), by_key);
 }
 
 /* A cursor among the objects with alerts starts with '!'. */
@@ -553,23 +535,16 @@ status_cache_list_page(struct status_cache *cache, const struct status_query *qu
 	*ret_next = STR("");
 	for (int urgent = first; urgent >= 0; urgent--) {
 		for (size_t i = 0; i < cache->sorted.n; i++) {
-			const struct status_object *object =
-			    cache->sorted.items[i];
+			const struct status_object *object = cache->sorted.items[i];
 
-			if ((object->alert[0] != '\0') !=
-				(urgent != 0) ||
-			    (after.len != 0 &&
-				str_cmp(str_from_c(object->key), after) <= 0) ||
+			if ((object->alert[0] != '\0') != (urgent != 0) ||
+			    (after.len != 0 && str_cmp(str_from_c(object->key), after) <= 0) ||
 			    !matches(object, query, &terms))
 				continue;
 			if (list.n == query->limit) {
 				object = vec_last(&list);
-				*ret_next = str_from_c(arena_printf(arena,
-				    "%s%s",
-				    object->alert[0] != '\0' ?
-					"!" :
-					"",
-				    object->key));
+				*ret_next = str_from_c(arena_printf(arena, "%s%s",
+				    object->alert[0] != '\0' ? "!" : "", object->key));
 				goto out;
 			}
 			avec_push(arena, &list, object);
@@ -584,28 +559,27 @@ out:
 /* Time series */
 
 static struct value
-step_value(const struct status_object *object, const struct status_step *step,
-    int64_t after_s, struct arena *arena)
+step_value(const struct status_object *object, const struct status_step *step, int64_t after_s,
+    struct arena *arena)
 {
 	struct value *row = arena_array(arena, 5, sizeof(*row));
 
 	row[0] = value_int(after_s);
 	if (object->kind == ROW_CIRCUIT) {
 		row[1] = step->size_unknown ? VALUE_NIL :
-		    row_enum_value(ROW_ENUM_state, (int)step->state);
+					      row_enum_value(ROW_ENUM_state, (int)step->state);
 		return value_array(row, 2);
 	}
 	row[1] = step->size_unknown ? VALUE_NIL : value_int(step->proposed);
 	row[2] = step->size_unknown ? VALUE_NIL : value_int(step->desired);
-	row[3] = step->observed == UINT32_MAX ? VALUE_NIL :
-						value_int(step->observed);
+	row[3] = step->observed == UINT32_MAX ? VALUE_NIL : value_int(step->observed);
 	row[4] = value_string_c(arena_strdup(arena, step->guard));
 	return value_array(row, 5);
 }
 
 struct value
-status_object_steps(const struct status_object *object,
-    const struct chart_span *span, struct arena *arena)
+status_object_steps(const struct status_object *object, const struct chart_span *span,
+    struct arena *arena)
 {
 	struct value *rows = arena_array(arena, object->steps.n, sizeof(*rows));
 	size_t n = 0;
@@ -617,17 +591,19 @@ status_object_steps(const struct status_object *object,
 			break;
 		if (step->tick_s <= span->from_s)
 			n = 0; /* the step in effect at the start comes first */
-		rows[n++] = step_value(object, step,
-		    MAX(step->tick_s - span->from_s, (int64_t)0), arena);
+		rows[n++] = step_value(object, step, MAX(step->tick_s - span->from_s, (int64_t)0),
+		    arena);
 	}
 	return value_array(rows, n);
 }
 
 struct value
-status_object_forecast(const struct status_object *object,
-    const struct chart_span *span, struct arena *arena)
+status_object_forecast(const struct status_object *object, const struct chart_span *span,
+    struct arena *arena)
 {
-	return object->forecast.metrics.n == 0 ? VALUE_UNDEF : value_object_with(arena,
-	    chart_series_read(&object->forecast, span, NULL, arena), value_string_c("signal"),
-	    value_string_c(object->forecasts_cpu ? "cpu" : PIPELINE_RATE));
+	return object->forecast.metrics.n == 0 ?
+	    VALUE_UNDEF :
+	    value_object_with(arena, chart_series_read(&object->forecast, span, NULL, arena),
+		value_string_c("signal"),
+		value_string_c(object->forecasts_cpu ? "cpu" : PIPELINE_RATE));
 }

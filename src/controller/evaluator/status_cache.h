@@ -64,25 +64,21 @@ void status_cache_free(struct status_cache *cache);
 /* Updates from ticks */
 
 /* Records the result of a target's tick. */
-void status_cache_update_target(struct status_cache *cache, struct str key,
-    int64_t tick_s, const struct pipeline_result *result,
-    const struct pipeline_observed *observed);
+void status_cache_update_target(struct status_cache *cache, struct str key, int64_t tick_s,
+    const struct pipeline_result *result, const struct pipeline_observed *observed);
 /* Records the result of a circuit's tick. `sums` has the last STATUS_INTERVALS whole
  * 10-second intervals, newest first. */
-void status_cache_update_circuit(struct status_cache *cache, struct str key,
-    int64_t tick_s, const struct pipeline_result *result,
-    const struct metric_sums *sums);
+void status_cache_update_circuit(struct status_cache *cache, struct str key, int64_t tick_s,
+    const struct pipeline_result *result, const struct metric_sums *sums);
 /* Plots the sums of the 10 seconds before `end_s`. No calls give no request rate,
  * because sums do not tell an idle service from a silent one. */
-void status_put_sums(struct chart_series *metrics, int64_t end_s,
-    const struct metric_sums *sums);
+void status_put_sums(struct chart_series *metrics, int64_t end_s, const struct metric_sums *sums);
 /* Keeps an object that the tick skipped. */
 void status_cache_keep(struct status_cache *cache, struct str key, int64_t tick_s);
 /* Ends a tick that visited only some objects of `kind`. */
 void status_cache_end_tick(struct status_cache *cache, enum row_object kind, int64_t tick_s);
 /* Ends a tick, and removes the objects of `kind` that it did not visit. */
-void status_cache_sweep(struct status_cache *cache, enum row_object kind,
-    int64_t tick_s);
+void status_cache_sweep(struct status_cache *cache, enum row_object kind, int64_t tick_s);
 /* Removes all objects. Call when the leadership changes. */
 void status_cache_clear(struct status_cache *cache);
 
@@ -96,14 +92,12 @@ void status_cache_set_visibility(struct status_cache *cache,
 int64_t status_cache_last_tick(const struct status_cache *cache, enum row_object kind);
 
 /* Returns the object, whether visible or not, or NULL. */
-struct status_object *status_cache_find(const struct status_cache *cache,
-    struct str key);
+struct status_object *status_cache_find(const struct status_cache *cache, struct str key);
 /* Returns the next object, whether visible or not, or NULL. Start with `*cursor` 0. */
 struct status_object *status_cache_next(const struct status_cache *cache, size_t *cursor);
 /* Returns an array in `arena` with the object and alert counts of each visible
  * group. */
-struct value status_cache_list_groups(struct status_cache *cache,
-    struct arena *arena);
+struct value status_cache_list_groups(struct status_cache *cache, struct arena *arena);
 
 struct status_query {
 	struct str group; /* "" for all groups */
@@ -114,15 +108,14 @@ struct status_query {
 /* Lists a page of matching objects, those with alerts first and then by key,
  * and returns their number. `*ret_next` is the next cursor, or "". Allocates in
  * `arena`. */
-size_t status_cache_list_page(struct status_cache *cache,
-    const struct status_query *query, struct arena *arena,
-    const struct status_object ***ret, struct str *ret_next);
+size_t status_cache_list_page(struct status_cache *cache, const struct status_query *query,
+    struct arena *arena, const struct status_object ***ret, struct str *ret_next);
 
 /* Returns the steps in the span as arrays: the offset in seconds, then for a
  * target the proposed, desired and observed replicas and the guard, or for a
  * circuit its state. */
-struct value status_object_steps(const struct status_object *object,
-    const struct chart_span *span, struct arena *arena);
+struct value status_object_steps(const struct status_object *object, const struct chart_span *span,
+    struct arena *arena);
 /* Returns {signal, load, expected, provisioned}, the last three with the maximum per
  * point or null. Returns undefined if the object had no forecast. */
 struct value status_object_forecast(const struct status_object *object,

@@ -15,7 +15,8 @@ static void
 set_str(struct tick_facts *facts, enum tick_fact fact, struct str text)
 {
 	mem_free(facts->texts[fact]);
-	facts->texts[fact] = text.len == 0 ? NULL :
+	facts->texts[fact] = text.len == 0 ?
+	    NULL :
 	    mem_memdup0(text.p, MIN(text.len, (size_t)FACT_TEXT_MAX));
 }
 
@@ -55,8 +56,10 @@ static void
 set_failure(struct tick_facts *facts, const struct pipeline_result *result)
 {
 	facts->failure = result->failure;
-	set_text(facts, FACT_POLICY_ERROR, result->failure == PIPELINE_OK ||
-	    result->failure == PIPELINE_NOT_EVALUATED ? NULL : result->text);
+	set_text(facts, FACT_POLICY_ERROR,
+	    result->failure == PIPELINE_OK || result->failure == PIPELINE_NOT_EVALUATED ?
+		NULL :
+		result->text);
 }
 
 static void
@@ -73,11 +76,13 @@ set_metrics(struct tick_facts *facts, const struct pipeline_result *result)
 	facts->had_all_metrics |= facts->has_metrics && evidence->missing_metrics == NULL;
 	facts->error_rate = get_metric(metrics, "error_rate", 0);
 	facts->p99_ms = get_metric(metrics, "p99_latency_ms", 0);
-	facts->calls = result->calls != 0 && !evidence->queried ? (double)result->calls :
+	facts->calls = result->calls != 0 && !evidence->queried ?
+	    (double)result->calls :
 	    get_metric(metrics, PIPELINE_RATE, INFINITY) * QUERY_RANGE_S;
 	set_text(facts, FACT_QUERY_ERROR, evidence->query_error);
-	set_text(facts, FACT_MISSING_METRICS, evidence->n_missing_metrics >
-	    evidence->n_query_errors ? evidence->missing_metrics : NULL);
+	set_text(facts, FACT_MISSING_METRICS,
+	    evidence->n_missing_metrics > evidence->n_query_errors ? evidence->missing_metrics :
+								     NULL);
 	/* An idle target has few samples, a new pod has none yet, and imputed ones suffice. */
 	if (!evidence->warm || evidence->failed_queries != 0 || evidence->has_unmeasured_pods ||
 	    str_find(freshness, STR("samples"), 0) >= 0 ||
@@ -106,8 +111,8 @@ tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *re
 	facts->overloaded = result->spec.self_tuning &&
 	    value_eq(activity, value_string_c("overloaded"));
 	set_text(facts, FACT_ANOMALY, result->anomaly);
-	set_str(facts, FACT_AGENT, result->actuator.tag == VALUE_STRING ?
-	    value_str(result->actuator) : STR(""));
+	set_str(facts, FACT_AGENT,
+	    result->actuator.tag == VALUE_STRING ? value_str(result->actuator) : STR(""));
 	if (result->actuator.tag == VALUE_OBJECT)
 		value_to_json(result->actuator, JSON_COMPACT, &labels);
 	set_str(facts, FACT_LABELS, buf_str(&labels));

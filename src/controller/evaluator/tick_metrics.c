@@ -34,26 +34,22 @@ struct tick_metrics {
 };
 
 static const enum metric_id ids[2][GAUGES_MAX] = {
-	{ METRIC_PROPOSED, METRIC_DESIRED, METRIC_OBSERVED, METRIC_STUCK,
-	    METRIC_FROZEN, METRIC_COVERAGE, METRIC_AGREEMENT, METRIC_CAPPED,
-	    METRIC_READY, METRIC_ANOMALY, METRIC_CANDIDATE_DIVERGENT,
-	    METRIC_MISSING_METRICS, METRIC_REQUESTED },
-	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED,
-	    METRIC_CAPPED, METRIC_SHEDDING_INEFFECTIVE, METRIC_SETTINGS_INVALID,
-	    METRIC_INCIDENT_DURATION },
+	{ METRIC_PROPOSED, METRIC_DESIRED, METRIC_OBSERVED, METRIC_STUCK, METRIC_FROZEN,
+	    METRIC_COVERAGE, METRIC_AGREEMENT, METRIC_CAPPED, METRIC_READY, METRIC_ANOMALY,
+	    METRIC_CANDIDATE_DIVERGENT, METRIC_MISSING_METRICS, METRIC_REQUESTED },
+	{ METRIC_CIRCUIT_COVERAGE, METRIC_PERMITS, METRIC_PERMITS_USED, METRIC_CAPPED,
+	    METRIC_SHEDDING_INEFFECTIVE, METRIC_SETTINGS_INVALID, METRIC_INCIDENT_DURATION },
 };
 static const size_t n_ids[2] = { 13, 7 };
 
-static const char *const kinds[2] = { [ROW_TARGET] = "scale",
-	[ROW_CIRCUIT] = "circuit" };
+static const char *const kinds[2] = { [ROW_TARGET] = "scale", [ROW_CIRCUIT] = "circuit" };
 static const char *const states[] = { "closed", "open", "half_open", NULL };
-static const char *const modes[] = { "auto", "forced_open", "forced_closed",
-	"observe", NULL };
+static const char *const modes[] = { "auto", "forced_open", "forced_closed", "observe", NULL };
 /* The name tables follow the order of their enums. */
-static_assert(ROW_CLOSED == 0 && ROW_OPEN == 1 && ROW_HALF_OPEN == 2,
-    "order of state names");
-static_assert(BREAKER_AUTO == 0 && BREAKER_FORCED_OPEN == 1 &&
-    BREAKER_FORCED_CLOSED == 2 && BREAKER_OBSERVE == 3, "order of mode names");
+static_assert(ROW_CLOSED == 0 && ROW_OPEN == 1 && ROW_HALF_OPEN == 2, "order of state names");
+static_assert(BREAKER_AUTO == 0 && BREAKER_FORCED_OPEN == 1 && BREAKER_FORCED_CLOSED == 2 &&
+	BREAKER_OBSERVE == 3,
+    "order of mode names");
 
 struct tick_metrics *
 tick_metrics_new(struct metrics *metrics)
@@ -67,8 +63,7 @@ tick_metrics_new(struct metrics *metrics)
 /* Exporting */
 
 static struct gauge_object *
-get_object(struct tick_metrics *gauges, enum row_object kind, struct str key,
-    uint64_t tick)
+get_object(struct tick_metrics *gauges, enum row_object kind, struct str key, uint64_t tick)
 {
 	struct map *map = &gauges->objects[kind];
 	struct gauge_object *object = map_get(map, key);
@@ -86,8 +81,8 @@ get_object(struct tick_metrics *gauges, enum row_object kind, struct str key,
 }
 
 static void
-export_values(struct tick_metrics *gauges, enum row_object kind,
-    struct gauge_object *object, const double *now)
+export_values(struct tick_metrics *gauges, enum row_object kind, struct gauge_object *object,
+    const double *now)
 {
 	for (size_t i = 0; i < n_ids[kind]; i++) {
 		double *last = &object->last[i];
@@ -96,11 +91,9 @@ export_values(struct tick_metrics *gauges, enum row_object kind,
 			continue;
 		*last = now[i];
 		if (isnan(now[i]))
-			metric_remove(gauges->metrics, ids[kind][i],
-			    object->key, NULL);
+			metric_remove(gauges->metrics, ids[kind][i], object->key, NULL);
 		else
-			metric_set(gauges->metrics, ids[kind][i], object->key,
-			    NULL, now[i]);
+			metric_set(gauges->metrics, ids[kind][i], object->key, NULL, now[i]);
 	}
 }
 
@@ -110,22 +103,18 @@ export_guard(struct tick_metrics *gauges, struct gauge_object *object, const cha
 	if (strcmp(guard, object->guard) == 0)
 		return;
 	if (object->guard[0] != '\0')
-		metric_remove(gauges->metrics, METRIC_LIMITED, object->key,
-		    object->guard);
+		metric_remove(gauges->metrics, METRIC_LIMITED, object->key, object->guard);
 	if (guard[0] != '\0')
-		metric_set(gauges->metrics, METRIC_LIMITED, object->key, guard,
-		    1);
+		metric_set(gauges->metrics, METRIC_LIMITED, object->key, guard, 1);
 	IGNORE_RESULT(snprintf(object->guard, sizeof(object->guard), "%s", guard));
 }
 
 static void
-export_state_set(struct tick_metrics *gauges, enum metric_id id,
-    const struct gauge_object *object, const char *const names[], int *last,
-    int now)
+export_state_set(struct tick_metrics *gauges, enum metric_id id, const struct gauge_object *object,
+    const char *const names[], int *last, int now)
 {
 	if (now != *last)
-		metric_state(gauges->metrics, id, object->key, names,
-		    now < 0 ? NULL : names[now]);
+		metric_state(gauges->metrics, id, object->key, names, now < 0 ? NULL : names[now]);
 	*last = now;
 }
 
@@ -133,33 +122,27 @@ static void
 export_state(struct tick_metrics *gauges, struct gauge_object *object, int state,
     int computed_state, int mode)
 {
-	export_state_set(gauges, METRIC_CIRCUIT_STATE, object, states,
-	    &object->state, state);
+	export_state_set(gauges, METRIC_CIRCUIT_STATE, object, states, &object->state, state);
 	export_state_set(gauges, METRIC_CIRCUIT_COMPUTED_STATE, object, states,
 	    &object->computed_state, computed_state);
-	export_state_set(gauges, METRIC_CIRCUIT_MODE, object, modes, &object->mode,
-	    mode);
+	export_state_set(gauges, METRIC_CIRCUIT_MODE, object, modes, &object->mode, mode);
 }
 
 void
 tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
-    const struct pipeline_result *result,
-    const struct pipeline_observed *observed)
+    const struct pipeline_result *result, const struct pipeline_observed *observed)
 {
 	struct gauge_object *object = get_object(gauges, ROW_TARGET, key, tick);
 	bool usable = row_size_is_usable(result->size);
 	const double now[GAUGES_MAX] = { usable ? result->proposed : NAN,
-		usable ? result->desired : NAN,
-		observed->known ? observed->replicas : NAN, result->stuck,
-		result->frozen, result->evidence.coverage,
-		result->compared ? result->agreement : NAN,
-		result->capped ? 1 : NAN,
-		observed->known && observed->ready_known ? observed->ready :
-							   NAN,
-		result->anomaly != NULL ? 1 : NAN,
-		result->candidate_divergence != NULL ? 1 : NAN,
+		usable ? result->desired : NAN, observed->known ? observed->replicas : NAN,
+		result->stuck, result->frozen, result->evidence.coverage,
+		result->compared ? result->agreement : NAN, result->capped ? 1 : NAN,
+		observed->known && observed->ready_known ? observed->ready : NAN,
+		result->anomaly != NULL ? 1 : NAN, result->candidate_divergence != NULL ? 1 : NAN,
 		result->evidence.warm && result->evidence.n_missing_metrics != 0 ?
-		    (double)result->evidence.n_missing_metrics : NAN,
+		    (double)result->evidence.n_missing_metrics :
+		    NAN,
 		observed->known && observed->requested_known ? observed->requested : NAN };
 
 	export_values(gauges, ROW_TARGET, object, now);
@@ -174,8 +157,7 @@ tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
 	bool half_open = result->state == ROW_HALF_OPEN;
 	const double now[GAUGES_MAX] = { result->evidence.coverage,
 		half_open ? (double)result->permits : NAN,
-		half_open ? (double)result->permits_used : NAN,
-		result->capped ? 1 : NAN,
+		half_open ? (double)result->permits_used : NAN, result->capped ? 1 : NAN,
 		strcmp(result->limited_by, "no_help") == 0 ? 1 : NAN,
 		result->settings_error != NULL ? 1 : NAN,
 		result->in_incident ? (double)(result->incident_ns / NS_PER_S) : NAN };
@@ -189,11 +171,10 @@ tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
 		    object->key, result->settings_error);
 	object->settings_invalid = result->settings_error != NULL;
 	export_values(gauges, ROW_CIRCUIT, object, now);
-	export_state(gauges, object, (int)breaker_effective(result->mode,
-	    result->state), (int)result->state, (int)result->mode);
+	export_state(gauges, object, (int)breaker_effective(result->mode, result->state),
+	    (int)result->state, (int)result->mode);
 	if (result->opened)
-		metric_add(gauges->metrics, METRIC_CIRCUIT_OPENS, object->key,
-		    NULL, 1);
+		metric_add(gauges->metrics, METRIC_CIRCUIT_OPENS, object->key, NULL, 1);
 }
 
 void
@@ -208,8 +189,7 @@ tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const cha
 		IGNORE_RESULT(map_put(&gauges->regions, str_from_c(it->name), it));
 	}
 	it->last_tick[kind] = tick;
-	metric_set(gauges->metrics, METRIC_BUNDLE_VERSION, region, NULL,
-	    (double)version);
+	metric_set(gauges->metrics, METRIC_BUNDLE_VERSION, region, NULL, (double)version);
 	metric_add(gauges->metrics, METRIC_EVAL_TIME, region, kinds[kind],
 	    (double)spent_ns / (double)NS_PER_S);
 }
@@ -232,19 +212,17 @@ tick_metrics_rollouts(struct tick_metrics *gauges, struct arena *arena, struct v
 /* Removing series */
 
 static void
-object_drop(struct tick_metrics *gauges, enum row_object kind,
-    struct gauge_object *object)
+object_drop(struct tick_metrics *gauges, enum row_object kind, struct gauge_object *object)
 {
-	static const double nothing[GAUGES_MAX] = { NAN, NAN, NAN, NAN, NAN,
-		NAN, NAN, NAN, NAN, NAN, NAN, NAN };
+	static const double nothing[GAUGES_MAX] = { NAN, NAN, NAN, NAN, NAN, NAN, NAN, NAN, NAN,
+		NAN, NAN, NAN };
 
 	export_values(gauges, kind, object, nothing);
 	export_guard(gauges, object, "");
 	if (kind == ROW_CIRCUIT) {
 		export_state(gauges, object, -1, -1, -1);
 		metric_remove(gauges->metrics, METRIC_INCIDENTS, object->key, NULL);
-		metric_remove(gauges->metrics, METRIC_CIRCUIT_OPENS,
-		    object->key, NULL);
+		metric_remove(gauges->metrics, METRIC_CIRCUIT_OPENS, object->key, NULL);
 	}
 	IGNORE_RESULT(map_delete(&gauges->objects[kind], str_from_c(object->key)));
 	mem_free(object->key);
@@ -252,8 +230,7 @@ object_drop(struct tick_metrics *gauges, enum row_object kind,
 }
 
 void
-tick_metrics_keep(struct tick_metrics *gauges, enum row_object kind, struct str key,
-    uint64_t tick)
+tick_metrics_keep(struct tick_metrics *gauges, enum row_object kind, struct str key, uint64_t tick)
 {
 	struct gauge_object *object = map_get(&gauges->objects[kind], key);
 
@@ -273,8 +250,7 @@ regions_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t tick)
 			it->last_tick[kind] = 0;
 		if (it->last_tick[0] != 0 || it->last_tick[1] != 0)
 			continue;
-		metric_remove_by_label(gauges->metrics, METRIC_BUNDLE_VERSION,
-		    it->name);
+		metric_remove_by_label(gauges->metrics, METRIC_BUNDLE_VERSION, it->name);
 		metric_remove_by_label(gauges->metrics, METRIC_EVAL_TIME, it->name);
 		IGNORE_RESULT(map_delete(&gauges->regions, entry->key));
 		mem_free(it->name);
@@ -288,8 +264,7 @@ tick_metrics_sweep(struct tick_metrics *gauges, enum row_object kind, uint64_t t
 	struct map_entry *entry;
 
 	regions_sweep(gauges, kind, tick);
-	for (size_t i = 0; (entry = map_next(&gauges->objects[kind],
-	    &i)) != NULL;) {
+	for (size_t i = 0; (entry = map_next(&gauges->objects[kind], &i)) != NULL;) {
 		struct gauge_object *object = entry->data;
 
 		if (object->last_tick != tick)

@@ -12,15 +12,14 @@ struct tick_metrics *tick_metrics_new(struct metrics *metrics);
 
 /* Exports a target's result for tick number `tick`, which must not be 0. */
 void tick_metrics_target(struct tick_metrics *gauges, struct str key, uint64_t tick,
-    const struct pipeline_result *result,
-    const struct pipeline_observed *observed);
+    const struct pipeline_result *result, const struct pipeline_observed *observed);
 
 /* Exports a circuit's result for tick number `tick`, which must not be 0. */
 void tick_metrics_circuit(struct tick_metrics *gauges, struct str key, uint64_t tick,
     const struct pipeline_result *result);
 /* Exports a region's active bundle version and its CPU time in the tick. */
-void tick_metrics_region(struct tick_metrics *gauges, enum row_object kind,
-    const char *region, uint64_t tick, uint64_t version, int64_t spent_ns);
+void tick_metrics_region(struct tick_metrics *gauges, enum row_object kind, const char *region,
+    uint64_t tick, uint64_t version, int64_t spent_ns);
 /* Keeps the series of an object that the tick skipped. */
 void tick_metrics_keep(struct tick_metrics *gauges, enum row_object kind, struct str key,
     uint64_t tick);

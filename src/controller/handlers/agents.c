@@ -10,15 +10,16 @@ agent_view(struct request *request, struct value row)
 	uint64_t leases;
 
 	row_agent_read(row, &agent);
-	liveness = agent_registry_describe(get_handlers(request)->registry,
-	    request->arena, AGENT_KEY(agent.region, agent.agent));
+	liveness = agent_registry_describe(get_handlers(request)->registry, request->arena,
+	    AGENT_KEY(agent.region, agent.agent));
 	leases = lease_service_count(get_handlers(request)->leases,
 	    AGENT_KEY(agent.region, agent.agent));
 	if (leases != 0)
-		row = value_object_with(request->arena, row,
-		    value_string_c("leases"), wire_u64(request->arena, leases));
-	return !value_defined(liveness) ? row : value_object_with(request->arena,
-	    row, value_string_c("liveness"), liveness);
+		row = value_object_with(request->arena, row, value_string_c("leases"),
+		    wire_u64(request->arena, leases));
+	return !value_defined(liveness) ?
+	    row :
+	    value_object_with(request->arena, row, value_string_c("liveness"), liveness);
 }
 
 static void
@@ -49,13 +50,9 @@ run_agent_token(struct request *request)
 }
 
 const struct rpc_command agent_commands[] = {
-	{ "agent list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
-	    run_agent_list, list_args_specs },
-	{ "agent token", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
-	    run_agent_token, NULL },
-	{ "agent delete", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_agent_delete, NULL },
-	{ "agent register", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_agent_register, NULL },
+	{ "agent list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_agent_list, list_args_specs },
+	{ "agent token", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER, run_agent_token, NULL },
+	{ "agent delete", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_agent_delete, NULL },
+	{ "agent register", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_agent_register, NULL },
 	{ NULL },
 };

@@ -102,8 +102,8 @@ check_disk(struct backup *backup, struct state_view *view)
 	free_mib = disk.f_bavail * disk.f_frsize >> 20;
 	if (free_mib >= (status.bytes >> 20) + BACKUP_SPARE_MIB)
 		return OK;
-	return err_set(&backup->diag, ERR_LIMIT, "not enough disk space for a "
-	    "backup: %llu MiB are free in %s; use another member",
+	return err_set(&backup->diag, ERR_LIMIT,
+	    "not enough disk space for a backup: %llu MiB are free in %s; use another member",
 	    (unsigned long long)free_mib, dir);
 }
 
@@ -115,14 +115,13 @@ create_job(void *data)
 
 	backup->e = create_file(backup);
 	if (backup->e == OK)
-		backup->e = replica_open_view(backup->handlers->replica, &view,
-		    &backup->diag);
+		backup->e = replica_open_view(backup->handlers->replica, &view, &backup->diag);
 	if (backup->e != OK)
 		return;
 	backup->e = check_disk(backup, view);
 	if (backup->e == OK)
-		backup->e = state_backup(view, str_from_c(backup->cluster),
-		    sink, backup, &backup->summary, &backup->diag);
+		backup->e = state_backup(view, str_from_c(backup->cluster), sink, backup,
+		    &backup->summary, &backup->diag);
 	state_view_close(view);
 }
 
@@ -141,15 +140,15 @@ on_created(void *data)
 		backup_free(backup);
 		return;
 	}
-	backup->timer = net_timer_new(backup->handlers->rt->loop, backup_idle,
-	    backup);
+	backup->timer = net_timer_new(backup->handlers->rt->loop, backup_idle, backup);
 	net_timer_start(backup->timer, BACKUP_IDLE_MS, 0);
-	request_done(request, OBJECT(arena,
-	    { "backup", wire_u64(arena, backup->number) },
-	    { "bytes", wire_u64(arena, backup->summary.bytes) },
-	    { "rows", wire_u64(arena, backup->summary.rows) },
-	    { "revision", wire_u64(arena, backup->summary.revision) },
-	    { "time", value_int(backup->summary.time) }), 0);
+	request_done(request,
+	    OBJECT(arena, { "backup", wire_u64(arena, backup->number) },
+		{ "bytes", wire_u64(arena, backup->summary.bytes) },
+		{ "rows", wire_u64(arena, backup->summary.rows) },
+		{ "revision", wire_u64(arena, backup->summary.revision) },
+		{ "time", value_int(backup->summary.time) }),
+	    0);
 }
 
 static void
@@ -160,12 +159,11 @@ start_backup(struct request *request)
 	uint64_t number = 1;
 	size_t n = 0;
 
-	for (other = get_handlers(request)->backups; other != NULL;
-	     other = other->next, n++)
+	for (other = get_handlers(request)->backups; other != NULL; other = other->next, n++)
 		number = MAX(number, other->number + 1);
 	if (n >= BACKUPS_MAX) {
-		request_fail(request, ERR_BUSY, "%d backups are already being "
-		    "downloaded from this member", BACKUPS_MAX);
+		request_fail(request, ERR_BUSY,
+		    "%d backups are already being downloaded from this member", BACKUPS_MAX);
 		return;
 	}
 	backup = mem_zalloc(sizeof(*backup));
@@ -181,13 +179,12 @@ start_backup(struct request *request)
 		create_job, on_created, backup) == OK)
 		return;
 	backup_free(backup);
-	request_fail(request, ERR_BUSY, "this member's job queue is full: try "
-	    "again later");
+	request_fail(request, ERR_BUSY, "this member's job queue is full: try again later");
 }
 
 static void
-on_audited(struct request *audit, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_audited(struct request *audit, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	UNUSED(result);
 	UNUSED(revision);
@@ -195,8 +192,8 @@ on_audited(struct request *audit, enum err code, const char *text,
 	if (code == OK)
 		start_backup(audit->owner);
 	else
-		request_fail(audit->owner, code, "cannot record the backup in the "
-		    "audit log: %s", text == NULL ? err_text(code) : text);
+		request_fail(audit->owner, code, "cannot record the backup in the audit log: %s",
+		    text == NULL ? err_text(code) : text);
 	request_free(audit);
 }
 
@@ -205,8 +202,8 @@ static void
 run_backup(struct request *request)
 {
 	struct request *audit = request_new(request->rpc);
-	const struct wire_message message = request_build_message(audit->arena,
-	    "backup audit", value_object_from(NULL, 0), request_remaining_ms(request));
+	const struct wire_message message = request_build_message(audit->arena, "backup audit",
+	    value_object_from(NULL, 0), request_remaining_ms(request));
 
 	audit->owner = request;
 	audit->respond = on_audited;
@@ -219,9 +216,10 @@ run_backup(struct request *request)
 static void
 run_backup_audit(struct request *request)
 {
-	request_propose(request, STATE_RECORD_EVENT, wire_object(request->arena,
-	    ARGS_FIELDS(record_event, .event = value_string_c("backup"),
-		.text = value_string_c("requested a backup"))));
+	request_propose(request, STATE_RECORD_EVENT,
+	    wire_object(request->arena,
+		ARGS_FIELDS(record_event, .event = value_string_c("backup"),
+		    .text = value_string_c("requested a backup"))));
 }
 
 /* Handles "backup read": responds with the chunk at `offset` as the body. */
@@ -236,8 +234,7 @@ run_backup_read(struct request *request)
 	while (backup != NULL && backup->number != args.backup)
 		backup = backup->next;
 	if (backup == NULL || backup->timer == NULL) {
-		request_fail(request, ERR_NOTFOUND, "the backup has expired: "
-		    "start a new one");
+		request_fail(request, ERR_NOTFOUND, "the backup has expired: start a new one");
 		return;
 	}
 	bytes = arena_alloc(request->arena, BACKUP_CHUNK_BYTES);
@@ -282,7 +279,8 @@ run_restore_put(struct request *request)
 	else
 		blob_upload_start(request->replica, request->arena, request->principal,
 		    &(struct blob_range){ STATE_RESTORE_BLOB, request->body,
-		    args.offset / STATE_CHUNK_SIZE, STR("") }, on_chunk_stored, request);
+			args.offset / STATE_CHUNK_SIZE, STR("") },
+		    on_chunk_stored, request);
 }
 
 static void
@@ -292,15 +290,12 @@ run_restore(struct request *request)
 }
 
 const struct rpc_command backup_commands[] = {
-	{ "backup", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_READ,
-	    run_backup, NULL },
-	{ "backup audit", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_backup_audit, NULL },
-	{ "backup read", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL,
-	    run_backup_read, backup_args_specs },
-	{ "restore put", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_restore_put, backup_args_specs },
-	{ "restore", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_restore, NULL },
+	{ "backup", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_READ, run_backup, NULL },
+	{ "backup audit", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_backup_audit, NULL },
+	{ "backup read", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL, run_backup_read,
+	    backup_args_specs },
+	{ "restore put", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_restore_put,
+	    backup_args_specs },
+	{ "restore", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_restore, NULL },
 	{ NULL },
 };

@@ -2,8 +2,7 @@
  * service handles push and activate. */
 #include "controller/handlers/internal.h"
 
-#define BUNDLE_SHOW_ARGS(FIELD) \
-	FIELD(version, U64, OPTIONAL, "bundle version")
+#define BUNDLE_SHOW_ARGS(FIELD) FIELD(version, U64, OPTIONAL, "bundle version")
 RPC_ARGS(bundle_show_args, BUNDLE_SHOW_ARGS)
 
 static struct value
@@ -15,13 +14,10 @@ with_active(struct request *request, struct value row, struct value list)
 	row_version_read(row, &version);
 	for (uint32_t i = 0; i < list.len; i++) {
 		row_active_read(list.items[i], &active);
-		if (str_eq(active.region, version.region) &&
-		    active.version == version.version)
-			return value_merge(request->arena, row, OBJECT(
-			    request->arena,
-			    { "active", value_bool(true) },
-			    { "activation", wire_u64(request->arena,
-				active.activation) }));
+		if (str_eq(active.region, version.region) && active.version == version.version)
+			return value_merge(request->arena, row,
+			    OBJECT(request->arena, { "active", value_bool(true) },
+				{ "activation", wire_u64(request->arena, active.activation) }));
 	}
 	return row;
 }
@@ -37,8 +33,7 @@ run_bundle_list(struct request *request)
 
 	if (view == NULL)
 		return;
-	if (state_list(view, STATE_TABLE_ACTIVE, &all, request->arena, &active,
-	    &diag) != OK) {
+	if (state_list(view, STATE_TABLE_ACTIVE, &all, request->arena, &active, &diag) != OK) {
 		state_view_close(view);
 		request_fail_diag(request, &diag);
 		return;
@@ -69,8 +64,9 @@ run_bundle_show(struct request *request)
 	}
 	if (version != 0) {
 		show_row(request, STATE_TABLE_VERSION,
-		    str_from_c(arena_printf(request->arena, STR_FMT "/%llu",
-		    STR_ARG(region), (unsigned long long)version)), NULL);
+		    str_from_c(arena_printf(request->arena, STR_FMT "/%llu", STR_ARG(region),
+			(unsigned long long)version)),
+		    NULL);
 		return;
 	}
 	view = request_view(request);
@@ -85,15 +81,15 @@ static void
 run_bundle_rollback(struct request *request)
 {
 	bundle_note_source(request);
-	bundle_reactivate(get_handlers(request)->bundles, request,
-	    STATE_ROLLBACK_BUNDLE, request->args);
+	bundle_reactivate(get_handlers(request)->bundles, request, STATE_ROLLBACK_BUNDLE,
+	    request->args);
 }
 
 static void
 run_bundle_delete(struct request *request)
 {
-	bundle_reactivate(get_handlers(request)->bundles, request,
-	    STATE_DELETE_BUNDLE, request->args);
+	bundle_reactivate(get_handlers(request)->bundles, request, STATE_DELETE_BUNDLE,
+	    request->args);
 }
 
 static void
@@ -115,19 +111,15 @@ run_source_delete(struct request *request)
 }
 
 const struct rpc_command bundle_commands[] = {
-	{ "bundle list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_bundle_list, list_args_specs },
-	{ "bundle show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_bundle_show, bundle_show_args_specs },
-	{ "bundle rollback", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_bundle_rollback, NULL },
-	{ "bundle delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_bundle_delete, NULL },
-	{ "bundle source set", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_source_set, create_args_specs },
-	{ "bundle source delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_source_delete, NULL },
-	{ "bundle source list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_source_list, list_args_specs },
+	{ "bundle list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_bundle_list, list_args_specs },
+	{ "bundle show", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_bundle_show,
+	    bundle_show_args_specs },
+	{ "bundle rollback", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER, run_bundle_rollback, NULL },
+	{ "bundle delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_bundle_delete, NULL },
+	{ "bundle source set", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_source_set,
+	    create_args_specs },
+	{ "bundle source delete", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_source_delete, NULL },
+	{ "bundle source list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_source_list,
+	    list_args_specs },
 	{ NULL },
 };

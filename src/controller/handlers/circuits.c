@@ -8,7 +8,8 @@ circuit_view(struct request *request, struct value row)
 	if (row.tag != VALUE_OBJECT)
 		return row;
 	row = pipeline_circuit_for_display(request->arena, row);
-	return !value_defined(wire_get(row, "stop")) ? row :
+	return !value_defined(wire_get(row, "stop")) ?
+	    row :
 	    ROW_REWRITE(request->arena, row, circuit, .mode = value_string_c("stopped"));
 }
 
@@ -57,19 +58,13 @@ run_circuit_release(struct request *request)
 }
 
 const struct rpc_command circuit_commands[] = {
-	{ "circuit put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_circuit_put, create_args_specs },
-	{ "circuit check", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_circuit_check, create_args_specs },
-	{ "circuit list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
-	    run_circuit_list, list_args_specs },
-	{ "circuit show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
-	    run_circuit_show, NULL },
-	{ "circuit delete", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_circuit_delete, NULL },
-	{ "circuit override", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_circuit_override, NULL },
-	{ "circuit release", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_circuit_release, NULL },
+	{ "circuit put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER, run_circuit_put, create_args_specs },
+	{ "circuit check", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER, run_circuit_check,
+	    create_args_specs },
+	{ "circuit list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_circuit_list, list_args_specs },
+	{ "circuit show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ, run_circuit_show, NULL },
+	{ "circuit delete", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER, run_circuit_delete, NULL },
+	{ "circuit override", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER, run_circuit_override, NULL },
+	{ "circuit release", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER, run_circuit_release, NULL },
 	{ NULL },
 };

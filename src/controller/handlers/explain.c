@@ -19,8 +19,7 @@
 
 enum { RECENT_DECISIONS = 100 }; /* that are searched for the last change */
 
-#define EXPLAIN_ARGS(FIELD) \
-	FIELD(at, U64, OPTIONAL, "point in time, in Unix seconds")
+#define EXPLAIN_ARGS(FIELD) FIELD(at, U64, OPTIONAL, "point in time, in Unix seconds")
 RPC_ARGS(explain_args, EXPLAIN_ARGS)
 
 struct explain {
@@ -51,8 +50,7 @@ struct explain {
 static void
 explain_fail(struct explain *explain, const char *error)
 {
-	IGNORE_RESULT(snprintf(explain->rules_error,
-	    sizeof(explain->rules_error), "%s", error));
+	IGNORE_RESULT(snprintf(explain->rules_error, sizeof(explain->rules_error), "%s", error));
 }
 
 /* Rules can quote the bundle and documents, which belong to the whole region. */
@@ -69,8 +67,7 @@ can_read_rules(const struct explain *explain)
 static bool
 read_history_blob(struct explain *explain, struct str digest, struct buf *ret)
 {
-	const struct history_writer *writer =
-	    replica_history(explain->request->replica);
+	const struct history_writer *writer = replica_history(explain->request->replica);
 
 	return writer != NULL && digest.len != 0 &&
 	    history_get_blob(history_writer_store(writer), digest, ret, NULL) == OK;
@@ -78,8 +75,8 @@ read_history_blob(struct explain *explain, struct str digest, struct buf *ret)
 
 /* Reads the documents that the decision used, or else the current ones. */
 static enum err
-read_external(struct explain *explain, struct state_view *view,
-    struct arena *arena, struct value *ret, struct diag *diag)
+read_external(struct explain *explain, struct state_view *view, struct arena *arena,
+    struct value *ret, struct diag *diag)
 {
 	char digest[SHA256_HEX_SIZE] = "";
 	struct state_key parts;
@@ -92,16 +89,13 @@ read_external(struct explain *explain, struct state_view *view,
 	}
 	buf_fini(&json);
 	if (e == OK)
-		e = state_external(view, parts.region, arena, ret, digest,
-		    diag);
-	explain->other_data = e == OK &&
-	    !str_eq_c(explain->decision.external, digest);
+		e = state_external(view, parts.region, arena, ret, digest, diag);
+	explain->other_data = e == OK && !str_eq_c(explain->decision.external, digest);
 	return e;
 }
 
 static bool
-read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle,
-    struct diag *diag)
+read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle, struct diag *diag)
 {
 	struct buf archive = { 0 };
 	struct state_view *view;
@@ -112,10 +106,9 @@ read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle,
 	e = replica_open_view(explain->request->replica, &view, diag);
 	if (e != OK)
 		return false;
-	e = state_bundle_read(view, explain->decision.sha256, 0,
-	    STATE_BUNDLE_MAX, &archive, &size, diag);
-	if (e != OK &&
-	    read_history_blob(explain, explain->decision.sha256, &archive))
+	e = state_bundle_read(view, explain->decision.sha256, 0, STATE_BUNDLE_MAX, &archive, &size,
+	    diag);
+	if (e != OK && read_history_blob(explain, explain->decision.sha256, &archive))
 		e = OK;
 	if (e == OK)
 		e = read_external(explain, view, arena, &external, diag);
@@ -129,9 +122,8 @@ read_bundle(struct explain *explain, struct arena *arena, struct bundle *bundle,
 }
 
 static enum err
-evaluate(struct explain *explain, struct arena *arena,
-    const struct rego_eval *eval, const struct rego_query *query,
-    struct rego_errors *errors)
+evaluate(struct explain *explain, struct arena *arena, const struct rego_eval *eval,
+    const struct rego_query *query, struct rego_errors *errors)
 {
 	struct value rules;
 	enum err e = rego_eval_value(query, eval, arena, &rules, errors);
@@ -144,8 +136,8 @@ evaluate(struct explain *explain, struct arena *arena,
 
 /* Explains a rule's value. Returns undefined if the policy has no such rule. */
 static struct value
-explain_rule(struct explain *explain, const struct rego_eval *eval,
-    struct rego_policy *policy, const char *path)
+explain_rule(struct explain *explain, const struct rego_eval *eval, struct rego_policy *policy,
+    const char *path)
 {
 	struct arena *arena = explain->request->arena;
 	struct arena *scratch = arena_new();
@@ -154,11 +146,10 @@ explain_rule(struct explain *explain, const struct rego_eval *eval,
 	struct rego_query *query;
 	struct buf text = { 0 };
 
-	if (rego_policy_has_path(policy, path) && rego_prepare(policy,
-	    str_from_c(path), NULL, &query, &errors) == OK) {
+	if (rego_policy_has_path(policy, path) &&
+	    rego_prepare(policy, str_from_c(path), NULL, &query, &errors) == OK) {
 		rego_explain(query, eval, &text);
-		lines = value_string(str_from(arena_strndup(arena, text.data,
-		    text.len), text.len));
+		lines = value_string(str_from(arena_strndup(arena, text.data, text.len), text.len));
 		rego_query_free(query);
 	}
 	buf_fini(&text);
@@ -182,11 +173,10 @@ explain_rules(struct explain *explain, const struct rego_eval *eval,
 
 	if (policy == pipeline_default_policy())
 		return VALUE_UNDEF;
-	for (const char *const *name = entry_rules[explain->kind];
-	    *name != NULL; name++)
-		fields[n++] = (struct wire_field){ *name, explain_rule(explain,
-		    eval, pipeline_policy_rego(policy),
-		    arena_printf(arena, "%s.%s", package, *name)) };
+	for (const char *const *name = entry_rules[explain->kind]; *name != NULL; name++)
+		fields[n++] = (struct wire_field){ *name,
+			explain_rule(explain, eval, pipeline_policy_rego(policy),
+			    arena_printf(arena, "%s.%s", package, *name)) };
 	return wire_object(arena, fields);
 }
 
@@ -198,8 +188,7 @@ tick_eval(struct str key, int64_t tick_ns, struct value input)
 		.input = input,
 		.now_ns = tick_ns,
 		.seed = pipeline_seed(key, tick_ns),
-		.limits = { .fuel = PIPELINE_FUEL,
-		    .memory = PIPELINE_MEMORY_MAX },
+		.limits = { .fuel = PIPELINE_FUEL, .memory = PIPELINE_MEMORY_MAX },
 	};
 }
 
@@ -209,14 +198,13 @@ explain_stored_with(struct explain *explain, const struct pipeline_policy *polic
     struct rego_errors *errors)
 {
 	const struct rego_options options = { 0 };
-	struct rego_eval eval = tick_eval(explain->decision.key,
-	    explain->decision.tick, explain->decision.input);
+	struct rego_eval eval = tick_eval(explain->decision.key, explain->decision.tick,
+	    explain->decision.input);
 	struct rego_policy *rego = pipeline_policy_rego(policy);
-	const char *package = explain->kind == ROW_CIRCUIT ?
-	    pipeline_policy_circuit(policy) : pipeline_policy_scaling(policy);
+	const char *package = explain->kind == ROW_CIRCUIT ? pipeline_policy_circuit(policy) :
+							     pipeline_policy_scaling(policy);
 	struct rego_query *query = NULL;
-	enum err e = rego_prepare(rego, str_from_c(package), &options, &query,
-	    errors);
+	enum err e = rego_prepare(rego, str_from_c(package), &options, &query, errors);
 
 	eval.data = pipeline_policy_data(policy);
 	if (e == OK)
@@ -244,9 +232,11 @@ explain_stored(struct explain *explain)
 		    pipeline_policy_new(&bundle, &policy, &errors, &diag) :
 		    ERR_NOTFOUND;
 	if (e == OK)
-		e = explain_stored_with(explain, explain->kind == ROW_CIRCUIT ?
-		    policy : pipeline_scaling_policy(
-		    &(struct pipeline_active){ .policy = policy }), &errors);
+		e = explain_stored_with(explain,
+		    explain->kind == ROW_CIRCUIT ?
+			policy :
+			pipeline_scaling_policy(&(struct pipeline_active){ .policy = policy }),
+		    &errors);
 	if (e != OK) {
 		rego_errors_format(&errors, &text);
 		explain_fail(explain, text.len != 0 ? buf_cstr(&text) : diag.text);
@@ -273,8 +263,8 @@ last_allowance(struct value row)
 /* Prepares a scaling tick in `arena`. The caller frees `*ret_policy`, which
  * stays NULL if no bundle is active. */
 static enum err
-now_tick(struct explain *explain, struct pipeline_policy **ret_policy,
-    struct arena *arena, struct pipeline_tick *tick, struct diag *diag)
+now_tick(struct explain *explain, struct pipeline_policy **ret_policy, struct arena *arena,
+    struct pipeline_tick *tick, struct diag *diag)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct value circuits, row = VALUE_UNDEF, external = VALUE_UNDEF;
@@ -288,17 +278,13 @@ now_tick(struct explain *explain, struct pipeline_policy **ret_policy,
 
 	if (e != OK)
 		return e;
-	*tick = pipeline_tick_init(windows_store(get_handlers(explain->request)
-						   ->windows),
+	*tick = pipeline_tick_init(windows_store(get_handlers(explain->request)->windows),
 	    latest_tick_ns(explain->ref.tick),
-	    (int64_t)get_handlers(explain->request)->rt->config->scale_ms *
-		NS_PER_MS,
-	    NULL);
+	    (int64_t)get_handlers(explain->request)->rt->config->scale_ms * NS_PER_MS, NULL);
 	tick->explain = true;
 	tick->queried = explain->queried;
 	tick->allowance = last_allowance(explain->object);
-	e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits,
-	    diag);
+	e = table_read_all(view, STATE_TABLE_CIRCUIT, STR(""), arena, &circuits, diag);
 	if (e == OK)
 		pipeline_tick_circuits(tick, arena, circuits);
 	IGNORE_RESULT(state_active(view, region, arena, &row, NULL));
@@ -306,14 +292,14 @@ now_tick(struct explain *explain, struct pipeline_policy **ret_policy,
 	if (e == OK && active.known)
 		e = state_external(view, region, arena, &external, digest, diag);
 	if (e == OK && active.known)
-		e = state_bundle_read(view, active.sha256, 0, active.size, &archive,
-		    &size, diag);
+		e = state_bundle_read(view, active.sha256, 0, active.size, &archive, &size, diag);
 	/* An open view can block the writes of all regions, and compiling takes long. */
 	state_view_close(view);
 	if (e == OK && active.known) {
 		e = compile_archive(buf_str(&archive), external, ret_policy, &errors, diag);
 		tick->active = (struct pipeline_active){ .policy = *ret_policy,
-			.version = active.version, .activation = active.activation };
+			.version = active.version,
+			.activation = active.activation };
 	}
 	buf_fini(&archive);
 	return e;
@@ -322,8 +308,7 @@ now_tick(struct explain *explain, struct pipeline_policy **ret_policy,
 static struct value
 now_trace(const struct pipeline_result *result, struct arena *arena)
 {
-	struct value *lines = arena_array(arena, result->n_trace,
-	    sizeof(*lines));
+	struct value *lines = arena_array(arena, result->n_trace, sizeof(*lines));
 
 	for (size_t i = 0; i < result->n_trace; i++)
 		lines[i] = value_string_c(result->trace[i]);
@@ -342,8 +327,8 @@ limited_since(const struct explain *explain, const char *guard, struct arena *ar
 		bool limited = false;
 
 		row_decision_read(explain->recent.items[i], &decision);
-		for (uint32_t k = 0; decision.trace.tag == VALUE_ARRAY &&
-		    k < decision.trace.len; k++)
+		for (uint32_t k = 0; decision.trace.tag == VALUE_ARRAY && k < decision.trace.len;
+		     k++)
 			limited |= decision.trace.items[k].tag == VALUE_STRING &&
 			    str_starts_with(value_str(decision.trace.items[k]), prefix);
 		if (!limited)
@@ -357,10 +342,8 @@ static struct value
 now_value(struct explain *explain, const struct pipeline_tick *tick,
     const struct pipeline_result *result, struct arena *arena)
 {
-	const struct pipeline_policy *policy =
-	    pipeline_scaling_policy(&tick->active);
-	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns,
-	    result->input);
+	const struct pipeline_policy *policy = pipeline_scaling_policy(&tick->active);
+	struct rego_eval eval = tick_eval(explain->ref.key, tick->tick_ns, result->input);
 	struct row_input input;
 	bool ok = result->failure == PIPELINE_OK;
 	struct value explanation = VALUE_UNDEF;
@@ -374,28 +357,25 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 		explanation = explain_rules(explain, &eval, policy,
 		    pipeline_policy_scaling(policy));
 	}
-	return OBJECT(arena,
-	    { "time", value_int(tick->tick_ns) },
-	    { "size", row_size_value(result->size) },
-	    { "requested", input.requested_replicas },
-	    { "observed", value_defined(input.existing_replicas) ?
-		input.existing_replicas : input.current_replicas },
+	return OBJECT(arena, { "time", value_int(tick->tick_ns) },
+	    { "size", row_size_value(result->size) }, { "requested", input.requested_replicas },
+	    { "observed",
+		value_defined(input.existing_replicas) ? input.existing_replicas :
+							 input.current_replicas },
 	    { "ready", input.ready_replicas },
 	    { "proposed", ok ? value_int(result->proposed) : VALUE_UNDEF },
 	    { "desired", value_int(result->desired) },
-	    { "failure", ok ? VALUE_UNDEF :
-		value_string_c(pipeline_failure_name(result->failure)) },
-	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) },
-	    { "reason", reason },
+	    { "failure",
+		ok ? VALUE_UNDEF : value_string_c(pipeline_failure_name(result->failure)) },
+	    { "text", ok ? VALUE_UNDEF : value_string_c(result->text) }, { "reason", reason },
 	    { "limit", value_get(result->explanation, value_string_c("limit")) },
 	    { "limit_until", value_get(result->explanation, value_string_c("limit_until")) },
-	    { "limit_since", result->guard == NULL ? VALUE_UNDEF :
-		limited_since(explain, result->guard, arena) },
+	    { "limit_since",
+		result->guard == NULL ? VALUE_UNDEF :
+					limited_since(explain, result->guard, arena) },
 	    { "missing_metrics", wire_text_c(result->evidence.missing_metrics) },
-	    { "queried_at", value_int(explain->queried_ns) },
-	    { "trace", now_trace(result, arena) },
-	    { "input", result->input },
-	    { "explanation", explanation });
+	    { "queried_at", value_int(explain->queried_ns) }, { "trace", now_trace(result, arena) },
+	    { "input", result->input }, { "explanation", explanation });
 }
 
 static void
@@ -406,9 +386,8 @@ explain_circuit_now(struct explain *explain)
 
 	if (replica_open_view(explain->request->replica, &view, &diag) != OK)
 		return;
-	explain->now =
-	    evaluator_explain_circuit(get_handlers(explain->request)->windows,
-		view, explain->object, explain->request->arena);
+	explain->now = evaluator_explain_circuit(get_handlers(explain->request)->windows, view,
+	    explain->object, explain->request->arena);
 	state_view_close(view);
 }
 
@@ -425,11 +404,9 @@ explain_target_now(struct explain *explain)
 
 	if (e == OK) {
 		windows_lock(get_handlers(explain->request)->windows);
-		observed = windows_get_observed(get_handlers(explain->request)
-						    ->windows,
+		observed = windows_get_observed(get_handlers(explain->request)->windows,
 		    explain->ref.key);
-		pipeline_target(&tick, explain->object, &observed, arena,
-		    &result);
+		pipeline_target(&tick, explain->object, &observed, arena, &result);
 		windows_unlock(get_handlers(explain->request)->windows);
 		explain->now = value_copy(explain->request->arena,
 		    now_value(explain, &tick, &result, arena));
@@ -444,10 +421,10 @@ explain_target_now(struct explain *explain)
 static struct value
 find_in_history(struct explain *explain, int64_t until_ns)
 {
-	struct history_writer *writer =
-	    replica_history(explain->request->replica);
+	struct history_writer *writer = replica_history(explain->request->replica);
 	const struct history_query query = { .key = explain->ref.key,
-		.kinds = 1u << HISTORY_DECISION, .to_ns = until_ns,
+		.kinds = 1u << HISTORY_DECISION,
+		.to_ns = until_ns,
 		.newest_first = true };
 	struct value body = VALUE_UNDEF;
 	struct history_reader *reader;
@@ -457,9 +434,9 @@ find_in_history(struct explain *explain, int64_t until_ns)
 	if (writer == NULL)
 		return VALUE_UNDEF;
 	reader = history_read(history_writer_store(writer), &query);
-	if (history_next(reader, &record) && value_from_msgpack(
-	    explain->request->arena, record.body, &msgpack_limits_default, &body,
-	    NULL) != OK)
+	if (history_next(reader, &record) &&
+	    value_from_msgpack(explain->request->arena, record.body, &msgpack_limits_default, &body,
+		NULL) != OK)
 		body = VALUE_UNDEF;
 	history_reader_free(reader);
 	row_history_entry_read(body, &row);
@@ -473,7 +450,9 @@ find_at_time(struct explain *explain, struct diag *diag)
 {
 	struct state_decision_query query = { .key = explain->ref.key };
 	int64_t until_ns = ((int64_t)MIN(get_explain_args(explain->request).at,
-	    (uint64_t)INT64_MAX / NS_PER_S - 1) + 1) * NS_PER_S;
+				(uint64_t)INT64_MAX / NS_PER_S - 1) +
+			       1) *
+	    NS_PER_S;
 	struct arena *arena = NULL; /* holds one page */
 	struct state_page page = { .next = STR("") };
 	struct value found = VALUE_UNDEF;
@@ -489,13 +468,10 @@ find_at_time(struct explain *explain, struct diag *diag)
 		arena = arena_new();
 		e = state_decisions_page(view, &query, arena, &page, diag);
 		arena_free(last);
-		for (uint32_t i = 0; e == OK && i < page.rows.len &&
-		    !value_defined(found); i++) {
-			row_decision_read(page.rows.items[i],
-			    &explain->decision);
+		for (uint32_t i = 0; e == OK && i < page.rows.len && !value_defined(found); i++) {
+			row_decision_read(page.rows.items[i], &explain->decision);
 			if (explain->decision.time < until_ns)
-				found = value_copy(explain->request->arena,
-				    page.rows.items[i]);
+				found = value_copy(explain->request->arena, page.rows.items[i]);
 		}
 	} while (e == OK && !value_defined(found) && page.next.len != 0);
 	state_view_close(view);
@@ -503,8 +479,9 @@ find_at_time(struct explain *explain, struct diag *diag)
 	if (e == OK && !value_defined(found))
 		found = find_in_history(explain, until_ns);
 	row_decision_read(found, &explain->decision);
-	return e != OK || value_defined(found) ? e : err_set(diag,
-	    ERR_NOTFOUND, "no decision from that time is retained");
+	return e != OK || value_defined(found) ?
+	    e :
+	    err_set(diag, ERR_NOTFOUND, "no decision from that time is retained");
 }
 
 static void
@@ -526,8 +503,7 @@ explain_run(void *data)
 	else if (explain->has_queried)
 		explain_target_now(explain);
 	else
-		IGNORE_RESULT(snprintf(explain->now_error,
-		    sizeof(explain->now_error),
+		IGNORE_RESULT(snprintf(explain->now_error, sizeof(explain->now_error),
 		    "waiting for the leader's first Prometheus results"));
 }
 
@@ -546,8 +522,9 @@ last_change(const struct explain *explain)
 		row_decision_read(explain->recent.items[MIN(i + 1, explain->recent.len - 1)],
 		    &older);
 		row_status_read(decision.status, &status);
-		if (explain->kind == ROW_CIRCUIT ? !status.probing :
-		    !value_eq(decision.before, value_int((int64_t)decision.desired)))
+		if (explain->kind == ROW_CIRCUIT ?
+			!status.probing :
+			!value_eq(decision.before, value_int((int64_t)decision.desired)))
 			return decision.raw;
 		if (explain->kind == ROW_TARGET && older.desired != decision.desired)
 			return ROW_REWRITE(explain->request->arena, decision.raw, decision,
@@ -567,45 +544,36 @@ explain_done(void *data)
 	}
 	request_done(explain->request,
 	    OBJECT(explain->request->arena,
-		    { "object",
-			explain->kind == ROW_CIRCUIT ?
-			    pipeline_circuit_for_display(explain->request->arena,
-				explain->object) :
-			    explain->object },
-		    { "hook",
-			explain->kind == ROW_CIRCUIT ?
-			    VALUE_UNDEF :
-			    actuation_status_get(get_handlers(explain->request)
-						     ->registry,
-				explain->request->arena, explain->ref.key) },
-		    { "local_breakers",
-			explain->kind == ROW_TARGET ?
-			    VALUE_UNDEF :
-			    local_breakers_get(get_handlers(explain->request)
-						   ->registry,
-				explain->request->arena, explain->ref.key) },
-		    { "missing", wire_text_c(explain->missing) },
-		    { "now", explain->now },
-		    { "now_error",
-			explain->now_error[0] == '\0' ?
-			    VALUE_UNDEF :
-			    value_string_c(explain->now_error) },
-		    { "time", value_int(clock_wall_ns()) },
-		    { "last_change", last_change(explain) },
-		    { "newest", explain->newest },
-		    { "decision", explain->decision.raw },
-		    { "rules", explain->rules }, { "explanation", explain->reasons },
-		    { "rules_error", row_text(str_from_c(explain->rules_error)) },
-		    { "data_changed",
-			explain->other_data ? value_bool(true) : VALUE_UNDEF }),
+		{ "object",
+		    explain->kind == ROW_CIRCUIT ?
+			pipeline_circuit_for_display(explain->request->arena, explain->object) :
+			explain->object },
+		{ "hook",
+		    explain->kind == ROW_CIRCUIT ?
+			VALUE_UNDEF :
+			actuation_status_get(get_handlers(explain->request)->registry,
+			    explain->request->arena, explain->ref.key) },
+		{ "local_breakers",
+		    explain->kind == ROW_TARGET ?
+			VALUE_UNDEF :
+			local_breakers_get(get_handlers(explain->request)->registry,
+			    explain->request->arena, explain->ref.key) },
+		{ "missing", wire_text_c(explain->missing) }, { "now", explain->now },
+		{ "now_error",
+		    explain->now_error[0] == '\0' ? VALUE_UNDEF :
+						    value_string_c(explain->now_error) },
+		{ "time", value_int(clock_wall_ns()) }, { "last_change", last_change(explain) },
+		{ "newest", explain->newest }, { "decision", explain->decision.raw },
+		{ "rules", explain->rules }, { "explanation", explain->reasons },
+		{ "rules_error", row_text(str_from_c(explain->rules_error)) },
+		{ "data_changed", explain->other_data ? value_bool(true) : VALUE_UNDEF }),
 	    0);
 }
 
 /* Finds the latest decision and the latest one with an input. Decisions that
  * changed nothing store no input. */
 static enum err
-find_decision(struct explain *explain, struct state_view *view, struct str key,
-    struct diag *diag)
+find_decision(struct explain *explain, struct state_view *view, struct str key, struct diag *diag)
 {
 	struct state_decision_query query = { .key = key, .limit = RECENT_DECISIONS };
 	struct value list;
@@ -635,9 +603,10 @@ find_actuator(struct explain *explain, struct state_view *view, struct str name)
 	struct arena *arena = explain->request->arena;
 	struct value row;
 
-	if (name.len != 0 && state_get(view, STATE_TABLE_AGENT,
-	    OBJECT_AGENT_KEY(explain->request->routing.key, name), arena,
-	    &row, NULL) == ERR_NOTFOUND)
+	if (name.len != 0 &&
+	    state_get(view, STATE_TABLE_AGENT,
+		OBJECT_AGENT_KEY(explain->request->routing.key, name), arena, &row,
+		NULL) == ERR_NOTFOUND)
 		explain->missing = arena_strndup(arena, name.p, name.len);
 }
 
@@ -658,8 +627,7 @@ relay_to_leader(struct request *request)
 static void
 run_explain(struct request *request)
 {
-	struct explain *explain = arena_zalloc(request->arena,
-	    sizeof(*explain));
+	struct explain *explain = arena_zalloc(request->arena, sizeof(*explain));
 	struct state_view *view;
 	struct state_key parts;
 	struct diag diag = { 0 };
@@ -679,13 +647,11 @@ run_explain(struct request *request)
 		request_fail_diag(request, &diag);
 		return;
 	}
-	explain->kind = str_eq_c(parts.kind, "circuit") ? ROW_CIRCUIT :
-	    ROW_TARGET;
-	e = state_get(view, explain->kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT :
-	    STATE_TABLE_TARGET, key, request->arena, &explain->object, &diag);
+	explain->kind = str_eq_c(parts.kind, "circuit") ? ROW_CIRCUIT : ROW_TARGET;
+	e = state_get(view, explain->kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET,
+	    key, request->arena, &explain->object, &diag);
 	row_object_ref_read(explain->object, &explain->ref);
-	row_target_read(explain->kind == ROW_CIRCUIT ? VALUE_UNDEF : explain->object,
-	    &target);
+	row_target_read(explain->kind == ROW_CIRCUIT ? VALUE_UNDEF : explain->object, &target);
 	if (e == OK)
 		find_actuator(explain, view, target.spec.actuator.agent);
 	if (e == OK && get_explain_args(request).at == 0)
@@ -695,17 +661,15 @@ run_explain(struct request *request)
 		request_fail_diag(request, &diag);
 		return;
 	}
-	explain->has_queried =
-	    prometheus_latest(get_handlers(request)->prometheus, request->arena,
-		&explain->queried) ||
+	explain->has_queried = prometheus_latest(get_handlers(request)->prometheus, request->arena,
+				   &explain->queried) ||
 	    !value_defined(scaling_spec_queries(request->arena, &target.spec));
 	explain->queried_ns = prometheus_latest_ns(get_handlers(request)->prometheus);
-	request_submit_read(request, get_handlers(request)->rt->background_pool,
-	    explain_run, explain_done, explain);
+	request_submit_read(request, get_handlers(request)->rt->background_pool, explain_run,
+	    explain_done, explain);
 }
 
 const struct rpc_command explain_commands[] = {
-	{ "explain", ROW_VIEWER, SCOPE_KEY, ROUTE_READ_OR_PEER,
-	    run_explain, explain_args_specs },
+	{ "explain", ROW_VIEWER, SCOPE_KEY, ROUTE_READ_OR_PEER, run_explain, explain_args_specs },
 	{ NULL },
 };

@@ -26,15 +26,13 @@ static const struct rpc_command *const tables[] = {
 
 struct handlers *
 handlers_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
-    struct windows *windows, struct prometheus *prometheus,
-    const struct agent_registry *registry, const struct lease_service *leases,
-    const struct enrollment *enrollment, struct bundle_service *bundles,
-    struct status_cache *status_cache)
+    struct windows *windows, struct prometheus *prometheus, const struct agent_registry *registry,
+    const struct lease_service *leases, const struct enrollment *enrollment,
+    struct bundle_service *bundles, struct status_cache *status_cache)
 {
 	struct handlers *handlers = mem_alloc(sizeof(*handlers));
-	const struct replica_subscriber subscriber = {
-		.on_member_change = membership_on_change, .data = handlers
-	};
+	const struct replica_subscriber subscriber = { .on_member_change = membership_on_change,
+		.data = handlers };
 
 	*handlers = (struct handlers){ .rt = rt,
 		.replica = replica,

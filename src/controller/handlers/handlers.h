@@ -15,8 +15,7 @@ struct handlers;
 
 /* Creates the handlers and registers their commands with `rpc`. They live until
  * the process exits. */
-struct handlers *handlers_new(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct windows *windows, struct prometheus *prometheus,
-    const struct agent_registry *registry, const struct lease_service *leases,
-    const struct enrollment *enrollment, struct bundle_service *bundles,
-    struct status_cache *status_cache);
+struct handlers *handlers_new(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct windows *windows, struct prometheus *prometheus, const struct agent_registry *registry,
+    const struct lease_service *leases, const struct enrollment *enrollment,
+    struct bundle_service *bundles, struct status_cache *status_cache);

@@ -6,8 +6,7 @@
 #include "controller/rpc/typo_check.h"
 
 void
-respond_with(struct request *request, enum err e, struct value result,
-    const struct diag *diag)
+respond_with(struct request *request, enum err e, struct value result, const struct diag *diag)
 {
 	if (e == OK)
 		request_done(request, result, 0);
@@ -16,8 +15,8 @@ respond_with(struct request *request, enum err e, struct value result,
 }
 
 bool
-read_page(struct request *request, enum state_table table,
-    struct state_view *view, struct value *ret)
+read_page(struct request *request, enum state_table table, struct state_view *view,
+    struct value *ret)
 {
 	struct state_list_query query = {
 		.region = request->routing.region,
@@ -32,8 +31,7 @@ read_page(struct request *request, enum state_table table,
 	struct state_page page;
 	struct diag diag = { 0 };
 
-	if (state_list_page(view, table, &query, request->arena, &page,
-	    &diag) != OK) {
+	if (state_list_page(view, table, &query, request->arena, &page, &diag) != OK) {
 		request_fail_diag(request, &diag);
 		return false;
 	}
@@ -43,8 +41,7 @@ read_page(struct request *request, enum state_table table,
 }
 
 void
-list_table(struct request *request, enum state_table table,
-    row_view_fn *convert)
+list_table(struct request *request, enum state_table table, row_view_fn *convert)
 {
 	struct state_view *view = request_view(request);
 	struct value rows, *items;
@@ -58,14 +55,12 @@ list_table(struct request *request, enum state_table table,
 		return;
 	items = arena_array(request->arena, rows.len, sizeof(*items));
 	for (uint32_t i = 0; i < rows.len; i++)
-		items[i] = convert == NULL ? rows.items[i] :
-					     convert(request, rows.items[i]);
+		items[i] = convert == NULL ? rows.items[i] : convert(request, rows.items[i]);
 	request_done(request, value_array(items, rows.len), 0);
 }
 
 void
-show_row(struct request *request, enum state_table table, struct str key,
-    row_view_fn *convert)
+show_row(struct request *request, enum state_table table, struct str key, row_view_fn *convert)
 {
 	struct state_view *view = request_view(request);
 	struct value result = VALUE_UNDEF;
@@ -116,14 +111,14 @@ check_object(struct request *request, enum state_command_kind kind)
 {
 	struct value spec = get_create_args(request).spec;
 	enum state_table table = kind == STATE_PUT_CIRCUIT ? STATE_TABLE_CIRCUIT :
-	    STATE_TABLE_TARGET;
+							     STATE_TABLE_TARGET;
 	struct state_key key;
 	struct diag diag = { 0 };
 
 	if (spec.tag != VALUE_OBJECT)
 		request_fail(request, ERR_INVAL, "field \"spec\" is missing");
 	else if (pipeline_check_spec(kind == STATE_PUT_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET, spec,
-	    &diag) != OK)
+		     &diag) != OK)
 		request_fail_diag(request, &diag);
 	else if (state_key_parse(request->routing.key, &key, &diag) != OK ||
 	    rbac_authorize_spec(request, table, spec, &diag) != OK ||
@@ -137,8 +132,7 @@ check_object(struct request *request, enum state_command_kind kind)
 }
 
 void
-propose_with_default_region(struct request *request,
-    enum state_command_kind kind)
+propose_with_default_region(struct request *request, enum state_command_kind kind)
 {
 	if (request->routing.region.p == NULL)
 		request->args = value_object_with(request->arena, request->args,
@@ -168,12 +162,12 @@ propose_source(struct request *request, enum state_command_kind kind)
 
 	/* The URL appears in listings, the audit log, backups and agents' caches. */
 	if (redact_urls(arena_strndup(request->arena, url.p, url.len))) {
-		request_fail(request, ERR_INVAL, "the URL contains credentials or a "
-		    "fragment, and every viewer can read it: remove them, and put a "
-		    "token into the controllers' pull-tokens");
+		request_fail(request, ERR_INVAL,
+		    "the URL contains credentials or a fragment, and every viewer can read it: "
+		    "remove them, and put a token into the controllers' pull-tokens");
 	} else if (typo_check_region(request, request->routing.region, &diag) != OK ||
 	    http_url_check_allowlist(arena_strndup(request->arena, url.p, url.len),
-	    &get_handlers(request)->rt->config->pull_egress[regional], &diag) != OK) {
+		&get_handlers(request)->rt->config->pull_egress[regional], &diag) != OK) {
 		request_fail_diag(request, &diag);
 	} else {
 		if (regional)

@@ -61,8 +61,7 @@ read_cursor(struct history_job *job, uint64_t *ret)
 static int64_t
 seconds_to_ns(int64_t seconds)
 {
-	return MIN(MAX(seconds, (int64_t)0), INT64_MAX / NS_PER_S - 1) *
-	    NS_PER_S;
+	return MIN(MAX(seconds, (int64_t)0), INT64_MAX / NS_PER_S - 1) * NS_PER_S;
 }
 
 static const char *
@@ -78,8 +77,7 @@ time_text(struct arena *arena, int64_t ns)
 static int64_t
 time_before(struct history *history, uint64_t number)
 {
-	const struct history_query query = { .after = number,
-		.newest_first = true };
+	const struct history_query query = { .after = number, .newest_first = true };
 	struct history_reader *reader = history_read(history, &query);
 	struct history_record record;
 	int64_t time_ns = history_next(reader, &record) ? record.time_ns : 0;
@@ -90,18 +88,16 @@ time_before(struct history *history, uint64_t number)
 
 /* Computes how much of the range is missing, and describes the gaps in a note. */
 static void
-report_gaps(struct history_job *job, struct history *history,
-    const struct history_query *range)
+report_gaps(struct history_job *job, struct history *history, const struct history_query *range)
 {
-	const struct history_query query = { .kinds = 1u << HISTORY_GAP,
-		.from_ns = range->from_ns,
-		.to_ns = range->to_ns };
+	const struct history_query query = {
+		.kinds = 1u << HISTORY_GAP, .from_ns = range->from_ns, .to_ns = range->to_ns
+	};
 	struct arena *arena = job->request->arena;
 	int64_t from_ns = history_counts(history).from_ns;
 	struct history_reader *reader = history_read(history, &query);
 	struct history_record record;
-	int64_t missing_ns = MAX((from_ns == 0 ? clock_wall_ns() : from_ns) -
-		range->from_ns,
+	int64_t missing_ns = MAX((from_ns == 0 ? clock_wall_ns() : from_ns) - range->from_ns,
 	    (int64_t)0);
 	const char *note = NULL;
 
@@ -113,8 +109,8 @@ report_gaps(struct history_job *job, struct history *history,
 
 		missing_ns += record.time_ns - MAX(before_ns, range->from_ns);
 		note = arena_printf(arena,
-		    "%s%sthis member was down before %s, or could not write, so other "
-		    "members may have more",
+		    "%s%sthis member was down before %s, or could not write, so other members may "
+		    "have more",
 		    note == NULL ? "" : note, note == NULL ? "" : "; ",
 		    time_text(arena, record.time_ns));
 	}
@@ -133,14 +129,15 @@ record_value(struct history_job *job, const struct history_record *record)
 	struct row_history_entry entry;
 
 	/* A checkpoint describes all namespaces of its region. */
-	if (!state_access_can_read(job->request->access, record->kind == HISTORY_DECISION ?
-	    record->key : state_path_scope(record->key).region))
+	if (!state_access_can_read(job->request->access,
+		record->kind == HISTORY_DECISION ? record->key :
+						   state_path_scope(record->key).region))
 		return VALUE_UNDEF;
 	if (record->kind != HISTORY_DECISION &&
 	    (record->kind != HISTORY_CHECKPOINT || !job->args.checkpoints))
 		return VALUE_UNDEF;
-	job->e = value_from_msgpack(arena, record->body,
-	    &msgpack_limits_default, &body, &job->diag);
+	job->e = value_from_msgpack(arena, record->body, &msgpack_limits_default, &body,
+	    &job->diag);
 	if (job->e != OK)
 		return VALUE_UNDEF;
 	if (record->kind == HISTORY_CHECKPOINT)
@@ -157,8 +154,7 @@ list_read(void *data)
 {
 	struct history_job *job = data;
 	struct request *request = job->request;
-	struct history *history =
-	    history_writer_store(replica_history(request->replica));
+	struct history *history = history_writer_store(replica_history(request->replica));
 	struct history_query query = { .key = request->routing.target,
 		.region = request->routing.region,
 		.from_ns = seconds_to_ns(job->args.begin),
@@ -188,8 +184,7 @@ list_read(void *data)
 		bytes += record.body.len;
 	}
 	if (rows.n == limit || bytes >= PAGE_BYTES)
-		request->cursor = str_from_c(arena_printf(request->arena,
-		    "%" PRIu64, query.after));
+		request->cursor = str_from_c(arena_printf(request->arena, "%" PRIu64, query.after));
 	history_reader_free(reader);
 	job->rows = value_array(rows.items, rows.n);
 }
@@ -216,8 +211,7 @@ finish(struct history_job *job, net_fn *respond)
 	else if (job->args.missing_only)
 		request_done(request, value_int(job->missing_s), 0);
 	else
-		history_proxy_search(request, job->missing_s, respond,
-		    job);
+		history_proxy_search(request, job->missing_s, respond, job);
 }
 
 static void
@@ -229,8 +223,7 @@ list_done(void *data)
 static void
 start_job(struct request *request, net_fn *read, net_fn *done)
 {
-	struct history_job *job = arena_zalloc(request->arena,
-	    sizeof(*job));
+	struct history_job *job = arena_zalloc(request->arena, sizeof(*job));
 
 	job->request = request;
 	job->args = get_history_args(request);
@@ -242,8 +235,8 @@ start_job(struct request *request, net_fn *read, net_fn *done)
 		job->missing_s = INT32_MAX;
 		finish(job, respond_list);
 	} else
-		request_submit_read(request, get_handlers(request)->rt->background_pool,
-		    read, done, job);
+		request_submit_read(request, get_handlers(request)->rt->background_pool, read, done,
+		    job);
 }
 
 static void
@@ -259,11 +252,9 @@ run_history(struct request *request)
 static bool
 is_referenced(struct history *history, struct str region, struct str digest)
 {
-	const struct history_query query = {
-		.region = str_eq_c(region, "*") ? STR("") : region,
+	const struct history_query query = { .region = str_eq_c(region, "*") ? STR("") : region,
 		.blob = digest,
-		.newest_first = true
-	};
+		.newest_first = true };
 	struct history_reader *reader = history_read(history, &query);
 	struct history_record record;
 	bool found = digest.len != 0 && history_next(reader, &record);
@@ -290,8 +281,8 @@ read_version(struct history_job *job)
 	    request->arena, &row, &job->diag);
 	row_version_read(e == OK ? row : VALUE_UNDEF, &version);
 	if (e == OK)
-		e = state_bundle_read(view, version.sha256, 0, STATE_BUNDLE_MAX,
-		    &job->bytes, &job->size, &job->diag);
+		e = state_bundle_read(view, version.sha256, 0, STATE_BUNDLE_MAX, &job->bytes,
+		    &job->size, &job->diag);
 	state_view_close(view);
 	return e;
 }
@@ -312,8 +303,8 @@ read_active(struct history_job *job, struct str digest)
 	IGNORE_RESULT(state_active(view, request->routing.region, request->arena, &row, NULL));
 	row_active_read(row, &active);
 	found = digest.len != 0 && str_eq(active.sha256, digest) &&
-	    state_bundle_read(view, digest, 0, STATE_BUNDLE_MAX, &job->bytes, &job->size,
-		NULL) == OK;
+	    state_bundle_read(view, digest, 0, STATE_BUNDLE_MAX, &job->bytes, &job->size, NULL) ==
+		OK;
 	state_view_close(view);
 	if (!found)
 		buf_clear(&job->bytes);
@@ -330,23 +321,19 @@ read_blob(struct history_job *job, struct str digest)
 
 	if (read_active(job, digest))
 		return OK;
-	if (!is_referenced(history_writer_store(replica_history(job->request
-							       ->replica)),
+	if (!is_referenced(history_writer_store(replica_history(job->request->replica)),
 		job->request->routing.region, digest))
 		return err_set(&job->diag, ERR_NOTFOUND,
 		    "no retained decision refers to this digest");
-	e = history_get_blob(history_writer_store(replica_history(job->request
-								   ->replica)),
-	    digest, &job->bytes, &job->diag);
+	e = history_get_blob(history_writer_store(replica_history(job->request->replica)), digest,
+	    &job->bytes, &job->diag);
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(digest)));
 	if (e == ERR_NOTFOUND)
-		e = history_writer_find_blob(replica_history(job->request
-								 ->replica),
-		    name, &job->bytes, &job->diag);
+		e = history_writer_find_blob(replica_history(job->request->replica), name,
+		    &job->bytes, &job->diag);
 	return e != OK || job->bytes.len != 0 ?
 	    e :
-	    err_set(&job->diag, ERR_NOTFOUND,
-		"the blob is no longer retained");
+	    err_set(&job->diag, ERR_NOTFOUND, "the blob is no longer retained");
 }
 
 static void
@@ -357,17 +344,14 @@ blob_read(void *data)
 	struct str all;
 	uint64_t offset;
 
-	job->e = job->args.version != 0 ?
-	    read_version(job) :
-	    read_blob(job, job->args.digest);
+	job->e = job->args.version != 0 ? read_version(job) : read_blob(job, job->args.digest);
 	job->missing_s = job->e == ERR_NOTFOUND ? INT32_MAX : 0;
 	if (job->e != OK)
 		return;
 	all = buf_str(&job->bytes);
 	offset = MIN(job->args.offset, (uint64_t)all.len);
 	request->reply.len = MIN(all.len - offset, (size_t)BLOB_CHUNK_BYTES);
-	request->reply.p = arena_memdup(request->arena, all.p + offset,
-	    request->reply.len);
+	request->reply.p = arena_memdup(request->arena, all.p + offset, request->reply.len);
 	job->size = all.len;
 }
 
@@ -377,8 +361,7 @@ respond_blob(void *data)
 	const struct history_job *job = data;
 
 	if (job->e == OK)
-		request_done(job->request,
-		    value_int((int64_t)job->size), 0);
+		request_done(job->request, value_int((int64_t)job->size), 0);
 	else
 		request_fail_diag(job->request, &job->diag);
 }
@@ -402,8 +385,7 @@ run_history_blob(struct request *request)
 
 /* Copies the records, keeping only the region's keys. */
 static enum err
-filter_region(struct str records, struct str region, struct buf *ret,
-    struct diag *diag)
+filter_region(struct str records, struct str region, struct buf *ret, struct diag *diag)
 {
 	struct block_span span;
 	size_t size;
@@ -413,9 +395,8 @@ filter_region(struct str records, struct str region, struct buf *ret,
 		e = metric_block_peek(records, &size, &span, diag);
 		size = e == OK ? MIN(size, records.len) : 0;
 		if (e == OK)
-			e = metric_block_filter_region(str_from(records.p,
-							   size),
-			    region, ret, diag);
+			e = metric_block_filter_region(str_from(records.p, size), region, ret,
+			    diag);
 		records = str_from(records.p + size, records.len - size);
 	}
 	return e;
@@ -427,8 +408,7 @@ blocks_read(void *data)
 	struct history_job *job = data;
 	struct request *request = job->request;
 	struct str region = request->routing.region;
-	unsigned width_s = job->args.width == BLOCK_MINUTE_S ? BLOCK_MINUTE_S :
-	    WINDOW_INTERVAL_S;
+	unsigned width_s = job->args.width == BLOCK_MINUTE_S ? BLOCK_MINUTE_S : WINDOW_INTERVAL_S;
 	uint64_t position;
 
 	job->e = read_cursor(job, &position);
@@ -436,26 +416,24 @@ blocks_read(void *data)
 		return;
 	if (position == 0)
 		job->missing_s =
-		    block_store_missing_s(windows_blocks(get_handlers(request)
-							     ->windows),
-			width_s, job->args.begin, clock_wall_ns() / NS_PER_S);
+		    block_store_missing_s(windows_blocks(get_handlers(request)->windows), width_s,
+			job->args.begin, clock_wall_ns() / NS_PER_S);
 	if (job->args.missing_only)
 		return;
-	position = block_store_read(windows_blocks(get_handlers(request)->windows),
-	    width_s, job->args.begin, position, &job->bytes);
+	position = block_store_read(windows_blocks(get_handlers(request)->windows), width_s,
+	    job->args.begin, position, &job->bytes);
 	if (region.len != 0 && !str_eq_c(region, "*")) {
 		struct buf all = job->bytes;
 
 		job->bytes = (struct buf){ 0 };
-		job->e = filter_region(buf_str(&all), region, &job->bytes,
-		    &job->diag);
+		job->e = filter_region(buf_str(&all), region, &job->bytes, &job->diag);
 		buf_fini(&all);
 	}
-	request->reply = str_from(arena_memdup(request->arena,
-	    buf_str(&job->bytes).p, job->bytes.len), job->bytes.len);
+	request->reply = str_from(arena_memdup(request->arena, buf_str(&job->bytes).p,
+				      job->bytes.len),
+	    job->bytes.len);
 	if (position != 0)
-		request->cursor = str_from_c(arena_printf(request->arena, "%" PRIu64,
-		    position));
+		request->cursor = str_from_c(arena_printf(request->arena, "%" PRIu64, position));
 	job->size = job->bytes.len;
 }
 
@@ -475,7 +453,7 @@ report_includes(void *data, struct str key)
 
 	return (filter->target.len == 0 || str_eq(key, filter->target)) &&
 	    (filter->namespace.len == 0 ||
-	    str_eq(state_path_scope(key).space, filter->namespace)) &&
+		str_eq(state_path_scope(key).space, filter->namespace)) &&
 	    state_access_can_read(request->access, key);
 }
 
@@ -486,12 +464,14 @@ report_read(void *data)
 	struct request *request = job->request;
 	struct history *history = history_writer_rollups(replica_history(request->replica));
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
-	const struct report_query period = {
-		.from_s = now_s - (int64_t)MIN(job->args.period_s, (uint64_t)now_s),
-		.to_s = now_s, .includes = report_includes, .data = request };
+	const struct report_query period = { .from_s = now_s -
+		    (int64_t)MIN(job->args.period_s, (uint64_t)now_s),
+		.to_s = now_s,
+		.includes = report_includes,
+		.data = request };
 	const struct history_query query = { .kinds = 1u << HISTORY_ROLLUP,
 		.region = str_eq_c(request->routing.region, "*") ? STR("") :
-		    request->routing.region,
+								   request->routing.region,
 		.from_ns = seconds_to_ns(period.from_s) };
 	struct history_reader *reader;
 	struct history_record record;
@@ -506,8 +486,8 @@ report_read(void *data)
 	while (job->e == OK && history_next(reader, &record)) {
 		report_add(report, record.body);
 		if (request_remaining_ms(request) == 1)
-			job->e = err_set(&job->diag, ERR_TIMEOUT, "the report took too long: "
-			    "shorten --since or raise --timeout");
+			job->e = err_set(&job->diag, ERR_TIMEOUT,
+			    "the report took too long: shorten --since or raise --timeout");
 	}
 	history_reader_free(reader);
 	if (job->e == OK)
@@ -522,13 +502,11 @@ run_report(struct request *request)
 }
 
 const struct rpc_command history_commands[] = {
-	{ "history", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER,
-	    run_history, history_args_specs },
-	{ "history blob", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
-	    run_history_blob, history_args_specs },
-	{ "history metrics", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER,
-	    run_history_blocks, history_args_specs },
-	{ "report", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER,
-	    run_report, history_args_specs },
+	{ "history", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER, run_history, history_args_specs },
+	{ "history blob", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER, run_history_blob,
+	    history_args_specs },
+	{ "history metrics", ROW_VIEWER, SCOPE_REGION, ROUTE_READ_OR_PEER, run_history_blocks,
+	    history_args_specs },
+	{ "report", ROW_VIEWER, SCOPE_LIST, ROUTE_READ_OR_PEER, run_report, history_args_specs },
 	{ NULL },
 };

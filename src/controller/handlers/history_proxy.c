@@ -46,14 +46,12 @@ on_probe_response(enum err e, const unsigned char *bytes, size_t len, void *data
 	int64_t missing_s;
 
 	if (e == OK)
-		e = wire_decode(arena,
-		    str_from(arena_memdup(arena, bytes, len), len),
+		e = wire_decode(arena, str_from(arena_memdup(arena, bytes, len), len),
 		    WIRE_CHANNEL_PEER, &message, NULL);
 	if (e == OK && message.type == WIRE_FORWARDED)
 		wire_forwarded_read(message.fields, &msg);
-	if (value_is_number(msg.result) &&
-	    value_to_int64(msg.result, &missing_s) && missing_s >= 0 &&
-	    missing_s < search->missing_s - MIN_GAIN_S) {
+	if (value_is_number(msg.result) && value_to_int64(msg.result, &missing_s) &&
+	    missing_s >= 0 && missing_s < search->missing_s - MIN_GAIN_S) {
 		search->missing_s = missing_s;
 		search->member = probe->member;
 	}
@@ -64,19 +62,16 @@ on_probe_response(enum err e, const unsigned char *bytes, size_t len, void *data
 static void
 send_probe(struct search *search, uint64_t member, struct str encoded)
 {
-	struct probe *probe = arena_alloc(search->request->arena,
-	    sizeof(*probe));
+	struct probe *probe = arena_alloc(search->request->arena, sizeof(*probe));
 
 	*probe = (struct probe){ search, member };
-	search->waiting +=
-	    cluster_request(replica_cluster(search->request->replica), member,
-		encoded.p, encoded.len, PROBE_TIMEOUT_MS, on_probe_response,
-		probe) == OK;
+	search->waiting += cluster_request(replica_cluster(search->request->replica), member,
+			       encoded.p, encoded.len, PROBE_TIMEOUT_MS, on_probe_response,
+			       probe) == OK;
 }
 
 void
-history_proxy_search(struct request *request, int64_t missing_s, net_fn *local,
-    void *data)
+history_proxy_search(struct request *request, int64_t missing_s, net_fn *local, void *data)
 {
 	struct search *search = arena_zalloc(request->arena, sizeof(*search));
 	struct cluster_status status;
@@ -87,16 +82,14 @@ history_proxy_search(struct request *request, int64_t missing_s, net_fn *local,
 		.waiting = 1, /* held until all requests are sent */
 		.local = local,
 		.data = data };
-	if (missing_s > MIN_GAIN_S && !request->forwarding.forwarded &&
-	    !request->routing.stale &&
+	if (missing_s > MIN_GAIN_S && !request->forwarding.forwarded && !request->routing.stale &&
 	    request_encode(request,
-		value_object_with(request->arena, request->args,
-		    value_string_c("missing_only"), value_bool(true)),
+		value_object_with(request->arena, request->args, value_string_c("missing_only"),
+		    value_bool(true)),
 		&encoded, NULL) == OK) {
 		cluster_status(replica_cluster(request->replica), &status);
 		for (size_t i = 1; i < status.n_members; i++)
-			send_probe(search, status.members[i].id,
-			    buf_str(&encoded));
+			send_probe(search, status.members[i].id, buf_str(&encoded));
 	}
 	buf_fini(&encoded);
 	if (--search->waiting == 0)
@@ -115,7 +108,7 @@ history_proxy_continue(struct request *request)
 		return false;
 	cursor = str_from(cursor.p + colon + 1, cursor.len - (size_t)colon - 1);
 	request_proxy(request, member,
-	    value_object_with(request->arena, request->args,
-		value_string_c("cursor"), value_string(cursor)));
+	    value_object_with(request->arena, request->args, value_string_c("cursor"),
+		value_string(cursor)));
 	return true;
 }

@@ -48,8 +48,7 @@ get_handlers(const struct request *request)
 }
 
 /* The arguments of list commands, besides the region and the paging arguments. */
-#define LIST_ARGS(FIELD) \
-	FIELD(after, STR, OPTIONAL, "list the keys after this one")
+#define LIST_ARGS(FIELD) FIELD(after, STR, OPTIONAL, "list the keys after this one")
 RPC_ARGS(list_args, LIST_ARGS)
 
 /* The arguments of commands that create something in a region. The state
@@ -70,20 +69,18 @@ void respond_with(struct request *request, enum err e, struct value result,
 
 /* Reads the requested page of a table and sets request->cursor. On error, fails
  * the request and returns false. */
-bool read_page(struct request *request, enum state_table table,
-    struct state_view *view, struct value *ret);
+bool read_page(struct request *request, enum state_table table, struct state_view *view,
+    struct value *ret);
 
 /* Responds with a page of a table. `convert` may be NULL. */
-void list_table(struct request *request, enum state_table table,
-    row_view_fn *convert);
+void list_table(struct request *request, enum state_table table, row_view_fn *convert);
 
 /* Responds with the row that has `key`. `convert` may be NULL. */
 void show_row(struct request *request, enum state_table table, struct str key,
     row_view_fn *convert);
 
 /* Responds with the row that the `key` argument names. `convert` may be NULL. */
-void show_key(struct request *request, enum state_table table,
-    row_view_fn *convert);
+void show_key(struct request *request, enum state_table table, row_view_fn *convert);
 
 /* Proposes a command with the request's arguments. */
 void propose_args(struct request *request, enum state_command_kind kind);
@@ -92,12 +89,10 @@ void propose_args(struct request *request, enum state_command_kind kind);
 void propose_spec(struct request *request, enum state_command_kind kind);
 
 /* Calls propose_args() with the region defaulting to "*". */
-void propose_with_default_region(struct request *request,
-    enum state_command_kind kind);
+void propose_with_default_region(struct request *request, enum state_command_kind kind);
 
 /* Calls propose_with_default_region() unless the region looks misspelled. */
-void propose_in_known_region(struct request *request,
-    enum state_command_kind kind);
+void propose_in_known_region(struct request *request, enum state_command_kind kind);
 
 /* Returns true if the `spec` argument is valid and authorized, and fails the request otherwise. */
 bool check_object(struct request *request, enum state_command_kind kind);
@@ -131,8 +126,7 @@ void membership_on_change(void *data, uint64_t id, const char *change);
 /* Proxies the request to the member with the most complete history, or calls
  * `local(data)` if that is this one. `missing_s` is how many of the requested
  * seconds are missing here. */
-void history_proxy_search(struct request *request, int64_t missing_s,
-    net_fn *local, void *data);
+void history_proxy_search(struct request *request, int64_t missing_s, net_fn *local, void *data);
 
 /* Proxies the request and returns true if its cursor came from another member. */
 bool history_proxy_continue(struct request *request);

@@ -25,25 +25,23 @@ on_audit_done(enum err e, const struct state_result *result, void *data)
 }
 
 static void
-audit_change(struct handlers *handlers, struct str user, const char *event,
-    uint64_t id, const char *text)
+audit_change(struct handlers *handlers, struct str user, const char *event, uint64_t id,
+    const char *text)
 {
 	struct arena *arena = arena_new();
 	struct state_command command = {
 		.kind = STATE_RECORD_EVENT,
 		.principal = user,
-		.args = wire_object(arena, ARGS_FIELDS(record_event,
-		    .event = value_string_c(event),
-		    .key = id == 0 ? VALUE_UNDEF : value_string_c(
-			arena_printf(arena, "member/%" PRIu64, id)),
-		    .text = value_string_c(text))),
+		.args = wire_object(arena,
+		    ARGS_FIELDS(record_event, .event = value_string_c(event),
+			.key = id == 0 ? VALUE_UNDEF :
+					 value_string_c(arena_printf(arena, "member/%" PRIu64, id)),
+			.text = value_string_c(text))),
 	};
 	struct diag diag = { 0 };
 
-	if (replica_submit(handlers->replica, &command, on_audit_done, NULL,
-		&diag) != OK)
-		log_warn("cannot audit membership change: error=%s",
-		    diag.text);
+	if (replica_submit(handlers->replica, &command, on_audit_done, NULL, &diag) != OK)
+		log_warn("cannot audit membership change: error=%s", diag.text);
 	arena_free(arena);
 }
 
@@ -53,8 +51,7 @@ membership_on_change(void *data, uint64_t id, const char *change)
 	struct handlers *handlers = data;
 	char user[32];
 
-	IGNORE_RESULT(snprintf(user, sizeof(user), "member/%" PRIu64,
-	    handlers->rt->config->id));
+	IGNORE_RESULT(snprintf(user, sizeof(user), "member/%" PRIu64, handlers->rt->config->id));
 	audit_change(handlers, str_from_c(user), "member", id, change);
 }
 
@@ -68,15 +65,15 @@ audit_request(struct request *request, const char *event, const char *change)
 	    get_member_args(request).member, change, STR_ARG(request->principal));
 	audit_change(get_handlers(request), request->principal, event,
 	    get_member_args(request).member,
-	    arena_printf(request->arena, "%s%s" STR_FMT, change,
-		reason.len == 0 ? "" : ": ", STR_ARG(reason)));
+	    arena_printf(request->arena, "%s%s" STR_FMT, change, reason.len == 0 ? "" : ": ",
+		STR_ARG(reason)));
 }
 
 static void
 respond_member(struct request *request, uint64_t member)
 {
-	request_done(request, OBJECT(request->arena,
-		{ "member", wire_u64(request->arena, member) }), 0);
+	request_done(request,
+	    OBJECT(request->arena, { "member", wire_u64(request->arena, member) }), 0);
 }
 
 static void
@@ -112,8 +109,10 @@ is_member(const struct handlers *handlers, const struct cluster_peer *peer)
 	size_t i;
 
 	cluster_status(replica_cluster(handlers->replica), &status);
-	for (i = 0; i < status.n_members && (status.members[i].id != peer->id ||
-	    strcmp(status.members[i].address, peer->address) != 0); i++)
+	for (i = 0; i < status.n_members &&
+	     (status.members[i].id != peer->id ||
+		 strcmp(status.members[i].address, peer->address) != 0);
+	     i++)
 		;
 	return i < status.n_members;
 }
@@ -128,15 +127,15 @@ run_cluster_add(struct request *request)
 	if (!check_member_id(request))
 		return;
 	if (address.len == 0 || address.len >= sizeof(peer.address)) {
-		request_fail(request, ERR_INVAL, "the member's address is "
-		    "missing: give HOST:PORT as in its `peers` setting");
+		request_fail(request, ERR_INVAL,
+		    "the member's address is missing: give HOST:PORT as in its `peers` setting");
 		return;
 	}
 	memcpy(peer.address, address.p, address.len);
 	if (is_member(get_handlers(request), &peer))
 		respond_member(request, get_member_args(request).member);
-	else if (cluster_add(replica_cluster(request->replica), &peer, on_added,
-		     request, &diag) != OK)
+	else if (cluster_add(replica_cluster(request->replica), &peer, on_added, request, &diag) !=
+	    OK)
 		request_fail_diag(request, &diag);
 }
 
@@ -161,12 +160,11 @@ on_stepped_down(enum err e, void *data)
 	struct request *request = data;
 
 	if (e == OK)
-		request_fail(request, ERR_NOTLEADER, "%s",
-		    err_text(ERR_NOTLEADER));
+		request_fail(request, ERR_NOTLEADER, "%s", err_text(ERR_NOTLEADER));
 	else
 		request_fail(request, ERR_REFUSED,
-		    "cannot remove member %" PRIu64 ": it is "
-		    "the leader, and no other member took over",
+		    "cannot remove member %" PRIu64
+		    ": it is the leader, and no other member took over",
 		    get_member_args(request).member);
 }
 
@@ -175,8 +173,8 @@ remove_member(struct request *request)
 {
 	struct diag diag = { 0 };
 
-	if (cluster_remove(replica_cluster(request->replica),
-	    get_member_args(request).member, on_removed, request, &diag) != OK)
+	if (cluster_remove(replica_cluster(request->replica), get_member_args(request).member,
+		on_removed, request, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
@@ -200,11 +198,11 @@ run_cluster_remove(struct request *request)
 	if (!check_member_id(request))
 		return;
 	if (args.member == get_handlers(request)->rt->config->id) {
-		if (cluster_transfer(replica_cluster(request->replica), 0,
-		    on_stepped_down, request, &diag) != OK)
+		if (cluster_transfer(replica_cluster(request->replica), 0, on_stepped_down, request,
+			&diag) != OK)
 			request_fail_diag(request, &diag);
 	} else if (!revocation_prepare_removal(request, args.member, args.note,
-	    on_removal_prepared)) {
+		       on_removal_prepared)) {
 		remove_member(request);
 	}
 }
@@ -215,11 +213,10 @@ on_transferred(enum err e, void *data)
 	struct request *request = data;
 
 	if (e == OK) {
-		respond_member(request,
-		    cluster_leader(replica_cluster(request->replica)));
+		respond_member(request, cluster_leader(replica_cluster(request->replica)));
 	} else {
-		request_fail(request, ERR_REFUSED, "leadership transfer "
-		    "failed: no other member took over");
+		request_fail(request, ERR_REFUSED,
+		    "leadership transfer failed: no other member took over");
 	}
 }
 
@@ -228,14 +225,12 @@ run_cluster_transfer(struct request *request)
 {
 	struct diag diag = { 0 };
 
-	if (get_member_args(request).member ==
-	    get_handlers(request)->rt->config->id) {
+	if (get_member_args(request).member == get_handlers(request)->rt->config->id) {
 		respond_member(request, get_member_args(request).member); /* already the leader */
 		return;
 	}
-	if (cluster_transfer(replica_cluster(request->replica),
-		get_member_args(request).member, on_transferred, request,
-		&diag) != OK)
+	if (cluster_transfer(replica_cluster(request->replica), get_member_args(request).member,
+		on_transferred, request, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
@@ -244,26 +239,24 @@ run_cluster_recover(struct request *request)
 {
 	struct diag diag = { 0 };
 
-	if (cluster_force_recovery_online(replica_cluster(request->replica),
-		&diag) != OK) {
+	if (cluster_force_recovery_online(replica_cluster(request->replica), &diag) != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
-	log_warn("recovering from quorum loss, restarting as the only voter: "
-	    "user=" STR_FMT, STR_ARG(request->principal));
+	log_warn("recovering from quorum loss, restarting as the only voter: user=" STR_FMT,
+	    STR_ARG(request->principal));
 	/* The restart is delayed, so the response, which frees the request, is sent first. */
 	replica_restart(request->replica);
 	respond_member(request, get_handlers(request)->rt->config->id);
 }
 
 const struct rpc_command membership_commands[] = {
-	{ "cluster add", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_cluster_add, member_args_specs },
-	{ "cluster remove", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_cluster_remove, member_args_specs },
+	{ "cluster add", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_cluster_add,
+	    member_args_specs },
+	{ "cluster remove", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_cluster_remove,
+	    member_args_specs },
 	{ "cluster transfer-leader", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
 	    run_cluster_transfer, member_args_specs },
-	{ "cluster recover", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL,
-	    run_cluster_recover, NULL },
+	{ "cluster recover", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LOCAL, run_cluster_recover, NULL },
 	{ NULL },
 };

@@ -22,20 +22,19 @@ run_region_list(struct request *request)
 		struct value rules = VALUE_UNDEF;
 		uint64_t revision = 0;
 
-		e = state_stream_revision(view, value_str(names.items[i]),
-		    &revision, &diag);
+		e = state_stream_revision(view, value_str(names.items[i]), &revision, &diag);
 		if (e == OK)
 			e = staging_setting(view, value_str(names.items[i]), arena, &rules, &diag);
-		rows[i] = OBJECT(arena,
-		    { "region", names.items[i] },
+		rows[i] = OBJECT(arena, { "region", names.items[i] },
 		    { "revision", wire_u64(arena, revision) },
-		    { "staging", value_string_c(rules.tag == VALUE_OBJECT ? "on" :
-			value_defined(rules) ? "off" : "bundle") },
+		    { "staging",
+			value_string_c(rules.tag == VALUE_OBJECT ? "on" :
+				value_defined(rules)		 ? "off" :
+								   "bundle") },
 		    { "rules", rules.tag == VALUE_OBJECT ? rules : VALUE_UNDEF });
 	}
 	state_view_close(view);
-	respond_with(request, e,
-	    e == OK ? value_array(rows, names.len) : VALUE_UNDEF, &diag);
+	respond_with(request, e, e == OK ? value_array(rows, names.len) : VALUE_UNDEF, &diag);
 }
 
 static void
@@ -60,11 +59,8 @@ run_region_delete(struct request *request)
 }
 
 const struct rpc_command region_commands[] = {
-	{ "region list", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ,
-	    run_region_list, NULL },
-	{ "region set", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
-	    run_region_set, create_args_specs },
-	{ "region delete", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
-	    run_region_delete, NULL },
+	{ "region list", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_READ, run_region_list, NULL },
+	{ "region set", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER, run_region_set, create_args_specs },
+	{ "region delete", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER, run_region_delete, NULL },
 	{ NULL },
 };

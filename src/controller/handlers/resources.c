@@ -30,12 +30,13 @@ list_health(struct request *request, struct str *ret_next)
 
 		if (object->kind != ROW_TARGET || object->steps.n == 0)
 			continue;
-		avec_push(arena, &rows, wire_object(arena, WIRE_FIELDS(target_health,
-		    .key = value_string_c(object->key),
-		    .signals = wire_text_c(object->signals),
-		    .detail = wire_text_c(object->signals_detail),
-		    .guard = value_string_c(vec_last(&object->steps).guard),
-		    .proposed = value_int(vec_last(&object->steps).proposed))));
+		avec_push(arena, &rows,
+		    wire_object(arena,
+			WIRE_FIELDS(target_health, .key = value_string_c(object->key),
+			    .signals = wire_text_c(object->signals),
+			    .detail = wire_text_c(object->signals_detail),
+			    .guard = value_string_c(vec_last(&object->steps).guard),
+			    .proposed = value_int(vec_last(&object->steps).proposed))));
 	}
 	return value_array(rows.items, rows.n);
 }
@@ -52,8 +53,7 @@ get_region_row(struct request *request, struct state_view *view, enum state_tabl
 
 /* Finds the newest bundle version that the caller has pushed, if any. */
 static enum err
-find_pushed(struct request *request, struct state_view *view, struct value *ret,
-    struct diag *diag)
+find_pushed(struct request *request, struct state_view *view, struct value *ret, struct diag *diag)
 {
 	const struct state_list_query query = { .region = request->routing.region };
 	struct value rows;
@@ -90,9 +90,11 @@ run_resource_status(struct request *request)
 		e = find_pushed(request, view, &pushed, &diag);
 	state_view_close(view);
 	targets = list_health(request, &next);
-	respond_with(request, e, wire_object(request->arena, WIRE_FIELDS(resource_status,
-	    .targets = targets, .next = row_text(next), .active = active, .source = source,
-	    .pushed = pushed)), &diag);
+	respond_with(request, e,
+	    wire_object(request->arena,
+		WIRE_FIELDS(resource_status, .targets = targets, .next = row_text(next),
+		    .active = active, .source = source, .pushed = pushed)),
+	    &diag);
 }
 
 const struct rpc_command resource_commands[] = {

@@ -18,10 +18,11 @@ propose_revocation(struct request *request)
 {
 	const struct revoke_args args = get_revoke_args(request);
 
-	request_propose(request, STATE_REVOKE_CERTIFICATE, wire_object(request->arena,
-	    ARGS_FIELDS(revoke_certificate, .key = wire_text(args.subject),
-		.before = value_int(args.before), .text = wire_text(args.text),
-		.note = wire_text(args.note))));
+	request_propose(request, STATE_REVOKE_CERTIFICATE,
+	    wire_object(request->arena,
+		ARGS_FIELDS(revoke_certificate, .key = wire_text(args.subject),
+		    .before = value_int(args.before), .text = wire_text(args.text),
+		    .note = wire_text(args.note))));
 }
 
 static void
@@ -43,9 +44,10 @@ run_pki_forget(struct request *request)
 {
 	const struct revoke_args args = get_revoke_args(request);
 
-	request_propose(request, STATE_DELETE_REVOCATION, wire_object(request->arena,
-	    ARGS_FIELDS(delete_revocation, .key = wire_text(args.subject),
-		.note = wire_text(args.note))));
+	request_propose(request, STATE_DELETE_REVOCATION,
+	    wire_object(request->arena,
+		ARGS_FIELDS(delete_revocation, .key = wire_text(args.subject),
+		    .note = wire_text(args.note))));
 }
 
 static void
@@ -75,11 +77,11 @@ revocation_prepare_removal(struct request *request, uint64_t id, struct str note
 	const struct state_command command = { .kind = STATE_REVOKE_CERTIFICATE,
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
-		.args = wire_object(request->arena, ARGS_FIELDS(revoke_certificate,
-		    .key = value_string_c(arena_printf(request->arena,
-			MEMBER "%" PRIu64, id)),
-		    .before = value_int(INTENT_BEFORE_NS),
-		    .text = value_string_c(INTENT_TEXT), .note = wire_text(note))) };
+		.args = wire_object(request->arena,
+		    ARGS_FIELDS(revoke_certificate,
+			.key = value_string_c(arena_printf(request->arena, MEMBER "%" PRIu64, id)),
+			.before = value_int(INTENT_BEFORE_NS), .text = value_string_c(INTENT_TEXT),
+			.note = wire_text(note))) };
 	struct cluster_status status;
 	struct diag diag = { 0 };
 
@@ -111,10 +113,11 @@ revoke_member(struct handlers *handlers, struct arena *arena, uint64_t id)
 	const struct state_command command = { .kind = STATE_REVOKE_CERTIFICATE,
 		.principal = str_from_c(arena_printf(arena, MEMBER "%" PRIu64,
 		    handlers->rt->config->id)),
-		.args = wire_object(arena, ARGS_FIELDS(revoke_certificate,
-		    .key = value_string_c(arena_printf(arena, MEMBER "%" PRIu64, id)),
-		    .before = value_int(clock_wall_ns()),
-		    .note = value_string_c("removed from the cluster"))) };
+		.args = wire_object(arena,
+		    ARGS_FIELDS(revoke_certificate,
+			.key = value_string_c(arena_printf(arena, MEMBER "%" PRIu64, id)),
+			.before = value_int(clock_wall_ns()),
+			.note = value_string_c("removed from the cluster"))) };
 	struct diag diag = { 0 };
 	enum err e;
 
@@ -130,8 +133,9 @@ revoke_removed_member(struct request *removal, uint64_t id)
 {
 	if (get_handlers(removal)->rt->pki == NULL)
 		return;
-	request_add_note(removal, "its certificates are revoked; an issuer.pem "
-	    "that it held stays valid until you run regent auth cert revoke on it");
+	request_add_note(removal,
+	    "its certificates are revoked; an issuer.pem that it held stays valid until you run "
+	    "regent auth cert revoke on it");
 	revoke_member(get_handlers(removal), removal->arena, id);
 }
 
@@ -139,8 +143,8 @@ revoke_removed_member(struct request *removal, uint64_t id)
 static bool
 is_former_member(const struct cluster_status *status, struct str subject, uint64_t *id)
 {
-	if (!str_starts_with(subject, STR(MEMBER)) || !str_to_u64(
-	    str_from(subject.p + strlen(MEMBER), subject.len - strlen(MEMBER)), id))
+	if (!str_starts_with(subject, STR(MEMBER)) ||
+	    !str_to_u64(str_from(subject.p + strlen(MEMBER), subject.len - strlen(MEMBER)), id))
 		return false;
 	for (size_t i = 0; i < status->n_members; i++)
 		if (status->members[i].id == *id)
@@ -170,8 +174,8 @@ complete_intents(void *data)
 		struct str subject = value_str(entries.pairs[i].key);
 		struct row_revocation row;
 
-		if (!is_former_member(&status, subject, &id) || state_get(view,
-		    STATE_TABLE_REVOCATION, subject, arena, &value, NULL) != OK)
+		if (!is_former_member(&status, subject, &id) ||
+		    state_get(view, STATE_TABLE_REVOCATION, subject, arena, &value, NULL) != OK)
 			continue;
 		row_revocation_read(value, &row);
 		found = str_eq_c(row.text, INTENT_TEXT);
@@ -187,17 +191,16 @@ revocation_start(struct handlers *handlers)
 {
 	if (handlers->rt->pki == NULL)
 		return;
-	handlers->intent_timer = net_timer_new(handlers->rt->loop, complete_intents,
-	    handlers);
+	handlers->intent_timer = net_timer_new(handlers->rt->loop, complete_intents, handlers);
 	net_timer_start(handlers->intent_timer, INTENT_POLL_MS, INTENT_POLL_MS);
 }
 
 const struct rpc_command revocation_commands[] = {
-	{ "pki revoke", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_pki_revoke, revoke_args_specs },
-	{ "pki forget", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER,
-	    run_pki_forget, revoke_args_specs },
-	{ "pki revocations", ROW_VIEWER, SCOPE_ALL_REGIONS, ROUTE_READ,
-	    run_pki_revocations, list_args_specs },
+	{ "pki revoke", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_pki_revoke,
+	    revoke_args_specs },
+	{ "pki forget", ROW_ADMIN, SCOPE_ALL_REGIONS, ROUTE_LEADER, run_pki_forget,
+	    revoke_args_specs },
+	{ "pki revocations", ROW_VIEWER, SCOPE_ALL_REGIONS, ROUTE_READ, run_pki_revocations,
+	    list_args_specs },
 	{ NULL },
 };

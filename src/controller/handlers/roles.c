@@ -26,13 +26,10 @@ run_audit_list(struct request *request)
 }
 
 const struct rpc_command role_commands[] = {
-	{ "role grant", ROW_ADMIN, SCOPE_NAMESPACE, ROUTE_LEADER,
-	    run_role_grant, create_args_specs },
-	{ "role revoke", ROW_ADMIN, SCOPE_NAMESPACE, ROUTE_LEADER,
-	    run_role_revoke, NULL },
-	{ "role list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
-	    run_role_list, list_args_specs },
-	{ "audit list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
-	    run_audit_list, list_args_specs },
+	{ "role grant", ROW_ADMIN, SCOPE_NAMESPACE, ROUTE_LEADER, run_role_grant,
+	    create_args_specs },
+	{ "role revoke", ROW_ADMIN, SCOPE_NAMESPACE, ROUTE_LEADER, run_role_revoke, NULL },
+	{ "role list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_role_list, list_args_specs },
+	{ "audit list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_audit_list, list_args_specs },
 	{ NULL },
 };

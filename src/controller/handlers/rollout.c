@@ -24,8 +24,9 @@ run_rollout_start(struct request *request)
 		bundle_start_rollout(get_handlers(request)->bundles, request);
 	else
 		request_fail(request, ERR_REFUSED,
-		    "region " STR_FMT " has no target or circuit to compare "
-		    "versions on: use `regent bundle activate` instead",
+		    "region " STR_FMT
+		    " has no target or circuit to compare versions on: use `regent bundle "
+		    "activate` instead",
 		    STR_ARG(region));
 }
 
@@ -57,10 +58,8 @@ run_rollout_list(struct request *request)
 		    (request->routing.region.len == 0 ||
 			str_eq(active.region, request->routing.region)))
 			rows[n++] = value_merge(arena, active.rollout.raw,
-			    OBJECT(arena,
-				    { "region", value_string(active.region) },
-				    { "active",
-					wire_u64(arena, active.version) }));
+			    OBJECT(arena, { "region", value_string(active.region) },
+				{ "active", wire_u64(arena, active.version) }));
 	}
 	request_done(request, value_array(rows, n), 0);
 }
@@ -71,10 +70,10 @@ action_args(struct request *request, bool next)
 {
 	const struct rollout_args args = get_rollout_args(request);
 
-	return wire_object(request->arena, ARGS_FIELDS(resume_rollout,
-	    .region = wire_text(request->routing.region), .version = args.version,
-	    .next = next ? value_bool(true) : VALUE_UNDEF,
-	    .if_revision = args.if_revision, .note = wire_text(args.note)));
+	return wire_object(request->arena,
+	    ARGS_FIELDS(resume_rollout, .region = wire_text(request->routing.region),
+		.version = args.version, .next = next ? value_bool(true) : VALUE_UNDEF,
+		.if_revision = args.if_revision, .note = wire_text(args.note)));
 }
 
 /* Proposes an action that may put a stored version in control. */
@@ -116,19 +115,18 @@ run_rollout_promote(struct request *request)
 }
 
 const struct rpc_command rollout_commands[] = {
-	{ "rollout start", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_rollout_start, push_args_specs },
-	{ "rollout list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_rollout_list, NULL },
-	{ "rollout pause", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_rollout_pause, rollout_args_specs },
-	{ "rollout resume", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_rollout_resume, rollout_args_specs },
-	{ "rollout approve", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_rollout_approve, rollout_args_specs },
-	{ "rollout promote", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_rollout_promote, rollout_args_specs },
-	{ "rollout abort", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_rollout_abort, rollout_args_specs },
+	{ "rollout start", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_rollout_start,
+	    push_args_specs },
+	{ "rollout list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_rollout_list, NULL },
+	{ "rollout pause", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER, run_rollout_pause,
+	    rollout_args_specs },
+	{ "rollout resume", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_rollout_resume,
+	    rollout_args_specs },
+	{ "rollout approve", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_rollout_approve,
+	    rollout_args_specs },
+	{ "rollout promote", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_rollout_promote,
+	    rollout_args_specs },
+	{ "rollout abort", ROW_OPERATOR, SCOPE_REGION, ROUTE_LEADER, run_rollout_abort,
+	    rollout_args_specs },
 	{ NULL },
 };

@@ -20,11 +20,9 @@ run_key_list(struct request *request)
 }
 
 const struct rpc_command signing_key_commands[] = {
-	{ "signing-key add", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
-	    run_key_put, create_args_specs },
-	{ "signing-key delete", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER,
-	    run_key_delete, NULL },
-	{ "signing-key list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ,
-	    run_key_list, list_args_specs },
+	{ "signing-key add", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER, run_key_put,
+	    create_args_specs },
+	{ "signing-key delete", ROW_ADMIN, SCOPE_REGION, ROUTE_LEADER, run_key_delete, NULL },
+	{ "signing-key list", ROW_VIEWER, SCOPE_REGION, ROUTE_READ, run_key_list, list_args_specs },
 	{ NULL },
 };

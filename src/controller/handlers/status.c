@@ -30,10 +30,11 @@ history_status(const struct history_writer *writer, struct arena *arena)
 {
 	struct history_extent extent = history_writer_extent(writer);
 
-	return writer == NULL ? VALUE_UNDEF : OBJECT(arena,
-	    { "days", value_number_from_double(arena, extent.days) },
-	    { "retention_days", value_int(HISTORY_KEEP_DAYS) },
-	    { "bytes", wire_u64(arena, extent.bytes) });
+	return writer == NULL ?
+	    VALUE_UNDEF :
+	    OBJECT(arena, { "days", value_number_from_double(arena, extent.days) },
+		{ "retention_days", value_int(HISTORY_KEEP_DAYS) },
+		{ "bytes", wire_u64(arena, extent.bytes) });
 }
 
 /* Returns this member's own status. Totals over all regions need a global role. */
@@ -55,28 +56,22 @@ member_status(struct request *request)
 			state = (struct state_status){ 0 };
 		state_view_close(view);
 	}
-	return OBJECT(arena,
-	    { "id", wire_u64(arena, cluster.id) },
-		{ "role", role_value(cluster.role) },
-		{ "leader", wire_u64(arena, cluster.leader_id) },
-		{ "term", wire_u64(arena, cluster.term) },
-		{ "applied", wire_u64(arena, state.index) },
-		{ "revision", wire_u64(arena, state.revision) },
-		{ "timeline", wire_u64(arena, state.timeline) },
-		{ "hash", value_string_c(arena_strdup(arena, state.hash)) },
-		{ "bytes", global ? wire_u64(arena, state.bytes) : VALUE_UNDEF },
-		{ "signals", !global ? VALUE_UNDEF :
-		    windows_status(get_handlers(request)->windows, arena) },
-		{ "history", !global ? VALUE_UNDEF :
-		    history_status(replica_history(request->replica), arena) },
-		{ "version", value_string_c(REGENT_VERSION) },
-		{ "format", value_int(state_entry_format()) },
-		{ "certificate_until",
-		    credentials_expiry(get_handlers(request)->rt, arena) },
-		{ "uptime_s",
-		    value_int((clock_wall_ns() -
-				  get_handlers(request)->rt->started_ns) /
-			NS_PER_S) });
+	return OBJECT(arena, { "id", wire_u64(arena, cluster.id) },
+	    { "role", role_value(cluster.role) }, { "leader", wire_u64(arena, cluster.leader_id) },
+	    { "term", wire_u64(arena, cluster.term) }, { "applied", wire_u64(arena, state.index) },
+	    { "revision", wire_u64(arena, state.revision) },
+	    { "timeline", wire_u64(arena, state.timeline) },
+	    { "hash", value_string_c(arena_strdup(arena, state.hash)) },
+	    { "bytes", global ? wire_u64(arena, state.bytes) : VALUE_UNDEF },
+	    { "signals",
+		!global ? VALUE_UNDEF : windows_status(get_handlers(request)->windows, arena) },
+	    { "history",
+		!global ? VALUE_UNDEF : history_status(replica_history(request->replica), arena) },
+	    { "version", value_string_c(REGENT_VERSION) },
+	    { "format", value_int(state_entry_format()) },
+	    { "certificate_until", credentials_expiry(get_handlers(request)->rt, arena) },
+	    { "uptime_s",
+		value_int((clock_wall_ns() - get_handlers(request)->rt->started_ns) / NS_PER_S) });
 }
 
 /* Returns this member's status for a survey. */
@@ -88,8 +83,9 @@ own_report(struct request *request)
 
 	status = value_object_with(request->arena, status, value_string_c("node"),
 	    host_status_read(get_handlers(request)->rt->config->data_dir, pki, request->arena));
-	return pki == NULL ? status : value_object_with(request->arena, status,
-	    value_string_c("subjects"), pki_own_subjects(pki, request->arena));
+	return pki == NULL ? status :
+			     value_object_with(request->arena, status, value_string_c("subjects"),
+				 pki_own_subjects(pki, request->arena));
 }
 
 static void
@@ -104,8 +100,8 @@ enum { OVERRIDES_LISTED_MAX = 1000 };
 static struct value
 overrides_value(struct request *request, struct value rows)
 {
-	static const char *const fields[] = { "key", "desired", "state",
-		"computed_state", "override", "mode" };
+	static const char *const fields[] = { "key", "desired", "state", "computed_state",
+		"override", "mode" };
 	struct arena *arena = request->arena;
 	struct value *items = arena_array(arena, rows.len, sizeof(*items));
 	size_t n = 0;
@@ -114,9 +110,9 @@ overrides_value(struct request *request, struct value rows)
 		struct row_object_ref ref;
 
 		row_object_ref_read(rows.items[i], &ref);
-		items[n++] = wire_select_fields(arena, ref.mode.len == 0 ? ref.raw :
-		    pipeline_circuit_for_display(arena, ref.raw), fields,
-		    ARRAY_LEN(fields));
+		items[n++] = wire_select_fields(arena,
+		    ref.mode.len == 0 ? ref.raw : pipeline_circuit_for_display(arena, ref.raw),
+		    fields, ARRAY_LEN(fields));
 	}
 	return value_array(items, n);
 }
@@ -124,8 +120,7 @@ overrides_value(struct request *request, struct value rows)
 /* Lists the active bundles. A user with a role in only a namespace gets the
  * version, because notes and rollout findings can name other namespaces. */
 static enum err
-list_active(struct request *request, struct state_view *view, struct value *ret,
-    struct diag *diag)
+list_active(struct request *request, struct state_view *view, struct value *ret, struct diag *diag)
 {
 	static const char *const fields[] = { "region", "version", "time" };
 	VEC(struct value) visible = { 0 };
@@ -144,8 +139,8 @@ list_active(struct request *request, struct state_view *view, struct value *ret,
 		if (state_access_can_read(request->access, ref.region))
 			avec_push(request->arena, &visible, ref.raw);
 		else if (state_access_any_role(request->access, ref.region) != STATE_NO_ROLE)
-			avec_push(request->arena, &visible, wire_select_fields(request->arena,
-			    ref.raw, fields, ARRAY_LEN(fields)));
+			avec_push(request->arena, &visible,
+			    wire_select_fields(request->arena, ref.raw, fields, ARRAY_LEN(fields)));
 	}
 	*ret = value_array(visible.items, visible.n);
 	return OK;
@@ -154,8 +149,7 @@ list_active(struct request *request, struct state_view *view, struct value *ret,
 static struct value
 visible_conflicts(struct request *request)
 {
-	struct value rows = agent_conflicts_list(get_handlers(request)->registry,
-	    request->arena);
+	struct value rows = agent_conflicts_list(get_handlers(request)->registry, request->arena);
 	VEC(struct value) visible = { 0 };
 
 	for (uint32_t i = 0; i < rows.len; i++) {
@@ -188,8 +182,8 @@ run_status(struct request *request)
 		return;
 	e = list_active(request, view, &active, &diag);
 	if (e == OK)
-		e = state_list_page(view, STATE_TABLE_OVERRIDE, &some,
-		    request->arena, &overrides, &diag);
+		e = state_list_page(view, STATE_TABLE_OVERRIDE, &some, request->arena, &overrides,
+		    &diag);
 	if (e == OK)
 		e = state_list(view, STATE_TABLE_STOP, NULL, request->arena, &stops, &diag);
 	if (e == OK)
@@ -198,20 +192,18 @@ run_status(struct request *request)
 		e = source_list_failures(request, view, &failed, &diag);
 	state_view_close(view);
 	if (e == OK) {
-		status = value_object_with(request->arena, status,
-		    value_string_c("active"),
+		status = value_object_with(request->arena, status, value_string_c("active"),
 		    active);
 		if (stops.len != 0)
-			status = value_object_with(request->arena, status,
-			    value_string_c("stops"), stops);
+			status = value_object_with(request->arena, status, value_string_c("stops"),
+			    stops);
 		if (changes.len != 0)
 			status = value_object_with(request->arena, status,
 			    value_string_c("changes_held"), changes);
 		if (failed.len != 0)
 			status = value_object_with(request->arena, status,
 			    value_string_c("failing_sources"), failed);
-		status = value_object_with(request->arena, status,
-		    value_string_c("overrides"),
+		status = value_object_with(request->arena, status, value_string_c("overrides"),
 		    overrides_value(request, overrides.rows));
 		if (overrides.next.len != 0)
 			status = value_object_with(request->arena, status,
@@ -229,7 +221,8 @@ run_status(struct request *request)
 	FIELD(hash, ANY, OPTIONAL, "hash of the state") \
 	FIELD(subjects, LIST, OPTIONAL, "deny list subjects of its certificate chain") \
 	FIELD(node, MAP, OPTIONAL, "its NODE_STATUS") \
-	FIELD(certificate_until, ANY, OPTIONAL, "certificate expiry; absent " \
+	FIELD(certificate_until, ANY, OPTIONAL, \
+	    "certificate expiry; absent " \
 	    "without one")
 WIRE_STRUCT(member_report, MEMBER_REPORT)
 
@@ -262,8 +255,7 @@ static void
 respond_cluster_status(struct survey *survey)
 {
 	struct arena *arena = survey->request->arena;
-	struct value *rows = arena_array(arena, survey->cluster.n_members,
-	    sizeof(*rows));
+	struct value *rows = arena_array(arena, survey->cluster.n_members, sizeof(*rows));
 	size_t i;
 
 	for (i = 0; i < survey->cluster.n_members; i++) {
@@ -272,35 +264,30 @@ respond_cluster_status(struct survey *survey)
 		struct member_report report;
 
 		member_report_read(survey->reports[i], &report);
-		rows[i] = OBJECT(arena,
-		    { "id", wire_u64(arena, m->id) },
+		rows[i] = OBJECT(arena, { "id", wire_u64(arena, m->id) },
 		    { "address", value_string_c(m->address) },
-		    { "role", responded ? report.role :
-			value_string_c("unreachable") },
+		    { "role", responded ? report.role : value_string_c("unreachable") },
 		    { "term", responded ? report.term : wire_u64(arena, m->term) },
-		    { "applied", responded ? report.applied :
-			wire_u64(arena, m->applied_index) },
-		    { "revision", report.revision },
-		    { "hash", report.hash },
-		    { "certificate_until", report.certificate_until },
-		    { "node", report.node },
-		    { "contact_ms", value_int(m->contact_ms) },
-		    { "membership", non_voter_role(m) },
-		    { "lag", m->suffrage == CLUSTER_VOTER ||
-			m->last_index >= survey->cluster.last_index ?
-			VALUE_UNDEF : wire_u64(arena,
-			survey->cluster.last_index - m->last_index) },
+		    { "applied", responded ? report.applied : wire_u64(arena, m->applied_index) },
+		    { "revision", report.revision }, { "hash", report.hash },
+		    { "certificate_until", report.certificate_until }, { "node", report.node },
+		    { "contact_ms", value_int(m->contact_ms) }, { "membership", non_voter_role(m) },
+		    { "lag",
+			m->suffrage == CLUSTER_VOTER ||
+				m->last_index >= survey->cluster.last_index ?
+			    VALUE_UNDEF :
+			    wire_u64(arena, survey->cluster.last_index - m->last_index) },
 		    { "refused", row_text(str_from_c(m->refused)) },
 		    { "rejoining", m->rejoining ? value_bool(true) : VALUE_UNDEF },
-		    { "mismatch_index", m->differs_at == 0 ? VALUE_UNDEF :
-			wire_u64(arena, m->differs_at) },
-		    { "clock_ms", m->clock_ms == 0 ? VALUE_UNDEF :
-			value_int(m->clock_ms) });
+		    { "mismatch_index",
+			m->differs_at == 0 ? VALUE_UNDEF : wire_u64(arena, m->differs_at) },
+		    { "clock_ms", m->clock_ms == 0 ? VALUE_UNDEF : value_int(m->clock_ms) });
 	}
-	request_done(survey->request, OBJECT(arena,
-		{ "leader", wire_u64(arena, survey->cluster.leader_id) },
+	request_done(survey->request,
+	    OBJECT(arena, { "leader", wire_u64(arena, survey->cluster.leader_id) },
 		{ "term", wire_u64(arena, survey->cluster.term) },
-		{ "members", value_array(rows, survey->cluster.n_members) }), 0);
+		{ "members", value_array(rows, survey->cluster.n_members) }),
+	    0);
 }
 
 static void
@@ -314,11 +301,9 @@ on_survey_response(enum err e, const unsigned char *bytes, size_t len, void *dat
 	struct diag diag = { 0 };
 
 	if (e == OK) {
-		struct str copy = str_from(arena_memdup(arena, bytes, len),
-		    len);
+		struct str copy = str_from(arena_memdup(arena, bytes, len), len);
 
-		e = wire_decode(arena, copy, WIRE_CHANNEL_PEER, &message,
-		    &diag);
+		e = wire_decode(arena, copy, WIRE_CHANNEL_PEER, &message, &diag);
 		if (e == OK && message.type == WIRE_FORWARDED) {
 			wire_forwarded_read(message.fields, &report);
 			survey->reports[call->i] = report.result;
@@ -334,18 +319,15 @@ survey_send(struct survey *survey, size_t i)
 	struct request *request = survey->request;
 	struct survey_call *call = arena_alloc(request->arena, sizeof(*call));
 	const struct wire_field *fields = WIRE_FIELDS(forward,
-	    .cmd = value_string_c("member status"),
-	    .principal = value_string(request->principal),
+	    .cmd = value_string_c("member status"), .principal = value_string(request->principal),
 	    .role = value_string_c("admin")); /* this member asks on its own behalf */
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
 	*call = (struct survey_call){ survey, i };
-	if (wire_encode_fields(WIRE_FORWARD, fields, str_from("", 0), &bytes,
-		&diag) == OK &&
-	    cluster_request(replica_cluster(request->replica),
-		survey->cluster.members[i].id, bytes.data, bytes.len,
-		MEMBER_TIMEOUT_MS, on_survey_response, call) == OK)
+	if (wire_encode_fields(WIRE_FORWARD, fields, str_from("", 0), &bytes, &diag) == OK &&
+	    cluster_request(replica_cluster(request->replica), survey->cluster.members[i].id,
+		bytes.data, bytes.len, MEMBER_TIMEOUT_MS, on_survey_response, call) == OK)
 		survey->waiting++;
 	buf_fini(&bytes);
 }
@@ -353,8 +335,7 @@ survey_send(struct survey *survey, size_t i)
 static void
 survey_members(struct request *request, const struct survey *init)
 {
-	struct survey *survey = arena_memdup(request->arena, init,
-	    sizeof(*init));
+	struct survey *survey = arena_memdup(request->arena, init, sizeof(*init));
 
 	survey->request = request;
 	cluster_status(replica_cluster(request->replica), &survey->cluster);
@@ -385,14 +366,14 @@ check_member_subjects(struct survey *survey)
 
 		member_report_read(survey->reports[i], &report);
 		for (uint32_t k = 0; k < report.subjects.len; k++)
-			used |= value_eq(report.subjects.items[k],
-			    value_string(survey->subject));
+			used |= value_eq(report.subjects.items[k], value_string(survey->subject));
 		if (!used)
 			continue;
-		request_fail(survey->request, ERR_REFUSED, "cannot revoke a "
-		    "certificate that member %llu depends on: give the member a new "
-		    "one first, or run regent cluster member remove %llu; --force "
-		    "disconnects it anyway", id, id);
+		request_fail(survey->request, ERR_REFUSED,
+		    "cannot revoke a certificate that member %llu depends on: give the member a "
+		    "new one first, or run regent cluster member remove %llu; --force disconnects "
+		    "it anyway",
+		    id, id);
 		return;
 	}
 	survey->then(survey->request);
@@ -402,16 +383,15 @@ void
 require_unused_by_members(struct request *request, struct str subject,
     void (*then)(struct request *request))
 {
-	survey_members(request, &(struct survey){ .end = check_member_subjects,
-	    .subject = subject, .then = then });
+	survey_members(request,
+	    &(struct survey){ .end = check_member_subjects, .subject = subject, .then = then });
 }
 
 const struct rpc_command status_commands[] = {
-	{ "status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER_CHECK,
-	    run_status, NULL },
-	{ "cluster status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER_CHECK,
-	    run_cluster_status, NULL },
-	{ "member status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL_OR_PEER,
-	    run_member_status, NULL },
+	{ "status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER_CHECK, run_status, NULL },
+	{ "cluster status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER_CHECK, run_cluster_status,
+	    NULL },
+	{ "member status", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL_OR_PEER, run_member_status,
+	    NULL },
 	{ NULL },
 };

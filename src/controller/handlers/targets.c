@@ -15,9 +15,9 @@ note_unknown_server(struct request *request)
 		struct metric_entry entry;
 
 		metric_entry_read(spec.metrics.items[i], &entry);
-		if (entry.from == METRIC_FROM_QUERY && prometheus_servers_find(
-		    &get_handlers(request)->rt->config->prometheus, entry.server,
-		    request->routing.key, &server, &diag) != OK) {
+		if (entry.from == METRIC_FROM_QUERY &&
+		    prometheus_servers_find(&get_handlers(request)->rt->config->prometheus,
+			entry.server, request->routing.key, &server, &diag) != OK) {
 			request_add_note(request, "metrics[%u]: %s", (unsigned)i, diag.text);
 			return;
 		}
@@ -78,11 +78,10 @@ run_target_find(struct request *request)
 		return;
 	e = request_require(request->routing.key, "key", &diag);
 	if (e == OK)
-		e = state_find(view, STATE_TABLE_TARGET, request->routing.key,
-		    request->arena, &key, &diag);
+		e = state_find(view, STATE_TABLE_TARGET, request->routing.key, request->arena, &key,
+		    &diag);
 	if (e == OK)
-		e = state_get(view, STATE_TABLE_TARGET, key, request->arena,
-		    &row, &diag);
+		e = state_get(view, STATE_TABLE_TARGET, key, request->arena, &row, &diag);
 	state_view_close(view);
 	row_target_read(row, &target);
 	if (e == OK && !target.spec.actuator.known)
@@ -113,21 +112,14 @@ run_target_release(struct request *request)
 }
 
 const struct rpc_command target_commands[] = {
-	{ "target put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_target_put, create_args_specs },
-	{ "target check", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_target_check, create_args_specs },
-	{ "target list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
-	    run_target_list, list_args_specs },
-	{ "target show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
-	    run_target_show, NULL },
-	{ "target find", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
-	    run_target_find, NULL },
-	{ "target delete", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_target_delete, NULL },
-	{ "target override", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_target_override, NULL },
-	{ "target release", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER,
-	    run_target_release, NULL },
+	{ "target put", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER, run_target_put, create_args_specs },
+	{ "target check", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER, run_target_check,
+	    create_args_specs },
+	{ "target list", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_target_list, list_args_specs },
+	{ "target show", ROW_VIEWER, SCOPE_KEY, ROUTE_READ, run_target_show, NULL },
+	{ "target find", ROW_VIEWER, SCOPE_KEY, ROUTE_READ, run_target_find, NULL },
+	{ "target delete", ROW_AUTHOR, SCOPE_KEY, ROUTE_LEADER, run_target_delete, NULL },
+	{ "target override", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER, run_target_override, NULL },
+	{ "target release", ROW_OPERATOR, SCOPE_KEY, ROUTE_LEADER, run_target_release, NULL },
 	{ NULL },
 };

@@ -88,28 +88,29 @@ run_decisions(struct request *request)
 /* Sends changes in as many responses as needed. The last one has the revision
  * that they cover and the newest revision. */
 static void
-respond_changes(struct request *request, struct arena *arena,
-    struct value changes, uint64_t revision, uint64_t newest, bool more)
+respond_changes(struct request *request, struct arena *arena, struct value changes,
+    uint64_t revision, uint64_t newest, bool more)
 {
 	uint32_t at = 0, n;
 
 	for (; changes.len - at > (uint32_t)CHANGES_PER_RESPONSE; at += n) {
 		n = CHANGES_PER_RESPONSE;
-		request->respond(request, OK, NULL, OBJECT(arena,
-		    { "changes", value_array(changes.items + at, n) }), 0, true);
+		request->respond(request, OK, NULL,
+		    OBJECT(arena, { "changes", value_array(changes.items + at, n) }), 0, true);
 	}
-	request->respond(request, OK, request->note, OBJECT(arena,
-	    { "changes", value_array(changes.items + at, changes.len - at) },
-	    { "revision", wire_u64(arena, revision) },
-	    { "newest", wire_u64(arena, newest) }), 0, more);
+	request->respond(request, OK, request->note,
+	    OBJECT(arena, { "changes", value_array(changes.items + at, changes.len - at) },
+		{ "revision", wire_u64(arena, revision) }, { "newest", wire_u64(arena, newest) }),
+	    0, more);
 }
 
 static enum err
 send_new_changes(struct request *request, struct state_view *view, uint64_t since,
     struct diag *diag)
 {
-	struct state_change_query query = { .region = request->routing.region,
-		.after = since, .limit = PAGE_ROWS };
+	struct state_change_query query = {
+		.region = request->routing.region, .after = since, .limit = PAGE_ROWS
+	};
 	struct state_status status;
 	enum err e = state_status(view, &status, diag);
 
@@ -118,11 +119,10 @@ send_new_changes(struct request *request, struct state_view *view, uint64_t sinc
 		struct arena *arena = arena_new();
 		struct value changes;
 
-		e = state_changes(view, &query, arena, &changes, &query.after,
-		    diag);
+		e = state_changes(view, &query, arena, &changes, &query.after, diag);
 		if (e == OK && changes.len != 0)
-			respond_changes(request, arena, changes, query.after,
-			    status.revision, true);
+			respond_changes(request, arena, changes, query.after, status.revision,
+			    true);
 		arena_free(arena);
 	}
 	return e;
@@ -130,11 +130,11 @@ send_new_changes(struct request *request, struct state_view *view, uint64_t sinc
 
 /* Sends one page of changes, or acknowledges a watch and sends its backlog. */
 static enum err
-changes_start(struct request *request, struct state_view *view,
-    struct diag *diag)
+changes_start(struct request *request, struct state_view *view, struct diag *diag)
 {
 	struct state_change_query query = { .region = request->routing.region,
-		.after = get_watch_args(request).since, .limit = PAGE_ROWS };
+		.after = get_watch_args(request).since,
+		.limit = PAGE_ROWS };
 	struct value changes = value_array(NULL, 0);
 	struct state_status status;
 	uint64_t revision;
@@ -145,21 +145,18 @@ changes_start(struct request *request, struct state_view *view,
 	if (query.after == UINT64_MAX)
 		query.after = status.revision;
 	if (query.after > status.revision)
-		return err_set(diag, ERR_INVAL, "revision %llu does not exist "
-		    "yet: the newest is %llu", (unsigned long long)query.after,
-		    (unsigned long long)status.revision);
+		return err_set(diag, ERR_INVAL,
+		    "revision %llu does not exist yet: the newest is %llu",
+		    (unsigned long long)query.after, (unsigned long long)status.revision);
 	revision = query.after;
 	if (get_watch_args(request).follow) {
 		request_follow(request, send_new_changes, status.revision);
-		respond_changes(request, request->arena, changes, revision,
-		    status.revision, true);
+		respond_changes(request, request->arena, changes, revision, status.revision, true);
 		return send_new_changes(request, view, revision, diag);
 	}
-	e = state_changes(view, &query, request->arena, &changes, &revision,
-	    diag);
+	e = state_changes(view, &query, request->arena, &changes, &revision, diag);
 	if (e == OK)
-		respond_changes(request, request->arena, changes, revision,
-		    status.revision, false);
+		respond_changes(request, request->arena, changes, revision, status.revision, false);
 	return e;
 }
 
@@ -180,9 +177,7 @@ run_watch(struct request *request)
 }
 
 const struct rpc_command watch_commands[] = {
-	{ "decisions", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
-	    run_decisions, watch_args_specs },
-	{ "watch", ROW_VIEWER, SCOPE_LIST, ROUTE_READ,
-	    run_watch, watch_args_specs },
+	{ "decisions", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_decisions, watch_args_specs },
+	{ "watch", ROW_VIEWER, SCOPE_LIST, ROUTE_READ, run_watch, watch_args_specs },
 	{ NULL },
 };

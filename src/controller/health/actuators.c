@@ -55,21 +55,25 @@ describe_agent(struct object_check *s, const char *id, struct problem *problem)
 	struct str other;
 
 	if (!agent->known) {
-		problem->cause = arena_printf(s->arena, "No agent %s is registered in region "
-		    STR_FMT ".", id, STR_ARG(region));
-		problem->remedy = arena_printf(s->arena, "Start the agent with --id %s --region "
-		    STR_FMT ", or correct the target's actuator.", id, STR_ARG(region));
+		problem->cause = arena_printf(s->arena,
+		    "No agent %s is registered in region " STR_FMT ".", id, STR_ARG(region));
+		problem->remedy = arena_printf(s->arena,
+		    "Start the agent with --id %s --region " STR_FMT
+		    ", or correct the target's actuator.",
+		    id, STR_ARG(region));
 	} else if (liveness == NULL || liveness->left) {
-		problem->cause = arena_printf(s->arena, "Agent %s is not running in region "
-		    STR_FMT ".", id, STR_ARG(region));
+		problem->cause = arena_printf(s->arena,
+		    "Agent %s is not running in region " STR_FMT ".", id, STR_ARG(region));
 		problem->remedy = "Start the agent, or choose another actuator.";
 		problem->delay_s = RESTART_S;
-	} else if (agent->actuates.len != 0 && !row_agent_actuates(agent->actuates,
-	    str_from_c(s->object->key), s->facts->spec.namespace_assigned)) {
-		problem->cause = arena_printf(s->arena, "Agent %s does not scale for the target's "
-		    "namespace.", id);
-		problem->remedy = "Correct the target's actuator. If it is right, have the agent's "
-		    "owner add the namespace to its scale-namespaces.";
+	} else if (agent->actuates.len != 0 &&
+	    !row_agent_actuates(agent->actuates, str_from_c(s->object->key),
+		s->facts->spec.namespace_assigned)) {
+		problem->cause = arena_printf(s->arena,
+		    "Agent %s does not scale for the target's namespace.", id);
+		problem->remedy =
+		    "Correct the target's actuator. If it is right, have the agent's owner add the "
+		    "namespace to its scale-namespaces.";
 		return;
 	} else {
 		if (s->facts->spec.enforcing && agent->actuates.len == 0)
@@ -79,8 +83,9 @@ describe_agent(struct object_check *s, const char *id, struct problem *problem)
 	}
 	other = find_agent_region(s, id);
 	if (other.len != 0 && !str_eq(other, region))
-		problem_add_private_cause(s->scan, problem, other, arena_printf(s->arena,
-		    "An agent with that ID runs in region " STR_FMT ".", STR_ARG(other)));
+		problem_add_private_cause(s->scan, problem, other,
+		    arena_printf(s->arena, "An agent with that ID runs in region " STR_FMT ".",
+			STR_ARG(other)));
 }
 
 static bool
@@ -93,11 +98,13 @@ check_missing(struct object_check *s)
 	if (texts[FACT_AGENT] != NULL) {
 		describe_agent(s, texts[FACT_AGENT], &problem);
 	} else if (texts[FACT_LABELS] != NULL) {
-		problem.cause = arena_printf(s->arena, "No agent in region " STR_FMT " with the "
-		    "labels %s and a scale hook is available for this namespace.",
+		problem.cause = arena_printf(s->arena,
+		    "No agent in region " STR_FMT
+		    " with the labels %s and a scale hook is available for this namespace.",
 		    STR_ARG(s->object->group->region), texts[FACT_LABELS]);
-		problem.remedy = "Start such an agent, add the namespace to its scale-namespaces, "
-		    "or correct the target's actuator.";
+		problem.remedy =
+		    "Start such an agent, add the namespace to its scale-namespaces, or correct "
+		    "the target's actuator.";
 		problem.delay_s = RESTART_S + s->tick_s;
 	} else if (s->facts->spec.enforcing && s->step->observed == UINT32_MAX &&
 	    !status_cache_is_read(s->scan->sources->status_cache, str_from_c(s->object->key))) {
@@ -106,8 +113,9 @@ check_missing(struct object_check *s)
 		if (s->facts->spec.changed_s < started_s &&
 		    s->scan->now_s - started_s < FIRST_READ_S)
 			problem.delay_s = FIRST_READ_S;
-		problem.cause = "The target is in enforce mode, but its spec has no actuator, and "
-		    "no HPA or KEDA reads it.";
+		problem.cause =
+		    "The target is in enforce mode, but its spec has no actuator, and no HPA or "
+		    "KEDA reads it.";
 		problem.remedy = "Set actuator: {agent: ID}, or mode: observe.";
 	}
 	if (problem.cause == NULL)
@@ -141,12 +149,14 @@ static void
 add_failure(const struct object_check *s, const struct wire_hook *hook, struct problem problem)
 {
 	problem.type = hook->failing_s >= RESTART_S + FAILING_TICKS * (int64_t)s->tick_s ?
-	    PROBLEM_ACTUATOR_FAILING : PROBLEM_WORKLOAD_PROBLEM;
+	    PROBLEM_ACTUATOR_FAILING :
+	    PROBLEM_WORKLOAD_PROBLEM;
 	if (problem.type == PROBLEM_ACTUATOR_FAILING && problem.delay_s != PROBLEM_UNDECIDED)
 		problem.delay_s = 0;
 	if (hook->plugin.len != 0)
-		problem.remedy = "Fix the target's resource, or the plugin and its access to the "
-		    "platform. The agent retries.";
+		problem.remedy =
+		    "Fix the target's resource, or the plugin and its access to the platform. The "
+		    "agent retries.";
 	object_problem_add(s, problem);
 }
 
@@ -156,7 +166,8 @@ name_caller(const struct object_check *s, const struct wire_hook *hook, const ch
 {
 	const char *agent = s->facts->texts[FACT_AGENT];
 
-	return hook->plugin.len == 0 ? arena_printf(s->arena, "%s: %s", agent, command) :
+	return hook->plugin.len == 0 ?
+	    arena_printf(s->arena, "%s: %s", agent, command) :
 	    arena_printf(s->arena, "%s: plugin " STR_FMT, agent, STR_ARG(hook->plugin));
 }
 
@@ -167,13 +178,15 @@ check_busy(const struct object_check *s, const struct wire_hook *hook)
 	if (hook->failing_s < BUSY_TICKS * (int64_t)s->tick_s ||
 	    (s->step->observed != UINT32_MAX && s->step->desired <= s->step->observed))
 		return;
-	object_problem_add(s, (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
-	    .instance = STR("busy"),
-	    .summary = arena_printf(s->arena, "%s waits to scale out to %u replicas", s->name,
-		s->step->desired),
-	    .cause = arena_printf(s->arena, "%s reports that the platform is busy%s",
-		name_caller(s, hook, "the scale command"), quote_stderr(s->arena, hook->errors)),
-	    .remedy = "Finish or cancel what keeps the platform busy. The agent retries." });
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
+		.instance = STR("busy"),
+		.summary = arena_printf(s->arena, "%s waits to scale out to %u replicas", s->name,
+		    s->step->desired),
+		.cause = arena_printf(s->arena, "%s reports that the platform is busy%s",
+		    name_caller(s, hook, "the scale command"),
+		    quote_stderr(s->arena, hook->errors)),
+		.remedy = "Finish or cancel what keeps the platform busy. The agent retries." });
 }
 
 static bool
@@ -184,28 +197,35 @@ check_hooks(const struct object_check *s, const struct wire_hook *hook)
 	bool scale_fails = unapplied && !str_eq_c(hook->result, "busy");
 
 	if (scale_fails)
-		add_failure(s, hook, (struct problem){ .instance = STR("scale"),
-		    .delay_s = hook->failures > 1 ? 0 : RETRY_S,
-		    .summary = arena_printf(s->arena, "Cannot scale %s", s->name),
-		    .cause = arena_printf(s->arena, "%s fails%s%s",
-			name_caller(s, hook, "the scale command"),
-			hook->plugin.len != 0 ? "" : str_eq_c(hook->result, "exit") ?
-			arena_printf(s->arena, " with exit status %lld", (long long)hook->status) :
-			arena_printf(s->arena, " (" STR_FMT ")", STR_ARG(hook->result)),
-			quote_stderr(s->arena, hook->errors)),
-		    .remedy = "Fix the agent's scale hook, or what it calls. The agent retries." });
+		add_failure(s, hook,
+		    (struct problem){ .instance = STR("scale"),
+			.delay_s = hook->failures > 1 ? 0 : RETRY_S,
+			.summary = arena_printf(s->arena, "Cannot scale %s", s->name),
+			.cause = arena_printf(s->arena, "%s fails%s%s",
+			    name_caller(s, hook, "the scale command"),
+			    hook->plugin.len != 0 ?
+				"" :
+				str_eq_c(hook->result, "exit") ?
+				arena_printf(s->arena, " with exit status %lld",
+				    (long long)hook->status) :
+				arena_printf(s->arena, " (" STR_FMT ")", STR_ARG(hook->result)),
+			    quote_stderr(s->arena, hook->errors)),
+			.remedy =
+			    "Fix the agent's scale hook, or what it calls. The agent retries." });
 	else if (unapplied && hook->observe_error.len == 0)
 		check_busy(s, hook);
 	/* Many observers have nothing to count until scaling has succeeded once. */
 	if (hook->observe_error.len != 0)
-		add_failure(s, hook, (struct problem){ .instance = STR("observe"),
-		    .delay_s = scale_fails ? PROBLEM_UNDECIDED :
-			hook->plugin.len != 0 ? RETRY_S : RESTART_S + s->tick_s,
-		    .summary = arena_printf(s->arena, "Cannot observe the size of %s", s->name),
-		    .cause = arena_printf(s->arena, "%s fails%s",
-			name_caller(s, hook, "the observe command"),
-			quote_stderr(s->arena, hook->observe_error)),
-		    .remedy = "Fix the agent's observe-command to print {\"replicas\": N}." });
+		add_failure(s, hook,
+		    (struct problem){ .instance = STR("observe"),
+			.delay_s = scale_fails	  ? PROBLEM_UNDECIDED :
+			    hook->plugin.len != 0 ? RETRY_S :
+						    RESTART_S + s->tick_s,
+			.summary = arena_printf(s->arena, "Cannot observe the size of %s", s->name),
+			.cause = arena_printf(s->arena, "%s fails%s",
+			    name_caller(s, hook, "the observe command"),
+			    quote_stderr(s->arena, hook->observe_error)),
+			.remedy = "Fix the agent's observe-command to print {\"replicas\": N}." });
 	return unapplied || hook->observe_error.len != 0;
 }
 
@@ -221,7 +241,9 @@ health_check_actuator(struct object_check *s)
 	if (check_missing(s))
 		return;
 	wire_hook_read(agent != NULL && actuation_status_has_problem(registry, key, agent) ?
-	    actuation_status_get(registry, s->arena, key) : VALUE_UNDEF, &hook);
+		actuation_status_get(registry, s->arena, key) :
+		VALUE_UNDEF,
+	    &hook);
 	/* The reason of a pool or of Kubernetes describes a failure too. A plugin's does not. */
 	explained = (hook.reason.len == 0 || hook.plugin.len != 0) && check_hooks(s, &hook);
 	if (hook.reason.len != 0)
@@ -230,23 +252,28 @@ health_check_actuator(struct object_check *s)
 	else if (explained)
 		return;
 	if (s->facts->stuck)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_STUCK,
-		    .summary = s->step->observed == UINT32_MAX ?
-			arena_printf(s->arena, "%s should have %u replicas", s->name,
-			    s->step->desired) :
-			arena_printf(s->arena, "%s has %u of %u replicas", s->name,
-			    s->step->observed, s->step->desired),
-		    .cause = workload != NULL ? workload :
-			"The actuator reports no error, but the replicas are not coming up.",
-		    .remedy = "Check the replicas, and the platform's capacity and quotas." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_TARGET_STUCK,
+			.summary = s->step->observed == UINT32_MAX ?
+			    arena_printf(s->arena, "%s should have %u replicas", s->name,
+				s->step->desired) :
+			    arena_printf(s->arena, "%s has %u of %u replicas", s->name,
+				s->step->observed, s->step->desired),
+			.cause = workload != NULL ?
+			    workload :
+			    "The actuator reports no error, but the replicas are not coming up.",
+			.remedy = "Check the replicas, and the platform's capacity and quotas." });
 	else if (workload != NULL)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
-		    .summary = arena_printf(s->arena, "The workload %s has a problem", s->name),
-		    .cause = workload, .remedy = "Fix the workload on its platform." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
+			.summary = arena_printf(s->arena, "The workload %s has a problem", s->name),
+			.cause = workload,
+			.remedy = "Fix the workload on its platform." });
 	else if (s->step->size_unknown && s->facts->spec.enforcing)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
-		    .delay_s = MAX(grace_delay(s, NEW_TARGET_GRACE_S), s->tick_s),
-		    .summary = arena_printf(s->arena, "The size of %s is unknown", s->name),
-		    .cause = "Its actuator reports no replica count, so nothing is scaled.",
-		    .remedy = "Set the agent's observe-command, or `replicas` in the spec." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
+			.delay_s = MAX(grace_delay(s, NEW_TARGET_GRACE_S), s->tick_s),
+			.summary = arena_printf(s->arena, "The size of %s is unknown", s->name),
+			.cause = "Its actuator reports no replica count, so nothing is scaled.",
+			.remedy = "Set the agent's observe-command, or `replicas` in the spec." });
 }

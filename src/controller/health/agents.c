@@ -50,19 +50,23 @@ add_silent(struct health_scan *scan, const struct agent_liveness *agent)
 	struct value row;
 
 	if (state_get(scan->view, STATE_TABLE_AGENT, str_from_c(agent->agent), scan->arena, &row,
-	    NULL) == ERR_NOTFOUND)
+		NULL) == ERR_NOTFOUND)
 		return; /* An operator has deleted it. */
 	node_check_certificate(&node, scan->now_s * NS_PER_S, &found);
 	problem_add_node(scan, &node, &found, 0);
-	add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_DOWN, .delay_s = SILENT_DELAY_S,
-	    .since_s = scan->now_s - (clock_mono_ns() - agent->reported_ns) / NS_PER_S,
-	    .summary = arena_printf(scan->arena, "Agent %s is not reporting", agent->agent),
-	    .cause = arena_printf(scan->arena, "It has crashed, its host is down, or it cannot "
-		"connect to the agent port of controller %" PRIu64 " (%s).", scan->cluster.id,
-		scan->sources->rt->config->agent_address),
-	    .remedy = "Start it, or open the port in the firewall. On its host, regent doctor "
-		"shows the connection error. If it is gone for good, run "
-		"regent cluster agent delete." });
+	add(scan, agent,
+	    (struct problem){ .type = PROBLEM_AGENT_DOWN,
+		.delay_s = SILENT_DELAY_S,
+		.since_s = scan->now_s - (clock_mono_ns() - agent->reported_ns) / NS_PER_S,
+		.summary = arena_printf(scan->arena, "Agent %s is not reporting", agent->agent),
+		.cause = arena_printf(scan->arena,
+		    "It has crashed, its host is down, or it cannot connect to the agent port of "
+		    "controller %" PRIu64 " (%s).",
+		    scan->cluster.id, scan->sources->rt->config->agent_address),
+		.remedy =
+		    "Start it, or open the port in the firewall. On its host, regent doctor shows "
+		    "the connection error. If it is gone for good, run regent cluster agent "
+		    "delete." });
 }
 
 static void
@@ -72,31 +76,44 @@ check_reports(struct health_scan *scan, const struct agent_liveness *agent)
 	struct arena *arena = scan->arena;
 
 	if (skew_s != 0)
-		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_CLOCK_SKEW,
-		    .summary = arena_printf(arena, "The clock of agent %s is skewed", agent->agent),
-		    .cause = arena_printf(arena, "It is %" PRId64 " s %s the controllers, which "
-			"shift its metrics or drop them.", MAX(skew_s, -skew_s),
-			skew_s > 0 ? "ahead of" : "behind"),
-		    .remedy = HEALTH_CLOCK_REMEDY });
+		add(scan, agent,
+		    (struct problem){ .type = PROBLEM_AGENT_CLOCK_SKEW,
+			.summary = arena_printf(arena, "The clock of agent %s is skewed",
+			    agent->agent),
+			.cause = arena_printf(arena,
+			    "It is %" PRId64
+			    " s %s the controllers, which shift its metrics or drop them.",
+			    MAX(skew_s, -skew_s), skew_s > 0 ? "ahead of" : "behind"),
+			.remedy = HEALTH_CLOCK_REMEDY });
 	if (agent->duplicate_ns != 0)
-		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_DUPLICATE_ID,
-		    .summary = arena_printf(arena, "Two processes run as agent %s", agent->agent),
-		    .cause = "They have a duplicate ID, as on a cloned host. They count as one "
-			"agent, and only one of them scales.",
-		    .remedy = "Give each its own `id` and certificate, or stop one." });
+		add(scan, agent,
+		    (struct problem){ .type = PROBLEM_AGENT_DUPLICATE_ID,
+			.summary = arena_printf(arena, "Two processes run as agent %s",
+			    agent->agent),
+			.cause = "They have a duplicate ID, as on a cloned host. They count as one "
+				 "agent, and only one of them scales.",
+			.remedy = "Give each its own `id` and certificate, or stop one." });
 	if (agent->ignored_remedy != NULL &&
 	    clock_mono_ns() - agent->ignored_ns < IGNORED_TTL_S * NS_PER_S)
-		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_IGNORED,
-		    .summary = arena_printf(arena, "Reports of agent %s are ignored", agent->agent),
-		    .cause = agent->ignored, .remedy = agent->ignored_remedy });
+		add(scan, agent,
+		    (struct problem){ .type = PROBLEM_AGENT_IGNORED,
+			.summary = arena_printf(arena, "Reports of agent %s are ignored",
+			    agent->agent),
+			.cause = agent->ignored,
+			.remedy = agent->ignored_remedy });
 	if (agent->is_stale && scan->cluster.leader_id != 0)
-		add(scan, agent, (struct problem){ .type = PROBLEM_AGENT_DISCONNECTED,
-		    .instance = STR("feed"), .delay_s = RECONNECT_S,
-		    .summary = arena_printf(arena, "Agent %s receives no updates", agent->agent),
-		    .cause = "Its reports arrive, but it does not follow the feed. It changes no "
-			"size, and its circuits may be outdated.",
-		    .remedy = "Read its log. Let any proxy pass WebSocket connections to /feed, "
-			"or upgrade the agent if it rejects an update." });
+		add(scan, agent,
+		    (struct problem){ .type = PROBLEM_AGENT_DISCONNECTED,
+			.instance = STR("feed"),
+			.delay_s = RECONNECT_S,
+			.summary = arena_printf(arena, "Agent %s receives no updates",
+			    agent->agent),
+			.cause =
+			    "Its reports arrive, but it does not follow the feed. It changes no "
+			    "size, and its circuits may be outdated.",
+			.remedy =
+			    "Read its log. Let any proxy pass WebSocket connections to /feed, or "
+			    "upgrade the agent if it rejects an update." });
 	if (agent->status_has_problem) {
 		const struct node node = agent_node_with_status(scan, agent);
 		struct node_problems found = { .arena = arena };
@@ -152,16 +169,21 @@ check_regions(struct health_scan *scan, const struct map *served)
 	for (size_t i = 0; (entry = map_next(served, &i)) != NULL;) {
 		if (region_has_object(scan->view, scan->arena, entry->key))
 			continue;
-		problem_add(scan, &(struct problem){ .type = PROBLEM_AGENT_WRONG_REGION,
-		    .region = entry->key, .delay_s = WRONG_REGION_DELAY_S,
-		    .summary = arena_printf(scan->arena, "Agent %s may be in the wrong region",
-			(const char *)entry->data),
-		    .cause = arena_printf(scan->arena, "Region " STR_FMT " has no targets or "
-			"circuits, while a region that has some has no agent.",
-			STR_ARG(entry->key)),
-		    .remedy = "Correct `region` in the agent's configuration and certificate, or "
-			"the region in the keys of the targets and circuits.",
-		    .command = "regent cluster region list" });
+		problem_add(scan,
+		    &(struct problem){ .type = PROBLEM_AGENT_WRONG_REGION,
+			.region = entry->key,
+			.delay_s = WRONG_REGION_DELAY_S,
+			.summary = arena_printf(scan->arena, "Agent %s may be in the wrong region",
+			    (const char *)entry->data),
+			.cause = arena_printf(scan->arena,
+			    "Region " STR_FMT
+			    " has no targets or circuits, while a region that has some has no "
+			    "agent.",
+			    STR_ARG(entry->key)),
+			.remedy =
+			    "Correct `region` in the agent's configuration and certificate, or the "
+			    "region in the keys of the targets and circuits.",
+			.command = "regent cluster region list" });
 	}
 }
 
@@ -179,9 +201,11 @@ check_conflicts(struct health_scan *scan)
 	struct value rows = agent_conflicts_list(scan->sources->registry, scan->arena);
 
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct problem problem = { .type = PROBLEM_AGENT_CONFLICT, .command = LIST_COMMAND,
-			.remedy = "Check the agent's controllers and certificates with "
-			    "regent doctor on its host." };
+		struct problem problem = { .type = PROBLEM_AGENT_CONFLICT,
+			.command = LIST_COMMAND,
+			.remedy =
+			    "Check the agent's controllers and certificates with regent doctor on "
+			    "its host." };
 		struct conflict row;
 
 		conflict_read(rows.items[i], &row);
@@ -190,13 +214,15 @@ check_conflicts(struct health_scan *scan)
 		if (str_eq_c(row.region, "*")) {
 			problem.type = PROBLEM_AGENT_HANDSHAKE_FAILING;
 			problem.instance = str_from(problem.cause, strcspn(problem.cause, "."));
-			problem.summary = arena_printf(scan->arena, "A client at " STR_FMT
-			    " fails the TLS handshake on the agent port", STR_ARG(row.agent));
+			problem.summary = arena_printf(scan->arena,
+			    "A client at " STR_FMT " fails the TLS handshake on the agent port",
+			    STR_ARG(row.agent));
 		} else {
 			problem.agent = row.agent;
-			problem.summary = arena_printf(scan->arena, "Agent " STR_FMT "/" STR_FMT
-			    " refuses a controller or follows another one", STR_ARG(row.region),
-			    STR_ARG(row.agent));
+			problem.summary = arena_printf(scan->arena,
+			    "Agent " STR_FMT "/" STR_FMT
+			    " refuses a controller or follows another one",
+			    STR_ARG(row.region), STR_ARG(row.agent));
 		}
 		problem_add(scan, &problem);
 	}

@@ -88,8 +88,8 @@ find_successor(const struct handover_member members[], size_t n_members)
 }
 
 uint64_t
-handover_poll(struct handover *handover, const struct handover_member members[],
-    size_t n_members, int64_t now_ns)
+handover_poll(struct handover *handover, const struct handover_member members[], size_t n_members,
+    int64_t now_ns)
 {
 	uint64_t successor = find_successor(members, n_members);
 

@@ -68,7 +68,7 @@ bool
 problem_is_visible(const struct problem *problem, const struct state_access *access)
 {
 	return stop_is_key(problem->key) ? state_access_overlaps(access, problem->key) :
-	    scope_is_visible(get_scope(problem), access);
+					   scope_is_visible(get_scope(problem), access);
 }
 
 /* Tracking */
@@ -115,8 +115,9 @@ snapshot_add(struct snapshot *snapshot, const struct tracked *from)
 static struct str
 instance_id(struct str instance, char digest[SHA256_HEX_SIZE])
 {
-	if (instance.len == 0 || (instance.len <= INSTANCE_MAX && utf8_valid(instance) &&
-	    memchr(instance.p, '\0', instance.len) == NULL))
+	if (instance.len == 0 ||
+	    (instance.len <= INSTANCE_MAX && utf8_valid(instance) &&
+		memchr(instance.p, '\0', instance.len) == NULL))
 		return instance;
 	sha256_hex(instance.p, instance.len, digest);
 	return str_from_c(digest);
@@ -253,8 +254,9 @@ is_evaluated(const struct health_scan *scan, enum row_object kind, enum state_ta
 	struct value rows;
 
 	return status_cache_last_tick(scan->sources->status_cache, kind) != 0 ||
-	    (state_list(scan->view, table, &(struct state_list_query){ .limit = 1 },
-		scan->arena, &rows, NULL) == OK && rows.len == 0);
+	    (state_list(scan->view, table, &(struct state_list_query){ .limit = 1 }, scan->arena,
+		 &rows, NULL) == OK &&
+		rows.len == 0);
 }
 
 static void
@@ -283,7 +285,8 @@ static void
 scan_if_due(void *data)
 {
 	struct health *health = data;
-	struct health_scan scan = { .sources = &health->sources, .reports = health->reports,
+	struct health_scan scan = { .sources = &health->sources,
+		.reports = health->reports,
 		.now_s = clock_wall_ns() / NS_PER_S };
 	int64_t now_ns = clock_mono_ns(), cpu_ns = clock_thread_ns();
 	struct snapshot next = { .scanned_ns = now_ns };
@@ -305,8 +308,9 @@ scan_if_due(void *data)
 	state_view_close(scan.view);
 	arena_free(scan.arena);
 	if (scan.n_objects + scan.found.n > SCAN_SMALL)
-		health->pause_until_ns = now_ns + MIN(SCAN_PAUSE_MAX_MS * NS_PER_MS,
-		    SCAN_PAUSE_FACTOR * (clock_thread_ns() - cpu_ns));
+		health->pause_until_ns = now_ns +
+		    MIN(SCAN_PAUSE_MAX_MS * NS_PER_MS,
+			SCAN_PAUSE_FACTOR * (clock_thread_ns() - cpu_ns));
 }
 
 struct problem_list
@@ -322,7 +326,8 @@ health_problems(struct health *health)
 const char *
 health_unready_reason(const struct health *health)
 {
-	return replica_is_healthy(health->sources.replica) ? health->watchdogs.own_stall :
+	return replica_is_healthy(health->sources.replica) ?
+	    health->watchdogs.own_stall :
 	    "no leader: writes and decisions are suspended";
 }
 
@@ -361,9 +366,12 @@ health_is_masked(const struct health *health, const struct wire_problem *problem
 	for (size_t i = 0; i < ARRAY_LEN(masks) && !masked; i++) {
 		if (masks[i].type != type && masks[i].type != PROBLEM_TYPE_COUNT)
 			continue;
-		write_id(&(struct problem){ .type = masks[i].by, .key = problem->key,
-		    .region = problem->region, .agent = problem->agent,
-		    .member = problem->member }, &id);
+		write_id(&(struct problem){ .type = masks[i].by,
+			     .key = problem->key,
+			     .region = problem->region,
+			     .agent = problem->agent,
+			     .member = problem->member },
+		    &id);
 		masked = health_is_found(health, buf_str(&id));
 	}
 	buf_fini(&id);
@@ -407,19 +415,18 @@ health_awaits_tick(const struct health *health, struct str key)
 struct value
 problem_to_value(const struct problem *problem, struct arena *arena)
 {
-	return value_copy(arena, OBJECT(arena,
-	    { "id", value_string_c(problem->id) },
-	    { "type", value_string_c(problem_types[problem->type].name) },
-	    { "severity", value_string_c(problem_severity_names[get_severity(problem)]) },
-	    { "key", row_text(problem->key) },
-	    { "region", row_text(problem->region) },
-	    { "member", problem->member == 0 ? VALUE_UNDEF : wire_u64(arena, problem->member) },
-	    { "agent", row_text(problem->agent) },
-	    { "since", value_int(problem->since_s * NS_PER_S) },
-	    { "summary", value_string_c(problem->summary) },
-	    { "cause", value_string_c(problem->cause) },
-	    { "remedy", value_string_c(problem->remedy) },
-	    { "command", value_string_c(problem->command) }));
+	return value_copy(arena,
+	    OBJECT(arena, { "id", value_string_c(problem->id) },
+		{ "type", value_string_c(problem_types[problem->type].name) },
+		{ "severity", value_string_c(problem_severity_names[get_severity(problem)]) },
+		{ "key", row_text(problem->key) }, { "region", row_text(problem->region) },
+		{ "member", problem->member == 0 ? VALUE_UNDEF : wire_u64(arena, problem->member) },
+		{ "agent", row_text(problem->agent) },
+		{ "since", value_int(problem->since_s * NS_PER_S) },
+		{ "summary", value_string_c(problem->summary) },
+		{ "cause", value_string_c(problem->cause) },
+		{ "remedy", value_string_c(problem->remedy) },
+		{ "command", value_string_c(problem->command) }));
 }
 
 static int64_t
@@ -486,7 +493,7 @@ health_report(struct health *health, const struct state_access *access, size_t l
 {
 	struct problem_list all = health_problems(health);
 	struct health_report report = { .problems = arena_array(arena, MIN(limit, all.n),
-	    sizeof(*report.problems)) };
+					    sizeof(*report.problems)) };
 	size_t counts[PROBLEM_TYPE_COUNT] = { 0 }, each;
 	enum problem_severity worst = SEVERITY_INFO;
 
@@ -505,7 +512,9 @@ health_report(struct health *health, const struct state_access *access, size_t l
 	}
 	all.complete &= !awaits_confirmation(health, access);
 	report.status = worst == SEVERITY_CRITICAL ? "critical" :
-	    worst == SEVERITY_WARNING ? "degraded" : all.complete ? "healthy" : "unknown";
+	    worst == SEVERITY_WARNING		   ? "degraded" :
+	    all.complete			   ? "healthy" :
+						     "unknown";
 	if (worst == SEVERITY_INFO && all.complete)
 		report.healthy_since_s = healthy_since(health, access);
 	return report;
@@ -522,17 +531,15 @@ health_summary(const struct health *health, const struct health_report *report,
 	liveness_count(health->sources.registry, HEALTH_AGENT_TIMEOUT_MS, access, &known,
 	    &reporting);
 	cluster_status(cluster, &status);
-	return OBJECT(arena,
-	    { "health", value_string_c(report->status) },
-	    { "healthy_since", report->healthy_since_s == 0 ? VALUE_UNDEF :
-		value_int(report->healthy_since_s) },
-	    { "problems_omitted", report->omitted == 0 ? VALUE_UNDEF :
-		wire_u64(arena, report->omitted) },
+	return OBJECT(arena, { "health", value_string_c(report->status) },
+	    { "healthy_since",
+		report->healthy_since_s == 0 ? VALUE_UNDEF : value_int(report->healthy_since_s) },
+	    { "problems_omitted",
+		report->omitted == 0 ? VALUE_UNDEF : wire_u64(arena, report->omitted) },
 	    { "leader", wire_u64(arena, cluster_leader(cluster)) },
 	    { "members", wire_u64(arena, status.n_members) },
 	    { "members_down", wire_u64(arena, count_unreachable_members(&status)) },
-	    { "agents", wire_u64(arena, known) },
-	    { "reporting", wire_u64(arena, reporting) });
+	    { "agents", wire_u64(arena, known) }, { "reporting", wire_u64(arena, reporting) });
 }
 
 static void
@@ -545,9 +552,11 @@ run_health(struct request *request)
 
 	for (size_t i = 0; i < report.n; i++)
 		items[i] = problem_to_value(report.problems[i], arena);
-	request_done(request, value_object_with(arena,
-	    health_summary(request->service, &report, request->access, arena),
-	    value_string_c("problems"), value_array(items, report.n)), 0);
+	request_done(request,
+	    value_object_with(arena,
+		health_summary(request->service, &report, request->access, arena),
+		value_string_c("problems"), value_array(items, report.n)),
+	    0);
 }
 
 static const struct rpc_command health_commands[] = {

@@ -7,16 +7,18 @@
 void
 health_check_history(struct health_scan *scan)
 {
-	struct history_extent extent = history_writer_extent(
-	    replica_history(scan->sources->replica));
+	struct history_extent extent =
+	    history_writer_extent(replica_history(scan->sources->replica));
 	uint64_t deleted = disk_reclaimer_deleted_bytes(scan->sources->reclaimer);
 	struct problem problem = { .type = PROBLEM_HISTORY_TRUNCATED,
-		.member = scan->cluster.id, .command = "regent help sizing",
+		.member = scan->cluster.id,
+		.command = "regent help sizing",
 		.remedy = "Free space on the disk of its data directory, or enlarge the disk." };
 
 	if (deleted != 0) {
-		problem.cause = arena_printf(scan->arena, "It has deleted %.1f MiB of the oldest "
-		    "metrics and decisions, to keep disk space for the Raft log.",
+		problem.cause = arena_printf(scan->arena,
+		    "It has deleted %.1f MiB of the oldest metrics and decisions, to keep disk "
+		    "space for the Raft log.",
 		    (double)deleted / (1 << 20));
 	} else if (extent.failing) {
 		problem.cause = "Its last write to the history failed; its log has the error.";

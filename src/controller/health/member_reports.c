@@ -52,9 +52,10 @@ static struct value
 encode_problem(struct problem problem, struct arena *arena)
 {
 	problem.id = problem.label = ""; /* The receiver's scan sets them. */
-	return value_merge(arena, problem_to_value(&problem, arena), OBJECT(arena,
-	    { "instance", wire_text(problem.instance) },
-		{ "delay_s", value_int(problem.delay_s) }, { "hold_s", value_int(problem.hold_s) }));
+	return value_merge(arena, problem_to_value(&problem, arena),
+	    OBJECT(arena, { "instance", wire_text(problem.instance) },
+		{ "delay_s", value_int(problem.delay_s) },
+		{ "hold_s", value_int(problem.hold_s) }));
 }
 
 static struct value
@@ -69,8 +70,11 @@ run_member_health(struct request *request)
 	struct member_reports *reports = request->service;
 	const struct runtime *rt = reports->sources->rt;
 	struct arena *arena = request->arena;
-	struct health_scan scan = { .sources = reports->sources, .reports = reports, .arena = arena,
-		.view = request_view(request), .now_s = clock_wall_ns() / NS_PER_S };
+	struct health_scan scan = { .sources = reports->sources,
+		.reports = reports,
+		.arena = arena,
+		.view = request_view(request),
+		.now_s = clock_wall_ns() / NS_PER_S };
 	VEC(struct value) items = { 0 };
 
 	if (scan.view == NULL)
@@ -82,20 +86,22 @@ run_member_health(struct request *request)
 		avec_push(arena, &items, encode_problem(scan.found.items[i], arena));
 	state_view_close(scan.view);
 	if (scan.found.n > PROBLEMS_MAX)
-		log_warn_ratelimited(&reports->limit_warning, "too many problems to pass to the "
-		    "other members: found=%zu max=%d", scan.found.n, PROBLEMS_MAX);
-	request_done(request, OBJECT(arena,
-	    { "node", host_status_read(rt->config->data_dir, rt->pki, arena) },
-	    { "reads", status_cache_list_reads(reports->sources->status_cache, arena) },
-	    { "agents", count_agents(reports, arena) },
-	    { "transferred_s", value_int(cluster_transferred_s(
-		replica_cluster(request->replica))) },
-	    { "problems", value_array(items.items, items.n) }), 0);
+		log_warn_ratelimited(&reports->limit_warning,
+		    "too many problems to pass to the other members: found=%zu max=%d",
+		    scan.found.n, PROBLEMS_MAX);
+	request_done(request,
+	    OBJECT(arena, { "node", host_status_read(rt->config->data_dir, rt->pki, arena) },
+		{ "reads", status_cache_list_reads(reports->sources->status_cache, arena) },
+		{ "agents", count_agents(reports, arena) },
+		{ "transferred_s",
+		    value_int(cluster_transferred_s(replica_cluster(request->replica))) },
+		{ "problems", value_array(items.items, items.n) }),
+	    0);
 }
 
 static const struct rpc_command member_report_commands[] = {
-	{ "member health", ROW_VIEWER, SCOPE_ALL_REGIONS, ROUTE_LOCAL_OR_PEER,
-	    run_member_health, NULL },
+	{ "member health", ROW_VIEWER, SCOPE_ALL_REGIONS, ROUTE_LOCAL_OR_PEER, run_member_health,
+	    NULL },
 	{ NULL },
 };
 
@@ -111,8 +117,10 @@ on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 
 	slot->pending = false;
 	slot->polled = true;
-	if (e != OK || wire_decode(arena, str_from(arena_memdup(arena, bytes, len), len),
-	    WIRE_CHANNEL_PEER, &message, NULL) != OK || message.type != WIRE_FORWARDED) {
+	if (e != OK ||
+	    wire_decode(arena, str_from(arena_memdup(arena, bytes, len), len), WIRE_CHANNEL_PEER,
+		&message, NULL) != OK ||
+	    message.type != WIRE_FORWARDED) {
 		arena_free(arena);
 		return;
 	}
@@ -206,8 +214,9 @@ poll_handover(struct member_reports *reports, struct cluster *cluster,
 	struct diag diag = { 0 };
 	uint64_t successor;
 
-	members[0] = (struct handover_member){ status->id, status->role == CLUSTER_LEADER ?
-		count_agents(reports, arena) : VALUE_UNDEF, cluster_transferred_s(cluster) };
+	members[0] = (struct handover_member){ status->id,
+		status->role == CLUSTER_LEADER ? count_agents(reports, arena) : VALUE_UNDEF,
+		cluster_transferred_s(cluster) };
 	for (size_t i = 1; i < status->n_members; i++)
 		members[i] = describe_follower(reports, &status->members[i]);
 	successor = handover_poll(&reports->handover, members, status->n_members, clock_mono_ns());
@@ -215,7 +224,8 @@ poll_handover(struct member_reports *reports, struct cluster *cluster,
 	if (successor == 0)
 		return;
 	log_warn("transferring leadership to a member that receives the reports of more agents: "
-	    "member=%llu", (unsigned long long)successor);
+		 "member=%llu",
+	    (unsigned long long)successor);
 	if (cluster_transfer(cluster, successor, on_handed_over, reports, &diag) != OK)
 		log_warn("cannot transfer leadership: error=%s", diag.text);
 }
@@ -237,9 +247,10 @@ on_timer(void *data)
 		reports->next_due_index = status.applied_index;
 	}
 	poll_handover(reports, cluster, &status);
-	MUST(wire_encode_fields(WIRE_FORWARD, WIRE_FIELDS(forward,
-	    .cmd = value_string_c("member health"), .principal = value_string_c("health"),
-	    .role = value_string_c("admin")), STR(""), &bytes, NULL) == OK);
+	MUST(wire_encode_fields(WIRE_FORWARD,
+		 WIRE_FIELDS(forward, .cmd = value_string_c("member health"),
+		     .principal = value_string_c("health"), .role = value_string_c("admin")),
+		 STR(""), &bytes, NULL) == OK);
 	for (size_t i = 0; i < CLUSTER_MEMBERS_MAX; i++) {
 		struct slot *slot = &reports->slots[i];
 
@@ -247,7 +258,7 @@ on_timer(void *data)
 			merge_reads(reports->sources->status_cache, slot->report.reads);
 		if (slot->id != 0 && !slot->pending)
 			slot->pending = cluster_request(cluster, slot->id, bytes.data, bytes.len,
-			    POLL_TIMEOUT_MS, on_response, slot) == OK;
+					    POLL_TIMEOUT_MS, on_response, slot) == OK;
 	}
 	buf_fini(&bytes);
 }
@@ -292,13 +303,18 @@ add_reported(struct health_scan *scan, struct value item)
 	problem_extras_read(item, &extras);
 	type = problem_type_find(problem.type);
 	if (type != PROBLEM_TYPE_COUNT)
-		problem_add(scan, &(struct problem){ .type = type, .region = problem.region,
-		    .agent = problem.agent, .member = problem.member, .instance = extras.instance,
-		    .summary = c_string(scan->arena, problem.summary),
-		    .cause = c_string(scan->arena, problem.cause),
-		    .remedy = c_string(scan->arena, problem.remedy),
-		    .command = c_string(scan->arena, problem.command),
-		    .delay_s = (unsigned)extras.delay_s, .hold_s = (unsigned)extras.hold_s });
+		problem_add(scan,
+		    &(struct problem){ .type = type,
+			.region = problem.region,
+			.agent = problem.agent,
+			.member = problem.member,
+			.instance = extras.instance,
+			.summary = c_string(scan->arena, problem.summary),
+			.cause = c_string(scan->arena, problem.cause),
+			.remedy = c_string(scan->arena, problem.remedy),
+			.command = c_string(scan->arena, problem.command),
+			.delay_s = (unsigned)extras.delay_s,
+			.hold_s = (unsigned)extras.hold_s });
 }
 
 void

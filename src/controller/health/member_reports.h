@@ -10,8 +10,7 @@ struct member_reports;
 
 /* Starts polling, and registers the command that answers the polls. Borrows `sources`.
  * The result lives until the process exits. */
-struct member_reports *member_reports_start(const struct health_sources *sources,
-    struct rpc *rpc);
+struct member_reports *member_reports_start(const struct health_sources *sources, struct rpc *rpc);
 
 /* Stops polling. */
 void member_reports_stop(struct member_reports *reports);

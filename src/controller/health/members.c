@@ -49,11 +49,18 @@ problem_add_node(struct health_scan *scan, const struct node *node,
 		bool is_global = node->member != 0 &&
 		    problem_types[p->type].category == CATEGORY_QUOTA;
 
-		problem_add(scan, &(struct problem){ .type = p->type, .member = node->member,
-		    .region = is_global ? STR("*") : node->region, .agent = node->agent,
-		    .instance = p->instance,
-		    .summary = p->summary, .cause = p->cause, .remedy = p->remedy,
-		    .command = p->command, .delay_s = delay_s, .hold_s = NODE_HOLD_S });
+		problem_add(scan,
+		    &(struct problem){ .type = p->type,
+			.member = node->member,
+			.region = is_global ? STR("*") : node->region,
+			.agent = node->agent,
+			.instance = p->instance,
+			.summary = p->summary,
+			.cause = p->cause,
+			.remedy = p->remedy,
+			.command = p->command,
+			.delay_s = delay_s,
+			.hold_s = NODE_HOLD_S });
 	}
 }
 
@@ -76,10 +83,12 @@ static void
 check_leader(struct health_scan *scan)
 {
 	const struct cluster_status *cluster = &scan->cluster;
-	struct problem problem = { .type = PROBLEM_NO_LEADER, .command = STATUS_COMMAND,
+	struct problem problem = { .type = PROBLEM_NO_LEADER,
+		.command = STATUS_COMMAND,
 		.summary = "The cluster has no leader",
-		.remedy = "Wait for the election. If it does not end, check the network between "
-		    "the controllers and the latency of their disks." };
+		.remedy =
+		    "Wait for the election. If it does not end, check the network between the "
+		    "controllers and the latency of their disks." };
 	size_t n_voters = 0, n_able = 0;
 	struct buf absent = { 0 };
 
@@ -97,15 +106,18 @@ check_leader(struct health_scan *scan)
 	}
 	if (n_able <= n_voters / 2) {
 		problem.summary = "The cluster has no leader: quorum is lost";
-		problem.remedy = "Start the other controllers, or restore the connections to them. "
-		    "If they are lost for good, run regent cluster recover.";
+		problem.remedy =
+		    "Start the other controllers, or restore the connections to them. If they are "
+		    "lost for good, run regent cluster recover.";
 	} else if (cluster->leader_id != 0 && cluster->leader_id != cluster->id) {
-		problem.summary = arena_printf(scan->arena, "The leader, controller %" PRIu64
-		    ", is unreachable from this member", cluster->leader_id);
+		problem.summary = arena_printf(scan->arena,
+		    "The leader, controller %" PRIu64 ", is unreachable from this member",
+		    cluster->leader_id);
 	}
-	problem.cause = arena_printf(scan->arena, "Controller %" PRIu64 " reaches %zu of %zu "
-	    "voters, and decisions and changes need %zu.%s", cluster->id, n_able, n_voters,
-	    n_voters / 2 + 1, buf_cstr(&absent));
+	problem.cause = arena_printf(scan->arena,
+	    "Controller %" PRIu64
+	    " reaches %zu of %zu voters, and decisions and changes need %zu.%s",
+	    cluster->id, n_able, n_voters, n_voters / 2 + 1, buf_cstr(&absent));
 	buf_fini(&absent);
 	problem_add(scan, &problem);
 }
@@ -119,19 +131,23 @@ add_unreachable(struct health_scan *scan, const struct cluster_member *m)
 	struct node_problems found = { .arena = scan->arena };
 	bool starting = scan->now_s - scan->sources->rt->started_ns / NS_PER_S < STARTUP_S;
 
-	problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_DOWN, .member = m->id,
-	    .delay_s = m->contact_ms < 0 && starting ? PROBLEM_UNDECIDED : 0,
-	    .since_s = m->contact_ms <= MEMBER_TIMEOUT_MS ? 0 :
-		(clock_wall_ns() - m->contact_ms * NS_PER_MS) / NS_PER_S,
-	    .summary = arena_printf(scan->arena, "Controller %" PRIu64 " is down", m->id),
-	    .cause = arena_printf(scan->arena, "From controller %" PRIu64 " to %s: %s.%s "
-		"%zu of %zu controllers are up.", scan->cluster.id, m->address, connection_error(m),
-		node_disk_is_low(&node.status) ? " Its disk was full or nearly full." : "",
-		scan->cluster.n_members - count_unreachable_members(&scan->cluster),
-		scan->cluster.n_members),
-	    .remedy = node_disk_is_low(&node.status) ? "Free space on its disk, and start it." :
-		connection_remedy(connection_error(m)),
-	    .command = STATUS_COMMAND });
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_MEMBER_DOWN,
+		.member = m->id,
+		.delay_s = m->contact_ms < 0 && starting ? PROBLEM_UNDECIDED : 0,
+		.since_s = m->contact_ms <= MEMBER_TIMEOUT_MS ?
+		    0 :
+		    (clock_wall_ns() - m->contact_ms * NS_PER_MS) / NS_PER_S,
+		.summary = arena_printf(scan->arena, "Controller %" PRIu64 " is down", m->id),
+		.cause = arena_printf(scan->arena,
+		    "From controller %" PRIu64 " to %s: %s.%s %zu of %zu controllers are up.",
+		    scan->cluster.id, m->address, connection_error(m),
+		    node_disk_is_low(&node.status) ? " Its disk was full or nearly full." : "",
+		    scan->cluster.n_members - count_unreachable_members(&scan->cluster),
+		    scan->cluster.n_members),
+		.remedy = node_disk_is_low(&node.status) ? "Free space on its disk, and start it." :
+							   connection_remedy(connection_error(m)),
+		.command = STATUS_COMMAND });
 	node_check_certificate(&node, scan->now_s * NS_PER_S, &found);
 	problem_add_node(scan, &node, &found, 0);
 }
@@ -140,24 +156,34 @@ static void
 check_replication(struct health_scan *scan, const struct cluster_member *m)
 {
 	if (m->differs_at != 0)
-		problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_DIVERGED,
-		    .member = m->id, .command = STATUS_COMMAND,
-		    .summary = arena_printf(scan->arena, "The state of controller %" PRIu64
-			" has diverged", m->id),
-		    .cause = arena_printf(scan->arena, "Its hash differs from that of controller %"
-			PRIu64 " since entry %" PRIu64 ".", scan->cluster.id, m->differs_at),
-		    .remedy = "Start all controllers, so that the majority makes it resynchronize. "
-			"Check its disk and memory." });
+		problem_add(scan,
+		    &(struct problem){ .type = PROBLEM_MEMBER_DIVERGED,
+			.member = m->id,
+			.command = STATUS_COMMAND,
+			.summary = arena_printf(scan->arena,
+			    "The state of controller %" PRIu64 " has diverged", m->id),
+			.cause = arena_printf(scan->arena,
+			    "Its hash differs from that of controller %" PRIu64
+			    " since entry %" PRIu64 ".",
+			    scan->cluster.id, m->differs_at),
+			.remedy =
+			    "Start all controllers, so that the majority makes it resynchronize. "
+			    "Check its disk and memory." });
 	else if (scan->is_leader && !is_unreachable(m) &&
 	    (m->rejoining || m->applied_index < member_reports_due_index(scan->reports)))
-		problem_add(scan, &(struct problem){ .type = PROBLEM_MEMBER_BEHIND,
-		    .member = m->id, .command = STATUS_COMMAND, .delay_s = BEHIND_DELAY_S,
-		    .summary = arena_printf(scan->arena, "Controller %" PRIu64 " is behind", m->id),
-		    .cause = arena_printf(scan->arena, "It has applied entry %" PRIu64 " of %"
-			PRIu64 "%s.", m->applied_index, scan->cluster.applied_index,
-			m->rejoining ? ", and does not vote while it resynchronizes" : ""),
-		    .remedy = "Wait while the gap shrinks. Otherwise check its log, disk and "
-			"network." });
+		problem_add(scan,
+		    &(struct problem){ .type = PROBLEM_MEMBER_BEHIND,
+			.member = m->id,
+			.command = STATUS_COMMAND,
+			.delay_s = BEHIND_DELAY_S,
+			.summary = arena_printf(scan->arena, "Controller %" PRIu64 " is behind",
+			    m->id),
+			.cause = arena_printf(scan->arena,
+			    "It has applied entry %" PRIu64 " of %" PRIu64 "%s.", m->applied_index,
+			    scan->cluster.applied_index,
+			    m->rejoining ? ", and does not vote while it resynchronizes" : ""),
+			.remedy = "Wait while the gap shrinks. Otherwise check its log, disk and "
+				  "network." });
 }
 
 /* Compares each clock with the median, so that a skewed leader does not blame the others. */
@@ -172,14 +198,17 @@ check_clocks(struct health_scan *scan)
 
 		if (is_unreachable(m) || size_ms <= CLOCK_SKEW_MAX_MS)
 			continue;
-		problem_add(scan, &(struct problem){ .type = PROBLEM_CLOCK_SKEW, .member = m->id,
-		    .summary = arena_printf(scan->arena, "The clock of controller %" PRIu64
-			" is skewed", m->id),
-		    .cause = arena_printf(scan->arena, "It is %" PRId64 " s %s the median of the "
-			"controllers.", (size_ms + 500) / 1000,
-			skew_ms > 0 ? "ahead of" : "behind"),
-		    .remedy = HEALTH_CLOCK_REMEDY, .command = STATUS_COMMAND,
-		    .delay_s = CLOCK_DELAY_S });
+		problem_add(scan,
+		    &(struct problem){ .type = PROBLEM_CLOCK_SKEW,
+			.member = m->id,
+			.summary = arena_printf(scan->arena,
+			    "The clock of controller %" PRIu64 " is skewed", m->id),
+			.cause = arena_printf(scan->arena,
+			    "It is %" PRId64 " s %s the median of the controllers.",
+			    (size_ms + 500) / 1000, skew_ms > 0 ? "ahead of" : "behind"),
+			.remedy = HEALTH_CLOCK_REMEDY,
+			.command = STATUS_COMMAND,
+			.delay_s = CLOCK_DELAY_S });
 	}
 }
 
@@ -193,21 +222,25 @@ check_database(struct health_scan *scan)
 	if (state_status(scan->view, &state, NULL) != OK ||
 	    !state_is_nearly_full(state.bytes, quota))
 		return;
-	problem_add(scan, &(struct problem){ .type = PROBLEM_DATABASE_FULL,
-	    .summary = "The state database is nearly full",
-	    .cause = arena_printf(scan->arena, "It uses %" PRIu64 " %% of its quota, at which new "
-		"objects are rejected.", state.bytes * 100 / MAX(quota, (uint64_t)1)),
-	    .remedy = "Delete unused objects and bundles, or raise a db-max-size that is below "
-		"the default.",
-	    .command = "regent help sizing" });
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_DATABASE_FULL,
+		.summary = "The state database is nearly full",
+		.cause = arena_printf(scan->arena,
+		    "It uses %" PRIu64 " %% of its quota, at which new objects are rejected.",
+		    state.bytes * 100 / MAX(quota, (uint64_t)1)),
+		.remedy =
+		    "Delete unused objects and bundles, or raise a db-max-size that is below the "
+		    "default.",
+		.command = "regent help sizing" });
 }
 
 void
 health_check_self(struct health_scan *scan)
 {
 	const struct runtime *rt = scan->sources->rt;
-	const struct node node = { .member = scan->cluster.id, .status = node_status_parse(
-	    host_status_read(rt->config->data_dir, rt->pki, scan->arena)) };
+	const struct node node = { .member = scan->cluster.id,
+		.status = node_status_parse(host_status_read(rt->config->data_dir, rt->pki,
+		    scan->arena)) };
 	struct node_problems found = { .arena = scan->arena };
 
 	node_check_all(&node, scan->now_s * NS_PER_S, &found);
@@ -218,8 +251,8 @@ health_check_self(struct health_scan *scan)
 void
 health_check_members(struct health_scan *scan)
 {
-	if (!scan->is_leader && (scan->cluster.leader_id == 0 ||
-	    !replica_is_healthy(scan->sources->replica)))
+	if (!scan->is_leader &&
+	    (scan->cluster.leader_id == 0 || !replica_is_healthy(scan->sources->replica)))
 		check_leader(scan);
 	for (size_t i = 1; i < scan->cluster.n_members; i++) {
 		const struct cluster_member *m = &scan->cluster.members[i];

@@ -40,14 +40,17 @@ add_policy_problem(const struct object_check *s, unsigned delay_s, unsigned hold
 {
 	enum pipeline_failure failure = s->facts->failure;
 
-	object_problem_add(s, (struct problem){ .type = PROBLEM_POLICY_FAILING,
-	    .delay_s = delay_s, .hold_s = hold_s,
-	    .summary = arena_printf(s->arena, "The policy has no result for %s", s->name),
-	    .cause = s->facts->texts[FACT_POLICY_ERROR],
-	    .remedy = failure == PIPELINE_UNDEFINED ?
-		"Give the target a goal for a metric that it has, or extend the policy." :
-		failure == PIPELINE_BAD_SPEC ? "Correct the settings in the spec." :
-		"Correct the policy, or return to the last one with regent bundle rollback." });
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_POLICY_FAILING,
+		.delay_s = delay_s,
+		.hold_s = hold_s,
+		.summary = arena_printf(s->arena, "The policy has no result for %s", s->name),
+		.cause = s->facts->texts[FACT_POLICY_ERROR],
+		.remedy = failure == PIPELINE_UNDEFINED ?
+		    "Give the target a goal for a metric that it has, or extend the policy." :
+		    failure == PIPELINE_BAD_SPEC ?
+		    "Correct the settings in the spec." :
+		    "Correct the policy, or return to the last one with regent bundle rollback." });
 }
 
 /* Targets */
@@ -77,17 +80,23 @@ check_metrics(const struct object_check *s)
 	const char *source_error = map_get(&s->source_errors, s->object->group->region);
 	int64_t uptime_s = s->object->tick_s - s->scan->sources->rt->started_ns / NS_PER_S;
 	const char *effect = s->step->observed == 0 ?
-	    "No replica runs, and waiting work may not start one" : "Scale-in is blocked";
-	struct problem lost = { .type = PROBLEM_METRICS_LOST, .hold_s = s->tick_s,
+	    "No replica runs, and waiting work may not start one" :
+	    "Scale-in is blocked";
+	struct problem lost = { .type = PROBLEM_METRICS_LOST,
+		.hold_s = s->tick_s,
 		.remedy = "Check that the source is up, and that its names or labels match." };
 
 	if (texts[FACT_QUERY_ERROR] != NULL)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_QUERY_FAILING,
-		    .hold_s = s->tick_s,
-		    .summary = arena_printf(s->arena, "A Prometheus query of %s fails", s->name),
-		    .cause = texts[FACT_QUERY_ERROR],
-		    .remedy = arena_printf(s->arena, "Correct the query, or fix the server or the "
-			"access to it. %s until then.", effect) });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_QUERY_FAILING,
+			.hold_s = s->tick_s,
+			.summary = arena_printf(s->arena, "A Prometheus query of %s fails",
+			    s->name),
+			.cause = texts[FACT_QUERY_ERROR],
+			.remedy = arena_printf(s->arena,
+			    "Correct the query, or fix the server or the access to it. %s until "
+			    "then.",
+			    effect) });
 	if (texts[FACT_MISSING_METRICS] != NULL) {
 		lost.summary = arena_printf(s->arena, "Metrics of %s are missing or stale",
 		    s->name);
@@ -95,8 +104,9 @@ check_metrics(const struct object_check *s)
 	} else if (lacks_all_metrics(s)) {
 		lost.summary = arena_printf(s->arena, "%s has no metrics", s->name);
 		lost.cause = "No agent or query delivers any, so its size cannot follow its load.";
-		lost.remedy = "Set `histogram` in the spec, or send metrics to an agent in the "
-		    "target's region.";
+		lost.remedy =
+		    "Set `histogram` in the spec, or send metrics to an agent in the target's "
+		    "region.";
 	} else if (texts[FACT_LOW_COVERAGE] != NULL) {
 		lost.summary = arena_printf(s->arena, "Too few metrics for %s to scale in",
 		    s->name);
@@ -105,11 +115,13 @@ check_metrics(const struct object_check *s)
 		return texts[FACT_QUERY_ERROR] != NULL || !facts->has_metrics || !facts->warm;
 	}
 	if (facts->overloaded) {
-		lost.remedy = "The overload probably stalls the scrapes. If the metrics do not "
-		    "return with more replicas, check their source.";
+		lost.remedy =
+		    "The overload probably stalls the scrapes. If the metrics do not return with "
+		    "more replicas, check their source.";
 	} else if (texts[FACT_MISSING_METRICS] != NULL && facts->lacks_query_result) {
-		lost.remedy = "Start the exporter, or correct the query. "
-		    "regent doctor asks Prometheus which of them is at fault.";
+		lost.remedy =
+		    "Start the exporter, or correct the query. regent doctor asks Prometheus which "
+		    "of them is at fault.";
 		lost.command = arena_printf(s->arena, "regent doctor --region " STR_FMT,
 		    STR_ARG(s->object->group->region));
 	}
@@ -151,15 +163,18 @@ check_maximum(const struct object_check *s)
 	if (facts->spec.overridden || step->size_unknown || (!capped && !slow) ||
 	    (step->desired < facts->spec.max && !grouped))
 		return;
-	object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_AT_MAX,
-	    .delay_s = is_inherited(s) ? 0 : s->tick_s, .hold_s = 3 * s->tick_s,
-	    .summary = arena_printf(s->arena, "%s %s at %s of %u replicas", s->name,
-		slow ? "violates its SLO" : "is capped", grouped ? "its group's limit" : "its max",
-		step->desired),
-	    .cause = slow ? arena_printf(s->arena, "The p99 latency is %.0f ms, and the SLO is "
-		    "%.0f ms.", facts->p99_ms, facts->spec.slo_ms) :
-		arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed),
-	    .remedy = "Raise max, or reduce the load or the cost of a request." });
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_TARGET_AT_MAX,
+		.delay_s = is_inherited(s) ? 0 : s->tick_s,
+		.hold_s = 3 * s->tick_s,
+		.summary = arena_printf(s->arena, "%s %s at %s of %u replicas", s->name,
+		    slow ? "violates its SLO" : "is capped",
+		    grouped ? "its group's limit" : "its max", step->desired),
+		.cause = slow ?
+		    arena_printf(s->arena, "The p99 latency is %.0f ms, and the SLO is %.0f ms.",
+			facts->p99_ms, facts->spec.slo_ms) :
+		    arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed),
+		.remedy = "Raise max, or reduce the load or the cost of a request." });
 }
 
 static void
@@ -168,39 +183,49 @@ check_size(const struct object_check *s)
 	char *const *texts = s->facts->texts;
 
 	if (s->facts->overloaded)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_OVERLOADED,
-		    .hold_s = s->tick_s,
-		    .summary = arena_printf(s->arena, "%s seems to be overloaded", s->name),
-		    .cause = arena_printf(s->arena, "Its calls or scrapes wait, or its throughput "
-			"was at a limit. The policy recommends %u replicas.", s->step->proposed),
-		    .remedy = "If more replicas do not end this, check its dependencies." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_TARGET_OVERLOADED,
+			.hold_s = s->tick_s,
+			.summary = arena_printf(s->arena, "%s seems to be overloaded", s->name),
+			.cause = arena_printf(s->arena,
+			    "Its calls or scrapes wait, or its throughput was at a limit. The "
+			    "policy recommends %u replicas.",
+			    s->step->proposed),
+			.remedy = "If more replicas do not end this, check its dependencies." });
 	if (texts[FACT_NO_HELP] != NULL)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_SCALE_OUT_INEFFECTIVE,
-		    .hold_s = s->tick_s,
-		    .summary = arena_printf(s->arena, "Scaling out does not help %s", s->name),
-		    .cause = arena_printf(s->arena, "Stopped at %u replicas: %s.",
-			s->step->desired, texts[FACT_NO_HELP]),
-		    .remedy = "Check its dependencies and its last release." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_SCALE_OUT_INEFFECTIVE,
+			.hold_s = s->tick_s,
+			.summary = arena_printf(s->arena, "Scaling out does not help %s", s->name),
+			.cause = arena_printf(s->arena, "Stopped at %u replicas: %s.",
+			    s->step->desired, texts[FACT_NO_HELP]),
+			.remedy = "Check its dependencies and its last release." });
 	if (s->facts->budget_unmet)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_SLO_BUDGET_UNMET,
-		    .summary = arena_printf(s->arena, "%s cannot meet its SLO budget", s->name),
-		    .cause = "More headroom does not help.",
-		    .remedy = "Raise max, fix the cause of the latency, or relax the SLO." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_SLO_BUDGET_UNMET,
+			.summary = arena_printf(s->arena, "%s cannot meet its SLO budget", s->name),
+			.cause = "More headroom does not help.",
+			.remedy = "Raise max, fix the cause of the latency, or relax the SLO." });
 	if (s->facts->limit_unknown && is_autoscaled(s->facts))
-		object_problem_add(s, (struct problem){ .type = PROBLEM_CAPACITY_UNKNOWN,
-		    .delay_s = LIMIT_UNKNOWN_S, .hold_s = LIMIT_UNKNOWN_S,
-		    .summary = arena_printf(s->arena, "%s may have more replicas than it needs",
-			s->name),
-		    .cause = "Its metrics do not show how much more a replica could serve.",
-		    .remedy = "Add an entry to `metrics` with `forecast: true`, for the calls in "
-			"service or for CPU if that is the limit. Or take `histogram` from a "
-			"proxy." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_CAPACITY_UNKNOWN,
+			.delay_s = LIMIT_UNKNOWN_S,
+			.hold_s = LIMIT_UNKNOWN_S,
+			.summary = arena_printf(s->arena, "%s may have more replicas than it needs",
+			    s->name),
+			.cause = "Its metrics do not show how much more a replica could serve.",
+			.remedy =
+			    "Add an entry to `metrics` with `forecast: true`, for the calls in "
+			    "service or for CPU if that is the limit. Or take `histogram` from a "
+			    "proxy." });
 	if (texts[FACT_ANOMALY] != NULL)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_TARGET_ANOMALY,
-		    .summary = arena_printf(s->arena, "%s has an unusual desired count of %u "
-			"replicas", s->name, s->step->desired),
-		    .cause = arena_printf(s->arena, "The baseline is %s.", texts[FACT_ANOMALY]),
-		    .remedy = "Check whether its load, its metrics or the policy changed." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_TARGET_ANOMALY,
+			.summary = arena_printf(s->arena,
+			    "%s has an unusual desired count of %u replicas", s->name,
+			    s->step->desired),
+			.cause = arena_printf(s->arena, "The baseline is %s.", texts[FACT_ANOMALY]),
+			.remedy = "Check whether its load, its metrics or the policy changed." });
 }
 
 /* Circuits */
@@ -221,23 +246,25 @@ add_open_circuit(const struct object_check *s)
 	row_status_read(circuit.status, &status);
 	committed = status.incident.known && status.incident.end == 0;
 	/* The start and the summary stay the same across probes and leaders. */
-	object_problem_add(s, (struct problem){ .type = PROBLEM_CIRCUIT_OPEN,
-	    .since_s = committed ? status.incident.start / NS_PER_S : 0,
-	    .delay_s = s->facts->opened && !committed ? PROBLEM_UNDECIDED : 0,
-	    .summary = arena_printf(s->arena, "Calls to %s are %s in " STR_FMT, s->name,
-		s->step->state == ROW_OPEN || status.probing ? "blocked" : "partly blocked",
-		STR_ARG(s->object->group->region)),
-	    .cause = circuit.reason.len == 0 ? "The policy opened the circuit." :
-		arena_strndup(s->arena, circuit.reason.p, circuit.reason.len),
-	    .remedy = "Fix the service. The circuit closes when its probes succeed." });
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_CIRCUIT_OPEN,
+		.since_s = committed ? status.incident.start / NS_PER_S : 0,
+		.delay_s = s->facts->opened && !committed ? PROBLEM_UNDECIDED : 0,
+		.summary = arena_printf(s->arena, "Calls to %s are %s in " STR_FMT, s->name,
+		    s->step->state == ROW_OPEN || status.probing ? "blocked" : "partly blocked",
+		    STR_ARG(s->object->group->region)),
+		.cause = circuit.reason.len == 0 ?
+		    "The policy opened the circuit." :
+		    arena_strndup(s->arena, circuit.reason.p, circuit.reason.len),
+		.remedy = "Fix the service. The circuit closes when its probes succeed." });
 }
 
 /* Returns true if concurrency limits reject many calls, which then fail for their callers. */
 static bool
 check_limits(const struct object_check *s)
 {
-	double percent = 100 * chart_series_get(&s->object->metrics, "rejected_rate",
-	    s->object->tick_s);
+	double percent = 100 *
+	    chart_series_get(&s->object->metrics, "rejected_rate", s->object->tick_s);
 	struct value agents;
 	unsigned n = 0;
 
@@ -249,14 +276,17 @@ check_limits(const struct object_check *s)
 		n += value_defined(wire_get(agents.items[i], "limit"));
 	if (n == 0)
 		return false;
-	object_problem_add(s, (struct problem){ .type = PROBLEM_HIGH_ERROR_RATE,
-	    .delay_s = TRIP_S, .hold_s = CIRCUIT_HOLD_S,
-	    .summary = arena_printf(s->arena, "Calls to %s are rejected, because it is overloaded",
-		s->name),
-	    .cause = arena_printf(s->arena, "%.0f%% of its calls were rejected. The circuit is "
-		"closed, but calls queued up, so %u %s the calls in flight.", percent, n,
-		n == 1 ? "agent limits" : "agents limit"),
-	    .remedy = "Add capacity or reduce the load. The limit ends when the calls fit." });
+	object_problem_add(s,
+	    (struct problem){ .type = PROBLEM_HIGH_ERROR_RATE,
+		.delay_s = TRIP_S,
+		.hold_s = CIRCUIT_HOLD_S,
+		.summary = arena_printf(s->arena,
+		    "Calls to %s are rejected, because it is overloaded", s->name),
+		.cause = arena_printf(s->arena,
+		    "%.0f%% of its calls were rejected. The circuit is closed, but calls queued "
+		    "up, so %u %s the calls in flight.",
+		    percent, n, n == 1 ? "agent limits" : "agents limit"),
+		.remedy = "Add capacity or reduce the load. The limit ends when the calls fit." });
 	return true;
 }
 
@@ -267,26 +297,30 @@ check_circuit(const struct object_check *s)
 		[BREAKER_AUTO] = " The circuit is closed.",
 		[BREAKER_FORCED_OPEN] = " The circuit is forced open.",
 		[BREAKER_FORCED_CLOSED] = " The circuit is forced closed.",
-		[BREAKER_OBSERVE] = (" The circuit is in observe mode: it does not open, but its "
-		    "timeouts, retries and max_concurrency apply."),
+		[BREAKER_OBSERVE] =
+		    (" The circuit is in observe mode: it does not open, but its timeouts, retries "
+		     "and max_concurrency apply."),
 	};
 
 	if (s->facts->mode == BREAKER_AUTO && s->facts->computed_state != ROW_CLOSED)
 		add_open_circuit(s);
 	else if (s->facts->mode != BREAKER_AUTO || !check_limits(s))
-		check_error_rate(s, (struct problem){ .cause = modes[s->facts->mode],
-		    .delay_s = s->facts->mode == BREAKER_AUTO ? TRIP_S : ERRORS_S,
-		    .hold_s = ERRORS_S });
+		check_error_rate(s,
+		    (struct problem){ .cause = modes[s->facts->mode],
+			.delay_s = s->facts->mode == BREAKER_AUTO ? TRIP_S : ERRORS_S,
+			.hold_s = ERRORS_S });
 	/* An undefined verdict is a normal way to keep a circuit closed. */
 	if (s->facts->texts[FACT_POLICY_ERROR] != NULL && s->facts->failure != PIPELINE_UNDEFINED)
 		add_policy_problem(s, 0, CIRCUIT_HOLD_S);
 	if (s->facts->texts[FACT_SETTINGS_ERROR] != NULL)
-		object_problem_add(s, (struct problem){ .type = PROBLEM_INVALID_CALL_SETTINGS,
-		    .summary = arena_printf(s->arena, "The call settings of %s are invalid",
-			s->name),
-		    .cause = arena_printf(s->arena, "The last valid ones apply. %s",
-			s->facts->texts[FACT_SETTINGS_ERROR]),
-		    .remedy = "Correct the policy's rule `settings`, or the data that it reads." });
+		object_problem_add(s,
+		    (struct problem){ .type = PROBLEM_INVALID_CALL_SETTINGS,
+			.summary = arena_printf(s->arena, "The call settings of %s are invalid",
+			    s->name),
+			.cause = arena_printf(s->arena, "The last valid ones apply. %s",
+			    s->facts->texts[FACT_SETTINGS_ERROR]),
+			.remedy =
+			    "Correct the policy's rule `settings`, or the data that it reads." });
 }
 
 /* Overrides come from the state, so that they appear before the next tick. */
@@ -310,10 +344,11 @@ add_stop(struct health_scan *scan, struct value row)
 	struct row_override stop;
 
 	row_override_read(row, &stop);
-	add_override_problem(scan, &stop, (struct problem){ .key = stop.key,
-	    .summary = arena_printf(scan->arena, "Emergency stop of %s",
-		stop_scope_text(scan->arena, stop.key)),
-	    .command = stop_end_command(scan->arena, stop.key) });
+	add_override_problem(scan, &stop,
+	    (struct problem){ .key = stop.key,
+		.summary = arena_printf(scan->arena, "Emergency stop of %s",
+		    stop_scope_text(scan->arena, stop.key)),
+		.command = stop_end_command(scan->arena, stop.key) });
 }
 
 static void
@@ -333,15 +368,20 @@ add_override(struct health_scan *scan, struct value row)
 	forced = circuit.mode != ROW_AUTO;
 	by_spec = !forced && scaling_spec_is_paused(&target.spec);
 	override = forced ? &circuit.override : &target.override;
-	add_override_problem(scan, override, (struct problem){ .key = target.key,
-	    .summary = forced ? arena_printf(arena, "%s is forced %s", name,
-		    circuit.mode == ROW_FORCED_OPEN ? "open" : "closed") :
-		arena_printf(arena, "%s is %s %llu", name,
-		    override->kind == ROW_OVERRIDE_PAUSE ? "paused at" : "set to",
-		    (unsigned long long)target.desired),
-	    .remedy = by_spec ? "To resume, remove paused from the spec." : NULL,
-	    .command = arena_printf(arena, "regent %s %s",
-		forced ? "circuit release" : by_spec ? "target show" : "target release", key) });
+	add_override_problem(scan, override,
+	    (struct problem){ .key = target.key,
+		.summary = forced ?
+		    arena_printf(arena, "%s is forced %s", name,
+			circuit.mode == ROW_FORCED_OPEN ? "open" : "closed") :
+		    arena_printf(arena, "%s is %s %llu", name,
+			override->kind == ROW_OVERRIDE_PAUSE ? "paused at" : "set to",
+			(unsigned long long)target.desired),
+		.remedy = by_spec ? "To resume, remove paused from the spec." : NULL,
+		.command = arena_printf(arena, "regent %s %s",
+		    forced	? "circuit release" :
+			by_spec ? "target show" :
+				  "target release",
+		    key) });
 }
 
 /* Agents do not report which targets a source feeds, so this is only a likely cause. */
@@ -353,9 +393,10 @@ collect_source_errors(struct object_check *s)
 
 		if (p->type == PROBLEM_AGENT_SOURCE_FAILING &&
 		    !map_has(&s->source_errors, p->region))
-			IGNORE_RESULT(map_put(&s->source_errors, p->region, arena_printf(s->arena,
-			    "A possible cause is that agent " STR_FMT " cannot read %s",
-			    STR_ARG(p->agent), p->cause)));
+			IGNORE_RESULT(map_put(&s->source_errors, p->region,
+			    arena_printf(s->arena,
+				"A possible cause is that agent " STR_FMT " cannot read %s",
+				STR_ARG(p->agent), p->cause)));
 	}
 }
 
@@ -363,7 +404,8 @@ void
 health_check_objects(struct health_scan *scan)
 {
 	const struct health_sources *sources = scan->sources;
-	struct object_check s = { .scan = scan, .arena = scan->arena,
+	struct object_check s = { .scan = scan,
+		.arena = scan->arena,
 		.tick_s = (unsigned)(sources->rt->config->scale_ms / 1000) + 2 };
 
 	collect_source_errors(&s);

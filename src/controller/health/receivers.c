@@ -16,11 +16,14 @@ check_receiver(struct health_scan *scan, const struct receiver_row *row)
 		problem.summary = arena_printf(arena, "Notifications to " STR_FMT " fail",
 		    STR_ARG(row->name));
 		problem.cause = arena_strndup(arena, delivery.error.p, delivery.error.len);
-		problem.remedy = "Repair the webhook, or replace its URL with regent notify add. "
-		    "Its messages are kept and retried.";
+		problem.remedy =
+		    "Repair the webhook, or replace its URL with regent notify add. Its messages "
+		    "are kept and retried.";
 		problem.command = arena_printf(arena, "regent notify test " STR_FMT "%s",
-		    STR_ARG(row->name), str_eq_c(row->region, "*") ? "" :
-		    arena_printf(arena, " --region " STR_FMT, STR_ARG(row->region)));
+		    STR_ARG(row->name),
+		    str_eq_c(row->region, "*") ?
+			"" :
+			arena_printf(arena, " --region " STR_FMT, STR_ARG(row->region)));
 		problem_add(scan, &problem);
 	}
 	if (delivery.overflow) {
@@ -28,8 +31,9 @@ check_receiver(struct health_scan *scan, const struct receiver_row *row)
 		problem.summary = arena_printf(arena, "Some problems are not sent to " STR_FMT,
 		    STR_ARG(row->name));
 		problem.cause = "The receiver has too many open or undelivered incidents.";
-		problem.remedy = "Resolve the other problems, or divide them among several "
-		    "receivers with --on and --region.";
+		problem.remedy =
+		    "Resolve the other problems, or divide them among several receivers with --on "
+		    "and --region.";
 		problem.command = "regent status";
 		problem_add(scan, &problem);
 	}

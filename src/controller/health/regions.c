@@ -15,14 +15,20 @@ add_limit(struct health_scan *scan, const struct limit_event *event)
 	bool whole = event->scope.len == region.len;
 	struct arena *arena = scan->arena;
 
-	problem_add(scan, &(struct problem){ .type = limit_problem_type(event->id),
-	    .region = region, .scope = event->scope,
-	    .instance = str_from_c(whole ? limit->name :
-		arena_printf(arena, STR_FMT "/%s", STR_ARG(space), limit->name)),
-	    .summary = arena_printf(arena, "%s " STR_FMT " exceeds its quota of %s",
-		whole ? "Region" : arena_printf(arena, "Namespace " STR_FMT " of region",
-		    STR_ARG(space)), STR_ARG(region), limit->what),
-	    .cause = limit->effect, .remedy = limit->remedy, .command = "regent help limits" });
+	problem_add(scan,
+	    &(struct problem){ .type = limit_problem_type(event->id),
+		.region = region,
+		.scope = event->scope,
+		.instance = str_from_c(whole ?
+			limit->name :
+			arena_printf(arena, STR_FMT "/%s", STR_ARG(space), limit->name)),
+		.summary = arena_printf(arena, "%s " STR_FMT " exceeds its quota of %s",
+		    whole ? "Region" :
+			    arena_printf(arena, "Namespace " STR_FMT " of region", STR_ARG(space)),
+		    STR_ARG(region), limit->what),
+		.cause = limit->effect,
+		.remedy = limit->remedy,
+		.command = "regent help limits" });
 }
 
 /* Adds the limits that existing regions or their namespaces have reached. Those of the whole
@@ -36,7 +42,7 @@ check_limits(struct health_scan *scan, struct value regions)
 	for (size_t i = 0; i < n; i++)
 		for (uint32_t k = 0; events[i].scope.len != 0 && k < regions.len; k++)
 			if (str_eq(state_path_scope(events[i].scope).region,
-			    value_str(regions.items[k])))
+				value_str(regions.items[k])))
 				add_limit(scan, &events[i]);
 }
 
@@ -45,15 +51,18 @@ add_row_quota(void *data, struct str region, const char *label, uint64_t quota)
 {
 	struct health_scan *scan = data;
 
-	problem_add(scan, &(struct problem){ .type = PROBLEM_QUOTA_REACHED, .region = region,
-	    .instance = str_from_c(label),
-	    .summary = arena_printf(scan->arena, "%s has reached its quota of %llu %s",
-		str_eq_c(region, "*") ? "The cluster" :
-		    arena_printf(scan->arena, "Region " STR_FMT, STR_ARG(region)),
-		(unsigned long long)quota, label),
-	    .cause = "Creating another one fails. The existing ones keep working.",
-	    .remedy = arena_printf(scan->arena, "Delete unused %s.", label),
-	    .command = "regent help limits" });
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_QUOTA_REACHED,
+		.region = region,
+		.instance = str_from_c(label),
+		.summary = arena_printf(scan->arena, "%s has reached its quota of %llu %s",
+		    str_eq_c(region, "*") ?
+			"The cluster" :
+			arena_printf(scan->arena, "Region " STR_FMT, STR_ARG(region)),
+		    (unsigned long long)quota, label),
+		.cause = "Creating another one fails. The existing ones keep working.",
+		.remedy = arena_printf(scan->arena, "Delete unused %s.", label),
+		.command = "regent help limits" });
 }
 
 /* Returns "the bundle" or "document PATH". */
@@ -61,7 +70,7 @@ static const char *
 describe_content(struct arena *arena, const struct row_document *row)
 {
 	return row->path.len == 0 ? "the bundle" :
-	    arena_printf(arena, "document " STR_FMT, STR_ARG(row->path));
+				    arena_printf(arena, "document " STR_FMT, STR_ARG(row->path));
 }
 
 static void
@@ -75,18 +84,24 @@ check_held_change(struct health_scan *scan, struct value value)
 	row_document_read(value, &row);
 	held_change_read(row.held, &held);
 	version = held.version;
-	problem_add(scan, &(struct problem){ .type = PROBLEM_CHANGE_HELD,
-	    .region = row.region, .instance = row.path, .since_s = held.time / NS_PER_S,
-	    .summary = arena_printf(arena, "Version %llu of %s in region " STR_FMT " is held",
-		version, describe_content(arena, &row), STR_ARG(row.region)),
-	    .cause = arena_strndup(arena, held.reason.p, held.reason.len),
-	    .remedy = "Publish a corrected version, or approve this one if it is intended.",
-	    .command = row.path.len == 0 ?
-		arena_printf(arena, "regent bundle activate --region '" STR_FMT
-		    "' --version %llu --approve TEXT", STR_ARG(row.region), version) :
-		arena_printf(arena, "regent data approve " STR_FMT " --region '" STR_FMT
-		    "' --version %llu --note TEXT", STR_ARG(row.path), STR_ARG(row.region),
-		    version) });
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_CHANGE_HELD,
+		.region = row.region,
+		.instance = row.path,
+		.since_s = held.time / NS_PER_S,
+		.summary = arena_printf(arena, "Version %llu of %s in region " STR_FMT " is held",
+		    version, describe_content(arena, &row), STR_ARG(row.region)),
+		.cause = arena_strndup(arena, held.reason.p, held.reason.len),
+		.remedy = "Publish a corrected version, or approve this one if it is intended.",
+		.command = row.path.len == 0 ?
+		    arena_printf(arena,
+			"regent bundle activate --region '" STR_FMT
+			"' --version %llu --approve TEXT",
+			STR_ARG(row.region), version) :
+		    arena_printf(arena,
+			"regent data approve " STR_FMT " --region '" STR_FMT
+			"' --version %llu --note TEXT",
+			STR_ARG(row.path), STR_ARG(row.region), version) });
 }
 
 static void
@@ -101,13 +116,16 @@ check_source(struct health_scan *scan, struct value value)
 	cause = arena_printf(scan->arena, STR_FMT ": " STR_FMT, STR_ARG(row.source.url),
 	    STR_ARG(row.error.text));
 	IGNORE_RESULT(redact_urls(cause));
-	problem_add(scan, &(struct problem){ .type = PROBLEM_SOURCE_FAILING,
-	    .region = row.region, .instance = row.path,
-	    .summary = arena_printf(scan->arena, "Cannot fetch source of %s in region " STR_FMT,
-		describe_content(scan->arena, &row), STR_ARG(row.region)),
-	    .cause = cause,
-	    .remedy = "Fix the server, its content or the URL. The last good version stays active.",
-	    .command = row.path.len == 0 ? "regent bundle source list" : "regent data list" });
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_SOURCE_FAILING,
+		.region = row.region,
+		.instance = row.path,
+		.summary = arena_printf(scan->arena, "Cannot fetch source of %s in region " STR_FMT,
+		    describe_content(scan->arena, &row), STR_ARG(row.region)),
+		.cause = cause,
+		.remedy =
+		    "Fix the server, its content or the URL. The last good version stays active.",
+		.command = row.path.len == 0 ? "regent bundle source list" : "regent data list" });
 }
 
 static void
@@ -125,15 +143,17 @@ check_rollout(struct health_scan *scan, struct value row)
 		struct str reason = rollout_state_reason(rollout);
 
 		problem.since_s = rollout->phase_changed / NS_PER_S;
-		problem.summary = arena_printf(arena, "The rollout of version %llu in " STR_FMT
-		    " %s", (unsigned long long)rollout->version, STR_ARG(active.region),
-		    rollout->rolled_back ? "was rolled back" :
-		    rollout->phase == ROW_STOPPED ? "has stopped" : "is inconclusive");
+		problem.summary = arena_printf(arena,
+		    "The rollout of version %llu in " STR_FMT " %s",
+		    (unsigned long long)rollout->version, STR_ARG(active.region),
+		    rollout->rolled_back	      ? "was rolled back" :
+			rollout->phase == ROW_STOPPED ? "has stopped" :
+							"is inconclusive");
 		problem.cause = rollout->rolled_back ?
 		    arena_printf(arena, "After promotion: " STR_FMT, STR_ARG(reason)) :
 		    arena_printf(arena, "At %s: " STR_FMT, step, STR_ARG(reason));
-		problem.remedy = "Push a corrected bundle, or end the rollout with regent "
-		    "rollout abort.";
+		problem.remedy =
+		    "Push a corrected bundle, or end the rollout with regent rollout abort.";
 	} else if (state_rollout_in_progress(rollout) && rollout->step != ROW_STEP_REPLAY) {
 		bool shadow = rollout->step == ROW_STEP_SHADOW;
 

@@ -31,10 +31,14 @@ add_stall(struct health_scan *scan, struct watchdogs *dogs, const char *cause, c
 
 	if (dogs->own_stall == NULL)
 		dogs->own_stall = cause;
-	problem_add(scan, &(struct problem){ .type = PROBLEM_DECISIONS_STALLED, .member = member,
-	    .summary = arena_printf(scan->arena, "Decisions have stalled on controller %llu",
-		(unsigned long long)member),
-	    .cause = cause, .remedy = remedy, .command = "regent cluster status" });
+	problem_add(scan,
+	    &(struct problem){ .type = PROBLEM_DECISIONS_STALLED,
+		.member = member,
+		.summary = arena_printf(scan->arena, "Decisions have stalled on controller %llu",
+		    (unsigned long long)member),
+		.cause = cause,
+		.remedy = remedy,
+		.command = "regent cluster status" });
 }
 
 void
@@ -45,18 +49,20 @@ health_check_stalls(struct health_scan *scan, struct watchdogs *dogs)
 
 	dogs->own_stall = NULL;
 	if (is_stalled(&dogs->applier, cluster->applied_index < cluster->queued_index,
-	    cluster->applied_index, STALL_S * NS_PER_S))
+		cluster->applied_index, STALL_S * NS_PER_S))
 		add_stall(scan, dogs, "Committed entries are not being applied.",
 		    "Check the controller's disk. If that works, restart the controller.");
 	for (int kind = 0; kind < (int)ARRAY_LEN(dogs->ticks); kind++) {
 		int64_t period_ms = (int64_t)(kind == ROW_TARGET ? config->scale_ms :
-		    config->circuit_ms);
+								   config->circuit_ms);
 
 		if (is_stalled(&dogs->ticks[kind], scan->is_leader,
-		    (uint64_t)status_cache_last_tick(scan->sources->status_cache,
-			(enum row_object)kind), STALL_S * NS_PER_S + period_ms * NS_PER_MS))
-			add_stall(scan, dogs, kind == ROW_TARGET ?
-			    "Scaling ticks do not finish." : "Circuit ticks do not finish.",
+			(uint64_t)status_cache_last_tick(scan->sources->status_cache,
+			    (enum row_object)kind),
+			STALL_S * NS_PER_S + period_ms * NS_PER_MS))
+			add_stall(scan, dogs,
+			    kind == ROW_TARGET ? "Scaling ticks do not finish." :
+						 "Circuit ticks do not finish.",
 			    "Roll back a slow policy, or check the controller's CPU, disk and "
 			    "clock. regent cluster transfer-leader moves the work.");
 	}

@@ -44,8 +44,9 @@ with_path(const char *url, const char *path, struct arena *arena)
 	size_t end = strcspn(url, "?#");
 	struct str base = str_from(url, end - (url[end - 1] == '/'));
 
-	return path[0] == '\0' ? url : arena_printf(arena, STR_FMT "%s%s", STR_ARG(base),
-	    str_ends_with(base, str_from_c(path)) ? "" : path, url + end);
+	return path[0] == '\0' ? url :
+				 arena_printf(arena, STR_FMT "%s%s", STR_ARG(base),
+				     str_ends_with(base, str_from_c(path)) ? "" : path, url + end);
 }
 
 static enum err
@@ -81,7 +82,7 @@ run_add(struct request *request)
 	const char *url = arena_strndup(arena, args.webhook.p, args.webhook.len);
 	bool regional = state_access_role(request->access, STR("*"), STR("")) < (int)ROW_ADMIN;
 	enum message_format format = args.format.p == NULL ? message_format_infer(&webhook) :
-	    message_format_parse(args.format);
+							     message_format_parse(args.format);
 	struct diag diag = { 0 };
 
 	if (webhook.origin.len == 0)
@@ -92,15 +93,18 @@ run_add(struct request *request)
 	    typo_check_region(request, request->routing.region, &diag) != OK)
 		request_fail_diag(request, &diag);
 	else if (http_url_check_allowlist(url, notifier_allowlist(request->service, regional),
-	    &diag) != OK)
+		     &diag) != OK)
 		request_fail(request, ERR_REFUSED, "%s", diag.text);
 	else
-		request_propose(request, STATE_ADD_RECEIVER, wire_object(arena,
-		    ARGS_FIELDS(add_receiver, .region = value_string(request_region(request)),
-		    .name = wire_text(args.name), .on = args.on, .note = wire_text(args.note),
-		    .webhook = value_string_c(with_path(url, message_formats[format].path, arena)),
-		    .format = value_string_c(message_formats[format].name),
-		    .regional = value_bool(regional))));
+		request_propose(request, STATE_ADD_RECEIVER,
+		    wire_object(arena,
+			ARGS_FIELDS(add_receiver, .region = value_string(request_region(request)),
+			    .name = wire_text(args.name), .on = args.on,
+			    .note = wire_text(args.note),
+			    .webhook = value_string_c(with_path(url, message_formats[format].path,
+				arena)),
+			    .format = value_string_c(message_formats[format].name),
+			    .regional = value_bool(regional))));
 }
 
 static void
@@ -108,9 +112,10 @@ run_delete(struct request *request)
 {
 	struct notify_args args = get_notify_args(request);
 
-	request_propose(request, STATE_DELETE_RECEIVER, wire_object(request->arena,
-	    ARGS_FIELDS(delete_receiver, .region = value_string(request_region(request)),
-	    .name = wire_text(args.name), .note = wire_text(args.note))));
+	request_propose(request, STATE_DELETE_RECEIVER,
+	    wire_object(request->arena,
+		ARGS_FIELDS(delete_receiver, .region = value_string(request_region(request)),
+		    .name = wire_text(args.name), .note = wire_text(args.note))));
 }
 
 static void
@@ -123,8 +128,10 @@ run_test(struct request *request)
 	    state_name_check(region, "region", true, &diag) != OK)
 		request_fail_diag(request, &diag);
 	else
-		notifier_test(request->service, arena_printf(request->arena, STR_FMT "/" STR_FMT,
-		    STR_ARG(region), STR_ARG(name)), request);
+		notifier_test(request->service,
+		    arena_printf(request->arena, STR_FMT "/" STR_FMT, STR_ARG(region),
+			STR_ARG(name)),
+		    request);
 }
 
 static struct value

@@ -125,17 +125,17 @@ chat_text(const struct message *message, struct arena *arena)
 /* Structured forms */
 
 static struct value
-json_incident(const struct message *message, const struct incident *incident,
-    struct arena *arena)
+json_incident(const struct message *message, const struct incident *incident, struct arena *arena)
 {
-	static const char *const names[] = { "type", "severity", "key", "region", "member",
-		"agent", "agent_gone", "summary", "cause", "remedy", "command" };
+	static const char *const names[] = { "type", "severity", "key", "region", "member", "agent",
+		"agent_gone", "summary", "cause", "remedy", "command" };
 
-	return value_merge(arena, OBJECT(arena,
-	    { "id", incident_id(incident, arena) },
-	    { "started_at", time_text(arena, incident->row.started) },
-	    { "ended_at", message->batch->kind == BATCH_RESOLVED ?
-		time_text(arena, incident->row.ended) : VALUE_UNDEF }),
+	return value_merge(arena,
+	    OBJECT(arena, { "id", incident_id(incident, arena) },
+		{ "started_at", time_text(arena, incident->row.started) },
+		{ "ended_at",
+		    message->batch->kind == BATCH_RESOLVED ? time_text(arena, incident->row.ended) :
+							     VALUE_UNDEF }),
 	    wire_select_fields(arena, incident->row.problem, names, ARRAY_LEN(names)));
 }
 
@@ -194,8 +194,7 @@ static struct value
 slack_body(const struct message *message, bool test, struct arena *arena)
 {
 	UNUSED(test);
-	return OBJECT(arena,
-	    { "text", chat_text(message, arena) },
+	return OBJECT(arena, { "text", chat_text(message, arena) },
 	    { "mrkdwn", value_bool(false) });
 }
 
@@ -232,10 +231,11 @@ json_body(const struct message *message, bool test, struct arena *arena)
 
 	for (size_t i = 0; !test && i < batch->n; i++)
 		items[i] = json_incident(message, batch->items[i], arena);
-	return OBJECT(arena,
-	    { "text", chat_text(message, arena) },
-	    { "status", value_string_c(test ? "test" :
-		batch->kind == BATCH_RESOLVED ? "resolved" : "firing") },
+	return OBJECT(arena, { "text", chat_text(message, arena) },
+	    { "status",
+		value_string_c(test		      ? "test" :
+			batch->kind == BATCH_RESOLVED ? "resolved" :
+							"firing") },
 	    { "cluster", value_string_c(message->cluster) },
 	    { "receiver", value_string(message->receiver) },
 	    { "incidents", value_array(items, test ? 0 : batch->n) });
@@ -270,7 +270,9 @@ void
 message_render(const struct message *message, struct buf *out)
 {
 	struct incident test = { .row.started = message->wall_ns,
-		.problem = { .id = STR("test"), .type = STR("test"), .severity = STR("info"),
+		.problem = { .id = STR("test"),
+		    .type = STR("test"),
+		    .severity = STR("info"),
 		    .summary = STR("This is a test notification from Regent") } };
 	const struct outbox_batch test_batch = { BATCH_FIRING, { &test }, 1 };
 	struct message copy = *message;

@@ -78,8 +78,10 @@ on_stored(enum err e, const struct state_result *result, void *data)
 	receiver->storing = false;
 	receiver->stale |= e != OK || result->code != OK;
 	if (!receiver->stale && result->value.i != 0)
-		log_warn("too many incidents to store, so the next leader may repeat them: "
-		    "receiver=%s count=%lld", receiver->key, (long long)result->value.i);
+		log_warn(
+		    "too many incidents to store, so the next leader may repeat them: receiver=%s "
+		    "count=%lld",
+		    receiver->key, (long long)result->value.i);
 	advance(receiver);
 }
 
@@ -97,19 +99,20 @@ store_changes(struct receiver *receiver)
 	if (!changed)
 		goto out;
 	delivery = OBJECT(arena,
-	    { "time", receiver->delivered_ns == 0 ? VALUE_UNDEF :
-		value_int(receiver->delivered_ns) },
+	    { "time",
+		receiver->delivered_ns == 0 ? VALUE_UNDEF : value_int(receiver->delivered_ns) },
 	    { "error", row_text(str_from_c(receiver->error)) },
 	    { "failing", value_bool(receiver->n_failures > FAILURES_TOLERATED) },
 	    { "overflow", value_bool(receiver->outbox.overflow) });
-	command.args = wire_object(arena, ARGS_FIELDS(record_delivery,
-	    .region = value_string(receiver->row.region), .name = value_string(receiver->row.name),
-	    .created = wire_u64(arena, receiver->row.created), .delivery = delivery,
-	    .incidents = incidents));
+	command.args = wire_object(arena,
+	    ARGS_FIELDS(record_delivery, .region = value_string(receiver->row.region),
+		.name = value_string(receiver->row.name),
+		.created = wire_u64(arena, receiver->row.created), .delivery = delivery,
+		.incidents = incidents));
 	receiver->delivery_changed = false;
 	receiver->storing = true;
-	if (replica_submit(receiver->notifier->replica, &command, on_stored, receiver,
-	    &diag) != OK) {
+	if (replica_submit(receiver->notifier->replica, &command, on_stored, receiver, &diag) !=
+	    OK) {
 		log_warn("cannot store incidents: receiver=%s error=%s", receiver->key, diag.text);
 		receiver->storing = false;
 		receiver->stale = true;
@@ -148,12 +151,21 @@ post(struct receiver *receiver, const struct outbox_batch *batch, unsigned timeo
 
 	buf_add_str(&url, receiver->row.webhook);
 	message_render(&(struct message){ .format = receiver_format(receiver),
-	    .cluster = notifier->rt->config->cluster_name, .member = notifier->rt->config->id,
-	    .receiver = receiver->row.name, .wall_ns = clock_wall_ns(), .batch = batch }, &body);
-	e = http_call(notifier->http, &(struct http_call_options){ .url = buf_cstr(&url),
-	    .body = buf_str(&body), .headers = headers, .timeout_ms = timeout_ms,
-	    .allowlist = notifier_allowlist(notifier, receiver->row.regional), .fn = done,
-	    .owner = receiver }, batch == NULL ? NULL : &receiver->call, NULL);
+			   .cluster = notifier->rt->config->cluster_name,
+			   .member = notifier->rt->config->id,
+			   .receiver = receiver->row.name,
+			   .wall_ns = clock_wall_ns(),
+			   .batch = batch },
+	    &body);
+	e = http_call(notifier->http,
+	    &(struct http_call_options){ .url = buf_cstr(&url),
+		.body = buf_str(&body),
+		.headers = headers,
+		.timeout_ms = timeout_ms,
+		.allowlist = notifier_allowlist(notifier, receiver->row.regional),
+		.fn = done,
+		.owner = receiver },
+	    batch == NULL ? NULL : &receiver->call, NULL);
 	buf_fini(&url);
 	buf_fini(&body);
 	if (e != OK) /* The detailed error would quote the URL. */
@@ -238,8 +250,9 @@ advance(struct receiver *receiver)
 	if (receiver->notifier->rt->stopping || !receiver->present || receiver->storing ||
 	    !is_current(receiver) || (receiver->term != 0 && store_changes(receiver)))
 		return;
-	if (receiver->call == NULL && !receiver->paused && outbox_next(&receiver->outbox,
-	    wants_refresh(receiver), clock_mono_ns(), &receiver->batch))
+	if (receiver->call == NULL && !receiver->paused &&
+	    outbox_next(&receiver->outbox, wants_refresh(receiver), clock_mono_ns(),
+		&receiver->batch))
 		post(receiver, &receiver->batch, HTTP_TIMEOUT_MS, on_reply);
 }
 
@@ -274,8 +287,10 @@ get_or_add(struct notifier *notifier, const char *key)
 	if (receiver != NULL)
 		return receiver;
 	receiver = mem_alloc(sizeof(*receiver));
-	*receiver = (struct receiver){ .notifier = notifier, .key = mem_memdup0(key, strlen(key)),
-		.arena = arena_new(), .stale = true,
+	*receiver = (struct receiver){ .notifier = notifier,
+		.key = mem_memdup0(key, strlen(key)),
+		.arena = arena_new(),
+		.stale = true,
 		.pause_timer = net_timer_new(notifier->rt->loop, on_pause_over, receiver) };
 	IGNORE_RESULT(map_put(&notifier->receivers, str_from_c(receiver->key), receiver));
 	return receiver;
@@ -323,8 +338,8 @@ sync_receiver(struct notifier *notifier, struct state_view *view, struct value v
 	struct receiver_row row;
 
 	receiver_row_read(value, &row);
-	receiver = get_or_add(notifier, arena_printf(arena, STR_FMT "/" STR_FMT,
-	    STR_ARG(row.region), STR_ARG(row.name)));
+	receiver = get_or_add(notifier,
+	    arena_printf(arena, STR_FMT "/" STR_FMT, STR_ARG(row.region), STR_ARG(row.name)));
 	receiver->present = true;
 	receiver->stale |= row.created != receiver->row.created;
 	if (row.revision != receiver->row.revision) { /* A corrected URL is tried at once. */
@@ -368,8 +383,10 @@ static void
 on_poll(void *data)
 {
 	struct notifier *notifier = data;
-	struct outbox_input input = { .health = notifier->health, .mono_ns = clock_mono_ns(),
-		.wall_ns = clock_wall_ns(), .is_leader = leader_term(notifier) != 0 };
+	struct outbox_input input = { .health = notifier->health,
+		.mono_ns = clock_mono_ns(),
+		.wall_ns = clock_wall_ns(),
+		.is_leader = leader_term(notifier) != 0 };
 	struct map_entry *entry;
 
 	notifier->poll_is_near = false;
@@ -423,8 +440,8 @@ on_test_reply(void *owner, const struct http_reply *reply)
 	if (record_attempt(receiver, reply)) {
 		receiver->delivery_changed = true;
 		pause_for(receiver, MESSAGE_GAP_MS); /* This ends a longer backoff. */
-		request_done(request, OBJECT(request->arena,
-		    { "status", value_int(reply->status) }), 0);
+		request_done(request,
+		    OBJECT(request->arena, { "status", value_int(reply->status) }), 0);
 	} else {
 		request_fail(request, ERR_REFUSED, "cannot deliver to receiver " STR_FMT ": %s",
 		    STR_ARG(receiver->row.name), receiver->error);
@@ -442,8 +459,10 @@ notifier_test(struct notifier *notifier, const char *key, struct request *reques
 	sync_receivers(notifier);
 	receiver = map_get(&notifier->receivers, str_from_c(key));
 	if (receiver == NULL || !receiver->present) {
-		request_fail(request, ERR_NOTFOUND, "there is no receiver %s: see `regent notify "
-		    "list`, and select a region with --region", key);
+		request_fail(request, ERR_NOTFOUND,
+		    "there is no receiver %s: see `regent notify list`, and select a region with "
+		    "--region",
+		    key);
 	} else if (receiver->test != NULL) {
 		request_fail(request, ERR_BUSY, "another test of this receiver is in progress");
 	} else {
@@ -458,12 +477,14 @@ notifier_start(const struct runtime *rt, struct replica *replica, struct rpc *rp
 {
 	struct notifier *notifier = mem_alloc(sizeof(*notifier));
 
-	*notifier = (struct notifier){ .rt = rt, .replica = replica, .health = health,
+	*notifier = (struct notifier){ .rt = rt,
+		.replica = replica,
+		.health = health,
 		.http = http_client_new(rt->loop),
 		.timer = net_timer_new(rt->loop, on_poll, notifier) };
 	net_timer_start(notifier->timer, POLL_MS, POLL_MS);
-	replica_subscribe(replica, &(struct replica_subscriber){ .on_applied = on_applied,
-	    .data = notifier });
+	replica_subscribe(replica,
+	    &(struct replica_subscriber){ .on_applied = on_applied, .data = notifier });
 	rpc_register(rpc, notify_commands, notifier);
 	return notifier;
 }

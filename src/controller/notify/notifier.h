@@ -13,5 +13,5 @@ struct notifier;
 
 /* Starts delivery and registers the commands. The notifier lives until the process
  * exits, and starts nothing once the runtime is stopping. */
-struct notifier *notifier_start(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct health *health);
+struct notifier *notifier_start(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct health *health);

@@ -17,7 +17,9 @@ incident_add(struct outbox *outbox, const struct incident_row *row, int64_t mono
 	struct arena *arena = arena_new();
 	struct incident *incident = arena_alloc(arena, sizeof(*incident));
 
-	*incident = (struct incident){ .arena = arena, .row = *row, .seen_ns = mono_ns,
+	*incident = (struct incident){ .arena = arena,
+		.row = *row,
+		.seen_ns = mono_ns,
 		.sent_ns = mono_ns - OUTBOX_REFRESH_S * NS_PER_S };
 	incident->row.problem = value_copy(arena, row->problem);
 	wire_problem_read(incident->row.problem, &incident->problem);
@@ -83,7 +85,7 @@ has_category(const struct receiver_row *receiver, enum problem_category category
 		return true;
 	for (uint32_t i = 0; i < receiver->on.len; i++)
 		if (value_eq(receiver->on.items[i],
-		    value_string_c(problem_category_names[category])))
+			value_string_c(problem_category_names[category])))
 			return true;
 	return false;
 }
@@ -106,7 +108,7 @@ is_subscribed(const struct receiver_row *receiver, const struct problem *problem
 	if (problem->type == PROBLEM_OVERRIDE)
 		return has_category(receiver, type->category) ||
 		    (has_category(receiver, CATEGORY_CIRCUIT) &&
-		    stop_kind(problem->key) == ROW_CIRCUIT);
+			stop_kind(problem->key) == ROW_CIRCUIT);
 	return type->severity != SEVERITY_INFO && has_category(receiver, type->category);
 }
 
@@ -130,15 +132,18 @@ capacity_for(const struct problem *problem)
 	if (problem->type == PROBLEM_RECEIVER_OVERFLOW)
 		return OUTBOX_INCIDENTS_MAX + OVERFLOW_RESERVE;
 	return problem_types[problem->type].severity == SEVERITY_CRITICAL ?
-	    OUTBOX_INCIDENTS_MAX : OUTBOX_INCIDENTS_MAX - OUTBOX_CRITICAL_RESERVE;
+	    OUTBOX_INCIDENTS_MAX :
+	    OUTBOX_INCIDENTS_MAX - OUTBOX_CRITICAL_RESERVE;
 }
 
 /* `own` is the number of incidents of the problem's namespace. Other problems have no share. */
 static bool
 has_room(const struct outbox *outbox, const struct problem *problem, size_t own)
 {
-	return outbox->incidents.n < capacity_for(problem) && (problem->key.len == 0 || own == 0 ||
-	    own < fair_share(capacity_for(problem), outbox->incidents.n - own, FAIR_ANY_NUMBER));
+	return outbox->incidents.n < capacity_for(problem) &&
+	    (problem->key.len == 0 || own == 0 ||
+		own <
+		    fair_share(capacity_for(problem), outbox->incidents.n - own, FAIR_ANY_NUMBER));
 }
 
 static void
@@ -160,9 +165,11 @@ incident_start(struct outbox *outbox, struct str region, struct problem problem,
 		utf8_sanitize(text);
 		*texts[i] = text;
 	}
-	incident = incident_add(outbox, &(struct incident_row){
-	    .number = outbox->last_number + 1, .started = input->wall_ns,
-	    .problem = problem_to_value(&problem, arena) }, input->mono_ns);
+	incident = incident_add(outbox,
+	    &(struct incident_row){ .number = outbox->last_number + 1,
+		.started = input->wall_ns,
+		.problem = problem_to_value(&problem, arena) },
+	    input->mono_ns);
 	incident->local = problem.type == PROBLEM_NO_LEADER;
 	incident->dirty = !incident->local;
 	arena_free(arena);
@@ -186,9 +193,10 @@ follows_from_state(const struct incident *incident)
 static bool
 may_persist(const struct incident *incident, const struct health *health)
 {
-	return health != NULL && (health_is_found(health, incident->problem.id) ||
-	    health_is_masked(health, &incident->problem) ||
-	    (incident->inherited && health_awaits_tick(health, incident->problem.key)));
+	return health != NULL &&
+	    (health_is_found(health, incident->problem.id) ||
+		health_is_masked(health, &incident->problem) ||
+		(incident->inherited && health_awaits_tick(health, incident->problem.key)));
 }
 
 static void
@@ -263,12 +271,12 @@ outbox_take_changes(struct outbox *outbox, struct arena *arena)
 		if (!incident->dirty)
 			continue;
 		incident->dirty = false;
-		avec_push(arena, &rows, OBJECT(arena,
-		    { "number", wire_u64(arena, row->number) },
-		    { "problem", incident->closed ? VALUE_UNDEF : value_copy(arena, row->problem) },
-		    { "started", value_int(row->started) },
-		    { "ended", value_int(row->ended) },
-		    { "announced", value_bool(row->announced) }));
+		avec_push(arena, &rows,
+		    OBJECT(arena, { "number", wire_u64(arena, row->number) },
+			{ "problem",
+			    incident->closed ? VALUE_UNDEF : value_copy(arena, row->problem) },
+			{ "started", value_int(row->started) }, { "ended", value_int(row->ended) },
+			{ "announced", value_bool(row->announced) }));
 	}
 	return value_array(rows.items, rows.n);
 }
@@ -297,8 +305,8 @@ fill_batch(const struct outbox *outbox, enum batch_kind kind, int64_t mono_ns,
 		struct incident *incident = outbox->incidents.items[i];
 
 		if (!incident->closed &&
-		    map_put(&earlier, incident->problem.id, incident) == NULL &&
-		    !incident->dirty && is_due(incident, kind, mono_ns))
+		    map_put(&earlier, incident->problem.id, incident) == NULL && !incident->dirty &&
+		    is_due(incident, kind, mono_ns))
 			batch->items[batch->n++] = incident;
 	}
 	map_fini(&earlier);
@@ -307,8 +315,7 @@ fill_batch(const struct outbox *outbox, enum batch_kind kind, int64_t mono_ns,
 
 /* Starts and ends take turns, so that a stream of one kind cannot delay the other. */
 bool
-outbox_next(const struct outbox *outbox, bool refresh, int64_t mono_ns,
-    struct outbox_batch *batch)
+outbox_next(const struct outbox *outbox, bool refresh, int64_t mono_ns, struct outbox_batch *batch)
 {
 	bool ends_first = batch->kind == BATCH_FIRING;
 

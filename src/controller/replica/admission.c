@@ -12,16 +12,17 @@ check_member_formats(const struct replica *replica, unsigned format, struct diag
 	cluster_status(replica_cluster(replica), &status);
 	for (size_t i = 1; i < status.n_members; i++)
 		if (status.members[i].has_status && status.members[i].format < format)
-			return err_set(diag, ERR_REFUSED, "member %llu runs an older version that "
-			    "does not support this command: upgrade it first",
+			return err_set(diag, ERR_REFUSED,
+			    "member %llu runs an older version that does not support this command: "
+			    "upgrade it first",
 			    (unsigned long long)status.members[i].id);
 	return OK;
 }
 
 enum err
 proposal_admit(const struct replica *replica, struct region_quota *quota,
-    const struct state_command *command, struct arena *arena,
-    struct quota_reservation *reservation, struct diag *diag)
+    const struct state_command *command, struct arena *arena, struct quota_reservation *reservation,
+    struct diag *diag)
 {
 	uint64_t capacity = replica_quota(replica);
 	unsigned format = state_command_format(command);

@@ -10,5 +10,5 @@
  * region_quota_check(). The caller releases `reservation`, also after an error.
  * Call it on the event loop. */
 MUST_CHECK enum err proposal_admit(const struct replica *replica, struct region_quota *quota,
-    const struct state_command *command, struct arena *arena,
-    struct quota_reservation *reservation, struct diag *diag);
+    const struct state_command *command, struct arena *arena, struct quota_reservation *reservation,
+    struct diag *diag);

@@ -60,8 +60,8 @@ write_record(struct audit_export *exporter, struct value record, struct buf *jso
 
 	row_audit_read(record, &row);
 	if (row.number != exporter->next && exporter->next != 0)
-		log_warn("audit records expired before this member exported them: "
-		    "count=%llu", (unsigned long long)(row.number - exporter->next));
+		log_warn("audit records expired before this member exported them: count=%llu",
+		    (unsigned long long)(row.number - exporter->next));
 	exporter->next = row.number + 1;
 	buf_clear(json);
 	if (value_defined(row.args))
@@ -174,8 +174,8 @@ on_applied(void *data, const struct state_results *results)
 }
 
 enum err
-audit_export_start(const struct runtime *rt, struct replica *replica,
-    struct audit_export **ret, struct diag *diag)
+audit_export_start(const struct runtime *rt, struct replica *replica, struct audit_export **ret,
+    struct diag *diag)
 {
 	struct decision_log_config config = rt->config->audit_log;
 	struct audit_export *exporter;
@@ -202,8 +202,8 @@ audit_export_start(const struct runtime *rt, struct replica *replica,
 	    str_to_u64(buf_str(&text), &exporter->stored))
 		exporter->next = exporter->flushed = exporter->stored;
 	buf_fini(&text);
-	replica_subscribe(replica, &(struct replica_subscriber){
-	    .on_applied = on_applied, .data = exporter });
+	replica_subscribe(replica,
+	    &(struct replica_subscriber){ .on_applied = on_applied, .data = exporter });
 	exporter->timer = net_timer_new(rt->loop, on_timer, exporter);
 	exporter->batch_timer = net_timer_new(rt->loop, on_batch_timer, exporter);
 	net_timer_start(exporter->timer, EXPORT_POLL_MS, EXPORT_POLL_MS);

@@ -14,6 +14,5 @@ struct blob_range {
 /* Proposes the chunks one at a time. Calls `done` once, with the result of the
  * last chunk or of the first one that failed. `arena`, `principal` and the
  * bytes must stay valid until then. Call on the event loop thread. */
-void blob_upload_start(struct replica *replica, struct arena *arena,
-    struct str principal, const struct blob_range *bytes, replica_done_fn *done,
-    void *data);
+void blob_upload_start(struct replica *replica, struct arena *arena, struct str principal,
+    const struct blob_range *bytes, replica_done_fn *done, void *data);

@@ -6,13 +6,12 @@ enum { SCAN_PAGE_BYTES = 128 << 10 }; /* of rows per page of a scan */
 int64_t
 latest_tick_ns(int64_t decided_ns)
 {
-	return MAX((clock_wall_ns() / NS_PER_S - PIPELINE_LATE_S) * NS_PER_S,
-	    decided_ns + 1);
+	return MAX((clock_wall_ns() / NS_PER_S - PIPELINE_LATE_S) * NS_PER_S, decided_ns + 1);
 }
 
 enum err
-table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
-    void *data, struct diag *diag)
+table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn, void *data,
+    struct diag *diag)
 {
 	return table_scan_after(view, table, STR(""), &(const bool){ false }, fn, data, diag);
 }
@@ -46,9 +45,8 @@ table_scan_after(struct state_view *view, enum state_table table, struct str aft
 }
 
 enum err
-table_read_all(struct state_view *view, enum state_table table,
-    struct str region, struct arena *arena, struct value *ret,
-    struct diag *diag)
+table_read_all(struct state_view *view, enum state_table table, struct str region,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct state_list_query query = { .region = region };
 	VEC(struct value) rows = { 0 };
@@ -88,15 +86,14 @@ compile_archive(struct str archive, struct value external, struct pipeline_polic
 
 enum err
 compile_active_bundle(struct state_view *view, const struct row_active *active,
-    struct value external, struct pipeline_policy **ret,
-    struct rego_errors *errors, struct diag *diag)
+    struct value external, struct pipeline_policy **ret, struct rego_errors *errors,
+    struct diag *diag)
 {
 	struct buf archive = { 0 };
 	uint64_t total = 0;
 	enum err e;
 
-	e = state_bundle_read(view, active->sha256, 0, active->size, &archive,
-	    &total, diag);
+	e = state_bundle_read(view, active->sha256, 0, active->size, &archive, &total, diag);
 	if (e == OK)
 		e = compile_archive(buf_str(&archive), external, ret, errors, diag);
 	buf_fini(&archive);

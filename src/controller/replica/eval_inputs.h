@@ -11,8 +11,8 @@
 typedef void table_scan_fn(void *data, struct value row, struct arena *arena);
 
 /* Calls `fn` for every row of a table in key order, using bounded memory. */
-MUST_CHECK enum err table_scan(struct state_view *view, enum state_table table,
-    table_scan_fn *fn, void *data, struct diag *diag);
+MUST_CHECK enum err table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
+    void *data, struct diag *diag);
 
 /* Scans like table_scan(), but starts after the key `after` unless that is "", and reads no
  * further page once `fn` has set `*stop`. */
@@ -20,15 +20,13 @@ MUST_CHECK enum err table_scan_after(struct state_view *view, enum state_table t
     struct str after, const bool *stop, table_scan_fn *fn, void *data, struct diag *diag);
 
 /* Reads all rows of `region` ("" for all regions) into an array in `arena`. */
-MUST_CHECK enum err table_read_all(struct state_view *view,
-    enum state_table table, struct str region, struct arena *arena,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err table_read_all(struct state_view *view, enum state_table table,
+    struct str region, struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Compiles the bundle of an active row with `external` as data.external. The
  * caller frees the policy. Compile errors go to `errors`. */
-MUST_CHECK enum err compile_active_bundle(struct state_view *view,
-    const struct row_active *active, struct value external,
-    struct pipeline_policy **ret, struct rego_errors *errors,
+MUST_CHECK enum err compile_active_bundle(struct state_view *view, const struct row_active *active,
+    struct value external, struct pipeline_policy **ret, struct rego_errors *errors,
     struct diag *diag);
 
 /* Returns the latest tick time that can be evaluated now, and at least one that

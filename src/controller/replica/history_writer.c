@@ -88,8 +88,7 @@ add_checkpoint(struct history_writer *writer, struct arena *arena, struct value 
 	row_checkpoint_read(row, &checkpoint);
 	value_to_msgpack(row, &body);
 	record->kind = HISTORY_CHECKPOINT;
-	record->key = str_from_c(arena_printf(arena, STR_FMT "/*",
-	    STR_ARG(checkpoint.region)));
+	record->key = str_from_c(arena_printf(arena, STR_FMT "/*", STR_ARG(checkpoint.region)));
 	record->blobs[1] = checkpoint.external;
 	record->body = buf_str(&body);
 	history_add(writer->history, record);
@@ -110,17 +109,21 @@ add_rollups(struct history_writer *writer, const struct state_results *results)
 		if (key.tag != VALUE_STRING || text.tag != VALUE_STRING ||
 		    jws_decode(value_str(text), &body) != OK)
 			continue;
-		history_add(writer->rollups, &(struct history_record){ .kind = HISTORY_ROLLUP,
-		    .timeline = results->timeline, .revision = results->revision, .position = i,
-		    .time_ns = results->time, .key = value_str(key), .body = buf_str(&body) });
+		history_add(writer->rollups,
+		    &(struct history_record){ .kind = HISTORY_ROLLUP,
+			.timeline = results->timeline,
+			.revision = results->revision,
+			.position = i,
+			.time_ns = results->time,
+			.key = value_str(key),
+			.body = buf_str(&body) });
 		writer->added = true;
 	}
 	buf_fini(&body);
 }
 
 void
-history_writer_add(struct history_writer *writer,
-    const struct state_results *results)
+history_writer_add(struct history_writer *writer, const struct state_results *results)
 {
 	if (writer == NULL || results->skipped)
 		return;
@@ -139,8 +142,7 @@ history_writer_add(struct history_writer *writer,
 	}
 	/* Checkpoints follow the decisions, because positions must increase. */
 	for (uint32_t i = 0; i < results->checkpoints.len; i++)
-		add_checkpoint(writer, results->arena,
-		    results->checkpoints.items[i],
+		add_checkpoint(writer, results->arena, results->checkpoints.items[i],
 		    &(struct history_record){ .timeline = results->timeline,
 			.revision = results->revision,
 			.position = (uint32_t)results->n_decided + i,
@@ -163,16 +165,14 @@ history_writer_flush(struct history_writer *writer)
 		return;
 	writer->failure_logged = e != OK;
 	if (e != OK)
-		log_warn("cannot write history, decisions are lost: error=%s",
-		    diag.text);
+		log_warn("cannot write history, decisions are lost: error=%s", diag.text);
 	else
 		log_info("history writes have recovered");
 }
 
 /* Marks that decisions may be missing before `first`. */
 static void
-add_gap(struct history_writer *writer, const struct row_decision *first,
-    uint64_t timeline)
+add_gap(struct history_writer *writer, const struct row_decision *first, uint64_t timeline)
 {
 	struct buf body = { 0 };
 
@@ -188,8 +188,8 @@ add_gap(struct history_writer *writer, const struct row_decision *first,
 }
 
 static void
-add_rows(struct history_writer *writer, struct arena *arena, struct value rows,
-    uint64_t timeline, struct history_record *last)
+add_rows(struct history_writer *writer, struct arena *arena, struct value rows, uint64_t timeline,
+    struct history_record *last)
 {
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_decision row;
@@ -198,9 +198,7 @@ add_rows(struct history_writer *writer, struct arena *arena, struct value rows,
 		if (last->number == 0 && writer->last_before.number != 0)
 			add_gap(writer, &row, timeline);
 		last->number = 1;
-		last->position = row.revision == last->revision ?
-		    last->position + 1 :
-		    0;
+		last->position = row.revision == last->revision ? last->position + 1 : 0;
 		last->revision = row.revision;
 		add_decision(writer, arena,
 		    &(struct row_history_entry_values){ .decision = rows.items[i] },
@@ -214,9 +212,9 @@ add_rows(struct history_writer *writer, struct arena *arena, struct value rows,
 void
 history_writer_catch_up(struct history_writer *writer)
 {
-	struct state_decision_query query = { .oldest_first = true,
-		.limit = CATCH_UP_PAGE_ROWS,
-		.bytes = CATCH_UP_PAGE_BYTES };
+	struct state_decision_query query = {
+		.oldest_first = true, .limit = CATCH_UP_PAGE_ROWS, .bytes = CATCH_UP_PAGE_BYTES
+	};
 	struct history_record last = { .number = 0 };
 	struct state_page page = { .next = STR("") };
 	struct state_view *view;
@@ -237,13 +235,10 @@ history_writer_catch_up(struct history_writer *writer)
 		struct arena *arena = arena_new();
 
 		if (e == OK)
-			e = state_decisions_page(view, &query, arena, &page,
-			    &diag);
+			e = state_decisions_page(view, &query, arena, &page, &diag);
 		if (e == OK)
-			add_rows(writer, arena, page.rows, status.timeline,
-			    &last);
-		query.cursor = str_from(arena_strndup(writer->arena, page.next.p,
-					    page.next.len),
+			add_rows(writer, arena, page.rows, status.timeline, &last);
+		query.cursor = str_from(arena_strndup(writer->arena, page.next.p, page.next.len),
 		    page.next.len);
 		arena_free(arena);
 	} while (e == OK && query.cursor.len != 0);
@@ -263,9 +258,13 @@ history_writer_skip_rollups(struct history_writer *writer)
 	    state_view_open(writer->state, &view, &diag) != OK)
 		return;
 	if (state_status(view, &status, &diag) == OK)
-		history_add(writer->rollups, &(struct history_record){ .kind = HISTORY_GAP,
-		    .timeline = status.timeline, .revision = status.revision,
-		    .time_ns = status.time, .key = STR("*"), .body = STR("") });
+		history_add(writer->rollups,
+		    &(struct history_record){ .kind = HISTORY_GAP,
+			.timeline = status.timeline,
+			.revision = status.revision,
+			.time_ns = status.time,
+			.key = STR("*"),
+			.body = STR("") });
 	state_view_close(view);
 	writer->added = true;
 	history_writer_flush(writer);
@@ -280,8 +279,9 @@ cache_expire(struct history_writer *writer)
 	struct cached_documents *entries = writer->cache.items;
 	size_t n = 0;
 
-	for (; n < writer->cache.n && (writer->cache_bytes > CACHE_BYTES_MAX ||
-	    entries[n].until_ns < clock_mono_ns()); n++) {
+	for (; n < writer->cache.n &&
+	     (writer->cache_bytes > CACHE_BYTES_MAX || entries[n].until_ns < clock_mono_ns());
+	     n++) {
 		writer->cache_bytes -= entries[n].json.len;
 		buf_fini(&entries[n].json);
 	}
@@ -294,8 +294,7 @@ void
 history_writer_cache_documents(struct history_writer *writer, const char *digest,
     struct value documents)
 {
-	struct cached_documents entry = { .until_ns = clock_mono_ns() +
-		CACHE_TTL_S * NS_PER_S };
+	struct cached_documents entry = { .until_ns = clock_mono_ns() + CACHE_TTL_S * NS_PER_S };
 
 	IGNORE_RESULT(snprintf(entry.digest, sizeof(entry.digest), "%s", digest));
 	value_to_json(documents, JSON_COMPACT, &entry.json);
@@ -328,32 +327,25 @@ history_writer_store_documents(struct history_writer *writer, const char *digest
 	struct diag diag = { 0 };
 
 	/* A failure is retried and logged once a record refers to the documents. */
-	if (!history_has_blob(writer->history, digest) &&
-	    cache_find(writer, digest, &json))
-		IGNORE_RESULT(history_put_blob(writer->history, digest,
-		    buf_str(&json), &diag));
+	if (!history_has_blob(writer->history, digest) && cache_find(writer, digest, &json))
+		IGNORE_RESULT(history_put_blob(writer->history, digest, buf_str(&json), &diag));
 	buf_fini(&json);
 }
 
 /* Appends the documents of any region that has this digest. */
 static enum err
-find_documents(struct state_view *view, const char *digest, struct buf *ret,
-    struct diag *diag)
+find_documents(struct state_view *view, const char *digest, struct buf *ret, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct value regions;
 	enum err e = state_regions(view, arena, &regions, diag);
 
-	for (uint32_t i = 0; e == OK && ret->len == 0 && i <= regions.len;
-	     i++) {
-		struct str region = i == regions.len ?
-		    STR("*") :
-		    value_str(regions.items[i]);
+	for (uint32_t i = 0; e == OK && ret->len == 0 && i <= regions.len; i++) {
+		struct str region = i == regions.len ? STR("*") : value_str(regions.items[i]);
 		char found_digest[SHA256_HEX_SIZE] = "";
 		struct value documents;
 
-		e = state_external(view, region, arena, &documents,
-		    found_digest, diag);
+		e = state_external(view, region, arena, &documents, found_digest, diag);
 		if (e == OK && strcmp(found_digest, digest) == 0)
 			value_to_json(documents, JSON_COMPACT, ret);
 	}
@@ -362,8 +354,8 @@ find_documents(struct state_view *view, const char *digest, struct buf *ret,
 }
 
 enum err
-history_writer_find_blob(struct history_writer *writer, const char *digest,
-    struct buf *ret, struct diag *diag)
+history_writer_find_blob(struct history_writer *writer, const char *digest, struct buf *ret,
+    struct diag *diag)
 {
 	struct state_view *view;
 	uint64_t size;
@@ -374,8 +366,7 @@ history_writer_find_blob(struct history_writer *writer, const char *digest,
 	e = state_view_open(writer->state, &view, diag);
 	if (e != OK)
 		return e;
-	e = state_bundle_read(view, str_from_c(digest), 0, STATE_BUNDLE_MAX,
-	    ret, &size, diag);
+	e = state_bundle_read(view, str_from_c(digest), 0, STATE_BUNDLE_MAX, ret, &size, diag);
 	if (e == ERR_NOTFOUND)
 		e = find_documents(view, digest, ret, diag);
 	state_view_close(view);
@@ -388,21 +379,17 @@ store_missing_blobs(struct history_writer *writer)
 {
 	char digest[SHA256_HEX_SIZE];
 
-	for (int i = 0; i < BLOBS_PER_RUN &&
-	     history_find_missing_blob(writer->history, digest);
+	for (int i = 0; i < BLOBS_PER_RUN && history_find_missing_blob(writer->history, digest);
 	     i++) {
 		struct buf bytes = { 0 };
 		struct diag diag = { 0 };
-		enum err e = history_writer_find_blob(writer, digest, &bytes,
-		    &diag);
+		enum err e = history_writer_find_blob(writer, digest, &bytes, &diag);
 
 		if (e == OK)
-			e = history_put_blob(writer->history, digest,
-			    buf_str(&bytes), &diag);
+			e = history_put_blob(writer->history, digest, buf_str(&bytes), &diag);
 		buf_fini(&bytes);
 		if (e != OK) {
-			log_warn("cannot store blob in history: error=%s",
-			    diag.text);
+			log_warn("cannot store blob in history: error=%s", diag.text);
 			return false;
 		}
 	}
@@ -438,8 +425,7 @@ on_maintenance_done(void *data)
 
 	writer->busy = false;
 	writer->counts = counts;
-	metric_set(writer->rt->metrics, METRIC_HISTORY_BYTES, NULL, NULL,
-	    (double)counts.bytes);
+	metric_set(writer->rt->metrics, METRIC_HISTORY_BYTES, NULL, NULL, (double)counts.bytes);
 	metric_set(writer->rt->metrics, METRIC_HISTORY_START, NULL, NULL,
 	    (double)counts.from_ns / (double)NS_PER_S);
 }
@@ -452,7 +438,7 @@ on_timer(void *data)
 	if (writer->busy || writer->rt->stopping)
 		return;
 	writer->busy = net_pool_submit(writer->rt->background_pool, run_maintenance,
-			 on_maintenance_done, writer) == OK;
+			   on_maintenance_done, writer) == OK;
 }
 
 /* Lifecycle */
@@ -469,8 +455,7 @@ open_store(const struct runtime *rt, const char *name, uint64_t max_bytes, int64
 
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/%s", rt->config->data_dir, name));
 	if (history_open(dir, &options, ret, &diag) != OK) {
-		log_error("cannot open history, it is disabled: error=%s",
-		    diag.text);
+		log_error("cannot open history, it is disabled: error=%s", diag.text);
 		return false;
 	}
 	counts = history_counts(*ret);
@@ -490,8 +475,7 @@ history_writer_open(const struct runtime *rt, struct state *state)
 		return NULL;
 	writer = mem_zalloc(sizeof(*writer));
 	if (!open_store(rt, "history", max_bytes, HISTORY_KEEP_DAYS, &writer->history) ||
-	    !open_store(rt, "history/rollups", max_bytes / 2, ROLLUP_KEEP_DAYS,
-		&writer->rollups)) {
+	    !open_store(rt, "history/rollups", max_bytes / 2, ROLLUP_KEEP_DAYS, &writer->rollups)) {
 		history_close(writer->history);
 		mem_free(writer);
 		return NULL;
@@ -536,7 +520,8 @@ history_writer_extent(const struct history_writer *writer)
 		counts = writer->counts;
 	age_s = counts.from_ns == 0 ? 0 : MAX(now_ns - counts.from_ns, (int64_t)0) / NS_PER_S;
 	return (struct history_extent){ .days = round((double)age_s * 100 / DAY_S) / 100,
-		.bytes = counts.bytes, .failing = counts.failing,
+		.bytes = counts.bytes,
+		.failing = counts.failing,
 		.size_limited = counts.evicted_ns != 0 &&
 		    counts.evicted_ns > now_ns - NS_PER_S * DAY_S * HISTORY_KEEP_DAYS };
 }

@@ -13,8 +13,7 @@ struct history_writer;
 /* Opens the history and adds the decisions and blobs that only `state` has. Call on
  * the event loop thread before any entry is applied. Returns NULL if history is
  * disabled or cannot be opened, which is logged. */
-struct history_writer *history_writer_open(const struct runtime *rt,
-    struct state *state);
+struct history_writer *history_writer_open(const struct runtime *rt, struct state *state);
 
 /* Closes the history. No job may be running. Accepts NULL. */
 void history_writer_close(struct history_writer *writer);
@@ -39,8 +38,7 @@ struct history *history_writer_rollups(const struct history_writer *writer);
 
 /* Buffers the decisions and checkpoints of an applied entry. Call on the store
  * thread. Accepts NULL. */
-void history_writer_add(struct history_writer *writer,
-    const struct state_results *results);
+void history_writer_add(struct history_writer *writer, const struct state_results *results);
 
 /* Writes the buffered records. Call on the store thread before the state is
  * committed. Accepts NULL. */
@@ -56,16 +54,15 @@ void history_writer_skip_rollups(struct history_writer *writer);
 
 /* Caches the documents that a tick uses for up to a minute, because the state
  * may drop them before a decision refers to them. Thread-safe. */
-void history_writer_cache_documents(struct history_writer *writer,
-    const char *digest, struct value documents);
+void history_writer_cache_documents(struct history_writer *writer, const char *digest,
+    struct value documents);
 
 /* Writes cached documents to disk. A worker calls this before it proposes a
  * decision that used them, because no other member may have them and this one
  * may crash. */
-void history_writer_store_documents(struct history_writer *writer,
-    const char *digest);
+void history_writer_store_documents(struct history_writer *writer, const char *digest);
 
 /* Appends the bundle archive or the JSON documents with `digest` from the cache
  * or the state. Leaves `ret` empty if neither has them. Thread-safe. */
-MUST_CHECK enum err history_writer_find_blob(struct history_writer *writer,
-    const char *digest, struct buf *ret, struct diag *diag);
+MUST_CHECK enum err history_writer_find_blob(struct history_writer *writer, const char *digest,
+    struct buf *ret, struct diag *diag);

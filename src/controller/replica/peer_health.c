@@ -24,9 +24,9 @@ struct peer_health {
 	size_t n_ids;
 };
 
-static const enum metric_id member_metrics[] = { METRIC_MEMBER_UP,
-	METRIC_MEMBER_APPLIED, METRIC_MEMBER_REFUSED, METRIC_MEMBER_REJOINING,
-	METRIC_MEMBER_HASH_MISMATCH, METRIC_MEMBER_CLOCK, METRIC_MEMBER_IS_VOTER };
+static const enum metric_id member_metrics[] = { METRIC_MEMBER_UP, METRIC_MEMBER_APPLIED,
+	METRIC_MEMBER_REFUSED, METRIC_MEMBER_REJOINING, METRIC_MEMBER_HASH_MISMATCH,
+	METRIC_MEMBER_CLOCK, METRIC_MEMBER_IS_VOTER };
 
 static void
 write_id(uint64_t id, char out[24])
@@ -42,14 +42,11 @@ drop_removed(struct peer_health *health, const struct cluster_status *status)
 	size_t k;
 
 	for (size_t i = 0; i < health->n_ids; i++) {
-		for (k = 1; k < status->n_members &&
-		    status->members[k].id != health->ids[i]; k++)
+		for (k = 1; k < status->n_members && status->members[k].id != health->ids[i]; k++)
 			;
 		write_id(health->ids[i], id);
-		for (size_t n = 0; k == status->n_members &&
-		    n < ARRAY_LEN(member_metrics); n++)
-			metric_remove(health->rt->metrics, member_metrics[n], id,
-			    NULL);
+		for (size_t n = 0; k == status->n_members && n < ARRAY_LEN(member_metrics); n++)
+			metric_remove(health->rt->metrics, member_metrics[n], id, NULL);
 	}
 	health->n_ids = 0;
 	for (k = 1; k < status->n_members; k++)
@@ -57,22 +54,15 @@ drop_removed(struct peer_health *health, const struct cluster_status *status)
 }
 
 static void
-export_member(struct metrics *metrics, const struct cluster_member *m,
-    const char *id)
+export_member(struct metrics *metrics, const struct cluster_member *m, const char *id)
 {
-	metric_set(metrics, METRIC_MEMBER_IS_VOTER, id, NULL,
-	    m->suffrage == CLUSTER_VOTER);
-	metric_set(metrics, METRIC_MEMBER_UP, id, NULL,
-	    m->connected && m->refused[0] == '\0');
-	metric_set(metrics, METRIC_MEMBER_APPLIED, id, NULL,
-	    (double)m->applied_index);
-	metric_set(metrics, METRIC_MEMBER_REFUSED, id, NULL,
-	    m->refused[0] != '\0');
+	metric_set(metrics, METRIC_MEMBER_IS_VOTER, id, NULL, m->suffrage == CLUSTER_VOTER);
+	metric_set(metrics, METRIC_MEMBER_UP, id, NULL, m->connected && m->refused[0] == '\0');
+	metric_set(metrics, METRIC_MEMBER_APPLIED, id, NULL, (double)m->applied_index);
+	metric_set(metrics, METRIC_MEMBER_REFUSED, id, NULL, m->refused[0] != '\0');
 	metric_set(metrics, METRIC_MEMBER_REJOINING, id, NULL, m->rejoining);
-	metric_set(metrics, METRIC_MEMBER_HASH_MISMATCH, id, NULL,
-	    m->differs_at != 0);
-	metric_set(metrics, METRIC_MEMBER_CLOCK, id, NULL,
-	    (double)m->clock_ms / 1000);
+	metric_set(metrics, METRIC_MEMBER_HASH_MISMATCH, id, NULL, m->differs_at != 0);
+	metric_set(metrics, METRIC_MEMBER_CLOCK, id, NULL, (double)m->clock_ms / 1000);
 }
 
 static void
@@ -87,9 +77,9 @@ check_disk(struct peer_health *health)
 	    (double)disk.f_bavail * (double)disk.f_frsize);
 	free_mib = disk.f_bavail * disk.f_frsize >> 20;
 	if (free_mib < DISK_LOW_MIB && !health->disk_warned)
-		log_warn("disk space is low, the controller exits when it runs "
-		    "out: free_mib=%llu path=%s", (unsigned long long)free_mib,
-		    health->rt->config->data_dir);
+		log_warn("disk space is low, the controller exits when it runs out: free_mib=%llu "
+			 "path=%s",
+		    (unsigned long long)free_mib, health->rt->config->data_dir);
 	health->disk_warned = free_mib < DISK_LOW_MIB;
 }
 
@@ -99,8 +89,7 @@ export_memory(const struct peer_health *health)
 	size_t bytes;
 
 	if (uv_resident_set_memory(&bytes) == 0)
-		metric_set(health->rt->metrics, METRIC_MEMORY, NULL, NULL,
-		    (double)bytes);
+		metric_set(health->rt->metrics, METRIC_MEMORY, NULL, NULL, (double)bytes);
 }
 
 static void
@@ -115,16 +104,14 @@ check_state_size(struct peer_health *health)
 		return;
 	IGNORE_RESULT(state_status(view, &status, NULL));
 	state_view_close(view);
-	metric_set(health->rt->metrics, METRIC_STATE_BYTES, NULL, NULL,
-	    (double)status.bytes);
-	metric_set(health->rt->metrics, METRIC_STATE_MAX, NULL, NULL,
-	    (double)quota);
+	metric_set(health->rt->metrics, METRIC_STATE_BYTES, NULL, NULL, (double)status.bytes);
+	metric_set(health->rt->metrics, METRIC_STATE_MAX, NULL, NULL, (double)quota);
 	full = state_is_nearly_full(status.bytes, quota);
 	if (full && !health->state_warned)
-		log_warn("state is nearly full, new objects will be rejected; "
-		    "delete objects or raise --db-max-size on all "
-		    "controllers: used_mib=%llu max_mib=%llu", (unsigned long long)
-		    status.bytes >> 20, (unsigned long long)quota >> 20);
+		log_warn(
+		    "state is nearly full, new objects will be rejected; delete objects or raise "
+		    "--db-max-size on all controllers: used_mib=%llu max_mib=%llu",
+		    (unsigned long long)status.bytes >> 20, (unsigned long long)quota >> 20);
 	health->state_warned = full;
 }
 
@@ -136,44 +123,43 @@ is_stuck(const struct cluster_status *status, size_t n_voters)
 	size_t n = 0;
 
 	for (size_t i = 0; i < status->n_members; i++)
-		n += status->members[i].suffrage == CLUSTER_VOTER &&
-		    status->members[i].rejoining;
+		n += status->members[i].suffrage == CLUSTER_VOTER && status->members[i].rejoining;
 	return n_voters - n < n_voters / 2 + 1;
 }
 
 /* Logs when the leader is lost or back, and repeats the warning periodically. */
 static void
-check_leader(struct peer_health *health, const struct cluster_status *status,
-    size_t n_voters, size_t n_reachable)
+check_leader(struct peer_health *health, const struct cluster_status *status, size_t n_voters,
+    size_t n_reachable)
 {
 	int64_t now = clock_mono_ns();
 	bool stuck = is_stuck(status, n_voters);
 
 	if (status->leader_id != 0) {
 		if (health->warned_ns != 0)
-			log_info("cluster has a leader again: member=%llu "
-			    "outage_s=%lld", (unsigned long long)
-			    status->leader_id, (long long)((now -
-			    health->leader_seen_ns) / NS_PER_S));
+			log_info("cluster has a leader again: member=%llu outage_s=%lld",
+			    (unsigned long long)status->leader_id,
+			    (long long)((now - health->leader_seen_ns) / NS_PER_S));
 		health->leader_seen_ns = now;
 		health->warned_ns = 0;
 		return;
 	}
-	if (now - health->leader_seen_ns < NO_LEADER_MS * NS_PER_MS +
-	    (int64_t)health->rt->config->election_ms * NS_PER_MS ||
+	if (now - health->leader_seen_ns <
+		NO_LEADER_MS * NS_PER_MS + (int64_t)health->rt->config->election_ms * NS_PER_MS ||
 	    (health->warned_ns != 0 && (!stuck || health->warned_stuck) &&
-	    now - health->warned_ns < NO_LEADER_REPEAT_S * NS_PER_S))
+		now - health->warned_ns < NO_LEADER_REPEAT_S * NS_PER_S))
 		return;
 	health->warned_ns = now;
 	health->warned_stuck = stuck;
-	log_warn("no leader, writes and decisions are suspended: outage_s=%lld "
-		 "reachable=%zu voters=%zu quorum=%zu",
-	    (long long)((now - health->leader_seen_ns) / NS_PER_S), n_reachable,
-	    n_voters, n_voters / 2 + 1);
+	log_warn(
+	    "no leader, writes and decisions are suspended: outage_s=%lld reachable=%zu voters=%zu "
+	    "quorum=%zu",
+	    (long long)((now - health->leader_seen_ns) / NS_PER_S), n_reachable, n_voters,
+	    n_voters / 2 + 1);
 	if (stuck)
-		log_warn("too many members are resynchronizing to elect a "
-		    "leader; run `regent cluster recover` on a member that "
-		    "has its data");
+		log_warn(
+		    "too many members are resynchronizing to elect a leader; run `regent cluster "
+		    "recover` on a member that has its data");
 }
 
 static void

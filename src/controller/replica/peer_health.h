@@ -6,8 +6,7 @@
 struct peer_health;
 
 /* Starts a check every second. The result lives until the process exits. */
-struct peer_health *peer_health_start(const struct runtime *rt,
-    struct replica *replica);
+struct peer_health *peer_health_start(const struct runtime *rt, struct replica *replica);
 
 /* Stops the checks. */
 void peer_health_stop(struct peer_health *health);

@@ -104,8 +104,7 @@ die(const char *reason, void *data)
 
 	if (statvfs(replica->rt->config->data_dir, &disk) == 0 &&
 	    disk.f_bavail * disk.f_frsize < (uint64_t)DISK_FULL_MIB << 20)
-		log_error("disk is full: path=%s free_mib=%llu",
-		    replica->rt->config->data_dir,
+		log_error("disk is full: path=%s free_mib=%llu", replica->rt->config->data_dir,
 		    (unsigned long long)(disk.f_bavail * disk.f_frsize >> 20));
 	log_error("exiting to avoid acknowledging bad data: error=%s", reason);
 	daemon_exit(CLUSTER_EXIT_STATUS);
@@ -131,8 +130,7 @@ replica_restart(struct replica *replica)
 {
 	enum { FLUSH_MS = 200 };
 
-	net_timer_start(net_timer_new(replica->rt->loop, restart, replica),
-	    FLUSH_MS, 0);
+	net_timer_start(net_timer_new(replica->rt->loop, restart, replica), FLUSH_MS, 0);
 }
 
 static void
@@ -150,11 +148,11 @@ on_removed(const char *reason, void *data)
 	enum { RESPONSE_WAIT_MS = 2000 };
 	const struct replica *replica = data;
 
-	log_error("removed from the cluster, shutting down; run `regentd join` "
-	    "to reuse the directory: reason=%s path=%s", reason,
-	    replica->rt->config->data_dir);
-	net_timer_start(net_timer_new(replica->rt->loop, shut_down, NULL),
-	    RESPONSE_WAIT_MS, 0);
+	log_error(
+	    "removed from the cluster, shutting down; run `regentd join` to reuse the directory: "
+	    "reason=%s path=%s",
+	    reason, replica->rt->config->data_dir);
+	net_timer_start(net_timer_new(replica->rt->loop, shut_down, NULL), RESPONSE_WAIT_MS, 0);
 }
 
 static void
@@ -163,8 +161,7 @@ on_member_change(uint64_t id, const char *change, void *data)
 	const struct replica *replica = data;
 
 	for (size_t i = 0; i < replica->subscribers.n; i++) {
-		const struct replica_subscriber *s =
-		    &replica->subscribers.items[i];
+		const struct replica_subscriber *s = &replica->subscribers.items[i];
 
 		if (s->on_member_change != NULL)
 			s->on_member_change(s->data, id, change);
@@ -177,9 +174,9 @@ on_data_lost(const char *reason, void *data)
 {
 	const struct replica *replica = data;
 
-	log_error("local data is unusable, resynchronizing from the leader: "
-	    "reason=%s old_data=%s/before", reason,
-	    replica->rt->config->data_dir);
+	log_error(
+	    "local data is unusable, resynchronizing from the leader: reason=%s old_data=%s/before",
+	    reason, replica->rt->config->data_dir);
 	IGNORE_RESULT(sleep(1)); /* slows down a restart loop */
 	restart(data);
 }
@@ -189,8 +186,7 @@ on_data_lost(const char *reason, void *data)
 enum { SUBJECT_SIZE = sizeof(uint64_t) };
 
 static size_t
-build_entry(const struct cluster_command commands[], size_t n, struct buf *entry,
-    void *data)
+build_entry(const struct cluster_command commands[], size_t n, struct buf *entry, void *data)
 {
 	static const char none[SUBJECT_SIZE];
 	struct replica *replica = data;
@@ -202,17 +198,16 @@ build_entry(const struct cluster_command commands[], size_t n, struct buf *entry
 		const char *bytes = commands[i].bytes;
 		struct str subject = str_from(bytes, SUBJECT_SIZE);
 
-		if (map_has(&subjects, subject) || !state_batch_add(&batch,
-		    str_from(bytes + SUBJECT_SIZE,
-		    commands[i].len - SUBJECT_SIZE)))
+		if (map_has(&subjects, subject) ||
+		    !state_batch_add(&batch,
+			str_from(bytes + SUBJECT_SIZE, commands[i].len - SUBJECT_SIZE)))
 			break;
 		if (memcmp(bytes, none, SUBJECT_SIZE) != 0)
 			IGNORE_RESULT(map_put(&subjects, subject, replica));
 	}
 	assert(i > 0);
 	map_fini(&subjects);
-	state_batch_finish(&batch, clock_wall_ns(), state_quota(replica->state),
-	    entry);
+	state_batch_finish(&batch, clock_wall_ns(), state_quota(replica->state), entry);
 	state_batch_fini(&batch);
 	return i;
 }
@@ -225,8 +220,8 @@ apply(uint64_t index, uint64_t term, const unsigned char *bytes, size_t len,
 	struct state_results *results = NULL;
 	enum err e;
 
-	e = state_apply(replica->state, index, term,
-	    str_from((const char *)bytes, len), &results, diag);
+	e = state_apply(replica->state, index, term, str_from((const char *)bytes, len), &results,
+	    diag);
 	if (e == OK)
 		history_writer_add(replica->history, results);
 	if (e == OK)
@@ -269,23 +264,24 @@ load_deny_list(void *data)
 		return;
 	e = state_view_open(replica->state, &view, &diag);
 	if (e == ERR_BUSY) { /* This revision never comes, so the wait times out. */
-		replica_wait(replica, (struct replica_position){ .revision = UINT64_MAX },
-		    RETRY_MS, load_deny_list, replica);
+		replica_wait(replica, (struct replica_position){ .revision = UINT64_MAX }, RETRY_MS,
+		    load_deny_list, replica);
 		return;
 	}
 	if (e != OK)
 		die(diag.text, replica);
 	arena = arena_new();
 	do {
-		if (state_list_page(view, STATE_TABLE_REVOCATION, &query, arena,
-		    &page, &diag) != OK)
+		if (state_list_page(view, STATE_TABLE_REVOCATION, &query, arena, &page, &diag) !=
+		    OK)
 			die(diag.text, replica);
 		for (uint32_t i = 0; i < page.rows.len; i++) {
 			struct row_revocation row;
 
 			row_revocation_read(page.rows.items[i], &row);
-			avec_push(arena, &entries, ((struct value_pair){
-			    value_string(row.subject), value_int(row.before) }));
+			avec_push(arena, &entries,
+			    ((struct value_pair){
+				value_string(row.subject), value_int(row.before) }));
 		}
 		query.cursor = page.next;
 	} while (page.next.len != 0);
@@ -302,18 +298,17 @@ log_map_growth(struct replica *replica)
 	if (mib <= MAX(replica->logged_map_mib, replica->rt->config->db_max_mib))
 		return;
 	replica->logged_map_mib = mib;
-	log_warn("database has grown beyond db-max-size to hold the cluster's state; raise it "
-	    "on this member: size_mib=%llu configured_mib=%llu", (unsigned long long)mib,
-	    (unsigned long long)replica->rt->config->db_max_mib);
+	log_warn(
+	    "database has grown beyond db-max-size to hold the cluster's state; raise it on this "
+	    "member: size_mib=%llu configured_mib=%llu",
+	    (unsigned long long)mib, (unsigned long long)replica->rt->config->db_max_mib);
 }
 
 static void
-notify_applied(const struct replica *replica,
-    const struct state_results *results)
+notify_applied(const struct replica *replica, const struct state_results *results)
 {
 	for (size_t i = 0; i < replica->subscribers.n; i++) {
-		const struct replica_subscriber *s =
-		    &replica->subscribers.items[i];
+		const struct replica_subscriber *s = &replica->subscribers.items[i];
 
 		if (s->on_applied != NULL)
 			s->on_applied(s->data, results);
@@ -321,16 +316,13 @@ notify_applied(const struct replica *replica,
 }
 
 static void
-on_applied(uint64_t index, uint64_t term, struct cluster_results *opaque,
-    void *data)
+on_applied(uint64_t index, uint64_t term, struct cluster_results *opaque, void *data)
 {
 	struct state_results *results = (struct state_results *)opaque;
 	struct replica *replica = data;
 
-	metric_set(replica->rt->metrics, METRIC_RAFT_APPLIED, NULL, NULL,
-	    (double)index);
-	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL,
-	    (double)term);
+	metric_set(replica->rt->metrics, METRIC_RAFT_APPLIED, NULL, NULL, (double)index);
+	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL, (double)term);
 	if (results != NULL && !results->skipped) {
 		replica->applied = (struct replica_position){ results->revision, index };
 		replica->timeline = results->timeline;
@@ -350,8 +342,7 @@ snapshot_open(void **ret_view, struct diag *diag, void *data)
 {
 	struct replica *replica = data;
 
-	return state_view_open(replica->state, (struct state_view **)ret_view,
-	    diag);
+	return state_view_open(replica->state, (struct state_view **)ret_view, diag);
 }
 
 /* Dumps and verifies a snapshot, and exits on failure. Corrupt rows must not
@@ -366,8 +357,7 @@ snapshot_dump(void *view, struct buf *bytes, struct diag *diag, void *data)
 	UNUSED(diag);
 	state_view_close(view);
 	if (e == OK)
-		e = state_check_dump(str_from(bytes->data + before,
-		    bytes->len - before), &reason);
+		e = state_check_dump(str_from(bytes->data + before, bytes->len - before), &reason);
 	if (e != OK)
 		die(reason.text, data);
 	return e;
@@ -377,8 +367,7 @@ static enum err
 restore(const unsigned char *bytes, size_t len, struct diag *diag, void *data)
 {
 	struct replica *replica = data;
-	enum err e = state_restore(replica->state,
-	    str_from((const char *)bytes, len), diag);
+	enum err e = state_restore(replica->state, str_from((const char *)bytes, len), diag);
 
 	if (e == OK) {
 		history_writer_catch_up(replica->history);
@@ -414,11 +403,9 @@ on_restored(uint64_t index, void *data)
 	struct replica *replica = data;
 	struct diag diag = { 0 };
 
-	log_info("installed snapshot: index=%llu",
-	    (unsigned long long)index);
+	log_info("installed snapshot: index=%llu", (unsigned long long)index);
 	if (reload_position(replica, &diag) != OK)
-		log_error("cannot read the installed snapshot: error=%s",
-		    diag.text);
+		log_error("cannot read the installed snapshot: error=%s", diag.text);
 	log_map_growth(replica);
 	load_deny_list(replica);
 	replica_wake(replica);
@@ -427,8 +414,7 @@ on_restored(uint64_t index, void *data)
 static uint64_t
 digest(const struct cluster_results *opaque, uint64_t *index, void *data)
 {
-	const struct state_results *results = (const struct state_results *)
-	    opaque;
+	const struct state_results *results = (const struct state_results *)opaque;
 	const struct replica *replica = data;
 
 	if (results == NULL) {
@@ -447,12 +433,12 @@ on_clock(int64_t ahead_ns, void *data)
 	int64_t before_ns = replica->ahead_ns;
 
 	if ((ahead_ns == 0) != (before_ns == 0))
-		log_line(ahead_ns == 0 ? LOG_INFO : LOG_WARN, ahead_ns == 0 ?
-		    "local clock is in sync again" : "local clock is "
-		    "skewed, using the cluster time; check NTP: skew_s=%lld "
-		    "direction=%s",
-		    llabs(ahead_ns / NS_PER_S), ahead_ns < 0 ? "ahead" :
-		    "behind");
+		log_line(ahead_ns == 0 ? LOG_INFO : LOG_WARN,
+		    ahead_ns == 0 ?
+			"local clock is in sync again" :
+			"local clock is skewed, using the cluster time; check NTP: skew_s=%lld "
+			"direction=%s",
+		    llabs(ahead_ns / NS_PER_S), ahead_ns < 0 ? "ahead" : "behind");
 	if (ahead_ns == 0 || before_ns == 0 ||
 	    llabs(ahead_ns - before_ns) > CLOCK_STEP_MS * NS_PER_MS) {
 		replica->ahead_ns = ahead_ns;
@@ -479,8 +465,9 @@ propose_recovery(struct replica *replica)
 {
 	struct arena *arena = arena_new();
 	const struct state_command command = { .kind = STATE_RECOVER_CLUSTER,
-		.args = wire_object(arena, ARGS_FIELDS(recover_cluster,
-		    .member = wire_u64(arena, replica->rt->config->id))) };
+		.args = wire_object(arena,
+		    ARGS_FIELDS(recover_cluster,
+			.member = wire_u64(arena, replica->rt->config->id))) };
 	struct diag diag = { 0 };
 
 	if (replica_submit(replica, &command, on_recovery_applied, NULL, &diag) != OK)
@@ -491,30 +478,26 @@ propose_recovery(struct replica *replica)
 static void
 on_role(enum cluster_role role, uint64_t term, uint64_t leader_id, void *data)
 {
-	static const char *const names[] = { "follower", "candidate",
-		"leader" };
+	static const char *const names[] = { "follower", "candidate", "leader" };
 	struct replica *replica = data;
 
 	log_info("Raft role changed: role=%s term=%llu leader=%llu", names[role],
 	    (unsigned long long)term, (unsigned long long)leader_id);
-	metric_set(replica->rt->metrics, METRIC_RAFT_LEADER, NULL, NULL,
-	    role == CLUSTER_LEADER);
-	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL,
-	    (double)term);
+	metric_set(replica->rt->metrics, METRIC_RAFT_LEADER, NULL, NULL, role == CLUSTER_LEADER);
+	metric_set(replica->rt->metrics, METRIC_RAFT_TERM, NULL, NULL, (double)term);
 	if (role == CLUSTER_LEADER && cluster_is_recovering(replica->cluster))
 		propose_recovery(replica);
 }
 
 static void
-on_request(uint64_t from, const unsigned char *bytes, size_t len,
-    struct cluster_reply *reply, void *data)
+on_request(uint64_t from, const unsigned char *bytes, size_t len, struct cluster_reply *reply,
+    void *data)
 {
 	const struct replica *replica = data;
 
 	UNUSED(from);
 	for (size_t i = 0; i < replica->subscribers.n; i++) {
-		const struct replica_subscriber *s =
-		    &replica->subscribers.items[i];
+		const struct replica_subscriber *s = &replica->subscribers.items[i];
 
 		if (s->on_peer_request != NULL)
 			s->on_peer_request(s->data, bytes, len, reply);
@@ -572,8 +555,7 @@ verify_state(struct replica *replica, uint64_t *ret_index, struct diag *diag)
 }
 
 /* The Raft log can rebuild the state. Log corruption is handled separately. */
-#define STATE_CORRUPT \
-	"is corrupt: remove it, and it is rebuilt from this member's Raft log"
+#define STATE_CORRUPT "is corrupt: remove it, and it is rebuilt from this member's Raft log"
 
 /* LMDB trusts its pages, so a corrupt one can crash it with these signals. */
 static const int crashes[] = { SIGSEGV, SIGBUS, SIGFPE, SIGABRT };
@@ -601,26 +583,29 @@ on_damage(const char *reason, void *data)
 		return;
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "%s/state", replica->rt->config->data_dir));
 	if (store_set_aside(dir, &diag) == OK)
-		log_error("the database is damaged, and the next start rebuilds it from the Raft "
-		    "log; check this machine's disk and memory: path=%s", dir);
+		log_error(
+		    "the database is damaged, and the next start rebuilds it from the Raft log; "
+		    "check this machine's disk and memory: path=%s",
+		    dir);
 	else
 		log_error("cannot set the damaged database aside: error=%s", diag.text);
 	die(reason, data);
 }
 
 static enum err
-open_state(struct replica *replica, const char *dir, uint64_t *ret_index,
-    struct diag *diag)
+open_state(struct replica *replica, const char *dir, uint64_t *ret_index, struct diag *diag)
 {
-	struct store_options store = { .map_bytes = replica->rt->config->db_max_mib
-		    << 20, .growable = true, .on_damage = on_damage, .data = replica };
+	struct store_options store = { .map_bytes = replica->rt->config->db_max_mib << 20,
+		.growable = true,
+		.on_damage = on_damage,
+		.data = replica };
 	struct sigaction crash = { .sa_handler = on_crash };
 	struct sigaction before[ARRAY_LEN(crashes)];
 	char reason[DIAG_TEXT_MAX];
 	enum err e = file_make_dirs(dir, diag);
 
-	IGNORE_RESULT(snprintf(crash_text, sizeof(crash_text),
-	    "regentd: %s " STATE_CORRUPT "\n", dir));
+	IGNORE_RESULT(snprintf(crash_text, sizeof(crash_text), "regentd: %s " STATE_CORRUPT "\n",
+	    dir));
 	for (size_t i = 0; i < ARRAY_LEN(crashes); i++)
 		IGNORE_RESULT(sigaction(crashes[i], &crash, &before[i]));
 	if (e == OK)
@@ -643,9 +628,9 @@ replica_rejoin(const struct controller_config *config, struct diag *diag)
 {
 	enum err e = file_make_dirs(config->data_dir, diag);
 
-	return e != OK ? e : cluster_rejoin(config->data_dir, config->id,
-	    config->cluster_name, config->members, config->n_members, "state",
-	    diag);
+	return e != OK ? e :
+			 cluster_rejoin(config->data_dir, config->id, config->cluster_name,
+			     config->members, config->n_members, "state", diag);
 }
 
 /* Records the version that last used the data directory, or adds it to an
@@ -659,12 +644,11 @@ record_version(const char *dir, enum err e, struct diag *diag)
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/version", dir));
 	IGNORE_RESULT(file_read_regular(path, VERSION_BYTES_MAX, &text, NULL));
 	if (e == OK && !str_eq_c(buf_str(&text), REGENT_VERSION "\n")) {
-		e = file_write_atomic(path, REGENT_VERSION "\n",
-		    sizeof(REGENT_VERSION), diag);
+		e = file_write_atomic(path, REGENT_VERSION "\n", sizeof(REGENT_VERSION), diag);
 	} else if (e == ERR_VERSION && text.len > 1) {
 		IGNORE_RESULT(snprintf(reason, sizeof(reason), "%s", diag->text));
-		e = err_set(diag, e, "%s; use regentd %.*s, which wrote this "
-		    "directory", reason, (int)text.len - 1, text.data);
+		e = err_set(diag, e, "%s; use regentd %.*s, which wrote this directory", reason,
+		    (int)text.len - 1, text.data);
 	}
 	buf_fini(&text);
 	return e;
@@ -675,8 +659,7 @@ replica_join(const struct controller_config *config, struct diag *diag)
 {
 	enum err e = file_make_dirs(config->data_dir, diag);
 
-	return e == OK ? cluster_join(config->data_dir, config->id, "state",
-	    diag) : e;
+	return e == OK ? cluster_join(config->data_dir, config->id, "state", diag) : e;
 }
 
 enum err
@@ -710,13 +693,12 @@ replica_open(const struct runtime *rt, replica_opened_fn *before_raft, void *dat
 	if (e == OK)
 		load_deny_list(replica);
 	if (e == OK)
-		replica->history = history_writer_open(replica->rt,
-		    replica->state);
+		replica->history = history_writer_open(replica->rt, replica->state);
 	if (e == OK)
 		before_raft(replica, data);
 	if (e == OK)
-		e = cluster_start(replica->rt->loop, &options, &replica_ops,
-		    replica, &replica->cluster, diag);
+		e = cluster_start(replica->rt->loop, &options, &replica_ops, replica,
+		    &replica->cluster, diag);
 	e = record_version(config->data_dir, e, diag);
 	if (e == OK)
 		*ret = replica;
@@ -751,8 +733,7 @@ with_audit_time(struct replica *replica, struct state_command command)
 	if (!state_command_is_audited(command.kind))
 		return command;
 	command.audit_retention_s = replica->rt->config->audit_retention_s;
-	if (replica->audit_ms != 0 &&
-	    replica->audit_term == cluster_term(replica->cluster))
+	if (replica->audit_ms != 0 && replica->audit_term == cluster_term(replica->cluster))
 		command.audit_elapsed_ms = now_ms - replica->audit_ms;
 	replica->audit_term = cluster_term(replica->cluster);
 	replica->audit_ms = now_ms;
@@ -760,8 +741,8 @@ with_audit_time(struct replica *replica, struct state_command command)
 }
 
 enum err
-replica_submit(struct replica *replica, const struct state_command *command,
-    replica_done_fn *done, void *data, struct diag *diag)
+replica_submit(struct replica *replica, const struct state_command *command, replica_done_fn *done,
+    void *data, struct diag *diag)
 {
 	uint64_t subject = state_command_subject(command);
 	struct state_command admitted = with_audit_time(replica, *command);
@@ -772,8 +753,8 @@ replica_submit(struct replica *replica, const struct state_command *command,
 
 	*proposal = (struct proposal){ .done = done, .data = data };
 	buf_add(&bytes, &subject, SUBJECT_SIZE);
-	e = proposal_admit(replica, &replica->quota, &admitted, arena,
-	    &proposal->reservation, diag);
+	e = proposal_admit(replica, &replica->quota, &admitted, arena, &proposal->reservation,
+	    diag);
 	if (replica->quota.out_of_space[0] != '\0')
 		region_limit_record(replica->rt, str_from_c(replica->quota.out_of_space),
 		    LIMIT_ID_STORAGE);
@@ -783,12 +764,11 @@ replica_submit(struct replica *replica, const struct state_command *command,
 	arena_free(arena);
 	if (e != OK)
 		goto out;
-	e = cluster_propose(replica->cluster, bytes.data, bytes.len,
-	    on_proposal_done, proposal);
+	e = cluster_propose(replica->cluster, bytes.data, bytes.len, on_proposal_done, proposal);
 	if (e != OK)
 		err_set(diag, e, "%s", err_text(e));
-	metric_add(replica->rt->metrics, METRIC_RAFT_PROPOSED,
-	    e == OK ? "accepted" : err_name(e), NULL, 1);
+	metric_add(replica->rt->metrics, METRIC_RAFT_PROPOSED, e == OK ? "accepted" : err_name(e),
+	    NULL, 1);
 out:
 	if (e != OK) {
 		quota_reservation_release(&proposal->reservation);
@@ -833,15 +813,13 @@ replica_is_healthy(const struct replica *replica)
 }
 
 void
-replica_subscribe(struct replica *replica,
-    const struct replica_subscriber *subscriber)
+replica_subscribe(struct replica *replica, const struct replica_subscriber *subscriber)
 {
 	vec_push(&replica->subscribers, *subscriber);
 }
 
 enum err
-replica_open_view(const struct replica *replica, struct state_view **ret,
-    struct diag *diag)
+replica_open_view(const struct replica *replica, struct state_view **ret, struct diag *diag)
 {
 	return state_view_open(replica->state, ret, diag);
 }

@@ -30,8 +30,8 @@ struct replica_subscriber {
 
 	/* Handles a request from another member and must answer it with
 	 * cluster_reply(). Exactly one subscriber sets this callback. */
-	void (*on_peer_request)(void *data, const unsigned char *bytes,
-	    size_t len, struct cluster_reply *reply);
+	void (*on_peer_request)(void *data, const unsigned char *bytes, size_t len,
+	    struct cluster_reply *reply);
 
 	/* Reports that a member became a voter or a learner. */
 	void (*on_member_change)(void *data, uint64_t id, const char *change);
@@ -49,17 +49,14 @@ MUST_CHECK enum err replica_open(const struct runtime *rt, replica_opened_fn *be
 
 /* Registers a copy of `subscriber`. Subscribers are called in registration
  * order. */
-void replica_subscribe(struct replica *replica,
-    const struct replica_subscriber *subscriber);
+void replica_subscribe(struct replica *replica, const struct replica_subscriber *subscriber);
 
 /* Sets the local data aside so that the member resynchronizes from the leader.
  * The member must not be running. */
-MUST_CHECK enum err replica_rejoin(const struct controller_config *config,
-    struct diag *diag);
+MUST_CHECK enum err replica_rejoin(const struct controller_config *config, struct diag *diag);
 
 /* Prepares the data directory of a member that joins an existing cluster. */
-MUST_CHECK enum err replica_join(const struct controller_config *config,
-    struct diag *diag);
+MUST_CHECK enum err replica_join(const struct controller_config *config, struct diag *diag);
 
 /* Re-executes the process after a short delay that lets pending responses go
  * out. */
@@ -69,14 +66,12 @@ void replica_restart(struct replica *replica);
  * verdict, which may be a rejection, and is valid during the call.
  * ERR_NOTLEADER and ERR_NOLEADER mean never proposed; ERR_TIMEOUT means an
  * unknown outcome. */
-typedef void replica_done_fn(enum err e, const struct state_result *result,
-    void *data);
+typedef void replica_done_fn(enum err e, const struct state_result *result, void *data);
 
 /* Proposes a command. If the result is OK, `done` is called exactly once.
  * Returns ERR_INVAL, ERR_LIMIT, ERR_NOTLEADER or ERR_BUSY otherwise. */
-MUST_CHECK enum err replica_submit(struct replica *replica,
-    const struct state_command *command, replica_done_fn *done, void *data,
-    struct diag *diag);
+MUST_CHECK enum err replica_submit(struct replica *replica, const struct state_command *command,
+    replica_done_fn *done, void *data, struct diag *diag);
 
 /* A position in the log. An entry that only adds to the history keeps the revision, so a
  * linearizable read needs the index too. A field of 0 is always reached. */
@@ -96,13 +91,13 @@ struct replica_position replica_applied(const struct replica *replica);
 
 /* Calls `fn` once `position` is applied here, possibly at once, or after
  * `timeout_ms`. */
-void replica_wait(struct replica *replica, struct replica_position position,
-    unsigned timeout_ms, net_fn *fn, void *data);
+void replica_wait(struct replica *replica, struct replica_position position, unsigned timeout_ms,
+    net_fn *fn, void *data);
 
 /* Opens a read snapshot of the applied state, which the caller closes with
  * state_view_close(). Thread-safe. */
-MUST_CHECK enum err replica_open_view(const struct replica *replica,
-    struct state_view **ret, struct diag *diag);
+MUST_CHECK enum err replica_open_view(const struct replica *replica, struct state_view **ret,
+    struct diag *diag);
 
 /* Returns the last applied revision. */
 uint64_t replica_revision(const struct replica *replica);

@@ -84,8 +84,7 @@ should_continue(void)
 	struct itimerval life;
 
 	return has_time(REPLAY_CPU_S) &&
-	    (getitimer(ITIMER_REAL, &life) != 0 ||
-		life.it_value.tv_sec >= REPLAY_LAST_S);
+	    (getitimer(ITIMER_REAL, &life) != 0 || life.it_value.tv_sec >= REPLAY_LAST_S);
 }
 
 /* Loads the initial state and the later checkpoints from the history. */
@@ -106,13 +105,11 @@ load_history(const struct backtest_job *job, struct backtest *candidate)
 		    !backtest_lacks_decision(candidate, record.key))
 			continue;
 		arena = arena_new();
-		IGNORE_RESULT(value_from_msgpack(arena, record.body,
-			    &msgpack_limits_default, &body, NULL));
+		IGNORE_RESULT(value_from_msgpack(arena, record.body, &msgpack_limits_default, &body,
+		    NULL));
 		row_history_entry_read(body, &entry);
 		IGNORE_RESULT(backtest_add_history(candidate,
-		    decision ?
-			entry.decision :
-			ROW_WRITE(arena, history_entry, .checkpoint = body),
+		    decision ? entry.decision : ROW_WRITE(arena, history_entry, .checkpoint = body),
 		    NULL));
 		arena_free(arena);
 	}
@@ -128,8 +125,8 @@ replay_metrics(const struct backtest_job *job, struct backtest *candidate)
 
 	do {
 		buf_clear(&records);
-		position = block_store_read(job->blocks, job->options.period_s,
-		    from_s, position, &records);
+		position = block_store_read(job->blocks, job->options.period_s, from_s, position,
+		    &records);
 		e = backtest_add_metrics(candidate, buf_str(&records), NULL);
 	} while (e == OK && position != 0 && should_continue());
 	backtest_end(candidate);
@@ -145,8 +142,7 @@ sandbox_main(void *data, struct buf *out)
 	struct backtest *candidate;
 	struct backtest_verdict result;
 
-	if (backtest_new(&job->options, job->targets, &candidate,
-		NULL) != OK ||
+	if (backtest_new(&job->options, job->targets, &candidate, NULL) != OK ||
 	    backtest_add_circuits(candidate, job->circuits, NULL) != OK)
 		return;
 	load_history(job, candidate);
@@ -154,9 +150,9 @@ sandbox_main(void *data, struct buf *out)
 	replay_metrics(job, candidate);
 	backtest_judge(candidate, &job->rollout, arena, &result);
 	value_to_json(ROW_WRITE(arena, rollout,
-	    .comparison = pipeline_comparison_value(arena, &result.comparison),
-	    .verdict = row_enum_value(ROW_ENUM_verdict, (int)result.verdict),
-	    .reason = wire_text_c(result.reason)),
+			  .comparison = pipeline_comparison_value(arena, &result.comparison),
+			  .verdict = row_enum_value(ROW_ENUM_verdict, (int)result.verdict),
+			  .reason = wire_text_c(result.reason)),
 	    JSON_COMPACT, out);
 }
 
@@ -185,8 +181,7 @@ choose_resolution(struct backtest_job *job, int64_t now_s)
 	uint64_t n = job->targets.len + (uint64_t)job->circuits.len;
 	uint64_t max = MIN(REPLAY_DECISIONS_MAX / minutes + 1, (uint64_t)BACKTEST_TARGETS_MAX);
 
-	job->options = (struct backtest_options){ .from_s = now_s -
-		    (int64_t)length_s,
+	job->options = (struct backtest_options){ .from_s = now_s - (int64_t)length_s,
 		.to_s = now_s,
 		.period_s = WINDOW_INTERVAL_S,
 		.rules = job->rollout.rules,
@@ -211,8 +206,8 @@ set_result(struct backtest_job *job, enum row_verdict verdict, const char *reaso
 
 /* Compiles both versions with the current documents. */
 static enum err
-read_policies(struct backtest_job *job, struct state_view *view,
-    const struct row_active *active, struct diag *diag)
+read_policies(struct backtest_job *job, struct state_view *view, const struct row_active *active,
+    struct diag *diag)
 {
 	const struct row_active candidate_row = { .sha256 = job->rollout.sha256,
 		.size = job->rollout.size };
@@ -220,27 +215,25 @@ read_policies(struct backtest_job *job, struct state_view *view,
 	struct rego_errors errors = { .arena = arena };
 	struct value external = VALUE_UNDEF;
 	char digest[SHA256_HEX_SIZE];
-	enum err e = state_external(view, job->region, arena, &external,
-	    digest, diag);
+	enum err e = state_external(view, job->region, arena, &external, digest, diag);
 
 	if (e == OK &&
 	    compile_active_bundle(view, active, external, &job->current, &errors, diag) != OK)
 		set_result(job, ROW_VERDICT_INCONCLUSIVE, "the active version does not compile");
 	errors.list.n = 0;
 	if (e == OK &&
-	    compile_active_bundle(view, &candidate_row, external,
-		&job->candidate, &errors, diag) != OK)
-		set_result(job, ROW_VERDICT_FAILED, arena_printf(job->arena,
-		    "it does not compile: %s",
-		    errors.list.n != 0 ? errors.list.items[0].text :
-					 diag->text));
+	    compile_active_bundle(view, &candidate_row, external, &job->candidate, &errors, diag) !=
+		OK)
+		set_result(job, ROW_VERDICT_FAILED,
+		    arena_printf(job->arena, "it does not compile: %s",
+			errors.list.n != 0 ? errors.list.items[0].text : diag->text));
 	arena_free(arena);
 	return e;
 }
 
 static enum err
-read_region(struct backtest_job *job, struct backtester *backtester,
-    struct state_view *view, const struct row_active *active, struct diag *diag)
+read_region(struct backtest_job *job, struct backtester *backtester, struct state_view *view,
+    const struct row_active *active, struct diag *diag)
 {
 	struct arena *arena = job->arena;
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
@@ -251,23 +244,21 @@ read_region(struct backtest_job *job, struct backtester *backtester,
 	state_view_ignore_stops(view);
 	e = read_policies(job, view, active, diag);
 	if (e == OK)
-		e = table_read_all(view, STATE_TABLE_TARGET, job->region,
-		    arena, &job->targets, diag);
+		e = table_read_all(view, STATE_TABLE_TARGET, job->region, arena, &job->targets,
+		    diag);
 	if (e == OK)
-		e = table_read_all(view, STATE_TABLE_CIRCUIT, job->region,
-		    arena, &job->circuits, diag);
+		e = table_read_all(view, STATE_TABLE_CIRCUIT, job->region, arena, &job->circuits,
+		    diag);
 	if (e != OK)
 		return e;
 	choose_resolution(job, now_s);
 	job->blocks = windows_blocks(backtester->windows);
 	if (replica_history(backtester->replica) != NULL)
-		job->history = history_read(
-		    history_writer_store(replica_history(backtester->replica)),
-		    &(struct history_query){ .region = job->region,
-			.kinds = 1u << HISTORY_DECISION | 1u << HISTORY_CHECKPOINT,
-			.from_ns = (job->options.from_s -
-				       BACKTEST_WARMUP_S) *
-			    NS_PER_S });
+		job->history =
+		    history_read(history_writer_store(replica_history(backtester->replica)),
+			&(struct history_query){ .region = job->region,
+			    .kinds = 1u << HISTORY_DECISION | 1u << HISTORY_CHECKPOINT,
+			    .from_ns = (job->options.from_s - BACKTEST_WARMUP_S) * NS_PER_S });
 	return OK;
 }
 
@@ -285,25 +276,21 @@ find_rollout(struct backtester *backtester)
 
 	job->arena = arena_new();
 	if (e == OK) {
-		e = state_list(view, STATE_TABLE_ACTIVE, &all, job->arena,
-		    &rows, &diag);
+		e = state_list(view, STATE_TABLE_ACTIVE, &all, job->arena, &rows, &diag);
 		for (uint32_t i = 0; e == OK && !found && i < rows.len; i++) {
 			struct row_active active;
 
 			row_active_read(rows.items[(first + i) % rows.len], &active);
 			backtester->next_region = (first + i + 1) % rows.len;
-			found = active.rollout.known &&
-			    active.rollout.phase == ROW_IN_PROGRESS &&
+			found = active.rollout.known && active.rollout.phase == ROW_IN_PROGRESS &&
 			    active.rollout.step == ROW_STEP_REPLAY;
 			if (found)
-				e = read_region(job, backtester, view,
-				    &active, &diag);
+				e = read_region(job, backtester, view, &active, &diag);
 		}
 		state_view_close(view);
 	}
 	if (e != OK)
-		log_warn("cannot start backtest, will retry: error=%s",
-		    diag.text);
+		log_warn("cannot start backtest, will retry: error=%s", diag.text);
 	if (e == OK && found)
 		backtester->job = job;
 	else
@@ -329,7 +316,8 @@ static void
 start_sandbox(void *data)
 {
 	static const struct sandbox_limits limits = { .wall_ms = REPLAY_MS,
-		.cpu_s = REPLAY_CPU_S + REPLAY_HISTORY_S, .nice = SANDBOX_NICE_BACKGROUND };
+		.cpu_s = REPLAY_CPU_S + REPLAY_HISTORY_S,
+		.nice = SANDBOX_NICE_BACKGROUND };
 	struct backtester *backtester = data;
 	const struct backtest_job *job;
 	struct diag diag = { 0 };
@@ -344,16 +332,13 @@ start_sandbox(void *data)
 		backtester->tries = SANDBOX_ATTEMPTS;
 		return;
 	}
-	log_info("starting backtest: region=" STR_FMT
-		 " version=%llu span_s=%llu",
-	    STR_ARG(job->region),
-	    (unsigned long long)job->rollout.version,
+	log_info("starting backtest: region=" STR_FMT " version=%llu span_s=%llu",
+	    STR_ARG(job->region), (unsigned long long)job->rollout.version,
 	    (unsigned long long)job->rollout.rules.replay_s);
-	backtester->runs = sandbox_fork(&backtester->sandbox, sandbox_main,
-			    backtester->job, &limits, &diag) == OK;
+	backtester->runs = sandbox_fork(&backtester->sandbox, sandbox_main, backtester->job,
+			       &limits, &diag) == OK;
 	if (!backtester->runs)
-		log_warn("cannot start backtest, will retry: error=%s",
-		    diag.text);
+		log_warn("cannot start backtest, will retry: error=%s", diag.text);
 }
 
 /* Collects the result of a process that has output or has exited. */
@@ -367,15 +352,14 @@ collect_result(void *data)
 	enum sandbox_result end = sandbox_wait(&backtester->sandbox, &output);
 
 	backtester->runs = false;
-	backtester->tries = end == SANDBOX_DEADLOCKED ? backtester->tries + 1 :
-						 SANDBOX_ATTEMPTS;
+	backtester->tries = end == SANDBOX_DEADLOCKED ? backtester->tries + 1 : SANDBOX_ATTEMPTS;
 	if (end == SANDBOX_DONE)
-		IGNORE_RESULT(value_from_json(job->arena, buf_str(&output),
-			    &json_limits_default, &value, NULL));
+		IGNORE_RESULT(value_from_json(job->arena, buf_str(&output), &json_limits_default,
+		    &value, NULL));
 	row_rollout_read(value, &job->result);
 	if (!job->result.known)
-		set_result(job, ROW_VERDICT_FAILED, "the backtest exceeded its time or "
-		    "memory limit");
+		set_result(job, ROW_VERDICT_FAILED,
+		    "the backtest exceeded its time or memory limit");
 	check_signature(backtester->replica, job);
 	buf_fini(&output);
 }
@@ -405,11 +389,9 @@ propose(struct backtester *backtester)
 	    commands);
 
 	for (size_t i = 0; i < n; i++) {
-		commands[i].principal = runtime_principal(backtester->rt,
-		    job->arena);
-		backtester->proposing += replica_submit(backtester->replica,
-					     &commands[i], on_proposal_done,
-					     backtester, NULL) == OK;
+		commands[i].principal = runtime_principal(backtester->rt, job->arena);
+		backtester->proposing += replica_submit(backtester->replica, &commands[i],
+					     on_proposal_done, backtester, NULL) == OK;
 	}
 }
 
@@ -435,27 +417,23 @@ on_timer(void *data)
 	struct backtester *backtester = data;
 	net_fn *work = NULL;
 
-	if (backtester->busy || backtester->proposing != 0 ||
-	    backtester->rt->stopping)
+	if (backtester->busy || backtester->proposing != 0 || backtester->rt->stopping)
 		return;
 	if (backtester->runs) {
 		if (!sandbox_is_running(&backtester->sandbox))
 			work = collect_result;
 	} else if (cluster_is_leader(replica_cluster(backtester->replica)) &&
 	    (backtester->job != NULL ||
-		backtester->revision !=
-		    replica_revision(backtester->replica))) {
+		backtester->revision != replica_revision(backtester->replica))) {
 		backtester->revision = replica_revision(backtester->replica);
 		work = start_sandbox;
 	}
 	backtester->busy = work != NULL &&
-	    net_pool_submit(backtester->rt->background_pool, work,
-		on_job_done, backtester) == OK;
+	    net_pool_submit(backtester->rt->background_pool, work, on_job_done, backtester) == OK;
 }
 
 struct backtester *
-backtester_start(const struct runtime *rt, struct replica *replica,
-    const struct windows *windows)
+backtester_start(const struct runtime *rt, struct replica *replica, const struct windows *windows)
 {
 	struct backtester *backtester = mem_zalloc(sizeof(*backtester));
 

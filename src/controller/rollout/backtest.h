@@ -7,8 +7,8 @@ struct backtester;
 
 /* Starts watching for rollouts that need a backtest, on the event loop. The
  * result lives until the process exits, because a worker may be using it. */
-struct backtester *backtester_start(const struct runtime *rt,
-    struct replica *replica, const struct windows *windows);
+struct backtester *backtester_start(const struct runtime *rt, struct replica *replica,
+    const struct windows *windows);
 
 /* Stops starting and collecting backtests. */
 void backtester_stop(struct backtester *backtester);

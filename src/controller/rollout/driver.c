@@ -22,8 +22,10 @@ get_version(struct state_view *view, struct str region, uint64_t number, struct 
 	struct value row = VALUE_UNDEF;
 	struct row_version version;
 
-	IGNORE_RESULT(state_get(view, STATE_TABLE_VERSION, str_from_c(arena_printf(arena,
-	    STR_FMT "/%llu", STR_ARG(region), (unsigned long long)number)), arena, &row, NULL));
+	IGNORE_RESULT(state_get(view, STATE_TABLE_VERSION,
+	    str_from_c(arena_printf(arena, STR_FMT "/%llu", STR_ARG(region),
+		(unsigned long long)number)),
+	    arena, &row, NULL));
 	row_version_read(row, &version);
 	return version;
 }
@@ -47,10 +49,13 @@ load_policy(struct rollout *rollout, struct state_view *view, uint64_t number)
 		    &diag);
 	if (e != OK)
 		log_error("cannot compile version for rollout: region=" STR_FMT
-		    " version=%llu error=%s", STR_ARG(region), (unsigned long long)number,
+			  " version=%llu error=%s",
+		    STR_ARG(region), (unsigned long long)number,
 		    errors.list.n != 0 ? errors.list.items[0].text : diag.text);
-	rollout->other = (struct pipeline_active){ .policy = rollout->policy, .version = number,
-		.activation = rollout->active.rollout.activation, .external = rollout->external };
+	rollout->other = (struct pipeline_active){ .policy = rollout->policy,
+		.version = number,
+		.activation = rollout->active.rollout.activation,
+		.external = rollout->external };
 	arena_free(arena);
 }
 
@@ -79,17 +84,20 @@ rollout_sync(struct rollout *rollout, struct state_view *view, const struct row_
 }
 
 void
-rollout_begin(struct rollout *rollout, enum row_object kind, struct value row,
-    struct str key, struct pipeline_tick *tick)
+rollout_begin(struct rollout *rollout, enum row_object kind, struct value row, struct str key,
+    struct pipeline_tick *tick)
 {
 	const struct row_rollout *stored = &rollout->active.rollout;
 
 	tick->shadow = NULL;
 	if (rollout->analysis != NULL)
-		rollout_analysis_begin(rollout->analysis, &(const struct rollout_subject){
-		    .kind = kind, .row = row, .key = key,
-		    .treated = state_rollout_is_watching(stored) ||
-			state_rollout_controls(stored, key, row) }, tick);
+		rollout_analysis_begin(rollout->analysis,
+		    &(const struct rollout_subject){ .kind = kind,
+			.row = row,
+			.key = key,
+			.treated = state_rollout_is_watching(stored) ||
+			    state_rollout_controls(stored, key, row) },
+		    tick);
 }
 
 /* Advancing the rollout */
@@ -103,8 +111,9 @@ next_phase(const struct row_rollout *row, enum row_verdict verdict)
 		return ROW_STOPPED;
 	if (row->step == ROW_STEP_ALL)
 		return ROW_DONE;
-	if (verdict == ROW_VERDICT_PASSED || (row->step == ROW_STEP_REPLAY &&
-	    (row->rules.shadow_s + row->rules.canary_s != 0 || row->approved_by.len != 0)))
+	if (verdict == ROW_VERDICT_PASSED ||
+	    (row->step == ROW_STEP_REPLAY &&
+		(row->rules.shadow_s + row->rules.canary_s != 0 || row->approved_by.len != 0)))
 		return ROW_IN_PROGRESS;
 	return ROW_WAITING;
 }
@@ -172,23 +181,22 @@ rollout_build_commands(struct str region, const struct row_rollout *row,
 	enum row_phase phase = next_phase(row, judgment->verdict);
 
 	ret[0] = (struct state_command){ .kind = STATE_RECORD_COMPARISON,
-		.args = wire_object(arena, ARGS_FIELDS(record_comparison, .region = region_value,
-		    .activation = activation, .step = step,
-		    .comparison = fit_comparison(arena, judgment),
-		    .canary = judgment->canary)) };
+		.args = wire_object(arena,
+		    ARGS_FIELDS(record_comparison, .region = region_value, .activation = activation,
+			.step = step, .comparison = fit_comparison(arena, judgment),
+			.canary = judgment->canary)) };
 	if (!changes_phase(row, judgment->verdict))
 		return 1;
 	if (phase != ROW_IN_PROGRESS && judgment->reason != NULL)
 		log_warn("rollout step did not pass: region=" STR_FMT " version=%llu step=" STR_FMT
-		    " verdict=" STR_FMT " reason=%s", STR_ARG(region),
-		    (unsigned long long)row->version, STR_ARG(value_str(step)),
+			 " verdict=" STR_FMT " reason=%s",
+		    STR_ARG(region), (unsigned long long)row->version, STR_ARG(value_str(step)),
 		    STR_ARG(value_str(verdict)), judgment->reason);
 	ret[1] = (struct state_command){ .kind = STATE_RECORD_VERDICT,
-		.args = wire_object(arena, ARGS_FIELDS(record_verdict, .region = region_value,
-		    .activation = activation, .step = step,
-		    .to = row_enum_value(ROW_ENUM_phase, (int)phase),
-		    .verdict = verdict,
-		    .text = reason_value(arena, judgment->reason))) };
+		.args = wire_object(arena,
+		    ARGS_FIELDS(record_verdict, .region = region_value, .activation = activation,
+			.step = step, .to = row_enum_value(ROW_ENUM_phase, (int)phase),
+			.verdict = verdict, .text = reason_value(arena, judgment->reason))) };
 	return 2;
 }
 
@@ -216,19 +224,21 @@ check_signatures(const struct row_active *active, struct state_view *view, struc
 	if (!changes_phase(row, judgment->verdict) ||
 	    (judgment->verdict == ROW_VERDICT_FAILED) != watching)
 		return;
-	problem = rollout_check_signature(view, active->region, !watching ? row->sha256 :
-	    get_version(view, active->region, row->baseline, arena).sha256, arena);
+	problem = rollout_check_signature(view, active->region,
+	    !watching ? row->sha256 :
+			get_version(view, active->region, row->baseline, arena).sha256,
+	    arena);
 	if (problem == NULL)
 		return;
 	judgment->verdict = watching ? ROW_VERDICT_INCONCLUSIVE : ROW_VERDICT_FAILED;
-	judgment->reason = !watching ? problem :
+	judgment->reason = !watching ?
+	    problem :
 	    arena_printf(arena, "%s; cannot roll back: %s", judgment->reason, problem);
 }
 
 size_t
-rollout_evaluate(struct rollout *rollout, struct state_view *view,
-    const struct pipeline_tick *tick, struct arena *arena,
-    struct state_command ret[ROLLOUT_COMMANDS_MAX])
+rollout_evaluate(struct rollout *rollout, struct state_view *view, const struct pipeline_tick *tick,
+    struct arena *arena, struct state_command ret[ROLLOUT_COMMANDS_MAX])
 {
 	struct rollout_judgment judgment;
 

@@ -21,15 +21,15 @@ struct rollout { /* of one region; zero-initialize */
 
 /* Synchronizes with the region's active row and its compiled version `current`, which is
  * borrowed until the next call. */
-void rollout_sync(struct rollout *rollout, struct state_view *view,
-    const struct row_active *active, const struct pipeline_active *current);
+void rollout_sync(struct rollout *rollout, struct state_view *view, const struct row_active *active,
+    const struct pipeline_active *current);
 
 /* Frees the contents and zeroes the struct. */
 void rollout_fini(struct rollout *rollout);
 
 /* Sets the deciding and the shadow version in `tick`, before an object is evaluated. */
-void rollout_begin(struct rollout *rollout, enum row_object kind,
-    struct value row, struct str key, struct pipeline_tick *tick);
+void rollout_begin(struct rollout *rollout, enum row_object kind, struct value row, struct str key,
+    struct pipeline_tick *tick);
 
 /* Builds the commands that store a judgment and act on its verdict. Returns their number;
  * their arguments are in `arena`. */
@@ -38,8 +38,8 @@ size_t rollout_build_commands(struct str region, const struct row_rollout *row,
     struct state_command ret[ROLLOUT_COMMANDS_MAX]);
 
 /* Returns why the stored bundle's signature is no longer valid, in `arena`, or NULL. */
-const char *rollout_check_signature(struct state_view *view, struct str region,
-    struct str sha256, struct arena *arena);
+const char *rollout_check_signature(struct state_view *view, struct str region, struct str sha256,
+    struct arena *arena);
 
 /* Judges the step after a scaling tick. Returns commands as rollout_build_commands() does. */
 size_t rollout_evaluate(struct rollout *rollout, struct state_view *view,

@@ -82,30 +82,30 @@ static const struct net_stream_config admin_stream = {
 static void
 session_send_limit(struct value id, const char *reason, struct buf *bytes)
 {
-	IGNORE_RESULT(wire_encode_fields(WIRE_RESPONSE, WIRE_FIELDS(response,
-	    .id = id, .code = value_string_c(err_name(ERR_LIMIT)),
-	    .text = value_string_c(reason)), STR(""), bytes, NULL));
+	IGNORE_RESULT(wire_encode_fields(WIRE_RESPONSE,
+	    WIRE_FIELDS(response, .id = id, .code = value_string_c(err_name(ERR_LIMIT)),
+		.text = value_string_c(reason)),
+	    STR(""), bytes, NULL));
 }
 
 static void
-session_send(struct session *session, enum wire_type type,
-    const struct wire_field fields[], struct str body)
+session_send(struct session *session, enum wire_type type, const struct wire_field fields[],
+    struct str body)
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 	enum err e = wire_encode_fields(type, fields, body, &bytes, &diag);
 
 	if (e != OK)
-		log_error("cannot encode response: user=%s error=%s",
-		    session->principal.name, diag.text);
+		log_error("cannot encode response: user=%s error=%s", session->principal.name,
+		    diag.text);
 	if (e == ERR_LIMIT && type == WIRE_RESPONSE) {
 		session_send_limit(fields[0].value, diag.text, &bytes);
 		e = OK;
 	}
 	if (e != OK) {
 		net_stream_close(session->stream);
-	} else if (net_stream_send(session->stream, bytes.data, bytes.len) !=
-	    OK) {
+	} else if (net_stream_send(session->stream, bytes.data, bytes.len) != OK) {
 		net_stream_close(session->stream); /* the client reads too slowly */
 	}
 	buf_fini(&bytes);
@@ -129,20 +129,19 @@ pending_remove(struct pending_request *pending)
 }
 
 static void
-respond_to_session(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+respond_to_session(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct pending_request *pending = request->owner;
 	const struct wire_field *fields = WIRE_FIELDS(response,
-	    .id = wire_u64(request->arena, pending->id),
-	    .code = value_string_c(err_name(code)), .text = wire_text_c(text),
-	    .result = result, .more = more ? value_bool(true) : VALUE_UNDEF,
-	    .next = row_text(request->cursor), .stale_ms = request->stale_ms);
+	    .id = wire_u64(request->arena, pending->id), .code = value_string_c(err_name(code)),
+	    .text = wire_text_c(text), .result = result,
+	    .more = more ? value_bool(true) : VALUE_UNDEF, .next = row_text(request->cursor),
+	    .stale_ms = request->stale_ms);
 
 	UNUSED(revision);
 	if (pending->session != NULL)
-		session_send(pending->session, WIRE_RESPONSE, fields,
-		    request->reply);
+		session_send(pending->session, WIRE_RESPONSE, fields, request->reply);
 	if (more)
 		return;
 	pending_remove(pending);
@@ -157,16 +156,15 @@ session_reject(struct session *session, const char *reason)
 {
 	if (session->anonymous)
 		log_warn_ratelimited(&session->admin->rejected_warning,
-		    "rejected admin token: address=%s error=%s",
-		    net_stream_peer(session->stream), reason);
+		    "rejected admin token: address=%s error=%s", net_stream_peer(session->stream),
+		    reason);
 	else
 		log_warn("rejected admin session: address=%s user=%s error=%s",
-		    net_stream_peer(session->stream), session->principal.name,
-		    reason);
-	session_send(session, WIRE_RESPONSE, WIRE_FIELDS(response,
-	    .id = value_int(0),
-	    .code = value_string_c(err_name(ERR_DENIED)),
-	    .text = value_string_c(reason)), STR(""));
+		    net_stream_peer(session->stream), session->principal.name, reason);
+	session_send(session, WIRE_RESPONSE,
+	    WIRE_FIELDS(response, .id = value_int(0), .code = value_string_c(err_name(ERR_DENIED)),
+		.text = value_string_c(reason)),
+	    STR(""));
 	net_stream_finish(session->stream);
 }
 
@@ -247,8 +245,7 @@ session_admit(struct session *session)
 	if (session->admitted)
 		return true;
 	for (s = session->admin->sessions; s != NULL; s = s->next) {
-		bool is_own = strcmp(s->principal.name,
-				  session->principal.name) == 0;
+		bool is_own = strcmp(s->principal.name, session->principal.name) == 0;
 
 		if (!shares_limit(s, session))
 			continue;
@@ -267,12 +264,11 @@ session_admit(struct session *session)
 		oldest = s;
 	if (n >= sessions_max())
 		log_warn_ratelimited(&session->admin->limit_warning,
-		    "admin session limit reached: total=%u user_sessions=%u "
-		    "user=%s",
-		    n, n_user_sessions, session->principal.name);
+		    "admin session limit reached: total=%u user_sessions=%u user=%s", n,
+		    n_user_sessions, session->principal.name);
 	if (n >= sessions_max() && oldest == NULL) {
-		session_reject(session, "too many admin sessions have pending "
-		    "requests: try again later");
+		session_reject(session,
+		    "too many admin sessions have pending requests: try again later");
 		return false;
 	}
 	if (n >= sessions_max())
@@ -297,14 +293,14 @@ session_authenticate(struct session *session, struct str frame)
 	if (wire_decode(arena, frame, WIRE_CHANNEL_ADMIN, &message, &diag) == OK &&
 	    message.type == WIRE_HELLO)
 		wire_hello_read(message.fields, &hello);
-	e = hello.token.len == 0 ? err_set(&diag, ERR_DENIED, "a client "
-	    "certificate or a hello with an OIDC token is required") :
+	e = hello.token.len == 0 ?
+	    err_set(&diag, ERR_DENIED,
+		"a client certificate or a hello with an OIDC token is required") :
 	    oidc_authenticate(session->admin->rt->oidc, hello.token, &user, &diag);
 	arena_free(arena);
 	if (e == OK) {
 		principal_from_user(&user, &session->principal);
-		e = rbac_require_any_role(session->admin->replica,
-		    &session->principal, &diag);
+		e = rbac_require_any_role(session->admin->replica, &session->principal, &diag);
 	}
 	if (e == OK)
 		session->anonymous = false;
@@ -314,11 +310,9 @@ session_authenticate(struct session *session, struct str frame)
 }
 
 static void
-session_hello(struct session *session, struct arena *arena,
-    const struct wire_message *message)
+session_hello(struct session *session, struct arena *arena, const struct wire_message *message)
 {
-	const char *role = rbac_highest_role(session->admin->replica,
-	    &session->principal);
+	const char *role = rbac_highest_role(session->admin->replica, &session->principal);
 	struct cluster_status status;
 	struct wire_hello msg;
 	char id[2 * CLUSTER_ID_SIZE + 1];
@@ -335,13 +329,13 @@ session_hello(struct session *session, struct arena *arena,
 	cluster_status(replica_cluster(session->admin->replica), &status);
 	hex_encode(status.cluster_id, CLUSTER_ID_SIZE, id);
 	session->welcome = true;
-	session_send(session, WIRE_WELCOME, WIRE_FIELDS(welcome,
-	    .protocol = value_int(WIRE_PROTOCOL),
-	    .program = value_string_c("regentd " REGENT_VERSION),
-	    .member = wire_u64(arena, session->admin->rt->config->id),
-	    .cluster = value_string_c(id),
-	    .principal = value_string_c(session->principal.name),
-	    .role = value_string_c(role == NULL ? "none" : role)), STR(""));
+	session_send(session, WIRE_WELCOME,
+	    WIRE_FIELDS(welcome, .protocol = value_int(WIRE_PROTOCOL),
+		.program = value_string_c("regentd " REGENT_VERSION),
+		.member = wire_u64(arena, session->admin->rt->config->id),
+		.cluster = value_string_c(id), .principal = value_string_c(session->principal.name),
+		.role = value_string_c(role == NULL ? "none" : role)),
+	    STR(""));
 }
 
 static void
@@ -363,13 +357,13 @@ session_request(struct session *session, struct request *request,
 	vec_push(&session->pending, pending);
 	conn_limit_add(limit, &pending->user_slot, request->principal);
 	if (session->pending.n > ADMIN_REQUESTS_MAX)
-		request_fail(request, ERR_BUSY, "more than %d requests are "
-		    "pending in this session",
+		request_fail(request, ERR_BUSY, "more than %d requests are pending in this session",
 		    ADMIN_REQUESTS_MAX);
 	else if (request->rbac_enforced &&
 	    conn_limit_pick_victim(limit, &pending->user_slot) != NULL)
-		request_fail(request, ERR_BUSY, "more than %d requests of this user are "
-		    "pending: try again later", ADMIN_USER_REQUESTS_MAX);
+		request_fail(request, ERR_BUSY,
+		    "more than %d requests of this user are pending: try again later",
+		    ADMIN_USER_REQUESTS_MAX);
 	else
 		request_start(request, message);
 }
@@ -385,8 +379,7 @@ session_cancel(struct session *session, const struct wire_message *message)
 		struct pending_request *pending = session->pending.items[i];
 
 		if (pending->id == msg.id && pending->follow != NULL) {
-			request_fail(pending->request, ERR_CANCELLED,
-			    "canceled by the client");
+			request_fail(pending->request, ERR_CANCELLED, "canceled by the client");
 			return;
 		}
 	}
@@ -400,8 +393,7 @@ session_expire(struct session *session)
 
 	for (size_t i = session->pending.n; i-- > 0;)
 		if (session->pending.items[i]->follow != NULL)
-			request_fail(session->pending.items[i]->request, ERR_DENIED,
-			    "%s", reason);
+			request_fail(session->pending.items[i]->request, ERR_DENIED, "%s", reason);
 	if (net_stream_is_open(session->stream))
 		session_reject(session, reason);
 }
@@ -419,15 +411,14 @@ recheck_certificate(struct session *session)
 	}
 	if (!session->remote || net_stream_recheck(session->stream, &diag) == OK)
 		return true;
-	log_warn("closing session, certificate is no longer valid: user=%s "
-	    "error=%s", session->principal.name, diag.text);
+	log_warn("closing session, certificate is no longer valid: user=%s error=%s",
+	    session->principal.name, diag.text);
 	net_stream_close(session->stream);
 	return false;
 }
 
 static void
-session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
-    void *data)
+session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len, void *data)
 {
 	struct session *session = net_stream_data(stream);
 	struct request *request;
@@ -445,8 +436,7 @@ session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	request = request_new(session->admin->rpc);
 	session->last_active_ns = clock_mono_ns();
 	copy = str_from(arena_memdup(request->arena, bytes, len), len);
-	e = wire_decode(request->arena, copy, WIRE_CHANNEL_ADMIN, &message,
-	    &diag);
+	e = wire_decode(request->arena, copy, WIRE_CHANNEL_ADMIN, &message, &diag);
 	if (e == OK && !session->welcome && message.type != WIRE_HELLO)
 		e = err_set(&diag, ERR_INVAL, "the first message must be a hello");
 	if (e == OK && message.type == WIRE_REQUEST) {
@@ -461,8 +451,8 @@ session_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 		e = err_set(&diag, ERR_INVAL, "unexpected %s message",
 		    wire_type_name(message.type));
 	if (e != OK) {
-		log_warn("invalid admin message: user=%s error=%s",
-		    session->principal.name, diag.text);
+		log_warn("invalid admin message: user=%s error=%s", session->principal.name,
+		    diag.text);
 		net_stream_close(stream);
 	}
 	request_free(request);
@@ -506,21 +496,19 @@ on_handshake_failed(const struct diag *diag, void *data)
 
 	admin->n_rejected++;
 	log_warn_ratelimited(&admin->rejected_warning,
-	    "rejected admin connection: total=%u error=%s",
-	    admin->n_rejected, diag->text);
+	    "rejected admin connection: total=%u error=%s", admin->n_rejected, diag->text);
 }
 
 static void
-session_close(struct net_stream *stream, enum err reason, const struct diag *diag,
-    void *data)
+session_close(struct net_stream *stream, enum err reason, const struct diag *diag, void *data)
 {
 	struct session *session = net_stream_data(stream);
 	size_t i;
 
 	UNUSED(data);
 	if (reason != OK && reason != ERR_CLOSED && !session->anonymous)
-		log_info("admin session failed: user=%s error=%s",
-		    session->principal.name, diag->text);
+		log_info("admin session failed: user=%s error=%s", session->principal.name,
+		    diag->text);
 	for (i = session->pending.n; i-- > 0;) {
 		struct pending_request *pending = session->pending.items[i];
 
@@ -563,11 +551,10 @@ remote_open(struct admin_server *admin, struct diag *diag)
 	if (admin->rt->oidc != NULL)
 		config.stream.anonymous_frame_max = ADMIN_HELLO_MAX;
 	config.stream.connect_timeout_ms = ADMIN_HANDSHAKE_TIMEOUT_MS;
-	e = net_address_parse(admin->rt->config->admin_address, &address,
-	    diag);
+	e = net_address_parse(admin->rt->config->admin_address, &address, diag);
 	if (e == OK)
-		e = net_listen(admin->rt->loop, &address, &config, &admin_ops,
-		    admin, &admin->remote, diag);
+		e = net_listen(admin->rt->loop, &address, &config, &admin_ops, admin,
+		    &admin->remote, diag);
 	return e;
 }
 
@@ -631,7 +618,7 @@ on_applied(void *data, const struct state_results *results)
 	struct session *session, *next;
 	size_t i;
 
-	if ( !has_changes(results))
+	if (!has_changes(results))
 		return;
 	for (session = admin->sessions; session != NULL; session = next) {
 		next = session->next;
@@ -704,8 +691,8 @@ admin_server_check(const struct controller_config *config, struct diag *diag)
 }
 
 enum err
-admin_server_open(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct admin_server **ret, struct diag *diag)
+admin_server_open(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct admin_server **ret, struct diag *diag)
 {
 	struct admin_server *admin;
 	struct net_listener_config config = {
@@ -720,16 +707,13 @@ admin_server_open(const struct runtime *rt, struct replica *replica,
 	if (e != OK)
 		return e;
 	admin = mem_zalloc(sizeof(*admin));
-	admin->limit_warning.log = admin->rejected_warning.log =
-	    daemon_log_warning;
+	admin->limit_warning.log = admin->rejected_warning.log = daemon_log_warning;
 	admin->rt = rt;
 	admin->replica = replica;
 	admin->rpc = rpc;
 	replica_subscribe(replica,
-	    &(struct replica_subscriber){
-		.on_applied = on_applied, .data = admin });
-	e = net_listen(rt->loop, &address, &config, &admin_ops, admin,
-	    &admin->listener, diag);
+	    &(struct replica_subscriber){ .on_applied = on_applied, .data = admin });
+	e = net_listen(rt->loop, &address, &config, &admin_ops, admin, &admin->listener, diag);
 	if (e == OK)
 		e = remote_open(admin, diag);
 	if (e != OK)

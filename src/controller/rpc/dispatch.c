@@ -39,8 +39,7 @@ request_free(struct request *request)
 enum err
 request_require(struct str value, const char *name, struct diag *diag)
 {
-	return value.p != NULL ? OK : err_set(diag, ERR_INVAL,
-	    "field \"%s\" is missing", name);
+	return value.p != NULL ? OK : err_set(diag, ERR_INVAL, "field \"%s\" is missing", name);
 }
 
 struct state_view *
@@ -77,8 +76,7 @@ request_limit(const struct request *request, size_t fallback)
 {
 	uint64_t limit = request->routing.limit;
 
-	return limit == UINT64_MAX || limit == 0 ? fallback :
-	    MIN(limit, (uint64_t)PAGE_ROWS);
+	return limit == UINT64_MAX || limit == 0 ? fallback : MIN(limit, (uint64_t)PAGE_ROWS);
 }
 
 /* Completion and retry */
@@ -95,8 +93,7 @@ void
 request_delay(struct request *request, uint64_t ms)
 {
 	if (request->retry == NULL)
-		request->retry = net_timer_new(request->rpc->rt->loop,
-		    request_dispatch, request);
+		request->retry = net_timer_new(request->rpc->rt->loop, request_dispatch, request);
 	net_timer_start(request->retry, ms, 0);
 }
 
@@ -110,8 +107,8 @@ request_end(struct request *request, enum err code, const char *text)
 
 	if (!forwarding_should_retry(&request->forwarding, code, &now)) {
 		final_code = forwarding_final_code(&request->forwarding, code);
-		request->respond(request, final_code, final_code == code ? text :
-		    err_text(final_code), VALUE_UNDEF, 0, false);
+		request->respond(request, final_code,
+		    final_code == code ? text : err_text(final_code), VALUE_UNDEF, 0, false);
 		return;
 	}
 	if (request->data_free != NULL)
@@ -171,15 +168,14 @@ on_proposal_done(enum err e, const struct state_result *result, void *data)
 		return;
 	}
 	if (result->code != OK)
-		request_fail(request, result->code, "%s", result->text[0] !=
-		    '\0' ? result->text : err_text(result->code));
+		request_fail(request, result->code, "%s",
+		    result->text[0] != '\0' ? result->text : err_text(result->code));
 	else
 		request_done(request, result->value, result->revision);
 }
 
 void
-request_propose(struct request *request, enum state_command_kind kind,
-    struct value args)
+request_propose(struct request *request, enum state_command_kind kind, struct value args)
 {
 	struct state_command command = {
 		.kind = kind,
@@ -192,22 +188,21 @@ request_propose(struct request *request, enum state_command_kind kind,
 	};
 	struct diag diag = { 0 };
 
-	if (replica_submit(request->replica, &command, on_proposal_done, request,
-		&diag) != OK)
+	if (replica_submit(request->replica, &command, on_proposal_done, request, &diag) != OK)
 		request_fail_diag(request, &diag);
 }
 
 void
-request_submit_read(struct request *request, struct net_pool *pool, net_fn *run,
-    net_fn *done, void *data)
+request_submit_read(struct request *request, struct net_pool *pool, net_fn *run, net_fn *done,
+    void *data)
 {
 	/* The prefix keeps a user out of the queue of a region with the same name. */
 	const char *tenant = arena_printf(request->arena, "user/" STR_FMT,
 	    STR_ARG(request->principal));
 
 	if (net_pool_submit_for(pool, str_from_c(tenant), run, done, data) != OK)
-		request_fail(request, ERR_BUSY, "too many requests of this user are "
-		    "queued: try again later");
+		request_fail(request, ERR_BUSY,
+		    "too many requests of this user are queued: try again later");
 }
 
 /* Forwarding */
@@ -225,8 +220,8 @@ on_forwarded_applied(void *data)
 	struct forwarded_result *f = data;
 
 	if (replica_revision(f->request->replica) < f->revision)
-		request_fail(f->request, ERR_TIMEOUT, "the command succeeded, "
-		    "but this member has not applied it yet");
+		request_fail(f->request, ERR_TIMEOUT,
+		    "the command succeeded, but this member has not applied it yet");
 	else
 		request_done(f->request, f->result, f->revision);
 }
@@ -255,72 +250,60 @@ on_forward_response(enum err e, const unsigned char *bytes, size_t len, void *da
 		return;
 	}
 	copy = str_from(arena_memdup(request->arena, bytes, len), len);
-	e = wire_decode(request->arena, copy, WIRE_CHANNEL_PEER, &message,
-	    &diag);
+	e = wire_decode(request->arena, copy, WIRE_CHANNEL_PEER, &message, &diag);
 	if (e == OK && message.type != WIRE_FORWARDED)
-		e = err_set(&diag, ERR_INVAL, "the leader sent an unexpected "
-		    "%s message",
+		e = err_set(&diag, ERR_INVAL, "the leader sent an unexpected %s message",
 		    wire_type_name(message.type));
 	if (e != OK) {
 		request_fail_diag(request, &diag);
 		return;
 	}
 	wire_forwarded_read(message.fields, &msg);
-	code = err_from_name(arena_strndup(request->arena, msg.code.p,
-	    msg.code.len));
+	code = err_from_name(arena_strndup(request->arena, msg.code.p, msg.code.len));
 	if (code != OK) {
-		request_end(request, code, msg.text.len == 0 ? NULL :
-		    arena_strndup(request->arena, msg.text.p,
-		    msg.text.len));
+		request_end(request, code,
+		    msg.text.len == 0 ? NULL :
+					arena_strndup(request->arena, msg.text.p, msg.text.len));
 		return;
 	}
 	request->reply = message.body;
 	if (msg.next.len != 0 && request->member != 0)
-		request->cursor = str_from_c(arena_printf(request->arena,
-		    "%llu:" STR_FMT, (unsigned long long)request->member,
-		    STR_ARG(msg.next)));
+		request->cursor = str_from_c(arena_printf(request->arena, "%llu:" STR_FMT,
+		    (unsigned long long)request->member, STR_ARG(msg.next)));
 	f->request = request;
 	f->result = msg.result;
 	f->revision = msg.revision;
 	if (msg.text.len != 0)
-		request->note = arena_strndup(request->arena, msg.text.p,
-		    msg.text.len);
+		request->note = arena_strndup(request->arena, msg.text.p, msg.text.len);
 	/* Wait for the revision, so that the client can read its own write here. */
 	replica_wait(request->replica, (struct replica_position){ .revision = f->revision },
 	    request_remaining_ms(request), on_forwarded_applied, f);
 }
 
 enum err
-request_encode(const struct request *request, struct value args,
-    struct buf *ret, struct diag *diag)
+request_encode(const struct request *request, struct value args, struct buf *ret, struct diag *diag)
 {
 	const struct wire_field *fields = WIRE_FIELDS(forward,
 	    .cmd = value_string_c(request->command->name), .args = args,
 	    .client = row_text(request->client),
-	    .seq = request->client.len == 0 ?
-		VALUE_UNDEF :
-		wire_u64(request->arena, request->seq),
+	    .seq = request->client.len == 0 ? VALUE_UNDEF : wire_u64(request->arena, request->seq),
 	    .principal = value_string(request->principal),
 	    .groups = request->caller == NULL ? VALUE_UNDEF :
-		row_text(str_from_c(request->caller->groups)),
-	    .role = value_string_c(request->rbac_enforced ? "granted" :
-							    "admin"));
+						row_text(str_from_c(request->caller->groups)),
+	    .role = value_string_c(request->rbac_enforced ? "granted" : "admin"));
 
-	return wire_encode_fields(WIRE_FORWARD, fields, request->body, ret,
-	    diag);
+	return wire_encode_fields(WIRE_FORWARD, fields, request->body, ret, diag);
 }
 
 static enum err
-send_to(struct request *request, uint64_t member, struct value args,
-    struct diag *diag)
+send_to(struct request *request, uint64_t member, struct value args, struct diag *diag)
 {
 	struct buf bytes = { 0 };
 	enum err e = request_encode(request, args, &bytes, diag);
 
 	if (e == OK)
-		e = cluster_request(replica_cluster(request->replica), member,
-		    bytes.data, bytes.len, request_remaining_ms(request),
-		    on_forward_response, request);
+		e = cluster_request(replica_cluster(request->replica), member, bytes.data,
+		    bytes.len, request_remaining_ms(request), on_forward_response, request);
 	buf_fini(&bytes);
 	return e;
 }
@@ -334,26 +317,21 @@ request_proxy(struct request *request, uint64_t member, struct value args)
 	request->member = member;
 	e = send_to(request, member, args, &diag);
 	if (e != OK)
-		request_fail(request, e,
-		    "cannot reach member %llu, which has the data: %s",
-		    (unsigned long long)member,
-		    diag.text[0] != '\0' ? diag.text : err_text(e));
+		request_fail(request, e, "cannot reach member %llu, which has the data: %s",
+		    (unsigned long long)member, diag.text[0] != '\0' ? diag.text : err_text(e));
 }
 
 static void
 request_forward(struct request *request)
 {
 	struct diag diag = { 0 };
-	enum err e = send_to(request,
-	    cluster_leader(replica_cluster(request->replica)), request->args,
-	    &diag);
+	enum err e = send_to(request, cluster_leader(replica_cluster(request->replica)),
+	    request->args, &diag);
 
 	if (e == ERR_CLOSED)
-		request_fail(request, ERR_NOLEADER, "%s",
-		    err_text(ERR_NOLEADER));
+		request_fail(request, ERR_NOLEADER, "%s", err_text(ERR_NOLEADER));
 	else if (e != OK)
-		request_fail(request, e, "%s",
-		    diag.text[0] != '\0' ? diag.text : err_text(e));
+		request_fail(request, e, "%s", diag.text[0] != '\0' ? diag.text : err_text(e));
 }
 
 /* Authorization */
@@ -389,16 +367,16 @@ audit_denial(struct request *request, const char *text)
 		.kind = STATE_RECORD_EVENT,
 		.principal = request->principal,
 		.rbac_enforced = request->rbac_enforced,
-		.args = wire_object(request->arena, ARGS_FIELDS(record_event,
-		    .event = value_string_c("refused"),
-		    .key = bounded_text(request->arena, request->routing.key, STATE_KEY_TEXT_MAX),
-		    .text = bounded_text(request->arena, str_from_c(text), STATE_NOTE_MAX))),
+		.args = wire_object(request->arena,
+		    ARGS_FIELDS(record_event, .event = value_string_c("refused"),
+			.key = bounded_text(request->arena, request->routing.key,
+			    STATE_KEY_TEXT_MAX),
+			.text = bounded_text(request->arena, str_from_c(text), STATE_NOTE_MAX))),
 	};
 	struct diag diag = { 0 };
 
 	if (rate_limit_denial(request) &&
-	    replica_submit(request->replica, &command, on_audit_done, NULL,
-		&diag) != OK)
+	    replica_submit(request->replica, &command, on_audit_done, NULL, &diag) != OK)
 		log_warn("cannot audit a denied request: error=%s", diag.text);
 }
 
@@ -460,12 +438,10 @@ request_dispatch(void *data)
 		request_fail(request, ERR_CANCELLED, "the client has disconnected");
 		break;
 	case FORWARDING_NO_LEADER:
-		request_fail(request, ERR_NOLEADER, "%s",
-		    err_text(ERR_NOLEADER));
+		request_fail(request, ERR_NOLEADER, "%s", err_text(ERR_NOLEADER));
 		break;
 	case FORWARDING_LEADER_MOVED:
-		request_fail(request, ERR_NOTLEADER, "%s",
-		    err_text(ERR_NOTLEADER));
+		request_fail(request, ERR_NOTLEADER, "%s", err_text(ERR_NOTLEADER));
 		break;
 	}
 }
@@ -490,20 +466,17 @@ find_command(struct request *request, struct str name)
 static enum err
 check_arg_types(const struct request *request, struct diag *diag)
 {
-	static const struct wire_spec routing[] = {
-		REQUEST_ROUTING(WIRE_SPEC)
-	};
+	static const struct wire_spec routing[] = { REQUEST_ROUTING(WIRE_SPEC) };
 	const struct rpc_command *command = request->command;
-	enum err e = wire_check_types(request->args, routing,
-	    ARRAY_LEN(routing), command->name, diag);
+	enum err e = wire_check_types(request->args, routing, ARRAY_LEN(routing), command->name,
+	    diag);
 	size_t n = 0;
 
 	if (e != OK || command->args == NULL)
 		return e;
 	while (command->args[n].name != NULL)
 		n++;
-	return wire_check_types(request->args, command->args, n, command->name,
-	    diag);
+	return wire_check_types(request->args, command->args, n, command->name, diag);
 }
 
 /* Binds a client ID to the user. Otherwise a user who guessed another's ID could
@@ -516,8 +489,8 @@ scoped_client_id(struct request *request, struct str client)
 
 	if (client.len == 0 || !request->rbac_enforced || request->forwarding.forwarded)
 		return client;
-	text = arena_printf(request->arena, STR_FMT "\n" STR_FMT,
-	    STR_ARG(request->principal), STR_ARG(client));
+	text = arena_printf(request->arena, STR_FMT "\n" STR_FMT, STR_ARG(request->principal),
+	    STR_ARG(client));
 	sha256_hex(text, strlen(text), digest);
 	return str_from_c(arena_strndup(request->arena, digest, SHA256_SIZE));
 }
@@ -529,30 +502,24 @@ request_start(struct request *request, const struct wire_message *message)
 	struct diag diag = { 0 };
 
 	wire_request_read(message->fields, &msg);
-	request->args = value_defined(msg.args) ? msg.args :
-	    value_object_from(NULL, 0);
+	request->args = value_defined(msg.args) ? msg.args : value_object_from(NULL, 0);
 	request->body = message->body;
 	request->client = scoped_client_id(request, msg.client);
 	request->seq = msg.seq;
 	request->forwarding.idempotent = request->client.len != 0;
 	request->forwarding.deadline_ns = clock_mono_ns() +
 	    NS_PER_MS *
-		(int64_t)MIN(msg.timeout_ms == UINT64_MAX ?
-			RPC_TIMEOUT_DEFAULT_MS :
-			msg.timeout_ms,
+		(int64_t)MIN(msg.timeout_ms == UINT64_MAX ? RPC_TIMEOUT_DEFAULT_MS : msg.timeout_ms,
 		    RPC_TIMEOUT_MAX_MS);
 	find_command(request, msg.cmd);
 	if (request->command == NULL) {
-		request_fail(request, ERR_INVAL, "unknown command " STR_FMT,
-		    STR_ARG(msg.cmd));
+		request_fail(request, ERR_INVAL, "unknown command " STR_FMT, STR_ARG(msg.cmd));
 		return;
 	}
-	if (request->forwarding.forwarded &&
-	    request->command->route != ROUTE_LOCAL_OR_PEER &&
+	if (request->forwarding.forwarded && request->command->route != ROUTE_LOCAL_OR_PEER &&
 	    request->command->route != ROUTE_READ_OR_PEER &&
 	    request->command->route != ROUTE_LEADER) {
-		request_fail(request, ERR_DENIED,
-		    "%s cannot be requested by another member",
+		request_fail(request, ERR_DENIED, "%s cannot be requested by another member",
 		    request->command->name);
 		return;
 	}
@@ -561,28 +528,25 @@ request_start(struct request *request, const struct wire_message *message)
 		return;
 	}
 	request_routing_read(request->args, &request->routing);
-	request->forwarding.for_leader = request->command->route ==
-	    ROUTE_LEADER;
+	request->forwarding.for_leader = request->command->route == ROUTE_LEADER;
 	request_dispatch(request);
 }
 
 /* Requests from peers, and the registry */
 
 static void
-respond_to_peer(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+respond_to_peer(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 	const struct wire_field *fields = WIRE_FIELDS(forwarded,
-	    .code = value_string_c(err_name(code)), .text = wire_text_c(text),
-	    .result = result, .revision = wire_u64(request->arena, revision),
-	    .next = row_text(request->cursor));
+	    .code = value_string_c(err_name(code)), .text = wire_text_c(text), .result = result,
+	    .revision = wire_u64(request->arena, revision), .next = row_text(request->cursor));
 
 	assert(!more); /* watches are never forwarded */
 	if (wire_encode_fields(WIRE_FORWARDED, fields,
-		request->reply.p == NULL ? STR("") : request->reply, &bytes,
-		&diag) != OK) {
+		request->reply.p == NULL ? STR("") : request->reply, &bytes, &diag) != OK) {
 		log_error("cannot encode response to a peer: error=%s", diag.text);
 		buf_clear(&bytes);
 	}
@@ -597,8 +561,7 @@ handle_peer_message(const struct rpc *rpc, const struct wire_message *message,
     struct cluster_reply *reply)
 {
 	for (size_t i = 0; i < rpc->peer_handlers.n; i++) {
-		const struct rpc_peer_handler *handler =
-		    &rpc->peer_handlers.items[i];
+		const struct rpc_peer_handler *handler = &rpc->peer_handlers.items[i];
 
 		if (handler->type == message->type) {
 			handler->fn(handler->data, message, reply);
@@ -609,8 +572,7 @@ handle_peer_message(const struct rpc *rpc, const struct wire_message *message,
 }
 
 static void
-on_peer_request(void *data, const unsigned char *bytes, size_t len,
-    struct cluster_reply *reply)
+on_peer_request(void *data, const unsigned char *bytes, size_t len, struct cluster_reply *reply)
 {
 	struct rpc *rpc = data;
 	struct request *request = request_new(rpc);
@@ -625,8 +587,7 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len,
 	request->respond = respond_to_peer;
 	request->forwarding.forwarded = true;
 	copy = str_from(arena_memdup(request->arena, bytes, len), len);
-	e = wire_decode(request->arena, copy, WIRE_CHANNEL_PEER, &message,
-	    &diag);
+	e = wire_decode(request->arena, copy, WIRE_CHANNEL_PEER, &message, &diag);
 	if (e == OK && handle_peer_message(rpc, &message, reply)) {
 		request_free(request);
 		return;
@@ -639,11 +600,10 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len,
 		return;
 	}
 	wire_forward_read(message.fields, &msg);
-	IGNORE_RESULT(snprintf(caller.name, sizeof(caller.name), STR_FMT,
-	    STR_ARG(msg.principal)));
+	IGNORE_RESULT(snprintf(caller.name, sizeof(caller.name), STR_FMT, STR_ARG(msg.principal)));
 	if (msg.groups.len != 0)
-		IGNORE_RESULT(snprintf(caller.groups, sizeof(caller.groups),
-		    STR_FMT, STR_ARG(msg.groups)));
+		IGNORE_RESULT(snprintf(caller.groups, sizeof(caller.groups), STR_FMT,
+		    STR_ARG(msg.groups)));
 	caller.owner = str_eq_c(msg.role, "admin");
 	request_set_principal(request, &caller);
 	request->principal = msg.principal; /* an agent's name can be longer */
@@ -651,8 +611,7 @@ on_peer_request(void *data, const unsigned char *bytes, size_t len,
 }
 
 static const struct rpc_command commands[] = {
-	{ "read", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER,
-	    read_index_serve, NULL },
+	{ "read", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LEADER, read_index_serve, NULL },
 	{ NULL },
 };
 
@@ -660,9 +619,8 @@ struct rpc *
 rpc_new(const struct runtime *rt, struct replica *replica)
 {
 	struct rpc *rpc = mem_zalloc(sizeof(*rpc));
-	const struct replica_subscriber subscriber = {
-		.on_peer_request = on_peer_request, .data = rpc
-	};
+	const struct replica_subscriber subscriber = { .on_peer_request = on_peer_request,
+		.data = rpc };
 
 	rpc->rt = rt;
 	rpc->replica = replica;
@@ -675,16 +633,13 @@ void
 rpc_register(struct rpc *rpc, const struct rpc_command table[], void *service)
 {
 	for (size_t i = 0; table[i].name != NULL; i++)
-		vec_push(&rpc->commands,
-		    ((struct rpc_registration){ &table[i], service }));
+		vec_push(&rpc->commands, ((struct rpc_registration){ &table[i], service }));
 }
 
 void
-rpc_register_peer_message(struct rpc *rpc, enum wire_type type, rpc_peer_fn *fn,
-    void *data)
+rpc_register_peer_message(struct rpc *rpc, enum wire_type type, rpc_peer_fn *fn, void *data)
 {
-	vec_push(&rpc->peer_handlers,
-	    ((struct rpc_peer_handler){ type, fn, data }));
+	vec_push(&rpc->peer_handlers, ((struct rpc_peer_handler){ type, fn, data }));
 }
 
 const struct rpc_command *

@@ -3,8 +3,7 @@
 #include "controller/rpc/forwarding.h"
 
 enum forwarding_step
-forwarding_next_step(const struct forwarding *forwarding,
-    const struct forwarding_env *env)
+forwarding_next_step(const struct forwarding *forwarding, const struct forwarding_env *env)
 {
 	if (env->stopping)
 		return FORWARDING_STOPPING;
@@ -27,22 +26,18 @@ bool
 forwarding_should_retry(struct forwarding *forwarding, enum err code,
     const struct forwarding_env *env)
 {
-	if (!was_not_proposed(code) &&
-	    (code != ERR_TIMEOUT || !forwarding->idempotent))
+	if (!was_not_proposed(code) && (code != ERR_TIMEOUT || !forwarding->idempotent))
 		return false;
 	forwarding->maybe_applied |= code == ERR_TIMEOUT;
 	/* The peer that forwarded a request also retries it. */
-	return !forwarding->forwarded && !forwarding->canceled &&
-	    !env->stopping &&
-	    env->mono_ns + FORWARDING_RETRY_MS * NS_PER_MS <=
-	    forwarding->deadline_ns;
+	return !forwarding->forwarded && !forwarding->canceled && !env->stopping &&
+	    env->mono_ns + FORWARDING_RETRY_MS * NS_PER_MS <= forwarding->deadline_ns;
 }
 
 enum err
 forwarding_final_code(const struct forwarding *forwarding, enum err code)
 {
-	return forwarding->maybe_applied &&
-		(was_not_proposed(code) || code == ERR_BUSY) ?
+	return forwarding->maybe_applied && (was_not_proposed(code) || code == ERR_BUSY) ?
 	    ERR_TIMEOUT :
 	    code;
 }

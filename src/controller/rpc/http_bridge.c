@@ -13,8 +13,8 @@ struct http_bridge {
 };
 
 static void
-on_response(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+on_response(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	struct http_bridge *bridge = request->owner;
 	struct http_response response;
@@ -23,32 +23,32 @@ on_response(struct request *request, enum err code, const char *text,
 	UNUSED(more);
 	net_timer_free(bridge->timer);
 	http_response_init(&response);
-	bridge->done(bridge->data, code, text == NULL ? err_text(code) : text,
-	    result, &response);
+	bridge->done(bridge->data, code, text == NULL ? err_text(code) : text, result, &response);
 	http_deferred_complete(bridge->later, &response);
 	request_free(request);
 }
 
 struct wire_message
-request_build_message(struct arena *arena, const char *command,
-    struct value args, unsigned timeout_ms)
+request_build_message(struct arena *arena, const char *command, struct value args,
+    unsigned timeout_ms)
 {
 	return (struct wire_message){ .type = WIRE_REQUEST,
-		.fields = wire_object(arena, WIRE_FIELDS(request,
-		    .id = value_int(1), .cmd = value_string_c(command),
-		    .args = args, .timeout_ms = timeout_ms == 0 ? VALUE_UNDEF :
-			value_int(timeout_ms))) };
+		.fields = wire_object(arena,
+		    WIRE_FIELDS(request, .id = value_int(1), .cmd = value_string_c(command),
+			.args = args,
+			.timeout_ms = timeout_ms == 0 ? VALUE_UNDEF : value_int(timeout_ms))) };
 }
 
 void
-request_set_principal(struct request *request,
-    const struct rpc_principal *principal)
+request_set_principal(struct request *request, const struct rpc_principal *principal)
 {
 	request->rbac_enforced = principal != NULL && !principal->owner;
-	request->caller = !request->rbac_enforced ? NULL :
+	request->caller = !request->rbac_enforced ?
+	    NULL :
 	    arena_memdup(request->arena, principal, sizeof(*principal));
-	request->principal = str_from_c(principal == NULL ? "" :
-	    arena_strdup(request->arena, principal->name));
+	request->principal = str_from_c(principal == NULL ?
+		"" :
+		arena_strdup(request->arena, principal->name));
 }
 
 struct http_bridge *
@@ -85,15 +85,13 @@ on_timer(void *data)
 }
 
 void
-http_bridge_start(struct http_bridge *bridge, const char *command,
-    struct value args, struct str body, unsigned timeout_ms)
+http_bridge_start(struct http_bridge *bridge, const char *command, struct value args,
+    struct str body, unsigned timeout_ms)
 {
 	struct arena *arena = bridge->request->arena;
 
 	bridge->message = request_build_message(arena, command, args, timeout_ms);
-	bridge->message.body = str_from(arena_strndup(arena, body.p, body.len),
-	    body.len);
-	bridge->timer = net_timer_new(bridge->request->rpc->rt->loop, on_timer,
-	    bridge);
+	bridge->message.body = str_from(arena_strndup(arena, body.p, body.len), body.len);
+	bridge->timer = net_timer_new(bridge->request->rpc->rt->loop, on_timer, bridge);
 	net_timer_start(bridge->timer, 0, 0);
 }

@@ -29,11 +29,10 @@ read_stale(struct request *request)
 	bool seconds = ms >= READ_SHOW_S * 1000;
 
 	request->stale_ms = value_int(ms);
-	request->note = ms < 0 ? "stale data: this member has not been in sync "
-	    "with a leader since it started" :
-	    arena_printf(request->arena, "stale data from %lld %s ago: it may "
-	    "have changed since",
-	    (long long)(seconds ? ms / 1000 : ms), seconds ? "s" : "ms");
+	request->note = ms < 0 ?
+	    "stale data: this member has not been in sync with a leader since it started" :
+	    arena_printf(request->arena, "stale data from %lld %s ago: it may have changed since",
+		(long long)(seconds ? ms / 1000 : ms), seconds ? "s" : "ms");
 	request_run_read(request);
 }
 
@@ -61,8 +60,7 @@ read_until_ns(const struct request *request)
 	if (request->command->route == ROUTE_LEADER_CHECK) {
 		deadline_ns -= LEADER_CHECK_RESERVE_MS * NS_PER_MS;
 		if (cluster_leader(replica_cluster(request->replica)) == 0)
-			wait_ms = MIN(wait_ms,
-			    2 * (int64_t)request->rpc->rt->config->election_ms);
+			wait_ms = MIN(wait_ms, 2 * (int64_t)request->rpc->rt->config->election_ms);
 	}
 	return MIN(deadline_ns, request->since_ns + wait_ms * NS_PER_MS);
 }
@@ -71,8 +69,7 @@ read_until_ns(const struct request *request)
 static void
 read_retry(struct request *request)
 {
-	int64_t contact_ms =
-	    cluster_leader_contact_ms(replica_cluster(request->replica));
+	int64_t contact_ms = cluster_leader_contact_ms(replica_cluster(request->replica));
 	int64_t now = clock_mono_ns();
 
 	if (!request->rpc->rt->stopping && contact_ms < READ_WAIT_MS &&
@@ -80,13 +77,14 @@ read_retry(struct request *request)
 		request_retry_later(request);
 		return;
 	}
-	read_fail(request, ERR_NOLEADER, contact_ms < 0 ? "this member has had no "
-	    "leader since it started, so its data may be outdated: use "
-	    "--stale to read it anyway" : arena_printf(request->arena,
-	    "no leader has confirmed this member's data for %lld s: use "
-	    "--stale to read it anyway",
-	    (long long)(MAX(contact_ms, (now - request->since_ns) / NS_PER_MS) /
-	    1000)));
+	read_fail(request, ERR_NOLEADER,
+	    contact_ms < 0 ?
+		"this member has had no leader since it started, so its data may be outdated: use "
+		"--stale to read it anyway" :
+		arena_printf(request->arena,
+		    "no leader has confirmed this member's data for %lld s: use --stale to read it "
+		    "anyway",
+		    (long long)(MAX(contact_ms, (now - request->since_ns) / NS_PER_MS) / 1000)));
 }
 
 /* Continues after the read index was applied or the deadline passed. */
@@ -98,9 +96,9 @@ on_revision_applied(void *data)
 	if (replica_position_reached(replica_applied(request->replica), request->read_index))
 		request_run_read(request);
 	else
-		read_fail(request, ERR_TIMEOUT, "this member did not catch up "
-		    "with the leader in time: use --stale to read its data "
-		    "anyway");
+		read_fail(request, ERR_TIMEOUT,
+		    "this member did not catch up with the leader in time: use --stale to read its "
+		    "data anyway");
 }
 
 static void
@@ -130,9 +128,8 @@ batch_complete(struct rpc *rpc, enum err e, struct replica_position position)
 			/* a status reports the lag and does not wait */
 			request_run_read(request);
 		else if (e == OK)
-			replica_wait(rpc->replica, position,
-			    request_remaining_ms(request), on_revision_applied,
-			    request);
+			replica_wait(rpc->replica, position, request_remaining_ms(request),
+			    on_revision_applied, request);
 		else
 			read_retry(request);
 	}
@@ -149,8 +146,8 @@ on_read_index(enum err e, const unsigned char *bytes, size_t len, void *data)
 	uint64_t index = 0;
 
 	if (e == OK)
-		e = wire_decode(arena, str_from((const char *)bytes, len),
-		    WIRE_CHANNEL_PEER, &message, NULL);
+		e = wire_decode(arena, str_from((const char *)bytes, len), WIRE_CHANNEL_PEER,
+		    &message, NULL);
 	if (e == OK && message.type == WIRE_FORWARDED)
 		wire_forwarded_read(message.fields, &msg);
 	e = str_eq_c(msg.code, "OK") ? OK : ERR_NOLEADER;
@@ -163,10 +160,8 @@ on_read_index(enum err e, const unsigned char *bytes, size_t len, void *data)
 static void
 batch_send(struct rpc *rpc)
 {
-	const struct wire_field *fields = WIRE_FIELDS(forward,
-	    .cmd = value_string_c("read"),
-	    .principal = value_string_c("member"),
-	    .role = value_string_c("admin"));
+	const struct wire_field *fields = WIRE_FIELDS(forward, .cmd = value_string_c("read"),
+	    .principal = value_string_c("member"), .role = value_string_c("admin"));
 	uint64_t leader = cluster_leader(replica_cluster(rpc->replica));
 	struct buf bytes = { 0 };
 	enum err e = ERR_NOLEADER;
@@ -176,12 +171,10 @@ batch_send(struct rpc *rpc)
 	rpc->reads.in_flight = rpc->reads.waiting;
 	rpc->reads.waiting = NULL;
 	if (leader != 0 && !cluster_is_leader(replica_cluster(rpc->replica)))
-		e = wire_encode_fields(WIRE_FORWARD, fields, STR(""), &bytes,
-		    NULL);
+		e = wire_encode_fields(WIRE_FORWARD, fields, STR(""), &bytes, NULL);
 	if (e == OK)
-		e = cluster_request(replica_cluster(rpc->replica), leader,
-		    bytes.data, bytes.len, READ_INDEX_TIMEOUT_MS, on_read_index,
-		    rpc);
+		e = cluster_request(replica_cluster(rpc->replica), leader, bytes.data, bytes.len,
+		    READ_INDEX_TIMEOUT_MS, on_read_index, rpc);
 	buf_fini(&bytes);
 	if (e != OK)
 		batch_complete(rpc, e, (struct replica_position){ 0 });
@@ -196,8 +189,8 @@ linearizable_read_start(struct request *request)
 		/* Later pages need no check, because the first page was linearizable. */
 		request_run_read(request);
 	} else if (cluster_is_leader(replica_cluster(request->replica))) {
-		if (cluster_read(replica_cluster(request->replica),
-			on_leadership_confirmed, request) != OK)
+		if (cluster_read(replica_cluster(request->replica), on_leadership_confirmed,
+			request) != OK)
 			read_retry(request);
 	} else {
 		request->next = request->rpc->reads.waiting;
@@ -223,8 +216,8 @@ on_peer_read_confirmed(enum err e, void *data)
 void
 read_index_serve(struct request *request)
 {
-	enum err e = cluster_read(replica_cluster(request->replica),
-	    on_peer_read_confirmed, request);
+	enum err e = cluster_read(replica_cluster(request->replica), on_peer_read_confirmed,
+	    request);
 
 	if (e != OK)
 		request_fail(request, e, "%s", err_text(e));

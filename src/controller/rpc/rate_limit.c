@@ -39,8 +39,8 @@ find_bucket(struct rate_limiter *limiter, struct str user, int64_t now_ns)
 /* Reserves a token and returns the nanoseconds until it is available. Returns -1
  * and reserves nothing if that takes longer than `delay_max_ns`. */
 static int64_t
-reserve(struct rate_limiter *limiter, struct str user, int64_t interval_ns,
-    int64_t burst_ns, int64_t delay_max_ns)
+reserve(struct rate_limiter *limiter, struct str user, int64_t interval_ns, int64_t burst_ns,
+    int64_t delay_max_ns)
 {
 	int64_t now_ns = clock_mono_ns();
 	struct rate_bucket *bucket = find_bucket(limiter, user, now_ns);
@@ -56,7 +56,7 @@ bool
 rate_limit_denial(struct request *request)
 {
 	return reserve(&request->rpc->denials, request->principal,
-	    60 * NS_PER_S / DENIALS_PER_MINUTE, 60 * NS_PER_S, 0) == 0;
+		   60 * NS_PER_S / DENIALS_PER_MINUTE, 60 * NS_PER_S, 0) == 0;
 }
 
 bool
@@ -66,19 +66,19 @@ rate_limit_write(struct request *request)
 	int64_t delay_ns;
 
 	if (rate == 0 || !request->rbac_enforced || request->rate_checked ||
-	    request->command->route != ROUTE_LEADER ||
-	    request->command->role == ROW_VIEWER)
+	    request->command->route != ROUTE_LEADER || request->command->role == ROW_VIEWER)
 		return true;
 	request->rate_checked = true;
-	delay_ns = reserve(&request->rpc->writes, request->principal,
-	    NS_PER_S / (int64_t)rate, WRITE_BURST_S * NS_PER_S, NS_PER_MS *
-	    MIN(request_remaining_ms(request) / 2, (unsigned)WRITE_DELAY_MAX_MS));
+	delay_ns = reserve(&request->rpc->writes, request->principal, NS_PER_S / (int64_t)rate,
+	    WRITE_BURST_S * NS_PER_S,
+	    NS_PER_MS * MIN(request_remaining_ms(request) / 2, (unsigned)WRITE_DELAY_MAX_MS));
 	if (delay_ns > 0)
 		request_delay(request, (uint64_t)(delay_ns / NS_PER_MS) + 1);
 	else if (delay_ns < 0)
-		request_fail(request, ERR_BUSY, STR_FMT " exceeds the limit of %llu "
-		    "changes per second: send fewer requests at a time, or raise "
-		    "--write-rate-limit", STR_ARG(request->principal),
-		    (unsigned long long)rate);
+		request_fail(request, ERR_BUSY,
+		    STR_FMT
+		    " exceeds the limit of %llu changes per second: send fewer requests at a time, "
+		    "or raise --write-rate-limit",
+		    STR_ARG(request->principal), (unsigned long long)rate);
 	return delay_ns == 0;
 }

@@ -30,19 +30,18 @@ format_user_name(const struct runtime *rt, uid_t uid, char ret[PRINCIPAL_NAME_MA
 	char bytes[USER_BYTES];
 	struct passwd entry, *found = NULL;
 
-	if (getpwuid_r(uid, &entry, bytes, sizeof(bytes), &found) == 0 &&
-	    found != NULL && strlen(found->pw_name) <= NAME_ID_BYTES &&
+	if (getpwuid_r(uid, &entry, bytes, sizeof(bytes), &found) == 0 && found != NULL &&
+	    strlen(found->pw_name) <= NAME_ID_BYTES &&
 	    name_is_valid(NAME_TEXT, str_from_c(found->pw_name)))
-		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%s@%" PRIu64,
-		    found->pw_name, rt->config->id));
+		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%s@%" PRIu64, found->pw_name,
+		    rt->config->id));
 	else
-		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%u@%" PRIu64,
-		    (unsigned)uid, rt->config->id));
+		IGNORE_RESULT(snprintf(ret, PRINCIPAL_NAME_MAX, "%u@%" PRIu64, (unsigned)uid,
+		    rt->config->id));
 }
 
 static void
-principal_from_uid(const struct runtime *rt, uid_t uid,
-    struct rpc_principal *ret)
+principal_from_uid(const struct runtime *rt, uid_t uid, struct rpc_principal *ret)
 {
 	format_user_name(rt, uid, ret->name);
 	ret->owner = uid == 0 || uid == geteuid();
@@ -82,8 +81,7 @@ principal_from_http(const struct runtime *rt, const struct http_principal *clien
 	else if (client->local)
 		principal_from_uid(rt, client->uid, ret);
 	else if (client->certified && client->identity.kind == PKI_OPERATOR)
-		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s",
-		    client->identity.name));
+		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s", client->identity.name));
 	return ret->name[0] != '\0';
 }
 
@@ -99,15 +97,13 @@ principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
 	*ret = (struct rpc_principal){ .name = "?" };
 	if (identity != NULL) {
 		if (identity->kind != PKI_OPERATOR)
-			return err_set(diag, ERR_DENIED, "the certificate is "
-			    "not an operator certificate");
-		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s",
-		    identity->name));
+			return err_set(diag, ERR_DENIED,
+			    "the certificate is not an operator certificate");
+		IGNORE_RESULT(snprintf(ret->name, sizeof(ret->name), "%s", identity->name));
 		return OK;
 	}
 	if (net_stream_credentials(stream, &uid, &gid, &pid) != OK)
-		return err_set(diag, ERR_DENIED, "cannot read the peer "
-		    "credentials of the socket");
+		return err_set(diag, ERR_DENIED, "cannot read the peer credentials of the socket");
 	principal_from_uid(rt, uid, ret);
 	return OK;
 }
@@ -115,8 +111,7 @@ principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
 /* Roles */
 
 const struct state_access *
-rbac_load(const struct replica *replica, const struct rpc_principal *principal,
-    struct arena *arena)
+rbac_load(const struct replica *replica, const struct rpc_principal *principal, struct arena *arena)
 {
 	struct state_access *access;
 	struct state_view *view = NULL;
@@ -128,25 +123,23 @@ rbac_load(const struct replica *replica, const struct rpc_principal *principal,
 	access = arena_zalloc(arena, sizeof(*access));
 	e = replica_open_view(replica, &view, &diag);
 	if (e == OK)
-		e = state_access_add(view, str_from_c(principal->name), arena, access,
-		    &diag);
+		e = state_access_add(view, str_from_c(principal->name), arena, access, &diag);
 	for (const char *group = principal->groups, *end;
-	    e == OK && (end = strchr(group, '\n')) != NULL; group = end + 1)
-		e = state_access_add(view, str_from_c(arena_printf(arena,
-		    STATE_GROUP_PREFIX "%.*s", (int)(end - group), group)), arena,
-		    access, &diag);
+	     e == OK && (end = strchr(group, '\n')) != NULL; group = end + 1)
+		e = state_access_add(view,
+		    str_from_c(arena_printf(arena, STATE_GROUP_PREFIX "%.*s", (int)(end - group),
+			group)),
+		    arena, access, &diag);
 	state_view_close(view);
 	if (e != OK) {
-		log_error("cannot read roles: user=%s error=%s", principal->name,
-		    diag.text);
+		log_error("cannot read roles: user=%s error=%s", principal->name, diag.text);
 		access->grants.n = 0;
 	}
 	return access;
 }
 
 const char *
-rbac_highest_role(const struct replica *replica,
-    const struct rpc_principal *principal)
+rbac_highest_role(const struct replica *replica, const struct rpc_principal *principal)
 {
 	struct arena *arena = arena_new();
 	int role = state_access_any_role(rbac_load(replica, principal, arena), STR(""));
@@ -156,20 +149,22 @@ rbac_highest_role(const struct replica *replica,
 }
 
 enum err
-rbac_require_any_role(const struct replica *replica,
-    const struct rpc_principal *principal, struct diag *diag)
+rbac_require_any_role(const struct replica *replica, const struct rpc_principal *principal,
+    struct diag *diag)
 {
 	if (rbac_highest_role(replica, principal) != NULL)
 		return OK;
 	/* A provider's names can contain shell syntax, so no command quotes them. */
 	if (principal->expires_ns != 0)
-		return err_set(diag, ERR_DENIED, "%s has no role, and %s: an admin "
-		    "can grant one with `regent auth role grant`", principal->name,
+		return err_set(diag, ERR_DENIED,
+		    "%s has no role, and %s: an admin can grant one with `regent auth role grant`",
+		    principal->name,
 		    principal->groups[0] == '\0' ? "the token lists no groups" :
-		    "neither have the token's groups");
-	return err_set(diag, ERR_DENIED, "%s has no role: an admin can grant one "
-	    "with `regent auth role grant %s viewer --region REGION`", principal->name,
-	    principal->name);
+						   "neither have the token's groups");
+	return err_set(diag, ERR_DENIED,
+	    "%s has no role: an admin can grant one with `regent auth role grant %s viewer "
+	    "--region REGION`",
+	    principal->name, principal->name);
 }
 
 /* Authorization */
@@ -181,7 +176,8 @@ describe_scope(struct arena *arena, struct str region, struct str space)
 
 	if (region.len != 0 && !str_eq_c(region, "*"))
 		text = arena_printf(arena, "region " STR_FMT, STR_ARG(region));
-	return space.len == 0 || str_eq_c(space, "*") ? text :
+	return space.len == 0 || str_eq_c(space, "*") ?
+	    text :
 	    arena_printf(arena, "%s, namespace " STR_FMT, text, STR_ARG(space));
 }
 
@@ -194,31 +190,30 @@ check_role(struct request *request, int role, struct str region, struct str spac
 
 	if (role >= (int)command->role)
 		return OK;
-	return err_set(diag, ERR_DENIED,
-	    "%s requires the role %s in %s; " STR_FMT " %s%s %s", command->name,
-	    row_enum_name(ROW_ENUM_role, (int)command->role),
+	return err_set(diag, ERR_DENIED, "%s requires the role %s in %s; " STR_FMT " %s%s %s",
+	    command->name, row_enum_name(ROW_ENUM_role, (int)command->role),
 	    describe_scope(request->arena, region, space), STR_ARG(request->principal),
 	    role == STATE_NO_ROLE ? "has no role" : "is ",
 	    role == STATE_NO_ROLE ? "" : row_enum_name(ROW_ENUM_role, role),
 	    space.len == 0 && state_access_any_role(request->access, region) > role ?
-	    "there, except in single namespaces" : "there");
+		"there, except in single namespaces" :
+		"there");
 }
 
 static enum err
-require_all_of(struct request *request, struct str region, struct str space,
-    struct diag *diag)
+require_all_of(struct request *request, struct str region, struct str space, struct diag *diag)
 {
 	if (region.len == 0)
 		region = STR("*");
-	return check_role(request, state_access_role(request->access, region, space),
-	    region, space, diag);
+	return check_role(request, state_access_role(request->access, region, space), region, space,
+	    diag);
 }
 
 static enum err
 require_part_of(struct request *request, struct str region, struct diag *diag)
 {
-	return check_role(request, state_access_any_role(request->access, region),
-	    region, STR(""), diag);
+	return check_role(request, state_access_any_role(request->access, region), region, STR(""),
+	    diag);
 }
 
 static enum err
@@ -226,14 +221,14 @@ require_object(struct request *request, struct str key, struct diag *diag)
 {
 	const struct state_key scope = state_path_scope(key);
 
-	return require_all_of(request, scope.space.len == 0 ? STR("*") : scope.region,
-	    scope.space, diag);
+	return require_all_of(request, scope.space.len == 0 ? STR("*") : scope.region, scope.space,
+	    diag);
 }
 
 /* Makes an agent in resource-agents an author of its region, for these commands only. */
 static enum err
-load_agent_access(struct request *request, struct str agent,
-    const struct row_manager *manager, struct diag *diag)
+load_agent_access(struct request *request, struct str agent, const struct row_manager *manager,
+    struct diag *diag)
 {
 	static const char *const commands[] = { "target put", "target delete", "circuit put",
 		"circuit delete", "bundle push", "bundle source set", "bundle source delete",
@@ -243,8 +238,11 @@ load_agent_access(struct request *request, struct str agent,
 
 	request->access = access;
 	if (!controller_config_has_resource_agent(request->rpc->rt->config, agent))
-		return err_set(diag, ERR_DENIED, "agent " STR_FMT " may not sync custom "
-		    "resources: add it to --resource-agents on all controllers", STR_ARG(agent));
+		return err_set(diag, ERR_DENIED,
+		    "agent " STR_FMT
+		    " may not sync custom resources: add it to --resource-agents on all "
+		    "controllers",
+		    STR_ARG(agent));
 	for (size_t i = 0; i < ARRAY_LEN(commands); i++)
 		allowed |= strcmp(request->command->name, commands[i]) == 0;
 	if (!allowed)
@@ -252,8 +250,8 @@ load_agent_access(struct request *request, struct str agent,
 	if (request->command->scope == SCOPE_KEY &&
 	    !str_eq(manager->agent, region_key_name(agent)) &&
 	    !row_agent_fits_group(region_key_name(agent), manager->agent))
-		return err_set(diag, ERR_DENIED, "managed_by must name agent " STR_FMT
-		    " or its failover group", STR_ARG(agent));
+		return err_set(diag, ERR_DENIED,
+		    "managed_by must name agent " STR_FMT " or its failover group", STR_ARG(agent));
 	avec_push(request->access_arena, &access->grants,
 	    ((struct row_grant){ .region = region_key_region(agent), .role = ROW_AUTHOR }));
 	return OK;
@@ -271,8 +269,8 @@ load_access(struct request *request, struct diag *diag)
 	arena_free(request->access_arena);
 	request->access_arena = arena_new();
 	if (str_starts_with(str_from_c(name), STR(AGENT_PREFIX)))
-		return load_agent_access(request, str_from_c(name + strlen(AGENT_PREFIX)),
-		    &manager, diag);
+		return load_agent_access(request, str_from_c(name + strlen(AGENT_PREFIX)), &manager,
+		    diag);
 	request->access = rbac_load(request->replica, request->caller, request->access_arena);
 	return !manager.known ? OK : err_set(diag, ERR_DENIED, "only agents may set managed_by");
 }
@@ -314,8 +312,9 @@ rbac_may_create_region(const struct request *request, struct str region)
 	for (size_t i = 0; access != NULL && i < access->grants.n; i++) {
 		const struct row_grant *grant = &access->grants.items[i];
 
-		if (grant->role >= request->command->role && (str_eq(grant->region, region) ||
-		    (str_eq_c(grant->region, "*") && grant->namespace.len == 0)))
+		if (grant->role >= request->command->role &&
+		    (str_eq(grant->region, region) ||
+			(str_eq_c(grant->region, "*") && grant->namespace.len == 0)))
 			return true;
 	}
 	return access == NULL;
@@ -335,24 +334,24 @@ contains(struct value list, struct value item)
 /* A dependency's state appears in the target's decisions, so adding one is a
  * read. One that the stored target has was added by a user who could read it. */
 static enum err
-check_dependencies(const struct request *request, struct value raw_spec,
-    struct value stored_row, struct diag *diag)
+check_dependencies(const struct request *request, struct value raw_spec, struct value stored_row,
+    struct diag *diag)
 {
 	struct row_target_spec spec;
 	struct row_target stored;
 
 	row_target_spec_read(raw_spec, &spec);
 	row_target_read(stored_row, &stored);
-	for (uint32_t i = 0; spec.depends_on.tag == VALUE_ARRAY &&
-	    i < spec.depends_on.len; i++) {
+	for (uint32_t i = 0; spec.depends_on.tag == VALUE_ARRAY && i < spec.depends_on.len; i++) {
 		struct value key = spec.depends_on.items[i];
 
 		if (!state_access_can_read(request->access, value_str(key)) &&
 		    !contains(stored.spec.depends_on, key))
-			return err_set(diag, ERR_DENIED, "depends_on: adding " STR_FMT
+			return err_set(diag, ERR_DENIED,
+			    "depends_on: adding " STR_FMT
 			    " requires the role viewer in its namespace; " STR_FMT
-			    " has no role there", STR_ARG(value_str(key)),
-			    STR_ARG(request->principal));
+			    " has no role there",
+			    STR_ARG(value_str(key)), STR_ARG(request->principal));
 	}
 	return OK;
 }
@@ -366,7 +365,7 @@ rbac_is_namespaced(const struct request *request)
 	if (request->access == NULL)
 		return false;
 	region = request->command->scope == SCOPE_KEY ? state_path_scope(args->key).region :
-	    args->region;
+							args->region;
 	/* An agent writes a custom resource on behalf of its namespace. */
 	return value_defined(value_get(request->args, value_string_c("managed_by"))) ||
 	    state_access_role(request->access, region, STR("")) < (int)request->command->role;
@@ -387,8 +386,8 @@ protect_short_names(struct request *request, struct diag *diag)
 }
 
 enum err
-rbac_authorize_spec(struct request *request, enum state_table table,
-    struct value spec, struct diag *diag)
+rbac_authorize_spec(struct request *request, enum state_table table, struct value spec,
+    struct diag *diag)
 {
 	struct value stored = VALUE_UNDEF;
 	struct state_view *view;
@@ -405,5 +404,6 @@ rbac_authorize_spec(struct request *request, enum state_table table,
 		e = protect_short_names(request, diag);
 	state_view_close(view);
 	return e == OK && table == STATE_TABLE_TARGET ?
-	    check_dependencies(request, spec, stored, diag) : e;
+	    check_dependencies(request, spec, stored, diag) :
+	    e;
 }

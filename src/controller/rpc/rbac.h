@@ -17,9 +17,8 @@ struct rpc_principal {
 /* Identifies the peer of an admin connection by its certificate or socket
  * credentials. Returns ERR_DENIED if it is neither an operator nor a local
  * user. */
-MUST_CHECK enum err principal_from_stream(const struct runtime *rt,
-    const struct net_stream *stream, struct rpc_principal *ret,
-    struct diag *diag);
+MUST_CHECK enum err principal_from_stream(const struct runtime *rt, const struct net_stream *stream,
+    struct rpc_principal *ret, struct diag *diag);
 
 /* Identifies the user of a verified OIDC token. */
 void principal_from_user(const struct http_user *user, struct rpc_principal *ret);
@@ -36,13 +35,12 @@ MUST_CHECK enum err rbac_require_any_role(const struct replica *replica,
 
 /* Identifies an HTTP or gRPC client. Returns false if it has no OIDC token,
  * operator certificate or socket credentials. */
-bool principal_from_http(const struct runtime *rt,
-    const struct http_principal *client, struct rpc_principal *ret);
+bool principal_from_http(const struct runtime *rt, const struct http_principal *client,
+    struct rpc_principal *ret);
 
 /* Returns the name of the principal's highest role in any region, or NULL if it
  * has none. */
-const char *rbac_highest_role(const struct replica *replica,
-    const struct rpc_principal *principal);
+const char *rbac_highest_role(const struct replica *replica, const struct rpc_principal *principal);
 
 /* Loads the principal's role bindings into `arena`. Returns NULL, which allows
  * everything, for the socket's owner and for a NULL principal. Logs a storage
@@ -65,5 +63,5 @@ bool rbac_is_namespaced(const struct request *request);
 /* Checks that putting `spec` at the request's key neither reads nor disturbs an
  * object that is outside the caller's roles. Returns ERR_DENIED if it does. Adds
  * `yield_name` to the arguments unless the caller is an author of the whole region. */
-MUST_CHECK enum err rbac_authorize_spec(struct request *request,
-    enum state_table table, struct value spec, struct diag *diag);
+MUST_CHECK enum err rbac_authorize_spec(struct request *request, enum state_table table,
+    struct value spec, struct diag *diag);

@@ -62,17 +62,14 @@ struct rpc_command {
 	enum rpc_scope scope;
 	enum rpc_route route;
 	void (*run)(struct request *request);
-	const struct wire_spec
-	    *args; /* from RPC_ARGS, type-checked; may be NULL */
+	const struct wire_spec *args; /* from RPC_ARGS, type-checked; may be NULL */
 };
 
 /* Declares the arguments of a command from a field list: `struct name`, the
  * table name_specs for rpc_command.args, and get_name(request). */
 #define RPC_ARGS(name, LIST) \
 	WIRE_STRUCT(name, LIST) \
-	static const struct wire_spec name##_specs[] = { \
-		LIST(WIRE_SPEC) { NULL } \
-	}; \
+	static const struct wire_spec name##_specs[] = { LIST(WIRE_SPEC){ NULL } }; \
 	static inline struct name get_##name(const struct request *request) \
 	{ \
 		struct name args; \
@@ -93,8 +90,8 @@ WIRE_STRUCT(request_routing, REQUEST_ROUTING)
 /* Sends a response to the client. If `more` is set, further responses follow;
  * otherwise the callback frees the request. `text` is a message for the user,
  * or NULL. */
-typedef void request_respond_fn(struct request *request, enum err code,
-    const char *text, struct value result, uint64_t revision, bool more);
+typedef void request_respond_fn(struct request *request, enum err code, const char *text,
+    struct value result, uint64_t revision, bool more);
 
 struct request {
 	struct rpc *rpc;
@@ -105,8 +102,7 @@ struct request {
 	request_respond_fn *respond;
 	void *owner; /* the transport's context */
 	struct str principal; /* "ann" or "root@1" */
-	bool
-	    rbac_enforced; /* false for internal callers and the socket's owner */
+	bool rbac_enforced; /* false for internal callers and the socket's owner */
 	const struct rpc_principal *caller; /* NULL unless `rbac_enforced` */
 
 	/* Set by the dispatcher. */
@@ -140,8 +136,8 @@ struct request {
 
 /* Queues a read on `pool`, or fails the request with ERR_BUSY. Users take turns, because
  * a read can span regions. */
-void request_submit_read(struct request *request, struct net_pool *pool, net_fn *run,
-    net_fn *done, void *data);
+void request_submit_read(struct request *request, struct net_pool *pool, net_fn *run, net_fn *done,
+    void *data);
 
 /* Handles a peer message that is not a command, and answers it with
  * cluster_reply(). `message` is valid during the call. */
@@ -154,12 +150,10 @@ struct rpc *rpc_new(const struct runtime *rt, struct replica *replica);
 
 /* Registers a table of commands that ends with { NULL }, and borrows it. Their
  * handlers find `service` in request->service. */
-void rpc_register(struct rpc *rpc, const struct rpc_command commands[],
-    void *service);
+void rpc_register(struct rpc *rpc, const struct rpc_command commands[], void *service);
 
 /* Registers the handler for peer messages of `type`. */
-void rpc_register_peer_message(struct rpc *rpc, enum wire_type type,
-    rpc_peer_fn *fn, void *data);
+void rpc_register_peer_message(struct rpc *rpc, enum wire_type type, rpc_peer_fn *fn, void *data);
 
 /* Returns the registered command with index `i`, or NULL after the last one. */
 const struct rpc_command *rpc_command_at(const struct rpc *rpc, size_t i);
@@ -177,13 +171,11 @@ void request_start(struct request *request, const struct wire_message *message);
 void request_free(struct request *request);
 
 /* Sends the final, successful response. */
-void request_done(struct request *request, struct value result,
-    uint64_t revision);
+void request_done(struct request *request, struct value result, uint64_t revision);
 
 /* Sends the final error response, or schedules a retry if the leader was lost
  * and the deadline allows one. The handler must not use the request afterwards. */
-void request_fail(struct request *request, enum err code, const char *fmt, ...)
-    PRINTF_LIKE(3, 4);
+void request_fail(struct request *request, enum err code, const char *fmt, ...) PRINTF_LIKE(3, 4);
 
 /* Works like request_fail(), but does not truncate `text` to DIAG_TEXT_MAX. */
 void request_fail_text(struct request *request, enum err code, const char *text);
@@ -192,17 +184,14 @@ void request_fail_text(struct request *request, enum err code, const char *text)
 void request_fail_diag(struct request *request, const struct diag *diag);
 
 /* Proposes a command on behalf of the client and responds with its outcome. */
-void request_propose(struct request *request, enum state_command_kind kind,
-    struct value args);
+void request_propose(struct request *request, enum state_command_kind kind, struct value args);
 
 /* Appends a remark to the message that accompanies a successful response. May
  * be called by the worker that owns the request. */
-void request_add_note(struct request *request, const char *fmt, ...)
-    PRINTF_LIKE(2, 3);
+void request_add_note(struct request *request, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 /* Returns ERR_INVAL, naming the field, if the argument `value` is absent. */
-MUST_CHECK enum err request_require(struct str value, const char *name,
-    struct diag *diag);
+MUST_CHECK enum err request_require(struct str value, const char *name, struct diag *diag);
 
 /* Opens a snapshot of the local state. On failure, fails the request and
  * returns NULL. For a read command, the view lists only what the caller may see.
@@ -218,8 +207,8 @@ size_t request_limit(const struct request *request, size_t fallback);
 unsigned request_remaining_ms(const struct request *request);
 
 /* Encodes the request, with `args` as its arguments, as a message for a peer. */
-MUST_CHECK enum err request_encode(const struct request *request,
-    struct value args, struct buf *ret, struct diag *diag);
+MUST_CHECK enum err request_encode(const struct request *request, struct value args,
+    struct buf *ret, struct diag *diag);
 
 /* Lets `member` answer the request and relays its response. A returned cursor
  * is prefixed with "MEMBER:". */

@@ -20,27 +20,24 @@ enum {
 /* Regions */
 
 bool
-region_has_row(struct state_view *view, struct arena *arena,
-    enum state_table table, struct str region)
+region_has_row(struct state_view *view, struct arena *arena, enum state_table table,
+    struct str region)
 {
 	const struct state_list_query query = { .region = region, .limit = 1 };
 	struct value rows;
 
-	return state_list(view, table, &query, arena, &rows, NULL) == OK &&
-	    rows.len != 0;
+	return state_list(view, table, &query, arena, &rows, NULL) == OK && rows.len != 0;
 }
 
 bool
-region_has_object(struct state_view *view, struct arena *arena,
-    struct str region)
+region_has_object(struct state_view *view, struct arena *arena, struct str region)
 {
 	return region_has_row(view, arena, STATE_TABLE_TARGET, region) ||
 	    region_has_row(view, arena, STATE_TABLE_CIRCUIT, region);
 }
 
 bool
-region_is_in_use(struct state_view *view, struct arena *arena,
-    struct str region)
+region_is_in_use(struct state_view *view, struct arena *arena, struct str region)
 {
 	return region_has_object(view, arena, region) ||
 	    region_has_row(view, arena, STATE_TABLE_AGENT, region);
@@ -49,16 +46,15 @@ region_is_in_use(struct state_view *view, struct arena *arena,
 /* Returns the nearest region that is in use, or "". A region that has only
  * agents is not in `all`. */
 static struct str
-nearest_region(struct state_view *view, struct arena *arena, struct str region,
-    struct value all)
+nearest_region(struct state_view *view, struct arena *arena, struct str region, struct value all)
 {
 	struct str nearest = STR("");
 
 	for (uint32_t i = 0; i < all.len; i++) {
 		struct str other = value_str(all.items[i]);
 
-		if ((nearest.len == 0 || str_distance(region, other) <
-		    str_distance(region, nearest)) &&
+		if ((nearest.len == 0 ||
+			str_distance(region, other) < str_distance(region, nearest)) &&
 		    region_is_in_use(view, arena, other))
 			nearest = other;
 	}
@@ -76,8 +72,7 @@ is_known(struct str region, struct value all)
 }
 
 enum err
-typo_check_region(struct request *request, struct str region,
-    struct diag *diag)
+typo_check_region(struct request *request, struct str region, struct diag *diag)
 {
 	struct arena *arena = request->arena;
 	struct state_view *view;
@@ -95,18 +90,18 @@ typo_check_region(struct request *request, struct str region,
 	e = state_regions(view, arena, &all, diag);
 	if (e == OK && !may_create && !is_known(region, all) &&
 	    !region_is_in_use(view, arena, region))
-		e = err_set(diag, ERR_DENIED, "region " STR_FMT " does not exist, and a "
-		    "role for a namespace of all regions cannot create one",
+		e = err_set(diag, ERR_DENIED,
+		    "region " STR_FMT
+		    " does not exist, and a role for a namespace of all regions cannot create one",
 		    STR_ARG(region));
-	if (e == OK && !is_known(region, all) &&
-	    !region_is_in_use(view, arena, region) &&
+	if (e == OK && !is_known(region, all) && !region_is_in_use(view, arena, region) &&
 	    region_is_in_use(view, arena, STR(""))) {
 		state_view_restrict(view, request->access);
 		nearest = nearest_region(view, arena, region, all);
-		e = err_set(diag, ERR_REFUSED, "region " STR_FMT " has no "
-		    "target, circuit or agent%s" STR_FMT "%s "
-		    "Use --create-region to create it", STR_ARG(region),
-		    nearest.len == 0 ? "" : ": did you mean ", STR_ARG(nearest),
+		e = err_set(diag, ERR_REFUSED,
+		    "region " STR_FMT " has no target, circuit or agent%s" STR_FMT
+		    "%s Use --create-region to create it",
+		    STR_ARG(region), nearest.len == 0 ? "" : ": did you mean ", STR_ARG(nearest),
 		    nearest.len == 0 ? "." : "?");
 	}
 	state_view_close(view);
@@ -117,28 +112,28 @@ typo_check_region(struct request *request, struct str region,
 
 /* Adds a note if no registered agent can actuate the target. */
 static void
-check_actuator(struct request *request, struct state_view *view,
-    struct str region, const struct row_actuator *actuator)
+check_actuator(struct request *request, struct state_view *view, struct str region,
+    const struct row_actuator *actuator)
 {
-	const struct state_list_query query = { .region = region,
-		.limit = AGENTS_COMPARED_MAX };
+	const struct state_list_query query = { .region = region, .limit = AGENTS_COMPARED_MAX };
 	unsigned best = EDIT_DISTANCE_MAX + 1;
 	struct str near = STR("");
 	struct value rows, row;
 
-	if (state_list(view, STATE_TABLE_AGENT, &query, request->arena, &rows,
-	    NULL) != OK || rows.len == 0 || (actuator->agent.len == 0 ?
-	    rows.len == AGENTS_COMPARED_MAX : state_get(view, STATE_TABLE_AGENT,
-	    AGENT_KEY(region, actuator->agent), request->arena, &row,
-	    NULL) != ERR_NOTFOUND))
+	if (state_list(view, STATE_TABLE_AGENT, &query, request->arena, &rows, NULL) != OK ||
+	    rows.len == 0 ||
+	    (actuator->agent.len == 0 ?
+		    rows.len == AGENTS_COMPARED_MAX :
+		    state_get(view, STATE_TABLE_AGENT, AGENT_KEY(region, actuator->agent),
+			request->arena, &row, NULL) != ERR_NOTFOUND))
 		return;
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_agent agent;
 		unsigned d;
 
 		row_agent_read(rows.items[i], &agent);
-		if (actuator->agent.len == 0 && state_lease_eligible(&agent,
-		    request->routing.key, actuator, false))
+		if (actuator->agent.len == 0 &&
+		    state_lease_eligible(&agent, request->routing.key, actuator, false))
 			return;
 		d = str_distance(agent.agent, actuator->agent);
 		if (d < best) {
@@ -147,8 +142,9 @@ check_actuator(struct request *request, struct state_view *view,
 		}
 	}
 	if (actuator->agent.len == 0)
-		request_add_note(request, "no agent of region " STR_FMT " has "
-		    "the actuator's labels yet, so the target is not scaled",
+		request_add_note(request,
+		    "no agent of region " STR_FMT
+		    " has the actuator's labels yet, so the target is not scaled",
 		    STR_ARG(region));
 	else
 		request_add_note(request,
@@ -161,16 +157,14 @@ check_actuator(struct request *request, struct state_view *view,
 
 /* Adds a note for the first unknown circuit in depends_on. */
 static void
-check_circuits(struct request *request, struct state_view *view,
-    struct value keys)
+check_circuits(struct request *request, struct state_view *view, struct value keys)
 {
 	for (uint32_t i = 0; keys.tag == VALUE_ARRAY && i < keys.len; i++) {
 		struct diag diag = { 0 };
 		struct str found;
 
-		if (state_find(view, STATE_TABLE_CIRCUIT,
-		    value_str(keys.items[i]), request->arena, &found,
-		    &diag) != ERR_NOTFOUND)
+		if (state_find(view, STATE_TABLE_CIRCUIT, value_str(keys.items[i]), request->arena,
+			&found, &diag) != ERR_NOTFOUND)
 			continue;
 		request_add_note(request, "depends_on: %s", diag.text);
 		return;
@@ -180,8 +174,7 @@ check_circuits(struct request *request, struct state_view *view,
 /* Adds a note if a new object makes a short name ambiguous. Applications may
  * use any unique suffix of a key. */
 static void
-check_ambiguous_name(struct request *request, struct state_view *view,
-    enum state_table table)
+check_ambiguous_name(struct request *request, struct state_view *view, enum state_table table)
 {
 	struct str key = request->routing.key, other;
 	struct value row;
@@ -190,12 +183,15 @@ check_ambiguous_name(struct request *request, struct state_view *view,
 	    state_find_same_name(view, table, key, request->arena, &other, NULL) != OK)
 		return;
 	if (value_defined(value_get(request->args, value_string_c("yield_name"))))
-		request_add_note(request, "the region already has this name: applications "
-		    "must use NAMESPACE/KIND/NAME, or an agent with default-namespace");
+		request_add_note(request,
+		    "the region already has this name: applications must use NAMESPACE/KIND/NAME, "
+		    "or an agent with default-namespace");
 	else
-		request_add_note(request, STR_FMT " has the same name: "
-		    "applications must use a longer part of the key to reach "
-		    "either one", STR_ARG(other));
+		request_add_note(request,
+		    STR_FMT
+		    " has the same name: applications must use a longer part of the key to reach "
+		    "either one",
+		    STR_ARG(other));
 }
 
 /* Adds a note if `replicas` has no effect, because it is only the initial count. */
@@ -206,23 +202,20 @@ check_replicas(struct request *request, struct state_view *view, uint64_t replic
 	struct value row;
 
 	if (replicas == UINT64_MAX ||
-	    state_get(view, STATE_TABLE_TARGET, request->routing.key,
-		request->arena, &row, NULL) != OK)
+	    state_get(view, STATE_TABLE_TARGET, request->routing.key, request->arena, &row, NULL) !=
+		OK)
 		return;
 	row_target_read(row, &target);
 	if (state_is_decided(&target) && replicas != target.spec.replicas &&
-	    replicas != target.desired &&
-	    row_target_size(&target) != ROW_SIZE_UNKNOWN)
+	    replicas != target.desired && row_target_size(&target) != ROW_SIZE_UNKNOWN)
 		request_add_note(request,
 		    "replicas is only the initial count: the target stays at %" PRIu64
-		    "; use `regent target override --replicas` to "
-		    "change it",
+		    "; use `regent target override --replicas` to change it",
 		    target.desired);
 }
 
 void
-typo_check_object(struct request *request, enum state_table table,
-    struct value raw_spec)
+typo_check_object(struct request *request, enum state_table table, struct value raw_spec)
 {
 	struct row_target_spec spec;
 	struct state_view *view;
@@ -233,8 +226,7 @@ typo_check_object(struct request *request, enum state_table table,
 		return;
 	check_ambiguous_name(request, view, table);
 	state_view_restrict(view, request->access);
-	row_target_spec_read(table == STATE_TABLE_TARGET ?
-	    raw_spec : VALUE_UNDEF, &spec);
+	row_target_spec_read(table == STATE_TABLE_TARGET ? raw_spec : VALUE_UNDEF, &spec);
 	if (spec.actuator.known)
 		check_actuator(request, view, key.region, &spec.actuator);
 	check_circuits(request, view, spec.depends_on);

@@ -6,23 +6,20 @@
 
 /* Returns ERR_REFUSED if `region` is unknown while other regions are in use,
  * unless the request has the `create_region` argument. */
-MUST_CHECK enum err typo_check_region(struct request *request,
-    struct str region, struct diag *diag);
+MUST_CHECK enum err typo_check_region(struct request *request, struct str region,
+    struct diag *diag);
 
 /* Adds notes to the response about probable mistakes in the `spec` of a target
  * or circuit. */
-void typo_check_object(struct request *request, enum state_table table,
-    struct value spec);
+void typo_check_object(struct request *request, enum state_table table, struct value spec);
 
 /* Returns true if `table` has a row in `region`. The empty name means any
  * region. */
-bool region_has_row(struct state_view *view, struct arena *arena,
-    enum state_table table, struct str region);
+bool region_has_row(struct state_view *view, struct arena *arena, enum state_table table,
+    struct str region);
 
 /* Returns true if the region has a target or a circuit. */
-bool region_has_object(struct state_view *view, struct arena *arena,
-    struct str region);
+bool region_has_object(struct state_view *view, struct arena *arena, struct str region);
 
 /* Returns true if the region has a target, a circuit or an agent. */
-bool region_is_in_use(struct state_view *view, struct arena *arena,
-    struct str region);
+bool region_is_in_use(struct state_view *view, struct arena *arena, struct str region);

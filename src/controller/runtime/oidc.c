@@ -46,17 +46,17 @@ oidc_config_check(const struct oidc_config *oidc, struct diag *diag)
 	if (oidc->issuer[0] == '\0' && oidc->audience[0] == '\0' && oidc->ca_file[0] == '\0')
 		return OK;
 	if (!oidc_url_is_secure(oidc->issuer) || strchr(oidc->issuer, '?') != NULL)
-		return err_set(diag, ERR_INVAL, "oidc-issuer: expected the "
-		    "provider's https URL, without credentials or a query");
+		return err_set(diag, ERR_INVAL,
+		    "oidc-issuer: expected the provider's https URL, without credentials or a "
+		    "query");
 	if (oidc->audience[0] == '\0')
-		return err_set(diag, ERR_INVAL, "oidc-audience: missing: set it "
-		    "to Regent's client ID at the provider");
+		return err_set(diag, ERR_INVAL,
+		    "oidc-audience: missing: set it to Regent's client ID at the provider");
 	if (oidc->ca_file[0] != '\0' && access(oidc->ca_file, R_OK) != 0)
-		return err_set(diag, ERR_INVAL, "oidc-ca-file: cannot read %s",
-		    oidc->ca_file);
+		return err_set(diag, ERR_INVAL, "oidc-ca-file: cannot read %s", oidc->ca_file);
 	if (oidc->username_claim[0] == '\0')
-		return err_set(diag, ERR_INVAL, "oidc-username-claim: expected "
-		    "the name of a claim, such as sub or email");
+		return err_set(diag, ERR_INVAL,
+		    "oidc-username-claim: expected the name of a claim, such as sub or email");
 	return OK;
 }
 
@@ -65,7 +65,9 @@ fetch(struct oidc *oidc, const char *url, http_reply_fn *fn)
 {
 	const char *ca_file = oidc->config->ca_file;
 	const struct http_call_options options = { .url = url,
-		.reply_max = OIDC_DOCUMENT_MAX, .fn = fn, .owner = oidc,
+		.reply_max = OIDC_DOCUMENT_MAX,
+		.fn = fn,
+		.owner = oidc,
 		.ca_file = ca_file[0] == '\0' ? NULL : ca_file };
 	struct diag diag = { 0 };
 	enum err e = http_call(oidc->rt->http, &options, NULL, &diag);
@@ -79,8 +81,7 @@ check_reply(const struct http_reply *reply, struct diag *diag)
 {
 	if (reply->e != OK)
 		return err_set(diag, reply->e, "%s", reply->text);
-	return reply->status == 200 ? OK :
-	    err_set(diag, ERR_IO, "HTTP status %u", reply->status);
+	return reply->status == 200 ? OK : err_set(diag, ERR_IO, "HTTP status %u", reply->status);
 }
 
 static void
@@ -104,11 +105,10 @@ on_keys(void *data, const struct http_reply *reply)
 	if (e == OK && oidc->keys.n == 0)
 		e = err_set(&diag, ERR_INVAL, "the key set has no usable key");
 	if (e != OK)
-		log_warn_ratelimited(&oidc->keys_warning, "cannot load OIDC keys: "
-		    "url=%s error=%s", oidc->endpoints.keys, diag.text);
+		log_warn_ratelimited(&oidc->keys_warning, "cannot load OIDC keys: url=%s error=%s",
+		    oidc->endpoints.keys, diag.text);
 	else if (oidc->keys.n != n_before)
-		log_info("loaded OIDC keys: url=%s total=%zu", oidc->endpoints.keys,
-		    oidc->keys.n);
+		log_info("loaded OIDC keys: url=%s total=%zu", oidc->endpoints.keys, oidc->keys.n);
 	refresh_end(oidc, e != OK);
 }
 
@@ -129,14 +129,13 @@ read_discovery(struct oidc *oidc, struct value document, struct diag *diag)
 	struct oidc_endpoints found;
 
 	if (!str_eq_c(issuer, oidc->config->issuer))
-		return err_set(diag, ERR_INVAL, "oidc-issuer must equal the "
-		    "provider's issuer, which is \"" STR_FMT "\"", STR_ARG(issuer));
+		return err_set(diag, ERR_INVAL,
+		    "oidc-issuer must equal the provider's issuer, which is \"" STR_FMT "\"",
+		    STR_ARG(issuer));
 	if (!read_endpoint(document, "jwks_uri", found.keys) ||
 	    !read_endpoint(document, "authorization_endpoint", found.authorization) ||
-	    !read_endpoint(document, "token_endpoint", found.token) ||
-	    found.keys[0] == '\0')
-		return err_set(diag, ERR_INVAL,
-		    "jwks_uri and the endpoints must be https URLs");
+	    !read_endpoint(document, "token_endpoint", found.token) || found.keys[0] == '\0')
+		return err_set(diag, ERR_INVAL, "jwks_uri and the endpoints must be https URLs");
 	oidc->endpoints = found;
 	return OK;
 }
@@ -150,8 +149,9 @@ on_discovery(void *data, const struct http_reply *reply)
 
 	if (check_reply(reply, &diag) != OK ||
 	    read_discovery(oidc, oidc_parse_object(arena, reply->body), &diag) != OK)
-		log_warn_ratelimited(&oidc->discovery_warning, "cannot discover the "
-		    "OIDC provider: url=%s error=%s", oidc->discovery_url, diag.text);
+		log_warn_ratelimited(&oidc->discovery_warning,
+		    "cannot discover the OIDC provider: url=%s error=%s", oidc->discovery_url,
+		    diag.text);
 	arena_free(arena);
 	if (oidc->endpoints.keys[0] != '\0')
 		fetch(oidc, oidc->endpoints.keys, on_keys);
@@ -191,19 +191,17 @@ oidc_start(const struct runtime *rt)
 }
 
 enum err
-oidc_authenticate(struct oidc *oidc, struct str token, struct http_user *ret,
-    struct diag *diag)
+oidc_authenticate(struct oidc *oidc, struct str token, struct http_user *ret, struct diag *diag)
 {
 	int64_t age_ms = (clock_mono_ns() - oidc->refreshed_ns) / NS_PER_MS;
-	enum err e = oidc_token_verify(oidc->config, &oidc->keys, token,
-	    clock_wall_ns(), ret, diag);
+	enum err e = oidc_token_verify(oidc->config, &oidc->keys, token, clock_wall_ns(), ret,
+	    diag);
 
 	if (e != ERR_STALE)
 		return e;
 	/* The provider may have rotated its keys. */
 	if (!oidc->refresh_due)
-		net_timer_start(oidc->timer,
-		    (unsigned)MAX(REFRESH_MIN_MS - age_ms, (int64_t)0), 0);
+		net_timer_start(oidc->timer, (unsigned)MAX(REFRESH_MIN_MS - age_ms, (int64_t)0), 0);
 	oidc->refresh_due = true;
 	diag->code = ERR_DENIED;
 	return ERR_DENIED;

@@ -13,8 +13,7 @@ enum {
 };
 
 void
-runtime_init(struct runtime *rt, const struct controller_config *config,
-    uv_loop_t *loop)
+runtime_init(struct runtime *rt, const struct controller_config *config, uv_loop_t *loop)
 {
 	MUST(uv_loop_init(loop) == 0);
 	*rt = (struct runtime){ .config = config, .loop = loop };

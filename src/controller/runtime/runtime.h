@@ -20,10 +20,8 @@ struct runtime {
 	struct pki_proxy *proxy; /* Kubernetes front proxy CA, or NULL */
 	struct oidc *oidc; /* NULL without oidc-issuer */
 	struct net_pool *pool; /* ticks and other short jobs */
-	struct net_pool
-	    *background_pool; /* slow jobs, which must not delay ticks */
-	struct net_pool
-	    *catch_up_pool; /* state reads for agents that catch up */
+	struct net_pool *background_pool; /* slow jobs, which must not delay ticks */
+	struct net_pool *catch_up_pool; /* state reads for agents that catch up */
 	struct http_client *http; /* for outgoing requests */
 	const char *url; /* advertised HTTP base URL, or NULL */
 	int64_t started_ns; /* wall clock */
@@ -33,14 +31,12 @@ struct runtime {
 /* Initializes `loop` and creates the metrics, the worker pools and the HTTP
  * client. Borrows `config` and `loop`. credentials_open() loads the TLS
  * credentials. */
-void runtime_init(struct runtime *rt, const struct controller_config *config,
-    uv_loop_t *loop);
+void runtime_init(struct runtime *rt, const struct controller_config *config, uv_loop_t *loop);
 
 /* Returns the principal "regentd@ID", allocated in `arena`. The audit log shows
  * it for commands that this member proposes on its own. */
 static inline struct str
 runtime_principal(const struct runtime *rt, struct arena *arena)
 {
-	return str_from_c(arena_printf(arena, "regentd@%llu",
-	    (unsigned long long)rt->config->id));
+	return str_from_c(arena_printf(arena, "regentd@%llu", (unsigned long long)rt->config->id));
 }

@@ -27,9 +27,8 @@ desired_pattern(struct arena *arena, const struct state_key *key)
 
 	for (int i = 0; i < 3; i++)
 		any[i] = parts[i]->len == 0 ? STR("*") : *parts[i];
-	return arena_printf(arena, STR_FMT "/" STR_FMT "/" STR_FMT "/" STR_FMT,
-	    STR_ARG(any[0]), STR_ARG(any[1]), STR_ARG(any[2]),
-	    STR_ARG(key->name));
+	return arena_printf(arena, STR_FMT "/" STR_FMT "/" STR_FMT "/" STR_FMT, STR_ARG(any[0]),
+	    STR_ARG(any[1]), STR_ARG(any[2]), STR_ARG(key->name));
 }
 
 const char *
@@ -40,8 +39,7 @@ desired_path(struct arena *arena, const char *suffix)
 
 	for (const char *p = suffix; *p != '\0'; p++)
 		n += *p == '/';
-	return arena_printf(arena, "%s%s", n < ARRAY_LEN(any) ? any[n] : "",
-	    suffix);
+	return arena_printf(arena, "%s%s", n < ARRAY_LEN(any) ? any[n] : "", suffix);
 }
 
 static struct str
@@ -67,8 +65,8 @@ desired_selector(struct str selector, struct state_key *ret, struct diag *diag)
 		if (str_starts_with(value, STR("="))) /* a==b means a=b */
 			value = str_from(value.p + 1, value.len - 1);
 		if (n == DESIRED_LABELS_MAX)
-			return err_set(diag, ERR_INVAL, "the metric selector "
-			    "has more than %d labels", DESIRED_LABELS_MAX);
+			return err_set(diag, ERR_INVAL,
+			    "the metric selector has more than %d labels", DESIRED_LABELS_MAX);
 		if (str_eq_c(name, "region"))
 			key.region = value;
 		else if (str_eq_c(name, "kind"))
@@ -77,14 +75,13 @@ desired_selector(struct str selector, struct state_key *ret, struct diag *diag)
 			key.name = value;
 		else
 			return err_set(diag, ERR_INVAL,
-			    "the metric selector "
-			    "supports the matchLabels region, kind and "
-			    "target, not %.*s",
+			    "the metric selector supports the matchLabels region, kind and target, "
+			    "not %.*s",
 			    (int)MIN(name.len, (size_t)NAME_ID_BYTES), name.p);
 	}
 	if (key.name.len == 0)
-		return err_set(diag, ERR_INVAL, "the metric selector needs the "
-		    "label target, with the name of a Regent target");
+		return err_set(diag, ERR_INVAL,
+		    "the metric selector needs the label target, with the name of a Regent target");
 	*ret = key;
 	return OK;
 }
@@ -101,8 +98,7 @@ is_failed(const struct row_target *target)
 
 	row_status_read(target->status, &status);
 	failure = value_str(status.failure);
-	return failure.len != 0 && !str_eq_c(failure,
-	    pipeline_failure_name(PIPELINE_UNDEFINED));
+	return failure.len != 0 && !str_eq_c(failure, pipeline_failure_name(PIPELINE_UNDEFINED));
 }
 
 enum err
@@ -114,42 +110,43 @@ desired_read(struct value row, uint64_t *ret, struct diag *diag)
 	row_target_read(row, &target);
 	row_status_read(target.status, &status);
 	if (target.spec.mode == ROW_OBSERVE)
-		return err_set(diag, ERR_REFUSED, STR_FMT " is in mode "
-		    "observe, so its decisions must not be applied: set mode "
-		    "enforce", STR_ARG(target.key));
+		return err_set(diag, ERR_REFUSED,
+		    STR_FMT
+		    " is in mode observe, so its decisions must not be applied: set mode enforce",
+		    STR_ARG(target.key));
 	/* The HPA keeps the size while its metric fails, also one that was set by hand. */
 	if (target.stop.known)
-		return err_set(diag, ERR_REFUSED, STR_FMT " is under an emergency stop: see "
-		    "`regent status`", STR_ARG(target.key));
+		return err_set(diag, ERR_REFUSED,
+		    STR_FMT " is under an emergency stop: see `regent status`",
+		    STR_ARG(target.key));
 	if (status.yielded)
-		return err_set(diag, ERR_REFUSED, "Regent does not control the workload of "
-		    STR_FMT ": run `regent explain target " STR_FMT "` for the reason",
+		return err_set(diag, ERR_REFUSED,
+		    "Regent does not control the workload of " STR_FMT
+		    ": run `regent explain target " STR_FMT "` for the reason",
 		    STR_ARG(target.key), STR_ARG(target.key));
 	/* The initial count, or the count from before a policy failure, is not
 	 * a decision. */
-	if (!target.override.known &&
-	    (target.tick == INT64_MIN || is_failed(&target)))
-		return err_set(diag, ERR_NOLEADER, "no policy decision for "
-		    STR_FMT ": run `regent explain target " STR_FMT "` for the "
-		    "reason",
+	if (!target.override.known && (target.tick == INT64_MIN || is_failed(&target)))
+		return err_set(diag, ERR_NOLEADER,
+		    "no policy decision for " STR_FMT ": run `regent explain target " STR_FMT
+		    "` for the reason",
 		    STR_ARG(target.key), STR_ARG(target.key));
 	if (!row_size_is_usable(row_target_size(&target)))
-		return err_set(diag, ERR_NOLEADER, "no policy decision for "
-		    STR_FMT ": %s", STR_ARG(target.key),
-		    pipeline_size_text(row_target_size(&target)));
+		return err_set(diag, ERR_NOLEADER, "no policy decision for " STR_FMT ": %s",
+		    STR_ARG(target.key), pipeline_size_text(row_target_size(&target)));
 	*ret = target.desired;
 	return OK;
 }
 
 unsigned
-desired_http_status(enum err code, const char *text, struct value row,
-    uint64_t *ret, struct diag *diag)
+desired_http_status(enum err code, const char *text, struct value row, uint64_t *ret,
+    struct diag *diag)
 {
 	if (code == OK)
 		code = desired_read(row, ret, diag);
 	else if (code == ERR_NOLEADER || code == ERR_TIMEOUT)
-		IGNORE_RESULT(err_set(diag, code, "the Regent controllers have "
-		    "no quorum: see `regent cluster status`"));
+		IGNORE_RESULT(err_set(diag, code,
+		    "the Regent controllers have no quorum: see `regent cluster status`"));
 	else
 		IGNORE_RESULT(err_set(diag, code, "%s", text));
 	switch (code) {
@@ -172,22 +169,22 @@ desired_http_status(enum err code, const char *text, struct value row,
 struct value
 desired_args(struct arena *arena, const char *pattern)
 {
-	return OBJECT(arena,
-	    { "key", value_string_c(arena_strdup(arena, pattern)) });
+	return OBJECT(arena, { "key", value_string_c(arena_strdup(arena, pattern)) });
 }
 
 const struct rpc_principal *
 desired_principal(const struct runtime *rt, const struct http_principal *client,
     struct rpc_principal *principal)
 {
-	return (client->certified || client->user != NULL) &&
-	    client->token < HTTP_VIEWER &&
-	    principal_from_http(rt, client, principal) ? principal : NULL;
+	return (client->certified || client->user != NULL) && client->token < HTTP_VIEWER &&
+		principal_from_http(rt, client, principal) ?
+	    principal :
+	    NULL;
 }
 
 static void
-query_target(struct api_server *server, const struct http_request *http,
-    const char *pattern, http_bridge_done_fn *end)
+query_target(struct api_server *server, const struct http_request *http, const char *pattern,
+    http_bridge_done_fn *end)
 {
 	struct http_principal client;
 	struct rpc_principal principal;
@@ -196,9 +193,8 @@ query_target(struct api_server *server, const struct http_request *http,
 	http_get_principal(http, &client);
 	bridge = http_bridge_new(server->rpc, http,
 	    desired_principal(server->rt, &client, &principal), end, NULL);
-	http_bridge_start(bridge, DESIRED_FIND,
-	    desired_args(http_bridge_arena(bridge), pattern), STR(""),
-	    DESIRED_TIMEOUT_MS);
+	http_bridge_start(bridge, DESIRED_FIND, desired_args(http_bridge_arena(bridge), pattern),
+	    STR(""), DESIRED_TIMEOUT_MS);
 }
 
 /* KEDA */
@@ -213,21 +209,18 @@ desired_respond_keda(void *data, enum err code, const char *text, struct value r
 
 	UNUSED(data);
 	if (status == 200)
-		buf_printf(&response->body, "{\"desired\":%llu}\n",
-		    (unsigned long long)desired);
+		buf_printf(&response->body, "{\"desired\":%llu}\n", (unsigned long long)desired);
 	else
 		http_fail(response, status, "%s", diag.text);
 }
 
 void
-desired_serve_keda(void *owner, const struct http_request *request,
-    struct http_response *response)
+desired_serve_keda(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct arena *arena = arena_new();
 
 	UNUSED(response);
-	query_target(owner, request, desired_path(arena, request->rest),
-	    desired_respond_keda);
+	query_target(owner, request, desired_path(arena, request->rest), desired_respond_keda);
 	arena_free(arena);
 }
 
@@ -241,8 +234,11 @@ kube_fail(struct http_response *response, unsigned status, const char *text)
 		unsigned status;
 		const char *reason;
 	} reasons[] = {
-		{ 400, "BadRequest" }, { 403, "Forbidden" }, { 404, "NotFound" },
-		{ 409, "Conflict" }, { 503, "ServiceUnavailable" },
+		{ 400, "BadRequest" },
+		{ 403, "Forbidden" },
+		{ 404, "NotFound" },
+		{ 409, "Conflict" },
+		{ 503, "ServiceUnavailable" },
 	};
 	const char *reason = "";
 
@@ -250,16 +246,16 @@ kube_fail(struct http_response *response, unsigned status, const char *text)
 		if (reasons[i].status == status)
 			reason = reasons[i].reason;
 	response->status = status;
-	buf_add_c(&response->body, "{\"kind\":\"Status\",\"apiVersion\":\"v1\","
+	buf_add_c(&response->body,
+	    "{\"kind\":\"Status\",\"apiVersion\":\"v1\","
 	    "\"metadata\":{},\"status\":\"Failure\",\"message\":");
 	value_to_json(value_string_c(text), 0, &response->body);
-	buf_printf(&response->body, ",\"reason\":\"%s\",\"code\":%u}\n", reason,
-	    status);
+	buf_printf(&response->body, ",\"reason\":\"%s\",\"code\":%u}\n", reason, status);
 }
 
 void
-desired_respond_kubernetes(void *data, enum err code, const char *text,
-    struct value row, struct http_response *response)
+desired_respond_kubernetes(void *data, enum err code, const char *text, struct value row,
+    struct http_response *response)
 {
 	struct diag diag = { 0 };
 	uint64_t desired = 0;
@@ -272,11 +268,12 @@ desired_respond_kubernetes(void *data, enum err code, const char *text,
 		return;
 	}
 	clock_format_rfc3339(clock_wall_ns() / NS_PER_S * NS_PER_S, time);
-	buf_printf(&response->body, "{\"kind\":\"ExternalMetricValueList\","
+	buf_printf(&response->body,
+	    "{\"kind\":\"ExternalMetricValueList\","
 	    "\"apiVersion\":\"" GROUP "/v1beta1\",\"metadata\":{},\"items\":[{"
 	    "\"metricName\":\"" METRIC "\",\"metricLabels\":{},"
-	    "\"timestamp\":\"%s\",\"value\":\"%llu\"}]}\n", time,
-	    (unsigned long long)desired);
+	    "\"timestamp\":\"%s\",\"value\":\"%llu\"}]}\n",
+	    time, (unsigned long long)desired);
 }
 
 /* Serves the path NAMESPACE/METRIC. */
@@ -288,13 +285,12 @@ desired_serve_metric(void *owner, const struct http_request *request,
 	const char *slash = strchr(request->rest, '/');
 	struct arena *arena = arena_new();
 	struct state_key key = { .space = str_from(request->rest,
-	    slash == NULL ? 0 : (size_t)(slash - request->rest)) };
+				     slash == NULL ? 0 : (size_t)(slash - request->rest)) };
 	struct diag diag = { 0 };
 
 	if (slash == NULL || strcmp(slash + 1, METRIC) != 0)
 		kube_fail(response, 404, "the only metric is " METRIC);
-	else if (desired_selector(str_from_c(selector == NULL ? "" : selector),
-	    &key, &diag) != OK)
+	else if (desired_selector(str_from_c(selector == NULL ? "" : selector), &key, &diag) != OK)
 		kube_fail(response, 400, diag.text);
 	else
 		query_target(owner, request, desired_pattern(arena, &key),
@@ -303,12 +299,12 @@ desired_serve_metric(void *owner, const struct http_request *request,
 }
 
 void
-desired_serve_group(void *owner, const struct http_request *request,
-    struct http_response *response)
+desired_serve_group(void *owner, const struct http_request *request, struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
-	buf_add_c(&response->body, "{\"kind\":\"APIGroup\",\"apiVersion\":\"v1\","
+	buf_add_c(&response->body,
+	    "{\"kind\":\"APIGroup\",\"apiVersion\":\"v1\","
 	    "\"name\":\"" GROUP "\",\"versions\":[{\"groupVersion\":\"" GROUP
 	    "/v1beta1\",\"version\":\"v1beta1\"}],\"preferredVersion\":{"
 	    "\"groupVersion\":\"" GROUP "/v1beta1\",\"version\":\"v1beta1\"}}\n");
@@ -320,7 +316,8 @@ desired_serve_resources(void *owner, const struct http_request *request,
 {
 	UNUSED(owner);
 	UNUSED(request);
-	buf_add_c(&response->body, "{\"kind\":\"APIResourceList\",\"apiVersion\":"
+	buf_add_c(&response->body,
+	    "{\"kind\":\"APIResourceList\",\"apiVersion\":"
 	    "\"v1\",\"groupVersion\":\"" GROUP "/v1beta1\",\"resources\":[{"
 	    "\"name\":\"" METRIC "\",\"singularName\":\"\",\"namespaced\":true,"
 	    "\"kind\":\"ExternalMetricValueList\",\"verbs\":[\"get\"]}]}\n");

@@ -19,12 +19,10 @@ const char *desired_path(struct arena *arena, const char *key);
 /* Parses a label selector such as "region=eu,kind=job,target=checkout". Keeps
  * the namespace in `*ret`. Returns ERR_INVAL for an unknown label or a missing
  * target. */
-MUST_CHECK enum err desired_selector(struct str selector,
-    struct state_key *ret, struct diag *diag);
+MUST_CHECK enum err desired_selector(struct str selector, struct state_key *ret, struct diag *diag);
 /* Reads the desired replicas from a target's row. Returns ERR_REFUSED in
  * observe mode, and ERR_NOLEADER if there is no valid decision. */
-MUST_CHECK enum err desired_read(struct value row, uint64_t *ret,
-    struct diag *diag);
+MUST_CHECK enum err desired_read(struct value row, uint64_t *ret, struct diag *diag);
 
 /* The command that returns the only target that matches a pattern. */
 #define DESIRED_FIND "target find"
@@ -38,13 +36,12 @@ const struct rpc_principal *desired_principal(const struct runtime *rt,
 
 /* Converts the outcome of the command to an HTTP status. Sets `*ret` with
  * status 200, and `diag` otherwise. */
-unsigned desired_http_status(enum err code, const char *text, struct value row,
-    uint64_t *ret, struct diag *diag);
+unsigned desired_http_status(enum err code, const char *text, struct value row, uint64_t *ret,
+    struct diag *diag);
 
 /* Build the HTTP response for Kubernetes and for KEDA. They ignore `data`. */
 http_bridge_done_fn desired_respond_kubernetes, desired_respond_keda;
 
 /* The HTTP handlers for external.metrics.k8s.io and for KEDA's metrics-api
  * scaler. Their owner is the API server. */
-http_fn desired_serve_group, desired_serve_resources, desired_serve_metric,
-    desired_serve_keda;
+http_fn desired_serve_group, desired_serve_resources, desired_serve_metric, desired_serve_keda;

@@ -21,12 +21,12 @@ enum err
 api_server_listen_grpc(struct api_server *server, struct diag *diag)
 {
 	const struct grpc_config config = {
-		.listener = api_server_auth_config(server,
-		    server->rt->config->grpc_address),
+		.listener = api_server_auth_config(server, server->rt->config->grpc_address),
 		.methods = methods,
 		.n_methods = ARRAY_LEN(methods),
 	};
 
-	return config.listener.address[0] == '\0' ? OK :
+	return config.listener.address[0] == '\0' ?
+	    OK :
 	    grpc_server_new(server->rt->loop, &config, &server->grpc, diag);
 }

@@ -18,8 +18,12 @@ static const struct {
 	const char *prefix;
 	bool is_object;
 } owner_labels[] = {
-	{ "target=\"", true }, { "circuit=\"", true }, { "object=\"", true },
-	{ "scope=\"", true }, { "region=\"", false }, { "document=\"", false },
+	{ "target=\"", true },
+	{ "circuit=\"", true },
+	{ "object=\"", true },
+	{ "scope=\"", true },
+	{ "region=\"", false },
+	{ "document=\"", false },
 };
 
 /* A series without an owner describes all regions, so it needs a global role. */
@@ -33,15 +37,14 @@ series_is_visible(const void *access, struct str labels)
 			continue;
 		owner = str_from(labels.p + prefix.len,
 		    (size_t)str_find(labels, STR("\""), prefix.len) - prefix.len);
-		return state_access_can_read(access, owner_labels[i].is_object ? owner :
-		    state_path_scope(owner).region);
+		return state_access_can_read(access,
+		    owner_labels[i].is_object ? owner : state_path_scope(owner).region);
 	}
 	return state_access_can_read(access, STR("*"));
 }
 
 static void
-serve_metrics(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_metrics(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct api_server *server = owner;
 	struct arena *arena = arena_new();
@@ -50,27 +53,25 @@ serve_metrics(void *owner, const struct http_request *request,
 	struct http_principal client;
 
 	http_get_principal(request, &client);
-	access = rbac_load(server->replica,
-	    desired_principal(server->rt, &client, &principal), arena);
+	access = rbac_load(server->replica, desired_principal(server->rt, &client, &principal),
+	    arena);
 	response->content_type = METRICS_CONTENT_TYPE;
-	metrics_render_filtered(server->rt->metrics,
-	    access == NULL ? NULL : series_is_visible, access, &response->body);
+	metrics_render_filtered(server->rt->metrics, access == NULL ? NULL : series_is_visible,
+	    access, &response->body);
 	arena_free(arena);
 }
 
 /* With ?live the status is always 200, because a restart does not bring back a
  * leader, and a slow policy would get one leader after another killed. */
 static void
-serve_health(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_health(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct api_server *server = owner;
 	const char *reason = health_unready_reason(server->health);
 	bool healthy = reason == NULL;
 
 	if (opa_is_health_query(request)) {
-		opa_serve_health(request, opa_api_has_bundle(server->opa_api),
-		    response);
+		opa_serve_health(request, opa_api_has_bundle(server->opa_api), response);
 		return;
 	}
 	if (!healthy && http_query(request, "live") == NULL)
@@ -80,10 +81,8 @@ serve_health(void *owner, const struct http_request *request,
 	    "\"leader_contact_ms\":%lld,\"revision\":%llu,"
 	    "\"stale_ms\":%lld",
 	    healthy ? "true" : "false",
-	    (unsigned long long)
-		cluster_leader(replica_cluster(server->replica)),
-	    (long long)
-		cluster_leader_contact_ms(replica_cluster(server->replica)),
+	    (unsigned long long)cluster_leader(replica_cluster(server->replica)),
+	    (long long)cluster_leader_contact_ms(replica_cluster(server->replica)),
 	    (unsigned long long)replica_revision(server->replica),
 	    (long long)cluster_staleness_ms(replica_cluster(server->replica)));
 	if (!healthy)
@@ -92,8 +91,7 @@ serve_health(void *owner, const struct http_request *request,
 }
 
 static void
-serve_page(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_page(void *owner, const struct http_request *request, struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -101,8 +99,7 @@ serve_page(void *owner, const struct http_request *request,
 }
 
 static void
-serve_oidc(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_oidc(void *owner, const struct http_request *request, struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -111,8 +108,7 @@ serve_oidc(void *owner, const struct http_request *request,
 }
 
 static void
-serve_dashboard(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_dashboard(void *owner, const struct http_request *request, struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -129,8 +125,7 @@ serve_dashboard_action(void *owner, const struct http_request *request,
 }
 
 static void
-serve_opa_api(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_opa_api(void *owner, const struct http_request *request, struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -138,8 +133,7 @@ serve_opa_api(void *owner, const struct http_request *request,
 }
 
 static void
-serve_bundle(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_bundle(void *owner, const struct http_request *request, struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -147,8 +141,7 @@ serve_bundle(void *owner, const struct http_request *request,
 }
 
 static void
-serve_enrollment(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_enrollment(void *owner, const struct http_request *request, struct http_response *response)
 {
 	const struct api_server *server = owner;
 
@@ -156,27 +149,22 @@ serve_enrollment(void *owner, const struct http_request *request,
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/", HTTP_PUBLIC, serve_page,
-	    "Serve the dashboard." },
-	{ "GET", "/favicon.ico", HTTP_PUBLIC, dashboard_serve_icon,
-	    "Serve "
-	    "the dashboard's icon." },
+	{ "GET", "/", HTTP_PUBLIC, serve_page, "Serve the dashboard." },
+	{ "GET", "/favicon.ico", HTTP_PUBLIC, dashboard_serve_icon, "Serve the dashboard's icon." },
 	{ "GET", "/v1/oidc", HTTP_PUBLIC, serve_oidc,
 	    "Get the settings for signing in to the dashboard." },
 	{ "GET", "/metrics", HTTP_READ, serve_metrics, "OpenMetrics." },
-	{ "GET", "/v1/regent/*", HTTP_READ, serve_dashboard,
-	    "Read dashboard data." },
+	{ "GET", "/v1/regent/*", HTTP_READ, serve_dashboard, "Read dashboard data." },
 	{ "POST", "/v1/regent/actions/*", HTTP_READ, serve_dashboard_action,
 	    "Perform an operator action." },
 	{ "GET", "/v1/keda/*", HTTP_READ, desired_serve_keda,
 	    "Get a target's desired replicas, for KEDA." },
-	{ "GET", "/apis/external.metrics.k8s.io", HTTP_READ,
-	    desired_serve_group, "Describe the External Metrics API group." },
-	{ "GET", "/apis/external.metrics.k8s.io/v1beta1", HTTP_READ,
-	    desired_serve_resources, "List the external metrics." },
-	{ "GET", "/apis/external.metrics.k8s.io/v1beta1/namespaces/*",
-	    HTTP_READ, desired_serve_metric,
-	    "Get a target's desired replicas, for the HPA." },
+	{ "GET", "/apis/external.metrics.k8s.io", HTTP_READ, desired_serve_group,
+	    "Describe the External Metrics API group." },
+	{ "GET", "/apis/external.metrics.k8s.io/v1beta1", HTTP_READ, desired_serve_resources,
+	    "List the external metrics." },
+	{ "GET", "/apis/external.metrics.k8s.io/v1beta1/namespaces/*", HTTP_READ,
+	    desired_serve_metric, "Get a target's desired replicas, for the HPA." },
 	OPA_ROUTES(HTTP_READ, serve_opa_api),
 	{ "GET", "/bundles/*", HTTP_READ, serve_bundle,
 	    "Download a region's active bundle as REGION.tar.gz." },
@@ -195,8 +183,7 @@ get_http_role(void *owner, const struct pki_identity *identity)
 
 	if (identity->kind == PKI_MEMBER)
 		return HTTP_VIEWER;
-	IGNORE_RESULT(snprintf(principal.name, sizeof(principal.name), "%s",
-	    identity->name));
+	IGNORE_RESULT(snprintf(principal.name, sizeof(principal.name), "%s", identity->name));
 	return identity->kind == PKI_OPERATOR &&
 		rbac_highest_role(server->replica, &principal) != NULL ?
 	    HTTP_VIEWER :
@@ -204,8 +191,7 @@ get_http_role(void *owner, const struct pki_identity *identity)
 }
 
 static enum err
-authenticate_token(void *owner, struct str token, struct http_principal *client,
-    struct diag *diag)
+authenticate_token(void *owner, struct str token, struct http_principal *client, struct diag *diag)
 {
 	const struct api_server *server = owner;
 	struct rpc_principal principal;
@@ -242,8 +228,8 @@ build_url(const struct api_server *server)
 	if (colon == NULL)
 		return NULL;
 	buf_printf(&url, "%s://%.*s:%u",
-	    http_server_is_secure(server->http_server) ? "https" : "http",
-	    (int)(colon - at), at, http_server_port(server->http_server));
+	    http_server_is_secure(server->http_server) ? "https" : "http", (int)(colon - at), at,
+	    http_server_port(server->http_server));
 	return buf_take(&url);
 }
 
@@ -269,8 +255,7 @@ enum err
 api_server_listen_http(struct api_server *server, struct diag *diag)
 {
 	const struct http_config config = {
-		.listener = api_server_auth_config(server,
-		    server->rt->config->http_address),
+		.listener = api_server_auth_config(server, server->rt->config->http_address),
 		.proxy = server->rt->proxy,
 		.metrics = server->rt->metrics,
 		.routes = routes,
@@ -280,8 +265,7 @@ api_server_listen_http(struct api_server *server, struct diag *diag)
 
 	if (config.listener.address[0] == '\0')
 		return OK;
-	e = http_server_new(server->rt->loop, &config, &server->http_server,
-	    diag);
+	e = http_server_new(server->rt->loop, &config, &server->http_server, diag);
 	if (e == OK)
 		server->base_url = build_url(server);
 	return e;
@@ -292,7 +276,6 @@ api_server_reload_credentials(struct api_server *server)
 {
 	struct diag diag = { 0 };
 
-	if (server->http_server != NULL &&
-	    http_server_reload_tls(server->http_server, &diag) != OK)
+	if (server->http_server != NULL && http_server_reload_tls(server->http_server, &diag) != OK)
 		log_error("cannot reload HTTP credentials: error=%s", diag.text);
 }

@@ -21,13 +21,10 @@ struct api_server {
 };
 
 /* Returns the authentication settings for a listener on `address`. */
-struct http_listener_config api_server_auth_config(struct api_server *server,
-    const char *address);
+struct http_listener_config api_server_auth_config(struct api_server *server, const char *address);
 
 /* Starts the HTTP listener, if one is configured. */
-MUST_CHECK enum err api_server_listen_http(struct api_server *server,
-    struct diag *diag);
+MUST_CHECK enum err api_server_listen_http(struct api_server *server, struct diag *diag);
 
 /* Starts the gRPC listener, if one is configured. */
-MUST_CHECK enum err api_server_listen_grpc(struct api_server *server,
-    struct diag *diag);
+MUST_CHECK enum err api_server_listen_grpc(struct api_server *server, struct diag *diag);

@@ -71,8 +71,7 @@ keda_parse_ref(struct str message, struct state_key *ret, struct diag *diag)
 	if (key.name.len == 0)
 		key.name = object_name;
 	if (in.malformed || key.name.len == 0)
-		return err_set(diag, ERR_INVAL, "the message is not a "
-		    "ScaledObjectRef with a name");
+		return err_set(diag, ERR_INVAL, "the message is not a ScaledObjectRef with a name");
 	*ret = key;
 	return OK;
 }
@@ -144,11 +143,13 @@ keda_on_cancel(struct grpc_call *call)
 static void
 call_fail(struct keda_call *keda, unsigned http, const char *text)
 {
-	grpc_end(keda->call, http == 400 ? GRPC_INVALID_ARGUMENT :
-	    http == 403 ? GRPC_PERMISSION_DENIED :
-	    http == 404 ? GRPC_NOT_FOUND :
-	    http == 429 ? GRPC_RESOURCE_EXHAUSTED : GRPC_UNAVAILABLE, "%s",
-	    text);
+	grpc_end(keda->call,
+	    http == 400	    ? GRPC_INVALID_ARGUMENT :
+		http == 403 ? GRPC_PERMISSION_DENIED :
+		http == 404 ? GRPC_NOT_FOUND :
+		http == 429 ? GRPC_RESOURCE_EXHAUSTED :
+			      GRPC_UNAVAILABLE,
+	    "%s", text);
 	call_free(keda);
 }
 
@@ -183,9 +184,7 @@ stream_poll(void *data)
 	struct diag diag = { 0 }, error = { 0 };
 	uint64_t desired = 0;
 	unsigned status;
-	enum err e = replica_is_healthy(keda->server->replica) ?
-	    OK :
-	    ERR_NOLEADER;
+	enum err e = replica_is_healthy(keda->server->replica) ? OK : ERR_NOLEADER;
 
 	if (e == OK && keda->checked_revision == revision)
 		return; /* neither the target nor a role has changed */
@@ -194,8 +193,7 @@ stream_poll(void *data)
 	if (e == OK)
 		e = replica_open_view(keda->server->replica, &view, &diag);
 	if (e == OK)
-		e = state_get(view, STATE_TABLE_TARGET,
-		    str_from_c(keda->key), arena, &row, &diag);
+		e = state_get(view, STATE_TABLE_TARGET, str_from_c(keda->key), arena, &row, &diag);
 	state_view_close(view);
 	if (e == OK)
 		e = rbac_authorize(keda->request, &diag);
@@ -220,10 +218,8 @@ stream_start(struct keda_call *keda, struct value row, uint64_t desired)
 		return;
 	}
 	row_object_ref_read(row, &ref);
-	IGNORE_RESULT(snprintf(keda->key, sizeof(keda->key), STR_FMT,
-	    STR_ARG(ref.key)));
-	keda->timer = net_timer_new(keda->server->rt->loop, stream_poll,
-	    keda);
+	IGNORE_RESULT(snprintf(keda->key, sizeof(keda->key), STR_FMT, STR_ARG(ref.key)));
+	keda->timer = net_timer_new(keda->server->rt->loop, stream_poll, keda);
 	net_timer_start(keda->timer, STREAM_MS, STREAM_MS);
 	stream_send(keda, desired != 0);
 }
@@ -231,14 +227,14 @@ stream_start(struct keda_call *keda, struct value row, uint64_t desired)
 /* Calls */
 
 static void
-on_target_found(struct request *request, enum err code, const char *text,
-    struct value row, uint64_t revision, bool more)
+on_target_found(struct request *request, enum err code, const char *text, struct value row,
+    uint64_t revision, bool more)
 {
 	struct keda_call *keda = request->owner;
 	struct diag diag = { 0 };
 	uint64_t desired = 0;
-	unsigned status = desired_http_status(code, text == NULL ? err_text(code) :
-	    text, row, &desired, &diag);
+	unsigned status = desired_http_status(code, text == NULL ? err_text(code) : text, row,
+	    &desired, &diag);
 
 	UNUSED(revision);
 	UNUSED(more);
@@ -274,16 +270,18 @@ find_target(struct grpc_call *call, struct str message,
 	}
 	request = request_new(server->rpc);
 	keda = mem_zalloc(sizeof(*keda));
-	*keda = (struct keda_call){ .server = server, .call = call,
-		.request = request, .pending = true, .respond = respond };
+	*keda = (struct keda_call){ .server = server,
+		.call = call,
+		.request = request,
+		.pending = true,
+		.respond = respond };
 	call->data = keda;
 	request->owner = keda;
 	request->respond = on_target_found;
 	grpc_get_principal(call, &client);
-	request_set_principal(request,
-	    desired_principal(server->rt, &client, &principal));
-	command = request_build_message(request->arena, DESIRED_FIND, desired_args(
-	    request->arena, desired_pattern(request->arena, &key)),
+	request_set_principal(request, desired_principal(server->rt, &client, &principal));
+	command = request_build_message(request->arena, DESIRED_FIND,
+	    desired_args(request->arena, desired_pattern(request->arena, &key)),
 	    DESIRED_TIMEOUT_MS);
 	request_start(request, &command);
 }

@@ -8,8 +8,7 @@
 /* Parses a ScaledObjectRef into a target key. Region, kind and target come from
  * the trigger metadata, the namespace from the ScaledObject, and the target
  * defaults to its name. Returns ERR_INVAL for a malformed message. */
-MUST_CHECK enum err keda_parse_ref(struct str message, struct state_key *ret,
-    struct diag *diag);
+MUST_CHECK enum err keda_parse_ref(struct str message, struct state_key *ret, struct diag *diag);
 
 /* Handles GetMetricSpec: one metric, with a target of 1 per replica. */
 void keda_get_metric_spec(struct grpc_call *call, struct str message);
@@ -26,6 +25,7 @@ void keda_stream_is_active(struct grpc_call *call, struct str message);
 /* Cleans up after the client has canceled a call. */
 void keda_on_cancel(struct grpc_call *call);
 
+/* clang-format off */
 /* The rows for the gRPC method table. */
 #define KEDA_METHODS \
 	KEDA_METHOD("GetMetricSpec", keda_get_metric_spec, NULL, \
@@ -39,3 +39,4 @@ void keda_on_cancel(struct grpc_call *call);
 #define KEDA_METHOD(name, handler, on_cancel, help) \
 	{ "/externalscaler.ExternalScaler/" name, HTTP_READ, false, handler, \
 	    NULL, on_cancel, help }
+/* clang-format on */

@@ -58,8 +58,8 @@ release(void *arena)
 }
 
 static enum err
-region_load(struct region *served, struct state_view *view,
-    const struct row_active *active, struct diag *diag)
+region_load(struct region *served, struct state_view *view, const struct row_active *active,
+    struct diag *diag)
 {
 	struct arena *arena = arena_new(); /* holds the served bundle */
 	struct rego_errors errors = { .arena = arena_new() };
@@ -72,11 +72,9 @@ region_load(struct region *served, struct state_view *view,
 	uint64_t size;
 	enum err e;
 
-	e = state_bundle_read(view, active->sha256, 0, active->size, &archive,
-	    &size, diag);
+	e = state_bundle_read(view, active->sha256, 0, active->size, &archive, &size, diag);
 	if (e == OK)
-		e = bundle_read_archive(arena, buf_str(&archive), &bundle,
-		    diag);
+		e = bundle_read_archive(arena, buf_str(&archive), &bundle, diag);
 	if (e == OK)
 		e = state_external(view, name, arena, &external, digest, diag);
 	if (e == OK) {
@@ -113,8 +111,7 @@ new_engine(struct opa_api *api, const char *region)
 		.decision_ids = true,
 		.authorizes = api->rt->config->authorization,
 		.identifies = true,
-		.log = { .logger = api->decision_logger, .id = api->id,
-		    .region = region } };
+		.log = { .logger = api->decision_logger, .id = api->id, .region = region } };
 
 	return opa_new(&config);
 }
@@ -122,8 +119,8 @@ new_engine(struct opa_api *api, const char *region)
 /* Returns the region's policy, recompiled if the view has another bundle or
  * other documents. */
 static enum err
-region_refresh(struct opa_api *api, struct state_view *view, struct str name,
-    struct opa **ret, struct diag *diag)
+region_refresh(struct opa_api *api, struct state_view *view, struct str name, struct opa **ret,
+    struct diag *diag)
 {
 	struct region *served = map_get(&api->regions, name);
 	struct arena *arena = arena_new();
@@ -134,18 +131,16 @@ region_refresh(struct opa_api *api, struct state_view *view, struct str name,
 
 	if (served == NULL) {
 		served = mem_zalloc(sizeof(*served));
-		IGNORE_RESULT(snprintf(served->name, sizeof(served->name), STR_FMT,
-		    STR_ARG(name)));
+		IGNORE_RESULT(snprintf(served->name, sizeof(served->name), STR_FMT, STR_ARG(name)));
 		served->opa = new_engine(api, served->name);
-		IGNORE_RESULT(map_put(&api->regions, str_from_c(served->name),
-		    served));
+		IGNORE_RESULT(map_put(&api->regions, str_from_c(served->name), served));
 	}
 	e = state_active(view, name, arena, &row, diag);
 	row_active_read(row, &active);
 	if (e == OK)
 		e = state_external(view, name, arena, NULL, digest, diag);
-	if (e == OK && (active.activation != served->activation ||
-	    strcmp(digest, served->external) != 0))
+	if (e == OK &&
+	    (active.activation != served->activation || strcmp(digest, served->external) != 0))
 		e = region_load(served, view, &active, diag);
 	arena_free(arena);
 	*ret = served->opa;
@@ -162,8 +157,8 @@ struct region_list {
 };
 
 static enum err
-list_regions(struct state_view *view, struct arena *arena,
-    struct region_list *ret, struct diag *diag)
+list_regions(struct state_view *view, struct arena *arena, struct region_list *ret,
+    struct diag *diag)
 {
 	struct value regions = value_array(NULL, 0), row;
 	enum err e = state_regions(view, arena, &regions, diag);
@@ -202,20 +197,19 @@ static struct str
 requested_region(const struct region_list *active_regions, struct arena *arena,
     const struct opa_request *request)
 {
-	struct str name = active_regions->n == 1 && str_find(request->target,
-	    STR("region="), 0) < 0 ? STR("") :
+	struct str name = active_regions->n == 1 &&
+		str_find(request->target, STR("region="), 0) < 0 ?
+	    STR("") :
 	    opa_request_named_value(arena, request, "region");
 
-	return name.len == 0 && active_regions->names.n == 1 ?
-	    active_regions->names.items[0] :
-	    name;
+	return name.len == 0 && active_regions->names.n == 1 ? active_regions->names.items[0] :
+							       name;
 }
 
 /* Selects the region. Returns false after it has written an error response. */
 static bool
-select_region(const struct region_list *active_regions,
-    struct arena *arena, const struct opa_request *request, struct str *ret,
-    struct opa_response *response)
+select_region(const struct region_list *active_regions, struct arena *arena,
+    const struct opa_request *request, struct str *ret, struct opa_response *response)
 {
 	struct str name = requested_region(active_regions, arena, request);
 	struct buf names = { 0 };
@@ -231,16 +225,13 @@ select_region(const struct region_list *active_regions,
 	}
 	if (name.len != 0 && !state_access_can_read(active_regions->access, name))
 		opa_error_response(response, 401, "unauthorized",
-		    "%s has no role in region " STR_FMT,
-		    active_regions->user, STR_ARG(name));
+		    "%s has no role in region " STR_FMT, active_regions->user, STR_ARG(name));
 	else if (active_regions->names.n == 0)
 		opa_error_response(response, 400, "invalid_parameter",
 		    "no region has an active bundle");
 	else
 		opa_error_response(response, 400, "invalid_parameter",
-		    "select a region "
-		    "with ?region= or input.region: %s",
-		    buf_cstr(&names));
+		    "select a region with ?region= or input.region: %s", buf_cstr(&names));
 	buf_fini(&names);
 	return false;
 }
@@ -268,13 +259,11 @@ pick(void *owner, const struct opa_request *request, struct opa_response *respon
 	e = replica_open_view(api->replica, &view, &diag);
 	if (e == OK)
 		e = list_regions(view, arena, &active_regions, &diag);
-	if (e == OK &&
-	    select_region(&active_regions, arena, request, &name, response))
+	if (e == OK && select_region(&active_regions, arena, request, &name, response))
 		e = region_refresh(api, view, name, &opa, &diag);
 	MUST(pthread_mutex_unlock(&api->lock) == 0);
 	if (e != OK) {
-		opa_error_response(response, 500, "internal_error", "%s",
-		    diag.text);
+		opa_error_response(response, 500, "internal_error", "%s", diag.text);
 		opa = NULL;
 	}
 	state_view_close(view);
@@ -299,8 +288,7 @@ refresh_log_policy(struct opa_api *api, struct str region, struct diag *diag)
 	struct state_view *view = NULL;
 	enum err e;
 
-	if (str_eq_c(region, api->logged_region) &&
-	    clock_mono_ns() - api->logged_ns < NS_PER_S)
+	if (str_eq_c(region, api->logged_region) && clock_mono_ns() - api->logged_ns < NS_PER_S)
 		return OK;
 	api->logged_region[0] = '\0';
 	MUST(pthread_mutex_lock(&api->lock) == 0);
@@ -311,15 +299,14 @@ refresh_log_policy(struct opa_api *api, struct str region, struct diag *diag)
 	state_view_close(view);
 	if (e != OK)
 		return e;
-	IGNORE_RESULT(snprintf(api->logged_region, sizeof(api->logged_region),
-	    STR_FMT, STR_ARG(region)));
+	IGNORE_RESULT(snprintf(api->logged_region, sizeof(api->logged_region), STR_FMT,
+	    STR_ARG(region)));
 	api->logged_ns = clock_mono_ns();
 	return OK;
 }
 
 void
-opa_api_log_decision(void *data, struct str region,
-    const struct opa_decision *decision)
+opa_api_log_decision(void *data, struct str region, const struct opa_decision *decision)
 {
 	struct opa_api *api = data;
 	struct diag diag = { 0 };
@@ -339,8 +326,8 @@ opa_api_log_decision(void *data, struct str region,
  * `owner` set for full access. Returns false after it has written an error
  * response. */
 static bool
-authorize_read(struct opa_api *api, const struct http_request *request,
-    struct rpc_principal *ret, struct http_response *response)
+authorize_read(struct opa_api *api, const struct http_request *request, struct rpc_principal *ret,
+    struct http_response *response)
 {
 	struct http_principal client;
 	bool known;
@@ -355,15 +342,14 @@ authorize_read(struct opa_api *api, const struct http_request *request,
 	if (known && rbac_highest_role(api->replica, ret) != NULL)
 		return true;
 	if (known)
-		opa_serve_error(response, 401, "unauthorized", "%s has no "
-		    "role: grant one with `regent auth role grant %s viewer`", ret->name,
+		opa_serve_error(response, 401, "unauthorized",
+		    "%s has no role: grant one with `regent auth role grant %s viewer`", ret->name,
 		    ret->name);
 	else
 		opa_serve_error(response, 401, "unauthorized",
-		    "reading policies and documents requires a bearer token "
-		    "(http-tokens), an operator certificate or a Unix "
-		    "socket; anonymous-data-api: true allows all local "
-		    "clients");
+		    "reading policies and documents requires a bearer token (http-tokens), an "
+		    "operator certificate or a Unix socket; anonymous-data-api: true allows all "
+		    "local clients");
 	return false;
 }
 
@@ -375,24 +361,22 @@ opa_api_serve(struct opa_api *api, const struct http_request *request,
 
 	if (!opa_api_handle_write(api->rt, api->rpc, request, response) &&
 	    authorize_read(api, request, &principal, response))
-		opa_serve(api->server, NULL,
-		    str_from((const char *)&principal, sizeof(principal)), request, response);
+		opa_serve(api->server, NULL, str_from((const char *)&principal, sizeof(principal)),
+		    request, response);
 }
 
 /* Finds the active bundle for a file name of the form REGION.tar.gz. */
 static enum err
-bundle_find(struct state_view *view, const struct state_access *access,
-    struct str file, struct arena *arena, struct row_active *ret, struct diag *diag)
+bundle_find(struct state_view *view, const struct state_access *access, struct str file,
+    struct arena *arena, struct row_active *ret, struct diag *diag)
 {
 	const struct str end = STR(".tar.gz");
 	struct str region = str_from(file.p, file.len - MIN(file.len, end.len));
 	struct value row = VALUE_UNDEF;
 	enum err e;
 
-	if (!str_ends_with(file, end) ||
-	    state_name_check(region, "region", false, NULL) != OK)
-		return err_set(diag, ERR_NOTFOUND, "the path must be "
-		    "/bundles/REGION.tar.gz");
+	if (!str_ends_with(file, end) || state_name_check(region, "region", false, NULL) != OK)
+		return err_set(diag, ERR_NOTFOUND, "the path must be /bundles/REGION.tar.gz");
 	if (!state_access_can_read(access, region))
 		return err_set(diag, ERR_DENIED, "the user has no role in region " STR_FMT,
 		    STR_ARG(region));
@@ -404,28 +388,24 @@ bundle_find(struct state_view *view, const struct state_access *access,
 /* Serves the archive unchanged, so that its signature stays valid. */
 static enum err
 respond_bundle(struct state_view *view, const struct state_access *access,
-    const struct http_request *request, struct http_response *response,
-    struct diag *diag)
+    const struct http_request *request, struct http_response *response, struct diag *diag)
 {
-	struct http_field *fields = arena_array(response->arena, 2,
-	    sizeof(*fields));
+	struct http_field *fields = arena_array(response->arena, 2, sizeof(*fields));
 	struct row_active active;
 	uint64_t size;
-	enum err e = bundle_find(view, access, str_from_c(request->rest),
-	    response->arena, &active, diag);
+	enum err e = bundle_find(view, access, str_from_c(request->rest), response->arena, &active,
+	    diag);
 
 	if (e != OK)
 		return e;
 	fields[0] = (struct http_field){ "ETag",
-		arena_printf(response->arena, "\"" STR_FMT "\"",
-		    STR_ARG(active.sha256)) };
+		arena_printf(response->arena, "\"" STR_FMT "\"", STR_ARG(active.sha256)) };
 	fields[1] = (struct http_field){ 0 };
 	response->fields = fields;
 	response->content_type = "application/gzip";
-	if (strstr(http_header(request, "If-None-Match"), fields[0].value) ==
-	    NULL)
-		return state_bundle_read(view, active.sha256, 0, active.size,
-		    &response->body, &size, diag);
+	if (strstr(http_header(request, "If-None-Match"), fields[0].value) == NULL)
+		return state_bundle_read(view, active.sha256, 0, active.size, &response->body,
+		    &size, diag);
 	response->status = 304;
 	return OK;
 }
@@ -453,8 +433,7 @@ opa_api_serve_bundle(struct opa_api *api, const struct http_request *request,
 	buf_fini(&response->body);
 	arena_free(response->arena);
 	http_response_init(response);
-	http_fail(response, e == ERR_NOTFOUND ? 404 : e == ERR_DENIED ? 401 : 500,
-	    "%s", diag.text);
+	http_fail(response, e == ERR_NOTFOUND ? 404 : e == ERR_DENIED ? 401 : 500, "%s", diag.text);
 }
 
 struct opa_api *

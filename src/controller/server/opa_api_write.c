@@ -13,18 +13,16 @@
 static void
 fail(struct http_response *response, enum err code, const char *text)
 {
-	bool bad_request = code == ERR_INVAL || code == ERR_SYNTAX ||
-	    code == ERR_LIMIT || code == ERR_REFUSED || code == ERR_HELD;
+	bool bad_request = code == ERR_INVAL || code == ERR_SYNTAX || code == ERR_LIMIT ||
+	    code == ERR_REFUSED || code == ERR_HELD;
 
 	if (code == ERR_DENIED)
 		opa_serve_error(response, 401, "unauthorized", "%s", text);
 	else if (code == ERR_NOTFOUND)
-		opa_serve_error(response, 404, "resource_not_found", "%s",
-		    text);
+		opa_serve_error(response, 404, "resource_not_found", "%s", text);
 	else
 		opa_serve_error(response, bad_request ? 400 : 503,
-		    bad_request ? "invalid_parameter" : "internal_error", "%s",
-		    text);
+		    bad_request ? "invalid_parameter" : "internal_error", "%s", text);
 }
 
 static void
@@ -52,8 +50,8 @@ on_created(void *data, enum err code, const char *text, struct value result,
 }
 
 bool
-opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
-    const struct http_request *request, struct http_response *response)
+opa_api_handle_write(const struct runtime *rt, struct rpc *rpc, const struct http_request *request,
+    struct http_response *response)
 {
 	bool put = strcmp(request->method, "PUT") == 0;
 	const char *region = http_query(request, "region");
@@ -68,25 +66,21 @@ opa_api_handle_write(const struct runtime *rt, struct rpc *rpc,
 		return false;
 	http_get_principal(request, &client);
 	if (!principal_from_http(rt, &client, &principal)) {
-		fail(response, ERR_DENIED, "writing documents requires an "
-		    "operator certificate or an OIDC token; or use `regent data put`");
+		fail(response, ERR_DENIED,
+		    "writing documents requires an operator certificate or an OIDC token; or use "
+		    "`regent data put`");
 		return true;
 	}
 	create_only = strcmp(http_header(request, "If-None-Match"), "*") == 0;
-	bridge = http_bridge_new(rpc, request, &principal,
-	    create_only ? on_created : on_written, NULL);
+	bridge = http_bridge_new(rpc, request, &principal, create_only ? on_created : on_written,
+	    NULL);
 	arena = http_bridge_arena(bridge);
 	http_bridge_start(bridge, put ? "data put" : "data delete",
 	    OBJECT(arena,
-		    { "region",
-			value_string_c(arena_strdup(arena,
-			    region == NULL ? "*" : region)) },
-		    { "path",
-			value_string_c(arena_strdup(arena,
-			    request->path + strlen(PREFIX))) },
-		    { "if_revision",
-			put && create_only ? value_int(0) : VALUE_UNDEF },
-		    { "from", put ? value_string(STR("(HTTP)")) : VALUE_UNDEF }),
+		{ "region", value_string_c(arena_strdup(arena, region == NULL ? "*" : region)) },
+		{ "path", value_string_c(arena_strdup(arena, request->path + strlen(PREFIX))) },
+		{ "if_revision", put && create_only ? value_int(0) : VALUE_UNDEF },
+		{ "from", put ? value_string(STR("(HTTP)")) : VALUE_UNDEF }),
 	    request->body, 0);
 	return true;
 }

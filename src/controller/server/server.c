@@ -7,10 +7,9 @@
 enum { KEDA_STREAMS_MAX = 4000 }; /* each is polled every second */
 
 enum err
-api_server_open(const struct runtime *rt, struct replica *replica,
-    struct rpc *rpc, struct dashboard *dashboard, struct enrollment *enrollment,
-    struct opa_api *opa_api, const struct health *health, struct api_server **ret,
-    struct diag *diag)
+api_server_open(const struct runtime *rt, struct replica *replica, struct rpc *rpc,
+    struct dashboard *dashboard, struct enrollment *enrollment, struct opa_api *opa_api,
+    const struct health *health, struct api_server **ret, struct diag *diag)
 {
 	struct api_server *server = mem_alloc(sizeof(*server));
 	enum err e;

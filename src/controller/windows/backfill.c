@@ -32,8 +32,8 @@ serve_read(void *data)
 {
 	struct serve_job *job = data;
 
-	job->position = block_store_read(job->slots, WINDOW_INTERVAL_S,
-	    job->since_s, job->position, &job->records);
+	job->position = block_store_read(job->slots, WINDOW_INTERVAL_S, job->since_s, job->position,
+	    &job->records);
 }
 
 static void
@@ -43,10 +43,10 @@ serve_respond(struct serve_job *job, enum err code)
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
-	if (wire_encode_fields(WIRE_BLOCKS, WIRE_FIELDS(blocks,
-	    .code = value_string_c(err_name(code)),
-	    .position = wire_u64(arena, job->position)),
-	    buf_str(&job->records), &bytes, &diag) != OK)
+	if (wire_encode_fields(WIRE_BLOCKS,
+		WIRE_FIELDS(blocks, .code = value_string_c(err_name(code)),
+		    .position = wire_u64(arena, job->position)),
+		buf_str(&job->records), &bytes, &diag) != OK)
 		log_error("cannot encode backfill response: error=%s", diag.text);
 	cluster_reply(job->reply, bytes.data, bytes.len);
 	buf_fini(&bytes);
@@ -62,8 +62,7 @@ serve_done(void *data)
 }
 
 void
-windows_serve_backfill(void *data, const struct wire_message *message,
-    struct cluster_reply *reply)
+windows_serve_backfill(void *data, const struct wire_message *message, struct cluster_reply *reply)
 {
 	struct serve_job *job = mem_zalloc(sizeof(*job));
 	struct wire_get_blocks msg;
@@ -75,8 +74,7 @@ windows_serve_backfill(void *data, const struct wire_message *message,
 	job->position = msg.position;
 	if (job->slots == NULL)
 		serve_respond(job, ERR_NOTFOUND);
-	else if (net_pool_submit(job->slots->rt->pool, serve_read, serve_done,
-		     job) != OK)
+	else if (net_pool_submit(job->slots->rt->pool, serve_read, serve_done, job) != OK)
 		serve_respond(job, ERR_BUSY);
 }
 
@@ -105,10 +103,8 @@ mark_complete_blocks(struct block_store *blocks)
 	size_t i;
 
 	for (i = 0; i < BACKFILL_BLOCKS; i++, s += WINDOW_INTERVAL_S)
-		blocks->own[i] =
-		    window_store_interval_coverage(windows_store(blocks
-								     ->windows),
-			s) == WINDOW_INTERVAL_S;
+		blocks->own[i] = window_store_interval_coverage(windows_store(blocks->windows),
+				     s) == WINDOW_INTERVAL_S;
 	blocks->own_marked = true;
 }
 
@@ -121,16 +117,14 @@ load_record(struct block_store *blocks, struct str rest, size_t *ret_n)
 	size_t size;
 	int64_t i;
 
-	if (rest.len < BLOCK_HEADER_SIZE ||
-	    metric_block_peek(rest, &size, &span, &diag) != OK || size > rest.len)
+	if (rest.len < BLOCK_HEADER_SIZE || metric_block_peek(rest, &size, &span, &diag) != OK ||
+	    size > rest.len)
 		return 0;
 	i = (span.start_s - oldest_block_s(blocks)) / WINDOW_INTERVAL_S;
-	if (span.width_s != WINDOW_INTERVAL_S ||
-	    span.start_s < oldest_block_s(blocks) || i >= BACKFILL_BLOCKS ||
-	    blocks->own[i])
+	if (span.width_s != WINDOW_INTERVAL_S || span.start_s < oldest_block_s(blocks) ||
+	    i >= BACKFILL_BLOCKS || blocks->own[i])
 		return size;
-	if (window_store_restore_block(store, str_from(rest.p, size), &diag) !=
-	    OK) {
+	if (window_store_restore_block(store, str_from(rest.p, size), &diag) != OK) {
 		log_warn("invalid backfill record: error=%s", diag.text);
 		return 0;
 	}
@@ -174,8 +168,8 @@ load_done(void *data)
 	if (job->last) {
 		blocks->fetch_s = 0;
 		if (blocks->fetched != 0)
-			log_info("backfilled metric windows from a peer: "
-			    "records=%zu", blocks->fetched);
+			log_info("backfilled metric windows from a peer: records=%zu",
+			    blocks->fetched);
 	}
 	buf_fini(&job->records);
 	mem_free(job);
@@ -202,8 +196,8 @@ on_fetch_response(enum err e, const unsigned char *bytes, size_t len, void *data
 
 	arena = arena_new();
 	if (e == OK)
-		e = wire_decode(arena, str_from((const char *)bytes, len),
-		    WIRE_CHANNEL_PEER, &message, &diag);
+		e = wire_decode(arena, str_from((const char *)bytes, len), WIRE_CHANNEL_PEER,
+		    &message, &diag);
 	if (e == OK && message.type == WIRE_BLOCKS)
 		wire_blocks_read(message.fields, &msg);
 	if (!str_eq_c(msg.code, "OK")) {
@@ -216,11 +210,9 @@ on_fetch_response(enum err e, const unsigned char *bytes, size_t len, void *data
 	buf_add_str(&job->records, message.body);
 	blocks->fetch_position = msg.position;
 	blocks->fetch_bytes += message.body.len;
-	job->last = blocks->fetch_position == 0 ||
-	    blocks->fetch_bytes > FETCH_BYTES_MAX;
+	job->last = blocks->fetch_position == 0 || blocks->fetch_bytes > FETCH_BYTES_MAX;
 	arena_free(arena);
-	if (net_pool_submit(blocks->rt->pool, load_records, load_done, job) ==
-	    OK)
+	if (net_pool_submit(blocks->rt->pool, load_records, load_done, job) == OK)
 		return;
 	buf_fini(&job->records);
 	mem_free(job);
@@ -235,14 +227,13 @@ fetch_from(struct block_store *blocks, uint64_t member)
 	struct diag diag = { 0 };
 	enum err e;
 
-	e = wire_encode_fields(WIRE_GET_BLOCKS, WIRE_FIELDS(get_blocks,
-	    .since = value_int(oldest_block_s(blocks)),
-	    .position = wire_u64(arena, blocks->fetch_position)),
+	e = wire_encode_fields(WIRE_GET_BLOCKS,
+	    WIRE_FIELDS(get_blocks, .since = value_int(oldest_block_s(blocks)),
+		.position = wire_u64(arena, blocks->fetch_position)),
 	    str_from("", 0), &bytes, &diag);
 	if (e == OK)
-		e = cluster_request(replica_cluster(blocks->replica), member,
-		    bytes.data, bytes.len, FETCH_TIMEOUT_MS, on_fetch_response,
-		    blocks);
+		e = cluster_request(replica_cluster(blocks->replica), member, bytes.data, bytes.len,
+		    FETCH_TIMEOUT_MS, on_fetch_response, blocks);
 	blocks->fetching = e == OK;
 	if (e != OK)
 		try_next_peer(blocks);

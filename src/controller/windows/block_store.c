@@ -55,8 +55,8 @@ void
 block_file_path(const struct block_store *blocks, unsigned width_s, int64_t start_s,
     char path[BLOCK_PATH_MAX])
 {
-	IGNORE_RESULT(snprintf(path, BLOCK_PATH_MAX, "%s/%u-%lld", blocks->dir,
-	    width_s, (long long)start_s));
+	IGNORE_RESULT(snprintf(path, BLOCK_PATH_MAX, "%s/%u-%lld", blocks->dir, width_s,
+	    (long long)start_s));
 }
 
 static int
@@ -68,16 +68,14 @@ by_start(const void *a, const void *b)
 }
 
 static bool
-file_parse(const struct block_store *blocks, const char *name,
-    struct block_file *ret)
+file_parse(const struct block_store *blocks, const char *name, struct block_file *ret)
 {
 	char path[BLOCK_PATH_MAX];
 	struct stat st;
 	long long start;
 	int end = 0;
 
-	if (sscanf(name, "%u-%lld%n", &ret->width_s, &start, &end) != 2 ||
-	    name[end] != '\0')
+	if (sscanf(name, "%u-%lld%n", &ret->width_s, &start, &end) != 2 || name[end] != '\0')
 		return false;
 	ret->start_s = start;
 	block_file_path(blocks, ret->width_s, ret->start_s, path);
@@ -126,8 +124,8 @@ rank_file(const struct block_store *blocks, const struct block_file *file)
 		return RANK_EXPIRED;
 	if (file->width_s == BLOCK_MINUTE_S)
 		return RANK_MINUTES;
-	return file->start_s + kinds[TENS].file_s > blocks->now_s - LOAD_SPAN_S ?
-	    RANK_RECENT_TENS : RANK_OLD_TENS;
+	return file->start_s + kinds[TENS].file_s > blocks->now_s - LOAD_SPAN_S ? RANK_RECENT_TENS :
+										  RANK_OLD_TENS;
 }
 
 /* Notes that data which should be kept until `until_s` is lost. */
@@ -284,8 +282,8 @@ replace_open(struct block_store *blocks, struct buf *records)
 /* Writing */
 
 static void
-write_span(struct block_store *blocks, int64_t start_s, unsigned width_s,
-    bool fresh, bool always, struct buf *buf)
+write_span(struct block_store *blocks, int64_t start_s, unsigned width_s, bool fresh, bool always,
+    struct buf *buf)
 {
 	struct window_store *store = windows_store(blocks->windows);
 	struct block_span span = { start_s, width_s, 0 };
@@ -295,8 +293,7 @@ write_span(struct block_store *blocks, int64_t start_s, unsigned width_s,
 	for (s = start_s; s < start_s + (int64_t)width_s; s += WINDOW_INTERVAL_S)
 		span.known_s += window_store_interval_coverage(store, s);
 	if (span.known_s != 0 &&
-	    (!fresh || window_store_write_block(store, &span, true, buf) == 0) &&
-	    always)
+	    (!fresh || window_store_write_block(store, &span, true, buf) == 0) && always)
 		IGNORE_RESULT(window_store_write_block(store, &span, false, buf));
 	windows_unlock(blocks->windows);
 }
@@ -309,10 +306,8 @@ write_ten_second_blocks(struct block_store *blocks, struct buf *buf)
 	int64_t end = blocks->now_s - CLOSE_S, s;
 
 	end -= end % WINDOW_INTERVAL_S;
-	for (s = end - LATE_BLOCKS * WINDOW_INTERVAL_S; s < end;
-	     s += WINDOW_INTERVAL_S)
-		write_span(blocks, s, WINDOW_INTERVAL_S, true,
-		    s >= blocks->next_ten_s, buf);
+	for (s = end - LATE_BLOCKS * WINDOW_INTERVAL_S; s < end; s += WINDOW_INTERVAL_S)
+		write_span(blocks, s, WINDOW_INTERVAL_S, true, s >= blocks->next_ten_s, buf);
 	blocks->next_ten_s = MAX(blocks->next_ten_s, end);
 }
 
@@ -402,8 +397,7 @@ block_store_poll(struct block_store *blocks, int64_t now_s)
 	if (now_s < blocks->now_s)
 		reset_positions(blocks, now_s);
 	blocks->now_s = now_s;
-	blocks->busy = net_pool_submit(blocks->rt->pool, write_job,
-			  on_written, blocks) == OK;
+	blocks->busy = net_pool_submit(blocks->rt->pool, write_job, on_written, blocks) == OK;
 }
 
 void
@@ -425,8 +419,8 @@ read_exactly(int fd, uint64_t offset, size_t n, struct buf *buf)
 
 	buf_reserve(buf, n);
 	while (buf->len - begin < n) {
-		ssize_t got = pread(fd, buf->data + buf->len, n - (buf->len -
-		    begin), (off_t)(offset + (buf->len - begin)));
+		ssize_t got = pread(fd, buf->data + buf->len, n - (buf->len - begin),
+		    (off_t)(offset + (buf->len - begin)));
 
 		if (got <= 0)
 			break;
@@ -456,8 +450,9 @@ block_file_peek(int fd, uint64_t offset, size_t *ret_size, struct block_span *re
 	if (!is_compressed(str_from(head, (size_t)got)))
 		return metric_block_peek(str_from(head, (size_t)got), ret_size, ret, NULL) == OK;
 	stored = bytes_get_u32((const unsigned char *)head + sizeof(compressed_magic));
-	if (metric_block_peek(str_from(head + COMPRESSED_HEADER_SIZE, BLOCK_PEEK_SIZE), &size,
-	    ret, NULL) != OK || stored < BLOCK_PEEK_SIZE || stored >= size)
+	if (metric_block_peek(str_from(head + COMPRESSED_HEADER_SIZE, BLOCK_PEEK_SIZE), &size, ret,
+		NULL) != OK ||
+	    stored < BLOCK_PEEK_SIZE || stored >= size)
 		return false;
 	*ret_size = COMPRESSED_HEADER_SIZE + stored;
 	return true;
@@ -479,8 +474,9 @@ block_file_read(int fd, uint64_t offset, size_t stored_size, struct buf *out)
 
 		buf_add_str(out, head);
 		e = metric_block_peek(head, &size, &span, NULL) != OK || size < head.len ?
-		    ERR_CORRUPT : history_decompress(str_from(stored.data + frame_at,
-			stored.len - frame_at), size - head.len, out, NULL);
+		    ERR_CORRUPT :
+		    history_decompress(str_from(stored.data + frame_at, stored.len - frame_at),
+			size - head.len, out, NULL);
 	} else if (e == OK) {
 		buf_add_str(out, buf_str(&stored));
 	}
@@ -503,15 +499,13 @@ read_file(struct block_store *blocks, int fd, const char *path, int64_t since_s)
 
 	for (; block_file_peek(fd, offset, &size, &span); offset += size) {
 		buf_clear(&record);
-		if (span.start_s < since_s ||
-		    span.start_s > blocks->now_s + WINDOW_INTERVAL_S)
+		if (span.start_s < since_s || span.start_s > blocks->now_s + WINDOW_INTERVAL_S)
 			continue;
 		if (block_file_read(fd, offset, size, &record) != OK)
 			break;
-		if (window_store_restore_block(windows_store(blocks->windows),
-			buf_str(&record), &diag) != OK)
-			log_warn("invalid metric block: path=%s offset=%llu "
-			    "error=%s", path,
+		if (window_store_restore_block(windows_store(blocks->windows), buf_str(&record),
+			&diag) != OK)
+			log_warn("invalid metric block: path=%s offset=%llu error=%s", path,
 			    (unsigned long long)offset, diag.text);
 	}
 	buf_fini(&record);
@@ -551,13 +545,11 @@ load_recent(struct block_store *blocks)
 	for (i = n; i-- > 0;) {
 		int64_t back = read < 2 ?
 		    LOAD_SPAN_S :
-		    (int64_t)window_store_retention_s(store) + LOAD_SPAN_S -
-			WINDOW_MAX_S;
+		    (int64_t)window_store_retention_s(store) + LOAD_SPAN_S - WINDOW_MAX_S;
 		int64_t since_s = blocks->now_s - back;
 
 		if (files[i].width_s != WINDOW_INTERVAL_S ||
-		    files[i].start_s + kinds[TENS].file_s +
-		    WINDOW_LATE_MAX_S < since_s)
+		    files[i].start_s + kinds[TENS].file_s + WINDOW_LATE_MAX_S < since_s)
 			continue;
 		block_file_path(blocks, files[i].width_s, files[i].start_s, path);
 		read_path(blocks, TENS, path, since_s);
@@ -568,8 +560,8 @@ load_recent(struct block_store *blocks)
 }
 
 struct block_store *
-block_store_open(const struct runtime *rt, struct replica *replica,
-    struct windows *windows, struct window_counters *ret_counts)
+block_store_open(const struct runtime *rt, struct replica *replica, struct windows *windows,
+    struct window_counters *ret_counts)
 {
 	struct block_store *blocks;
 	struct window_counters counts;
@@ -596,8 +588,7 @@ block_store_open(const struct runtime *rt, struct replica *replica,
 	window_store_tick(windows_store(windows), now_s);
 	counts = window_store_counters(windows_store(windows), now_s);
 	*ret_counts = counts;
-	log_info("loaded metric windows: coverage_s=%u keys=%zu",
-	    counts.known_s, counts.keys);
+	log_info("loaded metric windows: coverage_s=%u keys=%zu", counts.known_s, counts.keys);
 	blocks->fetch_s = counts.known_s < WINDOW_MAX_S ? now_s : 0;
 	return blocks;
 }
@@ -607,15 +598,13 @@ block_store_open(const struct runtime *rt, struct replica *replica,
 enum { READ_BYTES = 1 << 20 /* per call, or one larger record */ };
 
 static void
-read_records(const char *path, int64_t since_s, uint64_t *offset,
-    struct buf *records)
+read_records(const char *path, int64_t since_s, uint64_t *offset, struct buf *records)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct block_span span;
 	size_t size;
 
-	while (fd >= 0 && records->len < READ_BYTES &&
-	    block_file_peek(fd, *offset, &size, &span)) {
+	while (fd >= 0 && records->len < READ_BYTES && block_file_peek(fd, *offset, &size, &span)) {
 		if (span.start_s >= since_s &&
 		    block_file_read(fd, *offset, size, records) == ERR_IO)
 			break;
@@ -626,8 +615,8 @@ read_records(const char *path, int64_t since_s, uint64_t *offset,
 }
 
 uint64_t
-block_store_read(const struct block_store *blocks, unsigned width_s,
-    int64_t since_s, uint64_t position, struct buf *records)
+block_store_read(const struct block_store *blocks, unsigned width_s, int64_t since_s,
+    uint64_t position, struct buf *records)
 {
 	int64_t from_s = (int64_t)(position >> 32);
 	struct block_file *files;
@@ -637,8 +626,7 @@ block_store_read(const struct block_store *blocks, unsigned width_s,
 		return 0;
 	n = block_store_list_files(blocks, &files);
 	for (i = 0; i < n; i++) {
-		uint64_t offset = files[i].start_s == from_s ?
-		    position & UINT32_MAX : 0;
+		uint64_t offset = files[i].start_s == from_s ? position & UINT32_MAX : 0;
 		char path[BLOCK_PATH_MAX];
 
 		/* A block is written after its start, so older files cannot have it. */
@@ -657,8 +645,8 @@ block_store_read(const struct block_store *blocks, unsigned width_s,
 }
 
 int64_t
-block_store_missing_s(const struct block_store *blocks, unsigned width_s,
-    int64_t since_s, int64_t now_s)
+block_store_missing_s(const struct block_store *blocks, unsigned width_s, int64_t since_s,
+    int64_t now_s)
 {
 	int64_t known_s = 0, last_s;
 	struct block_file *files;
@@ -677,8 +665,7 @@ block_store_missing_s(const struct block_store *blocks, unsigned width_s,
 			continue;
 		block_file_path(blocks, width_s, files[i].start_s, path);
 		fd = open(path, O_RDONLY | O_CLOEXEC);
-		for (; fd >= 0 && block_file_peek(fd, offset, &size, &span);
-		     offset += size) {
+		for (; fd >= 0 && block_file_peek(fd, offset, &size, &span); offset += size) {
 			if (span.start_s <= last_s)
 				continue; /* late buckets cause duplicate records */
 			last_s = span.start_s;

@@ -35,9 +35,8 @@ struct block_store {
 /* Opens the block directory and loads recent blocks into `windows`, logging and
  * skipping unreadable ones. Stores the resulting counts in `*ret_counts`.
  * Returns NULL if persistence is disabled or the directory cannot be created. */
-struct block_store *block_store_open(const struct runtime *rt,
-    struct replica *replica, struct windows *windows,
-    struct window_counters *ret_counts);
+struct block_store *block_store_open(const struct runtime *rt, struct replica *replica,
+    struct windows *windows, struct window_counters *ret_counts);
 
 /* Starts a job that writes closed blocks, and advances the backfill. Call every
  * second on the event loop thread. Accepts NULL. */
@@ -49,8 +48,8 @@ void block_store_flush(struct block_store *blocks);
 
 /* Deletes the oldest files of this block width to free `bytes` of disk space, but keeps
  * at least `keep_bytes` of them. Returns the bytes freed. Thread-safe. */
-uint64_t block_store_reclaim(const char *data_dir, unsigned width_s,
-    uint64_t bytes, uint64_t keep_bytes);
+uint64_t block_store_reclaim(const char *data_dir, unsigned width_s, uint64_t bytes,
+    uint64_t keep_bytes);
 
 struct block_file {
 	unsigned width_s;
@@ -59,23 +58,22 @@ struct block_file {
 };
 
 /* Formats the path of the file with this block width and start time. */
-void block_file_path(const struct block_store *blocks, unsigned width_s,
-    int64_t start_s, char path[BLOCK_PATH_MAX]);
+void block_file_path(const struct block_store *blocks, unsigned width_s, int64_t start_s,
+    char path[BLOCK_PATH_MAX]);
 /* Lists the files by start time and returns their number. The caller frees
  * `*ret` with mem_free(). */
-size_t block_store_list_files(const struct block_store *blocks,
-    struct block_file **ret);
+size_t block_store_list_files(const struct block_store *blocks, struct block_file **ret);
 
 /* Appends about 1 MiB of whole records of this width that start at `since_s` or
  * later. Pass `position` 0 first, then the previous result, until the result is
  * 0. Accepts NULL. Thread-safe. */
-uint64_t block_store_read(const struct block_store *blocks, unsigned width_s,
-    int64_t since_s, uint64_t position, struct buf *records);
+uint64_t block_store_read(const struct block_store *blocks, unsigned width_s, int64_t since_s,
+    uint64_t position, struct buf *records);
 
 /* Returns how many seconds since `since_s` no record of this width covers.
  * Accepts NULL. Thread-safe. */
-int64_t block_store_missing_s(const struct block_store *blocks, unsigned width_s,
-    int64_t since_s, int64_t now_s);
+int64_t block_store_missing_s(const struct block_store *blocks, unsigned width_s, int64_t since_s,
+    int64_t now_s);
 
 /* Requests the next chunk of missing blocks from a peer when one is due. Call
  * every second on the event loop thread. */

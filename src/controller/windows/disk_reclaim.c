@@ -106,7 +106,8 @@ disk_reclaimer_start(const struct runtime *rt, struct replica *replica)
 {
 	struct disk_reclaimer *r = mem_alloc(sizeof(*r));
 
-	*r = (struct disk_reclaimer){ .rt = rt, .replica = replica,
+	*r = (struct disk_reclaimer){ .rt = rt,
+		.replica = replica,
 		.history = replica_history(replica),
 		.timer = net_timer_new(rt->loop, on_timer, r) };
 	reclaim(r);

@@ -22,21 +22,21 @@ restore(struct entry *entry, struct state_view *view, struct arena *arena)
 	struct row_forecast_checkpoint checkpoint;
 	struct diag diag = { 0 };
 	struct value row;
-	enum err e = state_get(view, STATE_TABLE_FORECAST, str_from_c(entry->key),
-	    arena, &row, &diag);
+	enum err e = state_get(view, STATE_TABLE_FORECAST, str_from_c(entry->key), arena, &row,
+	    &diag);
 
 	if (e == OK) {
 		row_forecast_checkpoint_read(row, &checkpoint);
 		e = forecaster_decode(entry->forecaster, checkpoint.state);
 	}
 	if (e != OK && e != ERR_NOTFOUND)
-		log_warn("cannot restore forecaster, learning again: key=%s error=%s",
-		    entry->key, err_text(e));
+		log_warn("cannot restore forecaster, learning again: key=%s error=%s", entry->key,
+		    err_text(e));
 }
 
 void
-forecasters_acquire(struct forecasters *set, struct state_view *view,
-    struct str key, uint64_t job, struct arena *arena)
+forecasters_acquire(struct forecasters *set, struct state_view *view, struct str key, uint64_t job,
+    struct arena *arena)
 {
 	struct entry *entry = map_get(&set->by_key, key);
 
@@ -51,8 +51,7 @@ forecasters_acquire(struct forecasters *set, struct state_view *view,
 }
 
 struct value
-forecasters_checkpoint(struct forecasters *set, struct str key, int64_t tick_s,
-    struct arena *arena)
+forecasters_checkpoint(struct forecasters *set, struct str key, int64_t tick_s, struct arena *arena)
 {
 	struct entry *entry = map_get(&set->by_key, key);
 	int64_t offset_s = (int64_t)(pipeline_seed(key, 0) % FORECAST_CHECKPOINT_S);

@@ -16,13 +16,13 @@ struct forecaster *forecasters_get(const struct forecasters *set, struct str key
 
 /* Creates the target's forecaster if necessary, and marks it as used by tick
  * number `job`. `arena` is for temporary data. */
-void forecasters_acquire(struct forecasters *set, struct state_view *view,
-    struct str key, uint64_t job, struct arena *arena);
+void forecasters_acquire(struct forecasters *set, struct state_view *view, struct str key,
+    uint64_t job, struct arena *arena);
 
 /* Returns a checkpoint row in `arena` if one is due at `tick_s`, and otherwise
  * undefined. The targets' checkpoints are spread over the interval. */
-struct value forecasters_checkpoint(struct forecasters *set, struct str key,
-    int64_t tick_s, struct arena *arena);
+struct value forecasters_checkpoint(struct forecasters *set, struct str key, int64_t tick_s,
+    struct arena *arena);
 
 /* Frees the forecasters that tick number `job` did not use. 0 frees all. */
 void forecasters_sweep(struct forecasters *set, uint64_t job);

@@ -29,11 +29,11 @@ get_or_add(struct map *map, struct str key)
 
 /* Returns true if this agent and token were verified recently. */
 static bool
-is_verified(const struct observed_replicas *observed, struct str agent,
-    uint64_t token, int64_t wall_ns)
+is_verified(const struct observed_replicas *observed, struct str agent, uint64_t token,
+    int64_t wall_ns)
 {
-	return observed != NULL && observed->token == token &&
-	    str_eq_c(agent, observed->agent) && wall_ns >= observed->verified_ns &&
+	return observed != NULL && observed->token == token && str_eq_c(agent, observed->agent) &&
+	    wall_ns >= observed->verified_ns &&
 	    wall_ns - observed->verified_ns < VERIFIED_TTL_S * NS_PER_S;
 }
 
@@ -48,8 +48,8 @@ reset_samples(struct observed_replicas *observed, bool sampled)
 }
 
 void
-observed_replicas_update(struct map *map, struct str agent, struct value list,
-    int64_t wall_ns, observed_is_actuator_fn *is_actuator, void *arg)
+observed_replicas_update(struct map *map, struct str agent, struct value list, int64_t wall_ns,
+    observed_is_actuator_fn *is_actuator, void *arg)
 {
 	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len; i++) {
 		struct wire_observed report;
@@ -57,8 +57,7 @@ observed_replicas_update(struct map *map, struct str agent, struct value list,
 		bool verified;
 
 		wire_observed_read(list.items[i], &report);
-		if (!name_is_valid(NAME_TEXT, report.key) ||
-		    report.key.len > METRIC_KEY_MAX)
+		if (!name_is_valid(NAME_TEXT, report.key) || report.key.len > METRIC_KEY_MAX)
 			continue;
 		observed = map_get(map, report.key);
 		verified = is_verified(observed, agent, report.token, wall_ns);
@@ -70,13 +69,12 @@ observed_replicas_update(struct map *map, struct str agent, struct value list,
 		if (report.sampled != observed->sampled || !str_eq_c(agent, observed->agent))
 			reset_samples(observed, report.sampled);
 		if (!verified) {
-			IGNORE_RESULT(snprintf(observed->agent,
-			    sizeof(observed->agent), STR_FMT, STR_ARG(agent)));
+			IGNORE_RESULT(snprintf(observed->agent, sizeof(observed->agent), STR_FMT,
+			    STR_ARG(agent)));
 			observed->verified_ns = wall_ns;
 		}
 		if (observed->at_ns != 0 &&
-		    (observed->replicas != report.replicas ||
-			observed->ready != report.ready))
+		    (observed->replicas != report.replicas || observed->ready != report.ready))
 			observed->since_ns = wall_ns;
 		observed->token = report.token;
 		observed->replicas = report.replicas;
@@ -97,7 +95,8 @@ observed_replicas_set_samples(struct map *map, struct str agent, struct value sa
 {
 	for (uint32_t i = 0; samples.tag == VALUE_OBJECT && i < samples.len; i++) {
 		struct value key = samples.pairs[i].key;
-		struct observed_replicas *observed = key.tag != VALUE_STRING ? NULL :
+		struct observed_replicas *observed = key.tag != VALUE_STRING ?
+		    NULL :
 		    map_get(map, value_str(key));
 
 		if (observed == NULL || !str_eq_c(agent, observed->agent) ||
@@ -145,8 +144,12 @@ observed_replicas_get(const struct map *map, struct str key)
 		.requested = (uint32_t)MIN(observed->requested, UINT32_MAX),
 		.ready_known = observed->ready != UINT64_MAX,
 		.ready = (uint32_t)MIN(observed->ready, replicas),
-		.takeover = observed->takeover, .delegated = observed->delegated,
-		.yielded = observed->yielded, .rolling = observed->rolling,
-		.samples = buf_str(&observed->samples), .samples_ns = observed->samples_ns,
-		.at_ns = observed->at_ns, .since_ns = observed->since_ns };
+		.takeover = observed->takeover,
+		.delegated = observed->delegated,
+		.yielded = observed->yielded,
+		.rolling = observed->rolling,
+		.samples = buf_str(&observed->samples),
+		.samples_ns = observed->samples_ns,
+		.at_ns = observed->at_ns,
+		.since_ns = observed->since_ns };
 }

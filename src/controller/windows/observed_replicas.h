@@ -12,8 +12,7 @@ enum {
 struct observed_replicas {
 	char *key;
 	char agent[2 * (NAME_ID_BYTES + 1)]; /* the reporter, as REGION/ID */
-	int64_t
-	    verified_ns; /* when the reporter was last verified as the actuator */
+	int64_t verified_ns; /* when the reporter was last verified as the actuator */
 	uint64_t replicas, revision;
 	uint64_t requested, ready; /* UINT64_MAX if not reported */
 	uint64_t takeover; /* these are as in struct pipeline_observed */
@@ -28,14 +27,12 @@ struct observed_replicas {
 
 /* Returns true if `agent` is the actuator of the target under the lease
  * `token`, which is 0 if the target names its agent. */
-typedef bool observed_is_actuator_fn(void *arg, struct str key,
-    struct str agent, uint64_t token);
+typedef bool observed_is_actuator_fn(void *arg, struct str key, struct str agent, uint64_t token);
 
 /* Records the list from an agent's report. Ignores targets for which
  * `is_actuator` returns false; a positive result is cached for 10 seconds. */
-void observed_replicas_update(struct map *map, struct str agent,
-    struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
-    void *arg);
+void observed_replicas_update(struct map *map, struct str agent, struct value list, int64_t wall_ns,
+    observed_is_actuator_fn *is_actuator, void *arg);
 
 /* Records the `samples` of an agent's report, for the targets whose replicas that agent
  * currently reports. Ignores those of a target beyond SAMPLES_BYTES_MAX. */
@@ -46,5 +43,4 @@ void observed_replicas_set_samples(struct map *map, struct str agent, struct val
 void observed_replicas_expire(struct map *map, int64_t wall_ns);
 
 /* Returns the last observation of a target; `known` is false if there is none. */
-struct pipeline_observed observed_replicas_get(const struct map *map,
-    struct str key);
+struct pipeline_observed observed_replicas_get(const struct map *map, struct str key);

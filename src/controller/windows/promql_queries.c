@@ -120,13 +120,11 @@ struct prometheus {
 
 /* Returns the region's queue for `server`. The scan visits the regions in turn. */
 static struct region_queue *
-get_or_add_queue(struct round *round, struct str region,
-    const struct prometheus_server *server)
+get_or_add_queue(struct round *round, struct str region, const struct prometheus_server *server)
 {
 	struct region_queue *queue;
 
-	for (size_t i = round->queues.n;
-	    i-- > 0 && str_eq(round->queues.items[i]->region, region);)
+	for (size_t i = round->queues.n; i-- > 0 && str_eq(round->queues.items[i]->region, region);)
 		if (round->queues.items[i]->server == server)
 			return round->queues.items[i];
 	queue = arena_zalloc(round->arena, sizeof(*queue));
@@ -159,13 +157,17 @@ query_add(struct round *round, struct region_queue *queue, struct query_group *g
 	struct query *query;
 
 	if (group->n_queries >= fair_share(LIMIT_REGION_QUERIES,
-	    queue->queries.n - group->n_queries, FAIR_ANY_NUMBER)) {
+				    queue->queries.n - group->n_queries, FAIR_ANY_NUMBER)) {
 		queue->limited = group;
 		return NULL;
 	}
 	query = arena_zalloc(round->arena, sizeof(*query));
-	*query = (struct query){ .round = round, .text = text, .at_ns = at_ns,
-		.queue = queue, .group = group, .outcome = PROMQL_FAILED,
+	*query = (struct query){ .round = round,
+		.text = text,
+		.at_ns = at_ns,
+		.queue = queue,
+		.group = group,
+		.outcome = PROMQL_FAILED,
 		.error = "not sent in time: there are too many or too slow queries" };
 	avec_push(round->arena, &queue->queries, query);
 	fair_queue_push(&queue->turns, group->namespace->scope, &query->turn);
@@ -179,8 +181,8 @@ static void
 binding_add(struct round *round, struct str key, struct str name, struct str text,
     struct metric_entry entry)
 {
-	struct binding binding = { key, name, value_copy(round->arena, entry.if_empty),
-		NULL, "not sent: the namespace has too many queries for the server" };
+	struct binding binding = { key, name, value_copy(round->arena, entry.if_empty), NULL,
+		"not sent: the namespace has too many queries for the server" };
 	const struct prometheus_server *server;
 	struct region_queue *queue;
 	struct diag diag = { 0 };
@@ -191,8 +193,9 @@ binding_add(struct round *round, struct str key, struct str name, struct str tex
 		queue = get_or_add_queue(round, region_key_region(key), server);
 		enter_namespace(round, queue);
 		binding.query = map_get(&queue->by_text, text);
-		if (binding.query == NULL && (binding.query = query_add(round, queue, queue->group,
-		    text, round->tick_ns)) != NULL)
+		if (binding.query == NULL &&
+		    (binding.query = query_add(round, queue, queue->group, text, round->tick_ns)) !=
+			NULL)
 			IGNORE_RESULT(map_put(&queue->by_text, text, binding.query));
 	}
 	avec_push(round->arena, &round->bindings, binding);
@@ -234,8 +237,8 @@ counts_running_jobs(const struct row_target_spec *spec)
 {
 	struct metric_entry entry = { 0 };
 
-	for (uint32_t i = 0; spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len &&
-	    !entry.running; i++)
+	for (uint32_t i = 0;
+	     spec->metrics.tag == VALUE_ARRAY && i < spec->metrics.len && !entry.running; i++)
 		metric_entry_read(spec->metrics.items[i], &entry);
 	return entry.running;
 }
@@ -273,7 +276,7 @@ add_idle_queries(struct round *round, struct state_view *view)
 	for (size_t i = 0; i < round->workers.n; i++) {
 		arena_reset(arena);
 		if (state_get(view, STATE_TABLE_TARGET, round->workers.items[i], arena, &row,
-		    NULL) != OK)
+			NULL) != OK)
 			continue;
 		row_target_read(row, &target);
 		if (pipeline_can_wake(&target))
@@ -293,8 +296,8 @@ round_list(void *data)
 		if (round->is_idle_poll)
 			add_idle_queries(round, view);
 		else
-			IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET,
-			    add_target_queries, round, &diag));
+			IGNORE_RESULT(table_scan(view, STATE_TABLE_TARGET, add_target_queries,
+			    round, &diag));
 		state_view_close(view);
 	}
 	add_lookback_queries(round);
@@ -313,7 +316,7 @@ heaviest_namespace(const struct region_queue *queue)
 		const struct query_group *group = queue->queries.items[i]->group;
 
 		if (queue->limited != NULL ? group->n_queries > heaviest->n_queries :
-		    group->n_open > heaviest->n_open)
+					     group->n_open > heaviest->n_open)
 			heaviest = group;
 	}
 	return heaviest->namespace->scope;
@@ -339,16 +342,16 @@ queue_end(struct prometheus *prometheus, const struct region_queue *queue)
 		    promql_result_name(query->outcome), NULL, 1);
 	}
 	if (queue->limited != NULL || queue->n_sent < queue->queries.n)
-		region_limit_record(prometheus->rt, heaviest_namespace(queue),
-		    LIMIT_ID_QUERIES);
+		region_limit_record(prometheus->rt, heaviest_namespace(queue), LIMIT_ID_QUERIES);
 	if (n_failed != 0 && !prometheus->warned)
 		log_warn("Prometheus queries failed: failed=%zu total=%zu region=" STR_FMT
-		    " server=" STR_FMT " error=%s", n_failed, queue->queries.n,
-		    STR_ARG(queue->region), STR_ARG(queue->server->name), error);
+			 " server=" STR_FMT " error=%s",
+		    n_failed, queue->queries.n, STR_ARG(queue->region),
+		    STR_ARG(queue->server->name), error);
 	if (queue->limited != NULL && !prometheus->warned)
-		log_warn("too many Prometheus queries, skipping the rest: max=%zu region="
-		    STR_FMT " namespace=" STR_FMT, queue->limited->n_queries,
-		    STR_ARG(queue->region),
+		log_warn("too many Prometheus queries, skipping the rest: max=%zu region=" STR_FMT
+			 " namespace=" STR_FMT,
+		    queue->limited->n_queries, STR_ARG(queue->region),
 		    STR_ARG(region_key_name(queue->limited->namespace->scope)));
 	return n_failed != 0 || queue->limited != NULL;
 }
@@ -400,8 +403,7 @@ read_result(struct query *query, const struct http_reply *reply)
 		snprintf(error, sizeof(error), "the server refused the credentials: HTTP status %u",
 		    reply->status);
 	else
-		query->outcome = promql_read(reply->status, reply->body,
-		    &query->number, error);
+		query->outcome = promql_read(reply->status, reply->body, &query->number, error);
 	IGNORE_RESULT(redact_urls(error));
 	utf8_sanitize(error);
 	query->error = error[0] == '\0' ? NULL : arena_strdup(query->round->arena, error);
@@ -469,10 +471,13 @@ send_text(struct query *query, struct str text)
 {
 	struct region_queue *queue = query->queue;
 	struct http_call_options request = { .reply_max = RESPONSE_BYTES_MAX,
-		.timeout_ms = QUERY_TIMEOUT_MS, .headers = queue->credentials.headers,
-		.ca_file = queue->credentials.ca, .key = queue->credentials.key,
+		.timeout_ms = QUERY_TIMEOUT_MS,
+		.headers = queue->credentials.headers,
+		.ca_file = queue->credentials.ca,
+		.key = queue->credentials.key,
 		.certificate = queue->credentials.certificate,
-		.fn = on_response, .owner = query };
+		.fn = on_response,
+		.owner = query };
 	struct buf url = { 0 };
 	bool sent;
 
@@ -495,8 +500,8 @@ send_text(struct query *query, struct str text)
 static void
 send_next(struct region_queue *queue)
 {
-	struct query *query = CONTAINER_OF(fair_queue_start(&queue->turns, SIZE_MAX),
-	    struct query, turn);
+	struct query *query = CONTAINER_OF(fair_queue_start(&queue->turns, SIZE_MAX), struct query,
+	    turn);
 
 	queue->n_sent++;
 	if (queue->failure.code != OK)
@@ -536,7 +541,8 @@ round_timeout_ms(const struct round *round)
 {
 	int64_t late_ns = clock_wall_ns() - round->tick_ns - PIPELINE_LATE_S * NS_PER_S;
 
-	return late_ns < ROUND_MS * NS_PER_MS ? ROUND_MS :
+	return late_ns < ROUND_MS * NS_PER_MS ?
+	    ROUND_MS :
 	    MIN(round->prometheus->rt->config->scale_ms / 2, (uint64_t)ROUND_MS);
 }
 
@@ -557,8 +563,8 @@ round_listed(void *data)
 		return;
 	}
 	if (!round->is_idle_poll) {
-		round->deadline = net_timer_new(round->prometheus->rt->loop,
-		    on_round_timeout, round);
+		round->deadline = net_timer_new(round->prometheus->rt->loop, on_round_timeout,
+		    round);
 		set_deadline(round, round_timeout_ms(round));
 	}
 	round_send(round);
@@ -601,8 +607,7 @@ round_start(struct prometheus *prometheus, int64_t tick_ns)
 	round_free(prometheus->previous);
 	prometheus->previous = prometheus->round;
 	prometheus->round = round;
-	if (net_pool_submit(prometheus->rt->pool, round_list, round_listed,
-	    round) != OK)
+	if (net_pool_submit(prometheus->rt->pool, round_list, round_listed, round) != OK)
 		round->done = true; /* the pool is full: the tick gets no results */
 }
 
@@ -653,8 +658,9 @@ prometheus_waiting(const struct prometheus *prometheus, struct arena *arena)
 		return VALUE_UNDEF;
 	for (size_t i = 0; i < round->namespaces.n; i++)
 		if (round->namespaces.items[i]->n_open != 0)
-			avec_push(arena, &pairs, ((struct value_pair){
-			    value_string(round->namespaces.items[i]->scope), value_bool(true) }));
+			avec_push(arena, &pairs,
+			    ((struct value_pair){ value_string(round->namespaces.items[i]->scope),
+				value_bool(true) }));
 	return value_copy(arena, value_object_from(pairs.items, pairs.n));
 }
 
@@ -671,18 +677,15 @@ result_value(const struct binding *binding, const struct query *query, struct ar
 		return binding->if_empty;
 	if (query->diagnosis == NULL || query->diagnosis->finding == NULL)
 		return VALUE_NIL;
-	return OBJECT(arena,
-	    { "reason", value_string_c(query->diagnosis->finding) });
+	return OBJECT(arena, { "reason", value_string_c(query->diagnosis->finding) });
 }
 
 /* Returns {name: result} for the bindings [from, to) of one target. */
 static struct value
-target_results(const struct round *round, size_t from, size_t to,
-    struct arena *arena)
+target_results(const struct round *round, size_t from, size_t to, struct arena *arena)
 {
 	/* The request rate has a second, earlier value. */
-	struct value_pair *pairs = arena_array(arena, 2 * (to - from),
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, 2 * (to - from), sizeof(*pairs));
 	size_t n = 0;
 
 	for (size_t i = from; i < to; i++) {
@@ -691,8 +694,7 @@ target_results(const struct round *round, size_t from, size_t to,
 		pairs[n++] = (struct value_pair){ value_string(binding->name),
 			result_value(binding, binding->query, arena) };
 		if (is_rate(binding))
-			pairs[n++] = (struct value_pair){
-				value_string_c(PIPELINE_RATE_BEFORE),
+			pairs[n++] = (struct value_pair){ value_string_c(PIPELINE_RATE_BEFORE),
 				result_value(binding, binding->query->before, arena) };
 	}
 	return value_object_from(pairs, n);
@@ -711,8 +713,8 @@ all_results(const struct round *round, struct arena *arena)
 	for (from = 0; from < round->bindings.n; from = to) {
 		struct str key = round->bindings.items[from].key;
 
-		for (to = from + 1; to < round->bindings.n &&
-		    str_eq(round->bindings.items[to].key, key); to++)
+		for (to = from + 1;
+		     to < round->bindings.n && str_eq(round->bindings.items[to].key, key); to++)
 			;
 		pairs[n++] = (struct value_pair){ value_string(key),
 			target_results(round, from, to, arena) };
@@ -721,15 +723,13 @@ all_results(const struct round *round, struct arena *arena)
 }
 
 struct value
-prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
-    struct arena *arena)
+prometheus_results(struct prometheus *prometheus, int64_t tick_ns, struct arena *arena)
 {
 	const struct round *round = prometheus->round;
 
 	if (prometheus->rt->config->prometheus.n == 0)
 		return value_string_c(NO_SERVER);
-	if (round == NULL || (!round->done && round->n_released == 0) ||
-	    round->tick_ns != tick_ns)
+	if (round == NULL || (!round->done && round->n_released == 0) || round->tick_ns != tick_ns)
 		return VALUE_UNDEF;
 	return all_results(round, arena);
 }
@@ -738,7 +738,7 @@ static const struct round *
 latest_round(const struct prometheus *prometheus)
 {
 	return prometheus->round != NULL && prometheus->round->done ? prometheus->round :
-	    prometheus->previous;
+								      prometheus->previous;
 }
 
 int64_t
@@ -748,8 +748,7 @@ prometheus_latest_ns(const struct prometheus *prometheus)
 }
 
 bool
-prometheus_latest(struct prometheus *prometheus, struct arena *arena,
-    struct value *ret)
+prometheus_latest(struct prometheus *prometheus, struct arena *arena, struct value *ret)
 {
 	const struct round *round = latest_round(prometheus);
 
@@ -801,8 +800,8 @@ idle_poll_start(struct prometheus *prometheus, const struct round *latest)
 	prometheus->idle_poll_ns = prometheus->idle_started_ns + IDLE_POLL_MS * NS_PER_MS;
 	round->is_idle_poll = true;
 	for (size_t i = 0; i < latest->workers.n; i++)
-		avec_push(round->arena, &round->workers, value_str(value_copy(round->arena,
-		    value_string(latest->workers.items[i]))));
+		avec_push(round->arena, &round->workers,
+		    value_str(value_copy(round->arena, value_string(latest->workers.items[i]))));
 	if (net_pool_submit(prometheus->rt->pool, round_list, round_listed, round) != OK)
 		round->done = true;
 }
@@ -858,7 +857,7 @@ trial_fits(const struct prometheus *prometheus, struct state_key scope)
 	uint64_t all = 0, region = 0, own = 0, share;
 	const struct round *round;
 
-	LIST_FOREACH(round, &prometheus->trials, link) {
+	LIST_FOREACH (round, &prometheus->trials, link) {
 		bool same_region = str_eq(round->scope.region, scope.region);
 
 		all++;
@@ -883,8 +882,8 @@ prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
 	LIST_INSERT_HEAD(&prometheus->trials, round, link);
 	round->on_tried = done;
 	round->arg = arg;
-	add_target_queries(round, OBJECT(round->arena,
-	    { "key", value_string(key) }, { "spec", spec }), round->arena);
+	add_target_queries(round,
+	    OBJECT(round->arena, { "key", value_string(key) }, { "spec", spec }), round->arena);
 	add_lookback_queries(round);
 	round_send(round);
 	return OK;
@@ -893,7 +892,7 @@ prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
 void
 prometheus_stop(struct prometheus *prometheus)
 {
-	struct round *round =  prometheus->round;
+	struct round *round = prometheus->round;
 
 	if (round == NULL || round->deadline == NULL)
 		return;

@@ -7,8 +7,7 @@
 struct prometheus;
 
 /* Creates the query runner. It lives until the process exits. */
-struct prometheus *prometheus_new(const struct runtime *rt,
-    struct replica *replica);
+struct prometheus *prometheus_new(const struct runtime *rt, struct replica *replica);
 
 /* Cancels the deadline of the current round, at shutdown. */
 void prometheus_stop(struct prometheus *prometheus);
@@ -32,8 +31,7 @@ struct value prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
 
 /* Stores the latest results in `*ret`. Returns false if they are unknown,
  * because a round is running or this member is not the leader. */
-bool prometheus_latest(struct prometheus *prometheus, struct arena *arena,
-    struct value *ret);
+bool prometheus_latest(struct prometheus *prometheus, struct arena *arena, struct value *ret);
 
 /* Queries the targets at zero that count running jobs, if that is due. Call it often, on the
  * leader. Returns true if one of them has a result above 0. */
@@ -49,7 +47,7 @@ typedef void prometheus_tried_fn(void *arg, struct value results);
 
 /* Runs the queries of a valid target spec once, with the servers that `key` may use. Calls
  * `done`, possibly before it returns, unless it returns ERR_BUSY. Ticks are not affected. */
-MUST_CHECK enum err prometheus_try(struct prometheus *prometheus, struct str key,
-    struct value spec, prometheus_tried_fn *done, void *arg);
+MUST_CHECK enum err prometheus_try(struct prometheus *prometheus, struct str key, struct value spec,
+    prometheus_tried_fn *done, void *arg);
 /* Returns the time that the results of prometheus_latest() describe, or 0. */
 int64_t prometheus_latest_ns(const struct prometheus *prometheus);

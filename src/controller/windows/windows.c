@@ -29,8 +29,7 @@ windows_new(const struct runtime *rt, struct replica *replica)
 	windows->rt = rt;
 	MUST(pthread_mutex_init(&windows->mutex, NULL) == 0);
 	windows->store = window_store_new();
-	windows->blocks = block_store_open(rt, replica, windows,
-	    &windows->counts);
+	windows->blocks = block_store_open(rt, replica, windows, &windows->counts);
 	return windows;
 }
 
@@ -77,12 +76,10 @@ windows_store(const struct windows *windows)
 }
 
 void
-windows_update_observed(struct windows *windows, struct str agent,
-    struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
-    void *arg)
+windows_update_observed(struct windows *windows, struct str agent, struct value list,
+    int64_t wall_ns, observed_is_actuator_fn *is_actuator, void *arg)
 {
-	observed_replicas_update(&windows->observed, agent, list, wall_ns,
-	    is_actuator, arg);
+	observed_replicas_update(&windows->observed, agent, list, wall_ns, is_actuator, arg);
 }
 
 void
@@ -95,8 +92,7 @@ windows_set_samples(struct windows *windows, struct str agent, struct value samp
 struct pipeline_observed
 windows_get_observed(const struct windows *windows, struct str key)
 {
-	struct pipeline_observed observed =
-	    observed_replicas_get(&windows->observed, key);
+	struct pipeline_observed observed = observed_replicas_get(&windows->observed, key);
 
 	observed.forecaster = forecasters_get(&windows->forecasters, key);
 	return observed;
@@ -137,16 +133,19 @@ count_buckets(struct windows *windows, const struct window_counters *counts)
 		uint64_t now, before;
 	} rows[] = {
 #define ROW(name) { #name, counts->name, windows->counts.name }
-		ROW(accepted), ROW(duplicate), ROW(late), ROW(ahead),
-		ROW(unauthorized), ROW(full),
+		ROW(accepted),
+		ROW(duplicate),
+		ROW(late),
+		ROW(ahead),
+		ROW(unauthorized),
+		ROW(full),
 #undef ROW
 	};
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(rows); i++)
 		if (rows[i].now != rows[i].before)
-			metric_add(windows->rt->metrics, METRIC_BUCKETS,
-			    rows[i].result, NULL,
+			metric_add(windows->rt->metrics, METRIC_BUCKETS, rows[i].result, NULL,
 			    (double)(rows[i].now - rows[i].before));
 	windows->counts = *counts;
 }
@@ -167,14 +166,10 @@ windows_poll(struct windows *windows)
 	counts = window_store_counters(windows->store, now_s);
 	windows_unlock(windows);
 	count_buckets(windows, &counts);
-	metric_set(windows->rt->metrics, METRIC_AGENTS, NULL, NULL,
-	    (double)counts.agents);
-	metric_set(windows->rt->metrics, METRIC_AGENTS_SKEWED, NULL, NULL,
-	    (double)counts.skewed);
-	metric_set(windows->rt->metrics, METRIC_UNKNOWN_KEYS, NULL, NULL,
-	    (double)counts.unknown);
-	metric_set(windows->rt->metrics, METRIC_WINDOW_COVERAGE, NULL, NULL,
-	    counts.known_s);
+	metric_set(windows->rt->metrics, METRIC_AGENTS, NULL, NULL, (double)counts.agents);
+	metric_set(windows->rt->metrics, METRIC_AGENTS_SKEWED, NULL, NULL, (double)counts.skewed);
+	metric_set(windows->rt->metrics, METRIC_UNKNOWN_KEYS, NULL, NULL, (double)counts.unknown);
+	metric_set(windows->rt->metrics, METRIC_WINDOW_COVERAGE, NULL, NULL, counts.known_s);
 	block_store_poll(windows->blocks, now_s);
 }
 
@@ -183,8 +178,7 @@ windows_status(const struct windows *windows, struct arena *arena)
 {
 	const struct window_counters *counts = &windows->counts;
 
-	return OBJECT(arena,
-	    { "agents", wire_u64(arena, counts->agents) },
+	return OBJECT(arena, { "agents", wire_u64(arena, counts->agents) },
 	    { "keys", wire_u64(arena, counts->keys) },
 	    { "window_coverage_s", wire_u64(arena, counts->known_s) });
 }

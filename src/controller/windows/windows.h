@@ -42,9 +42,8 @@ void windows_unlock(struct windows *windows);
 struct window_store *windows_store(const struct windows *windows);
 
 /* Calls observed_replicas_update() on the windows' map. Needs the mutex. */
-void windows_update_observed(struct windows *windows, struct str agent,
-    struct value list, int64_t wall_ns, observed_is_actuator_fn *is_actuator,
-    void *arg);
+void windows_update_observed(struct windows *windows, struct str agent, struct value list,
+    int64_t wall_ns, observed_is_actuator_fn *is_actuator, void *arg);
 
 /* Calls observed_replicas_set_samples() on the windows' map. Needs the mutex. */
 void windows_set_samples(struct windows *windows, struct str agent, struct value samples,
@@ -56,8 +55,7 @@ struct forecasters *windows_forecasters(struct windows *windows);
 /* Returns the replica count that the target's actuator last reported, and the
  * target's forecaster and samples, which are valid only until the mutex is released. Needs
  * the mutex. */
-struct pipeline_observed windows_get_observed(const struct windows *windows,
-    struct str key);
+struct pipeline_observed windows_get_observed(const struct windows *windows, struct str key);
 
 /* Receives the key of a target at zero replicas that has just had a request. */
 typedef void windows_wake_fn(void *arg, struct str key);

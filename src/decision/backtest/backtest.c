@@ -6,8 +6,7 @@
 #include <stdio.h>
 
 enum {
-	EXPIRE_INTERVAL_S =
-	    600 /* Interval for expiring old metric windows. */
+	EXPIRE_INTERVAL_S = 600 /* Interval for expiring old metric windows. */
 };
 
 /* History */
@@ -17,26 +16,21 @@ parse_replicas(struct value v)
 {
 	int64_t n;
 
-	return value_is_number(v) && value_to_int64(v, &n) && n >= 0 &&
-		n <= SCALE_REPLICAS_MAX ?
+	return value_is_number(v) && value_to_int64(v, &n) && n >= 0 && n <= SCALE_REPLICAS_MAX ?
 	    (uint32_t)n :
 	    UINT32_MAX;
 }
 
 static enum err
-add_decision(struct backtest *c, const struct row_decision *decision,
-    struct diag *diag)
+add_decision(struct backtest *c, const struct row_decision *decision, struct diag *diag)
 {
-	struct backtest_target *target = map_get(&c->targets_by_key,
-	    decision->key);
-	struct change change = { .tick_s = decision->tick / NS_PER_S,
-		.kind = CHANGE_DECIDED };
+	struct backtest_target *target = map_get(&c->targets_by_key, decision->key);
+	struct change change = { .tick_s = decision->tick / NS_PER_S, .kind = CHANGE_DECIDED };
 	struct row_circuit circuit;
 
 	row_circuit_read(decision->circuit, &circuit);
 	if (circuit.known && circuit.state != ROW_CLOSED &&
-	    value_eq(decision->before,
-		row_enum_value(ROW_ENUM_state, ROW_CLOSED)) &&
+	    value_eq(decision->before, row_enum_value(ROW_ENUM_state, ROW_CLOSED)) &&
 	    change.tick_s >= c->options.from_s)
 		c->coverage.opened++;
 	if (target == NULL || decision->desired > SCALE_REPLICAS_MAX)
@@ -51,17 +45,15 @@ add_decision(struct backtest *c, const struct row_decision *decision,
 
 /* Logs one change per target in `map`: observed replicas or query results. */
 static enum err
-add_map(struct backtest *c, int64_t tick_s, enum change_kind kind,
-    struct value map, struct diag *diag)
+add_map(struct backtest *c, int64_t tick_s, enum change_kind kind, struct value map,
+    struct diag *diag)
 {
 	struct buf bytes = { 0 };
 	enum err e = OK;
 
-	for (uint32_t i = 0; e == OK && map.tag == VALUE_OBJECT && i < map.len;
-	     i++) {
+	for (uint32_t i = 0; e == OK && map.tag == VALUE_OBJECT && i < map.len; i++) {
 		const struct value_pair *pair = &map.pairs[i];
-		const struct backtest_target *target = pair->key.tag !=
-			VALUE_STRING ?
+		const struct backtest_target *target = pair->key.tag != VALUE_STRING ?
 		    NULL :
 		    map_get(&c->targets_by_key, value_str(pair->key));
 		struct change change = { .tick_s = tick_s, .kind = kind };
@@ -73,8 +65,7 @@ add_map(struct backtest *c, int64_t tick_s, enum change_kind kind,
 		if (kind == CHANGE_QUERIED)
 			value_to_msgpack(pair->val, &bytes);
 		else
-			change.number = parse_replicas(value_get(pair->val,
-			    value_int(0)));
+			change.number = parse_replicas(value_get(pair->val, value_int(0)));
 		change.queried = buf_str(&bytes);
 		e = change_log_add(&c->changes, &change, diag);
 	}
@@ -83,8 +74,7 @@ add_map(struct backtest *c, int64_t tick_s, enum change_kind kind,
 }
 
 static enum err
-add_checkpoint(struct backtest *c, const struct row_checkpoint *checkpoint,
-    struct diag *diag)
+add_checkpoint(struct backtest *c, const struct row_checkpoint *checkpoint, struct diag *diag)
 {
 	int64_t tick_s = checkpoint->tick / NS_PER_S;
 	enum err e;
@@ -92,9 +82,7 @@ add_checkpoint(struct backtest *c, const struct row_checkpoint *checkpoint,
 	IGNORE_RESULT(snprintf(c->external, sizeof(c->external), STR_FMT,
 	    STR_ARG(checkpoint->external)));
 	e = add_map(c, tick_s, CHANGE_OBSERVED, checkpoint->observed, diag);
-	return e != OK ?
-	    e :
-	    add_map(c, tick_s, CHANGE_QUERIED, checkpoint->queried, diag);
+	return e != OK ? e : add_map(c, tick_s, CHANGE_QUERIED, checkpoint->queried, diag);
 }
 
 enum err
@@ -133,8 +121,8 @@ set_query_result(struct backtest_target *target, struct str encoded)
 		target->query_arena = arena_new();
 	arena_reset(target->query_arena);
 	target->queried = VALUE_UNDEF;
-	IGNORE_RESULT(value_from_msgpack(target->query_arena, encoded,
-		    &msgpack_limits_default, &target->queried, NULL));
+	IGNORE_RESULT(value_from_msgpack(target->query_arena, encoded, &msgpack_limits_default,
+	    &target->queried, NULL));
 }
 
 /* Applies the logged changes up to a tick. */
@@ -159,8 +147,7 @@ apply_changes(struct backtest *c, int64_t tick_s)
 /* Statistics */
 
 static void
-series_add(struct backtest_series *series, const struct backtest *c,
-    uint32_t needed)
+series_add(struct backtest_series *series, const struct backtest *c, uint32_t needed)
 {
 	struct backtest_stats *stats = &series->stats;
 	double minutes = c->options.period_s / 60.0;
@@ -188,13 +175,11 @@ record_divergence(struct backtest_target *target, int64_t tick_ns,
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < result->n_trace; i++)
-		buf_printf(&text, "%s%s", i == 0 ? "" : " → ",
-		    result->trace[i]);
+		buf_printf(&text, "%s%s", i == 0 ? "" : " → ", result->trace[i]);
 	*last = (struct backtest_divergence){ .tick_ns = tick_ns,
 		.baseline = target->baseline.replicas,
 		.candidate = target->candidate.replicas };
-	IGNORE_RESULT(snprintf(last->reason, sizeof(last->reason), "%s",
-	    buf_cstr(&text)));
+	IGNORE_RESULT(snprintf(last->reason, sizeof(last->reason), "%s", buf_cstr(&text)));
 	utf8_sanitize(last->reason);
 	buf_fini(&text);
 	if (target->n_divergences++ == 0)
@@ -237,9 +222,8 @@ is_new_divergence(const struct backtest_target *target)
 
 /* Advances one version of a target by a tick. */
 static struct pipeline_version_result
-advance(struct backtest *c, const struct backtest_target *target,
-    struct backtest_series *series, const struct pipeline_policy *policy,
-    struct pipeline_result *ret)
+advance(struct backtest *c, const struct backtest_target *target, struct backtest_series *series,
+    const struct pipeline_policy *policy, struct pipeline_result *ret)
 {
 	struct pipeline_observed observed = get_observation(target, series, c->tick.tick_ns);
 
@@ -247,7 +231,9 @@ advance(struct backtest *c, const struct backtest_target *target,
 	driver_tick(&series->driver, &c->tick, &observed, c->tick_arena, ret);
 	series->replicas = series->driver.desired;
 	return (struct pipeline_version_result){ .failure = ret->failure,
-		.text = ret->text, .desired = series->replicas, .settled = series->replicas };
+		.text = ret->text,
+		.desired = series->replicas,
+		.settled = series->replicas };
 }
 
 static void
@@ -261,10 +247,11 @@ decide(struct backtest *c, struct backtest_target *target)
 	uint32_t needed;
 
 	c->tick.queried = value_defined(target->queried) ? value_object_from(&queried, 1) :
-	    VALUE_UNDEF;
+							   VALUE_UNDEF;
 	arena_reset(c->tick_arena);
 	baseline = advance(c, target, &target->baseline, c->baseline, &result);
-	needed = baseline.failure != PIPELINE_OK ? 0 :
+	needed = baseline.failure != PIPELINE_OK ?
+	    0 :
 	    (uint32_t)MIN(MAX((uint64_t)result.proposed, spec->min), spec->max);
 	candidate = advance(c, target, &target->candidate, c->candidate, &result);
 	difference_of_target(&baseline, &candidate, NULL, baseline.desired, &difference);
@@ -415,8 +402,7 @@ tick(struct backtest *c, int64_t tick_s)
 static void
 ticks_until(struct backtest *c, int64_t end_s)
 {
-	for (; c->next_s <= MIN(end_s, c->options.to_s);
-	     c->next_s += c->options.period_s)
+	for (; c->next_s <= MIN(end_s, c->options.to_s); c->next_s += c->options.period_s)
 		tick(c, c->next_s);
 }
 
@@ -436,8 +422,7 @@ slot_begin(struct backtest *c, const struct block_span *span)
 		if (c->next_s < end_s)
 			c->next_s += ((end_s - c->next_s - 1) / c->options.period_s + 1) *
 			    c->options.period_s;
-	} else if (gap_s > c->coverage.gap_s &&
-	    span->start_s > c->options.from_s) {
+	} else if (gap_s > c->coverage.gap_s && span->start_s > c->options.from_s) {
 		c->coverage.gap_s = gap_s;
 		c->coverage.gap_from_s = c->metrics_end_s;
 	}
@@ -459,16 +444,12 @@ backtest_add_metrics(struct backtest *c, struct str records, struct diag *diag)
 			return err_set(diag, ERR_CORRUPT,
 			    "cannot read metric block: the record is truncated");
 		e = metric_block_peek(records, &size, &span, diag);
-		if (e != OK || size > records.len ||
-		    span.width_s != c->options.period_s)
-			return e != OK ?
-			    e :
-			    err_set(diag, ERR_CORRUPT,
-				"cannot read metric block: unexpected size or "
-				"width");
+		if (e != OK || size > records.len || span.width_s != c->options.period_s)
+			return e != OK ? e :
+					 err_set(diag, ERR_CORRUPT,
+					     "cannot read metric block: unexpected size or width");
 		slot_begin(c, &span);
-		e = window_store_restore_block(c->windows,
-		    str_from(records.p, size), diag);
+		e = window_store_restore_block(c->windows, str_from(records.p, size), diag);
 		records = str_from(records.p + size, records.len - size);
 	}
 	return e;
@@ -494,11 +475,9 @@ points_new(struct arena *arena)
 }
 
 static void
-target_init(struct backtest *c, struct backtest_target *target,
-    struct value row)
+target_init(struct backtest *c, struct backtest_target *target, struct value row)
 {
-	*target = (struct backtest_target){ .observed = UINT32_MAX,
-		.queried = VALUE_UNDEF };
+	*target = (struct backtest_target){ .observed = UINT32_MAX, .queried = VALUE_UNDEF };
 	row_target_read(row, &target->row);
 	target->key = target->row.key;
 	target->recorded.replicas = (uint32_t)MIN(target->row.desired,
@@ -510,14 +489,13 @@ target_init(struct backtest *c, struct backtest_target *target,
 }
 
 enum err
-backtest_new(const struct backtest_options *options, struct value targets,
-    struct backtest **ret, struct diag *diag)
+backtest_new(const struct backtest_options *options, struct value targets, struct backtest **ret,
+    struct diag *diag)
 {
 	struct backtest *c;
 
 	if (targets.len > BACKTEST_TARGETS_MAX)
-		return err_set(diag, ERR_LIMIT, "cannot replay %u targets: the "
-		    "limit is %d",
+		return err_set(diag, ERR_LIMIT, "cannot replay %u targets: the limit is %d",
 		    targets.len, BACKTEST_TARGETS_MAX);
 	c = mem_zalloc(sizeof(*c));
 	c->options = *options;
@@ -526,23 +504,19 @@ backtest_new(const struct backtest_options *options, struct value targets,
 	c->comparison = comparison_new(NULL);
 	c->windows = window_store_new();
 	window_store_restore_watched(c->windows);
-	c->next_s = options->from_s - options->from_s % options->period_s +
-	    options->period_s;
+	c->next_s = options->from_s - options->from_s % options->period_s + options->period_s;
 	c->targets = arena_array(c->arena, targets.len, sizeof(*c->targets));
 	for (; c->n_targets < targets.len; c->n_targets++)
-		target_init(c, &c->targets[c->n_targets],
-		    targets.items[c->n_targets]);
+		target_init(c, &c->targets[c->n_targets], targets.items[c->n_targets]);
 	*ret = c;
 	return OK;
 }
 
 enum err
-backtest_add_circuits(struct backtest *c, struct value circuits,
-    struct diag *diag)
+backtest_add_circuits(struct backtest *c, struct value circuits, struct diag *diag)
 {
 	if (circuits.len > BACKTEST_TARGETS_MAX)
-		return err_set(diag, ERR_LIMIT, "cannot replay %u circuits: "
-		    "the limit is %d",
+		return err_set(diag, ERR_LIMIT, "cannot replay %u circuits: the limit is %d",
 		    circuits.len, BACKTEST_TARGETS_MAX);
 	for (uint32_t i = 0; i < circuits.len; i++) {
 		struct row_circuit row;
@@ -561,9 +535,7 @@ backtest_begin(struct backtest *c, const struct pipeline_policy *baseline,
 	c->baseline = baseline != NULL ? baseline : pipeline_default_policy();
 	c->candidate = candidate;
 	c->tick = pipeline_tick_init(c->windows, 0, c->options.period_s * NS_PER_S,
-	    &(struct pipeline_active){ .version = 1,
-		.activation = 1,
-		.external = c->external });
+	    &(struct pipeline_active){ .version = 1, .activation = 1, .external = c->external });
 	c->tick.learn = true;
 	c->tick.scratch = arena_new();
 	refresh_subscriptions(c, c->options.from_s);

@@ -24,8 +24,7 @@ enum {
 	BACKTEST_TARGETS_MAX = 20000, /* The same limit applies to circuits. */
 	BACKTEST_POINTS = 430, /* Points of a timeline chart. */
 	BACKTEST_REASON_MAX = 240, /* Bytes. */
-	BACKTEST_WARMUP_S =
-	    3600, /* History and metrics start this much earlier. */
+	BACKTEST_WARMUP_S = 3600, /* History and metrics start this much earlier. */
 };
 
 /* X(name, description): statistics of one target, or of all targets. */
@@ -65,8 +64,7 @@ struct backtest_target {
 	struct backtest_divergence first, last;
 	/* The remaining fields are internal. */
 	struct row_target row;
-	bool
-	    decided; /* A recorded decision set the initial count. */
+	bool decided; /* A recorded decision set the initial count. */
 	uint32_t observed; /* Observed replicas; UINT32_MAX = unknown. */
 	struct value queried;
 	struct arena *query_arena; /* Owns `queried`; NULL until first use. */
@@ -103,20 +101,20 @@ struct backtest;
 
 /* Creates a backtest, which the caller frees. It borrows `targets`, an array of
  * state rows. Returns ERR_LIMIT above BACKTEST_TARGETS_MAX. */
-MUST_CHECK enum err backtest_new(const struct backtest_options *options,
-    struct value targets, struct backtest **ret, struct diag *diag);
+MUST_CHECK enum err backtest_new(const struct backtest_options *options, struct value targets,
+    struct backtest **ret, struct diag *diag);
 
 /* Frees a backtest; the argument may be NULL. */
 void backtest_free(struct backtest *backtest);
 /* Adds circuits, borrowed like the targets. Each is evaluated as if it were
  * closed, because the outcome of rejected calls is unknown. Returns ERR_LIMIT
  * above BACKTEST_TARGETS_MAX. */
-MUST_CHECK enum err backtest_add_circuits(struct backtest *backtest,
-    struct value circuits, struct diag *diag);
+MUST_CHECK enum err backtest_add_circuits(struct backtest *backtest, struct value circuits,
+    struct diag *diag);
 /* Adds a history row: a decision or a checkpoint. Deleted targets are ignored.
  * Returns ERR_LIMIT if the change log is full. */
-MUST_CHECK enum err backtest_add_history(struct backtest *backtest,
-    struct value row, struct diag *diag);
+MUST_CHECK enum err backtest_add_history(struct backtest *backtest, struct value row,
+    struct diag *diag);
 /* Returns true if `key` is a target for which no decision has been added yet. */
 bool backtest_lacks_decision(const struct backtest *backtest, struct str key);
 /* Returns the digest of the external documents at the last checkpoint, or "". */
@@ -127,8 +125,8 @@ void backtest_begin(struct backtest *backtest, const struct pipeline_policy *bas
     const struct pipeline_policy *candidate);
 /* Ingests complete metric blocks and evaluates the ticks before them. Returns
  * ERR_CORRUPT for a truncated or unexpected block. */
-MUST_CHECK enum err backtest_add_metrics(struct backtest *backtest,
-    struct str records, struct diag *diag);
+MUST_CHECK enum err backtest_add_metrics(struct backtest *backtest, struct str records,
+    struct diag *diag);
 
 /* Evaluates the remaining ticks. */
 void backtest_end(struct backtest *backtest);
@@ -139,8 +137,7 @@ void backtest_judge(const struct backtest *backtest, const struct row_rollout *r
     struct arena *arena, struct backtest_verdict *ret);
 
 /* Returns the results per target, which the backtest owns. */
-const struct backtest_target *
-backtest_get_targets(const struct backtest *backtest, size_t *ret_n);
+const struct backtest_target *backtest_get_targets(const struct backtest *backtest, size_t *ret_n);
 
 /* Returns the replayed time range, its gaps, and the counts of circuit openings. */
 struct backtest_coverage backtest_get_coverage(const struct backtest *backtest);

@@ -20,9 +20,7 @@ change_log_fini(struct change_log *log)
 static struct buf *
 last_block(struct change_log *log)
 {
-	struct buf *last = log->blocks.n == 0 ?
-	    NULL :
-	    &log->blocks.items[log->blocks.n - 1];
+	struct buf *last = log->blocks.n == 0 ? NULL : &log->blocks.items[log->blocks.n - 1];
 
 	if (last != NULL && last->len < BLOCK_BYTES)
 		return last;
@@ -31,8 +29,7 @@ last_block(struct change_log *log)
 }
 
 enum err
-change_log_add(struct change_log *log, const struct change *change,
-    struct diag *diag)
+change_log_add(struct change_log *log, const struct change *change, struct diag *diag)
 {
 	int64_t tick_s = MAX(change->tick_s, log->added_s);
 	struct buf *block = last_block(log);
@@ -40,11 +37,9 @@ change_log_add(struct change_log *log, const struct change *change,
 
 	if (log->bytes > CHANGE_LOG_BYTES_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "cannot replay: the history needs more than %d MiB; use a "
-		    "shorter --since",
+		    "cannot replay: the history needs more than %d MiB; use a shorter --since",
 		    CHANGE_LOG_BYTES_MAX >> 20);
-	proto_add_number(block,
-	    (uint64_t)change->target * KINDS + change->kind);
+	proto_add_number(block, (uint64_t)change->target * KINDS + change->kind);
 	proto_add_number(block, (uint64_t)(tick_s - log->added_s));
 	if (change->kind == CHANGE_QUERIED) {
 		proto_add_number(block, change->queried.len);
@@ -99,8 +94,7 @@ read_next(struct change_log *log)
 
 	if (block == NULL)
 		return false;
-	in = proto_from(str_from(block->data + log->at,
-	    block->len - log->at));
+	in = proto_from(str_from(block->data + log->at, block->len - log->at));
 	n = read_varint(&in);
 	*next = (struct change){ .target = (uint32_t)(n / KINDS),
 		.kind = (enum change_kind)(n % KINDS),

@@ -21,27 +21,26 @@ kind_read(struct series *s, struct value kind)
 
 	s->kind = (enum row_object)index;
 	s->kind_name = row_enum_name(ROW_ENUM_object, index);
-	return !value_defined(kind) || known ? OK : err_set(s->diag, ERR_INVAL,
-	    "target.kind: expected \"target\" or \"circuit\"");
+	return !value_defined(kind) || known ?
+	    OK :
+	    err_set(s->diag, ERR_INVAL, "target.kind: expected \"target\" or \"circuit\"");
 }
 
 /* Sets *path to the package that `entry` names, if it is defined. */
 static enum err
-entry_path(struct arena *arena, struct rego_policy *rego, const char *kind_name,
-    struct value entry, const char **path, struct diag *diag)
+entry_path(struct arena *arena, struct rego_policy *rego, const char *kind_name, struct value entry,
+    const char **path, struct diag *diag)
 {
 	const char *named;
 
 	if (!value_defined(entry))
 		return OK;
 	if (entry.tag != VALUE_STRING)
-		return err_set(diag, ERR_INVAL,
-		    "%s.entry: expected a package path", kind_name);
+		return err_set(diag, ERR_INVAL, "%s.entry: expected a package path", kind_name);
 	named = arena_printf(arena, "data." STR_FMT, STR_ARG(value_str(entry)));
 	if (!rego_policy_has_path(rego, named))
-		return err_set(diag, ERR_INVAL, "%s.entry: package %s does not "
-		    "exist",
-		    kind_name, named);
+		return err_set(diag, ERR_INVAL, "%s.entry: package %s does not exist", kind_name,
+		    named);
 	*path = named;
 	return OK;
 }
@@ -52,36 +51,33 @@ entry_read(struct series *s, struct value entry)
 	struct arena *arena = s->results;
 	struct rego_errors errors = { .arena = arena };
 	const char *path = NULL;
-	enum err e = entry_path(arena, s->policy.rego, s->kind_name, entry, &path,
-	    s->diag);
+	enum err e = entry_path(arena, s->policy.rego, s->kind_name, entry, &path, s->diag);
 
 	if (e != OK || path == NULL)
 		return e;
 	memset(s->policy.queries, 0, sizeof(s->policy.queries));
 	s->owns_queries = true;
-	return policy_prepare(&s->policy, path, path, &errors) == OK ? OK :
-	    err_set(s->diag, ERR_INVAL, "%s.entry: cannot compile a query for %s",
-	    s->kind_name, path);
+	return policy_prepare(&s->policy, path, path, &errors) == OK ?
+	    OK :
+	    err_set(s->diag, ERR_INVAL, "%s.entry: cannot compile a query for %s", s->kind_name,
+		path);
 }
 
 /* Initializes the row of an object that has no decision yet. */
 static enum err
-row_begin(struct series *s, const struct row_test_scenario *scenario,
-    struct value spec)
+row_begin(struct series *s, const struct row_test_scenario *scenario, struct value spec)
 {
 	row_circuit_read(VALUE_UNDEF, &s->circuit);
 	row_target_read(VALUE_UNDEF, &s->target);
 	row_circuit_spec_read(spec, &s->circuit.spec);
 	row_target_spec_read(spec, &s->target.spec);
-	s->circuit.key = scenario->key.len != 0 ? scenario->key :
-	    STR("test/test/circuit/test");
-	s->target.key = scenario->key.len != 0 ? scenario->key :
-	    STR("test/test/deployment/test");
+	s->circuit.key = scenario->key.len != 0 ? scenario->key : STR("test/test/circuit/test");
+	s->target.key = scenario->key.len != 0 ? scenario->key : STR("test/test/deployment/test");
 	if (s->kind == ROW_CIRCUIT)
 		return series_circuit_begin(s);
-	s->desired = clamp_replicas(scenario->desired != UINT64_MAX ?
-	    scenario->desired : scenario->replicas != UINT64_MAX ?
-	    scenario->replicas : scenario->min);
+	s->desired = clamp_replicas(scenario->desired != UINT64_MAX ? scenario->desired :
+		scenario->replicas != UINT64_MAX		    ? scenario->replicas :
+								      scenario->min);
 	return OK;
 }
 
@@ -113,8 +109,7 @@ series_run(struct series *s, const struct rego_host_call *call, struct value *re
 	enum err e;
 
 	if (list.len > PIPELINE_SERIES_MAX)
-		return err_set(s->diag, ERR_LIMIT, "the series has %u ticks; "
-		    "the limit is %d",
+		return err_set(s->diag, ERR_LIMIT, "the series has %u ticks; the limit is %d",
 		    list.len, PIPELINE_SERIES_MAX);
 	e = series_begin(s, call->args[0]);
 	results = arena_array(s->results, list.len, sizeof(*results));
@@ -131,12 +126,12 @@ series_run(struct series *s, const struct rego_host_call *call, struct value *re
 }
 
 static enum err
-run(void *ctx, const struct rego_host_call *call, struct value *ret,
-    struct diag *diag)
+run(void *ctx, const struct rego_host_call *call, struct value *ret, struct diag *diag)
 {
 	const struct pipeline_tester *tester = ctx;
-	struct series s = { .results = call->arena, .policy = tester->policy,
-		.arena = arena_new(), .diag = diag };
+	struct series s = {
+		.results = call->arena, .policy = tester->policy, .arena = arena_new(), .diag = diag
+	};
 	enum err e;
 
 	s.policy.data = call->data;
@@ -155,8 +150,8 @@ run(void *ctx, const struct rego_host_call *call, struct value *ret,
 /* Host interface */
 
 enum err
-pipeline_tester_new(struct rego_policy *policy, const char *scaling,
-    const char *circuit, struct pipeline_tester **ret, struct rego_errors *errors)
+pipeline_tester_new(struct rego_policy *policy, const char *scaling, const char *circuit,
+    struct pipeline_tester **ret, struct rego_errors *errors)
 {
 	struct pipeline_tester *tester = mem_zalloc(sizeof(*tester));
 	enum err e;
@@ -187,9 +182,8 @@ pipeline_tester_free(struct pipeline_tester *tester)
 }
 
 enum err
-pipeline_tester_policy(const struct pipeline_tester *tester,
-    const struct rego_host_call *call, struct value target,
-    struct value circuit, struct pipeline_policy **ret, struct diag *diag)
+pipeline_tester_policy(const struct pipeline_tester *tester, const struct rego_host_call *call,
+    struct value target, struct value circuit, struct pipeline_policy **ret, struct diag *diag)
 {
 	struct pipeline_policy *policy = mem_zalloc(sizeof(*policy));
 	struct rego_errors errors = { .arena = call->arena };
@@ -201,21 +195,18 @@ pipeline_tester_policy(const struct pipeline_tester *tester,
 	policy->rego = tester->policy.rego;
 	policy->data = call->data;
 	row_test_scenario_read(target, &scenario);
-	e = entry_path(call->arena, policy->rego, "target", scenario.entry,
-	    &scaling_path, diag);
+	e = entry_path(call->arena, policy->rego, "target", scenario.entry, &scaling_path, diag);
 	row_test_scenario_read(circuit, &scenario);
 	if (e == OK)
-		e = entry_path(call->arena, policy->rego, "circuit",
-		    scenario.entry, &circuit_path, diag);
+		e = entry_path(call->arena, policy->rego, "circuit", scenario.entry, &circuit_path,
+		    diag);
 	if (e == OK)
-		e = pipeline_check_rules(policy->rego, scaling_path,
-		    circuit_path, diag);
+		e = pipeline_check_rules(policy->rego, scaling_path, circuit_path, diag);
 	if (e == OK)
 		e = policy_read_settings(policy, diag);
-	if (e == OK &&
-	    policy_prepare(policy, scaling_path, circuit_path, &errors) != OK)
-		e = err_set(diag, ERR_INVAL, "cannot compile queries for %s and %s",
-		    scaling_path, circuit_path);
+	if (e == OK && policy_prepare(policy, scaling_path, circuit_path, &errors) != OK)
+		e = err_set(diag, ERR_INVAL, "cannot compile queries for %s and %s", scaling_path,
+		    circuit_path);
 	if (e == OK)
 		*ret = policy;
 	else

@@ -6,8 +6,7 @@
 static struct value
 pair_value(struct arena *arena, double baseline, double candidate)
 {
-	return OBJECT(arena,
-	    { "current", metric_round(arena, baseline) },
+	return OBJECT(arena, { "current", metric_round(arena, baseline) },
 	    { "candidate", metric_round(arena, candidate) });
 }
 
@@ -17,8 +16,8 @@ summary_text(const struct backtest *c, double baseline_hours, double candidate_h
 {
 	const char *text = baseline_hours == candidate_hours ? "replica-hours unchanged" :
 	    baseline_hours == 0 ? arena_printf(arena, "replica-hours 0 -> %.1f", candidate_hours) :
-	    arena_printf(arena, "replica-hours %+.0f%%",
-		100 * (candidate_hours / baseline_hours - 1));
+				  arena_printf(arena, "replica-hours %+.0f%%",
+				      100 * (candidate_hours / baseline_hours - 1));
 
 	if (c->coverage.baseline_opens != c->coverage.would_open)
 		text = arena_printf(arena, "%s, circuit openings %llu -> %llu", text,
@@ -27,9 +26,10 @@ summary_text(const struct backtest *c, double baseline_hours, double candidate_h
 	if (c->options.sampled)
 		text = arena_printf(arena, "%s, in a sample of %zu objects", text,
 		    c->n_targets + c->circuits.n);
-	return !c->timed_out ? text : arena_printf(arena,
-	    "%s; the time limit allowed only %llu min of history", text,
-	    (unsigned long long)c->seconds / 60);
+	return !c->timed_out ?
+	    text :
+	    arena_printf(arena, "%s; the time limit allowed only %llu min of history", text,
+		(unsigned long long)c->seconds / 60);
 }
 
 static void
@@ -39,17 +39,20 @@ add_totals(const struct backtest *c, struct arena *arena, struct row_rollout_com
 
 	for (size_t i = 0; i < c->n_targets; i++) {
 #define X(name, description) \
-		baseline.name += c->targets[i].baseline.stats.name; \
-		candidate.name += c->targets[i].candidate.stats.name;
+	baseline.name += c->targets[i].baseline.stats.name; \
+	candidate.name += c->targets[i].candidate.stats.name;
 		BACKTEST_STATS(X)
 #undef X
 	}
-	compared->replay = wire_object(arena, (struct wire_field[]){
+	compared->replay = wire_object(arena,
+	    (struct wire_field[]){
 #define X(name, description) { #name, pair_value(arena, baseline.name, candidate.name) },
-	    BACKTEST_STATS(X)
+		BACKTEST_STATS(X)
 #undef X
-	    { "circuits_opened", pair_value(arena, (double)c->coverage.baseline_opens,
-		(double)c->coverage.would_open) }, { NULL, VALUE_UNDEF } });
+		    { "circuits_opened",
+			pair_value(arena, (double)c->coverage.baseline_opens,
+			    (double)c->coverage.would_open) },
+		{ NULL, VALUE_UNDEF } });
 	compared->summary = value_string_c(summary_text(c, baseline.replica_hours,
 	    candidate.replica_hours, arena));
 }
@@ -71,14 +74,17 @@ find_failure(const struct backtest *c, struct row_rollout *rollout, struct arena
 		return reason;
 	if (sums->ticks >= ROLLOUT_TICKS_MIN)
 		return verdict == ROW_VERDICT_FAILED ? finding : NULL;
-	return sums->failed == 0 ? NULL : arena_printf(arena,
-	    "it fails for %llu of %llu evaluations in which the active version succeeds",
-	    (unsigned long long)sums->failed, (unsigned long long)(sums->targets + sums->circuits));
+	return sums->failed == 0 ?
+	    NULL :
+	    arena_printf(arena,
+		"it fails for %llu of %llu evaluations in which the active version succeeds",
+		(unsigned long long)sums->failed,
+		(unsigned long long)(sums->targets + sums->circuits));
 }
 
 void
-backtest_judge(const struct backtest *c, const struct row_rollout *rollout,
-    struct arena *arena, struct backtest_verdict *ret)
+backtest_judge(const struct backtest *c, const struct row_rollout *rollout, struct arena *arena,
+    struct backtest_verdict *ret)
 {
 	struct row_rollout judged = *rollout;
 
@@ -94,6 +100,6 @@ backtest_judge(const struct backtest *c, const struct row_rollout *rollout,
 	}
 	ret->verdict = ROW_VERDICT_INCONCLUSIVE;
 	ret->reason = c->timed_out ? "the replay reached its time limit" :
-	    "too few metrics are recorded";
+				     "too few metrics are recorded";
 	ret->comparison.summary = value_string_c(ret->reason);
 }

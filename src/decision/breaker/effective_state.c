@@ -6,8 +6,7 @@ circuit_worst_state(const struct row_circuit *row)
 {
 	enum row_state worst = row->state;
 
-	for (uint32_t i = 0; row->zones.tag == VALUE_OBJECT &&
-	    i < row->zones.len; i++) {
+	for (uint32_t i = 0; row->zones.tag == VALUE_OBJECT && i < row->zones.len; i++) {
 		struct row_breaker_state zone;
 
 		row_breaker_state_read(row->zones.pairs[i].val, &zone);

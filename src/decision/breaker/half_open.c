@@ -26,8 +26,8 @@ probe_begin(struct breaker_ctx *m, const char *reason)
 	n_agents = in->agents(in->ctx, &agents, &n_first);
 	if (n_agents == 0)
 		return;
-	m->ret->n_permits = breaker_assign_permits(m->arena, in->key,
-	    b->generation + 1, n, agents, n_agents, n_first, &m->ret->permits);
+	m->ret->n_permits = breaker_assign_permits(m->arena, in->key, b->generation + 1, n, agents,
+	    n_agents, n_first, &m->ret->permits);
 	b->generation++;
 	b->step = 0;
 	if (b->state != ROW_HALF_OPEN)
@@ -36,10 +36,9 @@ probe_begin(struct breaker_ctx *m, const char *reason)
 	b->open_until_ns = in->tick_ns + in->settings->probe_ms * NS_PER_MS;
 	b->demand_ns = 0;
 	m->ret->changed = true;
-	m->ret->reason = arena_printf(m->arena, "%s; %u probes assigned to %zu "
-	    "agents", reason, n, m->ret->n_permits);
-	TRACE(m, "half_open (generation %llu)",
-	    (unsigned long long)b->generation);
+	m->ret->reason = arena_printf(m->arena, "%s; %u probes assigned to %zu agents", reason, n,
+	    m->ret->n_permits);
+	TRACE(m, "half_open (generation %llu)", (unsigned long long)b->generation);
 }
 
 /* Compares the outcomes of this generation, and `carried` earlier successes, with
@@ -66,8 +65,8 @@ static const unsigned ramp_shares[] = { 5, 25, 50 };
 /* Returns the permits of a ramp step: `share` percent of the earlier or the
  * current demand, whichever is lower, and at least the number of probes. */
 static uint64_t
-ramp_calls(struct breaker_ctx *m, unsigned share, const struct window_share *shares,
-    size_t n, unsigned seconds)
+ramp_calls(struct breaker_ctx *m, unsigned share, const struct window_share *shares, size_t n,
+    unsigned seconds)
 {
 	const struct breaker_settings *s = m->input->settings;
 	uint64_t demand = 0, rate;
@@ -92,8 +91,8 @@ start_ramp_step(struct breaker_ctx *m, unsigned step, const char *reason)
 	const struct window_share *shares;
 	size_t n = in->demands(in->ctx, &shares, &seconds);
 
-	m->ret->n_permits = breaker_apportion(m->arena, ramp_calls(m, share,
-	    shares, n, seconds), shares, n, &m->ret->permits);
+	m->ret->n_permits = breaker_apportion(m->arena, ramp_calls(m, share, shares, n, seconds),
+	    shares, n, &m->ret->permits);
 	m->ret->share = share;
 	m->ret->over_ms = in->settings->ramp_s * 1000;
 	b->generation++;
@@ -102,11 +101,9 @@ start_ramp_step(struct breaker_ctx *m, unsigned step, const char *reason)
 	b->carried = 0;
 	b->demand_ns = 0;
 	m->ret->changed = true;
-	m->ret->reason = arena_printf(m->arena,
-	    "%s; admitting %u%% of calls for %lld s", reason, share,
-	    (long long)in->settings->ramp_s);
-	TRACE(m, "half_open (%u%%, generation %llu)", share,
-	    (unsigned long long)b->generation);
+	m->ret->reason = arena_printf(m->arena, "%s; admitting %u%% of calls for %lld s", reason,
+	    share, (long long)in->settings->ramp_s);
+	TRACE(m, "half_open (%u%%, generation %llu)", share, (unsigned long long)b->generation);
 }
 
 static void
@@ -116,13 +113,11 @@ ramp_tick(struct breaker_ctx *m)
 	const struct breaker_settings *s = in->settings;
 	uint64_t total = in->probes_ok + in->probes_failed;
 	struct breaker *b = m->breaker;
-	bool failing = in->probes_failed * 100 >
-	    (uint64_t)s->probe_failures * total;
+	bool failing = in->probes_failed * 100 > (uint64_t)s->probe_failures * total;
 	bool expired = in->tick_ns >= b->open_until_ns;
 
 	if (total != 0)
-		TRACE(m, "calls %llu good, %llu bad",
-		    (unsigned long long)in->probes_ok,
+		TRACE(m, "calls %llu good, %llu bad", (unsigned long long)in->probes_ok,
 		    (unsigned long long)in->probes_failed);
 	if (failing && (expired || total >= (uint64_t)s->successes))
 		breaker_open(m, describe_outcomes(m, 0));
@@ -142,8 +137,7 @@ probes_failed(struct breaker_ctx *m)
 	const struct breaker_input *in = m->input;
 
 	if (in->settings->ramp_s >= 0 ||
-	    !throttle_on_probe_failure(m, in->probes_ok + m->breaker->carried,
-		in->probes_failed))
+	    !throttle_on_probe_failure(m, in->probes_ok + m->breaker->carried, in->probes_failed))
 		breaker_open(m, describe_outcomes(m, 0));
 }
 
@@ -157,8 +151,9 @@ on_probe_deadline(struct breaker_ctx *m, bool failing)
 		/* There is no evidence of failure, so the backoff must not grow. */
 		if (in->settings->max_open_ms != 0 && b->level > 0)
 			b->level--;
-		breaker_open(m, arena_printf(m->arena, "no probe completed within %g s",
-		    (double)in->settings->probe_ms / 1000));
+		breaker_open(m,
+		    arena_printf(m->arena, "no probe completed within %g s",
+			(double)in->settings->probe_ms / 1000));
 	} else if (failing) {
 		probes_failed(m);
 	} else {
@@ -186,16 +181,14 @@ half_open_tick(struct breaker_ctx *m)
 	}
 	failing = failed * 100 > (uint64_t)s->probe_failures * total;
 	if (total != 0)
-		TRACE(m, "probes %llu good, %llu bad",
-		    (unsigned long long)(ok + b->carried),
+		TRACE(m, "probes %llu good, %llu bad", (unsigned long long)(ok + b->carried),
 		    (unsigned long long)failed);
 	/* The limit is exceeded even if all outstanding probes succeed. */
 	if (failed * 100 > (uint64_t)s->probe_failures * MAX(permits, total)) {
 		probes_failed(m);
 		return;
 	}
-	if (total != 0 && !failing &&
-	    (ok + b->carried >= needed || total >= permits)) {
+	if (total != 0 && !failing && (ok + b->carried >= needed || total >= permits)) {
 		const char *reason = describe_outcomes(m, b->carried);
 
 		if (s->ramp_s > 0)
@@ -206,8 +199,7 @@ half_open_tick(struct breaker_ctx *m)
 	}
 	if (b->demand_ns == 0 && (in->demand || total != 0))
 		b->demand_ns = in->tick_ns;
-	if (b->demand_ns != 0 &&
-	    in->tick_ns - b->demand_ns >= s->probe_ms * NS_PER_MS)
+	if (b->demand_ns != 0 && in->tick_ns - b->demand_ns >= s->probe_ms * NS_PER_MS)
 		on_probe_deadline(m, failing);
 }
 
@@ -217,6 +209,7 @@ probe_tick(struct breaker_ctx *m)
 	if (m->breaker->state == ROW_HALF_OPEN)
 		half_open_tick(m);
 	else if (m->input->tick_ns >= m->breaker->open_until_ns)
-		probe_begin(m, arena_printf(m->arena, "the open period of %.1f s ended",
-		    ((double)m->breaker->open_until_ns - (double)m->breaker->since_ns) / 1e9));
+		probe_begin(m,
+		    arena_printf(m->arena, "the open period of %.1f s ended",
+			((double)m->breaker->open_until_ns - (double)m->breaker->since_ns) / 1e9));
 }

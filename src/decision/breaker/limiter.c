@@ -108,8 +108,10 @@ is_near_timeout(const struct limiter *l, double duration_ms)
 static bool
 has_queue(const struct limiter *l)
 {
-	return l->queued.ok >= 2 || (l->queued.ok >= 1 && (is_near_timeout(l, l->latency_ms) ||
-	    is_delayed(l, l->latency_ms / 2) || l->demand >= 2 * normal_goodput(l)));
+	return l->queued.ok >= 2 ||
+	    (l->queued.ok >= 1 &&
+		(is_near_timeout(l, l->latency_ms) || is_delayed(l, l->latency_ms / 2) ||
+		    l->demand >= 2 * normal_goodput(l)));
 }
 
 static bool
@@ -221,8 +223,7 @@ has_doubled(const struct limiter *l, double goodput)
 static bool
 has_subsided(const struct limiter *l, double goodput)
 {
-	return l->demand + 3 * sqrt(goodput / 2) < goodput / 2 &&
-	    l->demand > normal_goodput(l) / 2;
+	return l->demand + 3 * sqrt(goodput / 2) < goodput / 2 && l->demand > normal_goodput(l) / 2;
 }
 
 /* Returns true if it is too early to act on failures. A new limit rejects all calls until the
@@ -244,7 +245,7 @@ is_surge(const struct limiter *l, int64_t now_ns)
 {
 	/* At threefold load, new calls time out when the answers take a third of the timeout. */
 	double delay_ms = l->timeout_ms == 0 ? SURGE_DELAY_MS :
-	    MIN(l->timeout_ms / 3, SURGE_DELAY_MS);
+					       MIN(l->timeout_ms / 3, SURGE_DELAY_MS);
 	double goodput;
 
 	if (l->queued.ok < SURGE_CALLS)
@@ -386,8 +387,8 @@ end_round(struct limiter *l, int64_t now_ns)
 	/* A queue delays the successes too. Other timeouts do not depend on the limit. */
 	double timeouts = is_delayed(l, ok_ms) || is_near_timeout(l, ok_ms) ? r->timeouts : 0;
 
-	l->latency_ms += weight * ((r->ok_ms + timeouts * l->timeout_ms) / (r->ok + timeouts) -
-	    l->latency_ms);
+	l->latency_ms += weight *
+	    ((r->ok_ms + timeouts * l->timeout_ms) / (r->ok + timeouts) - l->latency_ms);
 	/* The higher base was a queue after all. All agents see the timeouts, and return to
 	 * the same base. */
 	if (timeouts != 0 && l->base_ms > l->normal_ms) {
@@ -461,8 +462,8 @@ adjust_limit(struct limiter *l, int64_t now_ns)
 		l->rejected_ns = now_ns;
 	if (l->batch.ok + l->batch.failed != 0)
 		l->ended_ns = now_ns;
-	if (r->ok != 0 && round_ms >= MAX(r->ok < ROUND_CALLS ? 1000 : ROUND_MIN_MS,
-	    r->ok_ms / r->ok)) {
+	if (r->ok != 0 &&
+	    round_ms >= MAX(r->ok < ROUND_CALLS ? 1000 : ROUND_MIN_MS, r->ok_ms / r->ok)) {
 		end_round(l, now_ns);
 	} else if (r->ok == 0 && r->timeouts != 0 &&
 	    2 * round_ms >= DRAIN_TIMEOUTS * l->timeout_ms) {
@@ -544,6 +545,7 @@ limiter_explains(const struct limiter *l, double duration_ms, int64_t now_ns)
 	/* A full queue also refuses calls at once. */
 	if (l->limit != 0)
 		duration_ms = MAX(duration_ms, l->timeout_ms);
-	return queue_explains(l, duration_ms, now_ns) || (l->base_ms > 0 && duration_ms >= 0 &&
-	    !is_delayed(l, duration_ms) && awaits_answers(l, now_ns));
+	return queue_explains(l, duration_ms, now_ns) ||
+	    (l->base_ms > 0 && duration_ms >= 0 && !is_delayed(l, duration_ms) &&
+		awaits_answers(l, now_ns));
 }

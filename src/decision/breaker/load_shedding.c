@@ -60,8 +60,7 @@ flows(struct breaker_ctx *m)
 
 /* Sums the known seconds in [from_s, to_s). */
 static struct metric_flow
-sum(const struct breaker_ctx *m, const struct metric_flow *seconds, int64_t from_s,
-    int64_t to_s)
+sum(const struct breaker_ctx *m, const struct metric_flow *seconds, int64_t from_s, int64_t to_s)
 {
 	int64_t begin_s = tick_s(m) - WINDOW_EXACT_S;
 	struct metric_flow ret = { 0 };
@@ -183,8 +182,8 @@ sum_conclusive(struct breaker_ctx *m)
 	while (last_s > first_s && sum(m, seconds, last_s, last_s + 1).succeeded == 0)
 		last_s--;
 	/* An outage begins within the second of the last answer, so that one is left out. */
-	for (int64_t s = last_s - 1; s >= first_s &&
-	    (count(before) < MIN_CALLS || before.succeeded < 2); s--)
+	for (int64_t s = last_s - 1;
+	     s >= first_s && (count(before) < MIN_CALLS || before.succeeded < 2); s--)
 		before = sum(m, seconds, s, last_s);
 	if (before.succeeded != 0)
 		calls_per_answer = MIN(count(before) / (double)before.succeeded, DOWN_DIVISOR);
@@ -223,8 +222,9 @@ expects_answers(struct breaker_ctx *m)
 	struct metric_flow recent = sum_last(m, ANSWER_WAIT_S);
 	struct metric_flow all = sum_last(m, SLOW_MEMORY_S);
 
-	return is_only_late(recent) && (all.late - recent.late <= recent.late / 10 ||
-	    all.succeeded > all.good + all.late / 20);
+	return is_only_late(recent) &&
+	    (all.late - recent.late <= recent.late / 10 ||
+		all.succeeded > all.good + all.late / 20);
 }
 
 /* Returns true if the dependency answered until recently, and its silence has another
@@ -276,9 +276,10 @@ throttle_close_if_only_slow(struct breaker_ctx *m)
 		late = MAX(late, sum(m, flows(m)->all, s - 4, s).late);
 	if (3 * f.succeeded < late)
 		return false;
-	breaker_close(m, arena_printf(m->arena, "calls are slow, but succeed: "
-	    "answers %llu >= a third of %llu late calls",
-	    (unsigned long long)f.succeeded, (unsigned long long)late));
+	breaker_close(m,
+	    arena_printf(m->arena,
+		"calls are slow, but succeed: answers %llu >= a third of %llu late calls",
+		(unsigned long long)f.succeeded, (unsigned long long)late));
 	return true;
 }
 
@@ -292,8 +293,7 @@ rounded(double d)
 
 /* Starts a generation that admits `share` percent of the calls. */
 static void
-start_generation(struct breaker_ctx *m, enum breaker_stage stage, double share,
-    const char *reason)
+start_generation(struct breaker_ctx *m, enum breaker_stage stage, double share, const char *reason)
 {
 	struct breaker *b = m->breaker;
 
@@ -322,14 +322,12 @@ throttle_is_sudden_outage(struct breaker_ctx *m)
 {
 	const struct breaker_settings *s = m->input->settings;
 	int64_t now = tick_s(m);
-	struct metric_flow f = sum(m, flows(m)->all, now - BREAKER_SUDDEN_S,
-	    now);
+	struct metric_flow f = sum(m, flows(m)->all, now - BREAKER_SUDDEN_S, now);
 
 	/* Require twice the call rate that `min_volume` implies. */
 	return failure_ratio(f) >= MAX(0.5, m->breaker->failure_floor + 0.1) &&
-	    count(f) >= MAX(MIN_CALLS,
-			    2.0 * BREAKER_SUDDEN_S * (double)s->min_volume /
-				(double)s->window_s);
+	    count(f) >=
+	    MAX(MIN_CALLS, 2.0 * BREAKER_SUDDEN_S * (double)s->min_volume / (double)s->window_s);
 }
 
 /* Returns true if failed calls caused the verdict: the policy would not open
@@ -375,8 +373,8 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 		return THROTTLE_OPEN;
 	now = sum_recent(m, sudden ? BREAKER_SUDDEN_S - 1 : 5, 30, 100);
 	last = sum(m, flows(m)->all, at - BREAKER_SUDDEN_S, at);
-	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s,
-	    (int64_t)WINDOW_EXACT_S), at);
+	all = sum(m, flows(m)->all, at - MIN(m->input->settings->window_s, (int64_t)WINDOW_EXACT_S),
+	    at);
 	slow = expects_answers(m);
 	/* A few calls often fail far more than the average by chance. */
 	few = count(last) < 3 * MIN_CALLS;
@@ -386,20 +384,20 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 	if (b->failure_floor > 0 && (slow || !down) && !is_worse(m, now, all))
 		return THROTTLE_INEFFECTIVE;
 	outage = majority_fails(last, few ? 2 : 0);
-	m->failure_ratio = rounded(outage ?
-		MAX(failure_ratio(now), failure_ratio(last)) :
-		failure_ratio(now));
+	m->failure_ratio = rounded(outage ? MAX(failure_ratio(now), failure_ratio(last)) :
+					    failure_ratio(now));
 	if (slow)
 		return is_steadily_slow(m, all) ? THROTTLE_TRIAL : THROTTLE_WAIT;
 	/* The calls of a killed client never end either, but no more follow. */
 	if (is_only_late(all) && last.late <= last.good && last.failed == 0)
 		return THROTTLE_WAIT;
 	/* Opening never adds goodput, so it is for outages, unless `ramp_s` asks for more. */
-	if (down || (m->input->settings->ramp_s >= 0 && (few_succeed(m, now) ||
-	    (outage && few_succeed(m, last)) || almost_all_fail(sum_last(m, 1)))))
+	if (down ||
+	    (m->input->settings->ramp_s >= 0 &&
+		(few_succeed(m, now) || (outage && few_succeed(m, last)) ||
+		    almost_all_fail(sum_last(m, 1)))))
 		return may_answer(m) ? THROTTLE_TRIAL : THROTTLE_OPEN;
-	return failure_ratio(now) < failure_ratio(all) / 2 ? THROTTLE_WAIT :
-							     THROTTLE_TRIAL;
+	return failure_ratio(now) < failure_ratio(all) / 2 ? THROTTLE_WAIT : THROTTLE_TRIAL;
 }
 
 /* Trial */
@@ -407,9 +405,10 @@ throttle_choose(struct breaker_ctx *m, bool sudden)
 void
 throttle_start_trial(struct breaker_ctx *m, const char *reason)
 {
-	start_generation(m, BREAKER_TRIAL, 100, arena_printf(m->arena, "%s; %.3g%% of calls "
-	    "fail: agents limit the calls in flight if they queue up", reason,
-	    100 * m->breaker->failures_before));
+	start_generation(m, BREAKER_TRIAL, 100,
+	    arena_printf(m->arena,
+		"%s; %.3g%% of calls fail: agents limit the calls in flight if they queue up",
+		reason, 100 * m->breaker->failures_before));
 }
 
 bool
@@ -449,9 +448,10 @@ mark_ineffective(struct breaker_ctx *m, struct metric_flow f)
 	/* The ratio before the trial may include calls from before the fault. */
 	b->failure_floor = rounded(MAX(b->failures_before, failure_ratio(f)));
 	b->next_trial_ns = m->input->tick_ns + duration_s * NS_PER_S;
-	reason = arena_printf(m->arena, "rejecting calls does not help: %.3g%% fail, %.3g%% "
-	    "before the trial; next trial in %lld min", 100 * failure_ratio(f),
-	    100 * b->failures_before, (long long)(duration_s / 60));
+	reason = arena_printf(m->arena,
+	    "rejecting calls does not help: %.3g%% fail, %.3g%% before the trial; next trial in "
+	    "%lld min",
+	    100 * failure_ratio(f), 100 * b->failures_before, (long long)(duration_s / 60));
 	if (majority_fails(f, 0))
 		start_generation(m, BREAKER_INEFFECTIVE, 100, reason);
 	else
@@ -474,11 +474,13 @@ trial_tick(struct breaker_ctx *m)
 	else if (duration_s < TRIAL_S)
 		return;
 	else if (count(all) < MIN_CALLS)
-		breaker_close(m, arena_printf(m->arena, "too few calls for a conclusion: %.0f < %d",
-		    count(all), MIN_CALLS));
+		breaker_close(m,
+		    arena_printf(m->arena, "too few calls for a conclusion: %.0f < %d", count(all),
+			MIN_CALLS));
 	else if (failure_ratio(result) < b->failures_before / 2)
-		breaker_close(m, arena_printf(m->arena, "the failure rate fell to %.3g%% from "
-		    "%.3g%%", 100 * failure_ratio(result), 100 * b->failures_before));
+		breaker_close(m,
+		    arena_printf(m->arena, "the failure rate fell to %.3g%% from %.3g%%",
+			100 * failure_ratio(result), 100 * b->failures_before));
 	else
 		mark_ineffective(m, all);
 }
@@ -538,8 +540,7 @@ policy_share_tick(struct breaker_ctx *m)
 		return;
 	}
 	if (fabs(observable_percent(m, verdict.admit) - m->breaker->share) >= 1)
-		throttle_apply_policy_share(m, verdict.admit,
-		    "the policy's share changed");
+		throttle_apply_policy_share(m, verdict.admit, "the policy's share changed");
 }
 
 void

@@ -55,11 +55,13 @@ confirm_trips(struct breaker_ctx *m)
 	    in->evidence.coverage * 100 < COVERAGE_MIN_PERCENT ||
 	    (!in->is_event &&
 		(in->tripped_agents <= healthy || recent_calls(m, 1).succeeded != 0)) ||
-	    !in->agrees(in->ctx, &(struct window_share){ .requests = in->tripped_failures,
-		.errors = in->tripped_failures }))
+	    !in->agrees(in->ctx,
+		&(struct window_share){
+		    .requests = in->tripped_failures, .errors = in->tripped_failures }))
 		return NULL;
-	return arena_printf(m->arena, "consecutive failures %llu >= %lld per agent "
-	    "(error rate 100%% in the last %llu calls, %zu of %zu agents)",
+	return arena_printf(m->arena,
+	    "consecutive failures %llu >= %lld per agent (error rate 100%% in the last %llu calls, "
+	    "%zu of %zu agents)",
 	    (unsigned long long)(in->tripped_failures / in->tripped_agents),
 	    (long long)in->settings->trip_failures, (unsigned long long)in->tripped_failures,
 	    in->tripped_agents, calling);
@@ -79,8 +81,8 @@ assign_turns(struct breaker_ctx *m, const char *reason)
 
 	if (n == 0)
 		return;
-	m->ret->n_permits = breaker_assign_permits(m->arena, in->key, ++b->generation,
-	    (uint32_t)n, agents, n_agents, n_first, &m->ret->permits);
+	m->ret->n_permits = breaker_assign_permits(m->arena, in->key, ++b->generation, (uint32_t)n,
+	    agents, n_agents, n_first, &m->ret->permits);
 	m->ret->over_ms = turn_ms * (int64_t)n;
 	b->scheduled_ns = in->tick_ns;
 	b->open_until_ns = in->tick_ns + turn_ms * NS_PER_MS;
@@ -132,11 +134,13 @@ outage_tick(struct breaker_ctx *m)
 
 	if (succeeded != 0) {
 		b->level -= b->level != 0;
-		breaker_close(m, arena_printf(m->arena, "successful calls %llu >= 1",
-		    (unsigned long long)succeeded));
+		breaker_close(m,
+		    arena_printf(m->arena, "successful calls %llu >= 1",
+			(unsigned long long)succeeded));
 	} else if (calls.rejected != 0 && age_s >= overdue_s &&
 	    (calls.admitted == 0 || (age_s >= REASSIGN_S && m->input->expected_agents > 1))) {
-		assign_turns(m, arena_printf(m->arena, "successful calls 0 < 1 (in %lld s)",
-		    (long long)seconds_since(m, b->since_ns)));
+		assign_turns(m,
+		    arena_printf(m->arena, "successful calls 0 < 1 (in %lld s)",
+			(long long)seconds_since(m, b->since_ns)));
 	}
 }

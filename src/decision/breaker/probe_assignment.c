@@ -44,16 +44,14 @@ by_agent(const void *a, const void *b)
 }
 
 size_t
-breaker_assign_permits(struct arena *arena, struct str key, uint64_t generation,
-    uint32_t n, const struct str *agents, size_t n_agents, size_t n_first,
-    const struct breaker_permit **ret)
+breaker_assign_permits(struct arena *arena, struct str key, uint64_t generation, uint32_t n,
+    const struct str *agents, size_t n_agents, size_t n_first, const struct breaker_permit **ret)
 {
 	/* Agents without demand would leave their permits unused. */
 	size_t n_eligible = n_first != 0 ? n_first : n_agents;
 	size_t n_chosen = MIN((size_t)n, n_eligible);
 	struct ranked_agent *ranked = arena_array(arena, n_agents, sizeof(*ranked));
-	struct breaker_permit *permits = arena_array(arena, n_chosen,
-	    sizeof(*permits));
+	struct breaker_permit *permits = arena_array(arena, n_chosen, sizeof(*permits));
 	uint64_t seed = decision_hash(key, generation);
 
 	assert(n_first <= n_agents);
@@ -91,12 +89,10 @@ by_remainder(const void *a, const void *b)
 /* Counts are at most METRIC_COUNT_MAX per second and `n` is bounded, so no
  * product overflows. */
 size_t
-breaker_apportion(struct arena *arena, uint64_t n,
-    const struct window_share *shares, size_t n_shares,
-    const struct breaker_permit **ret)
+breaker_apportion(struct arena *arena, uint64_t n, const struct window_share *shares,
+    size_t n_shares, const struct breaker_permit **ret)
 {
-	struct breaker_permit *permits = arena_array(arena, n_shares,
-	    sizeof(*permits));
+	struct breaker_permit *permits = arena_array(arena, n_shares, sizeof(*permits));
 	struct part *parts = arena_array(arena, n_shares, sizeof(*parts));
 	uint64_t total = 0, given = 0;
 	size_t kept = 0;
@@ -109,14 +105,12 @@ breaker_apportion(struct arena *arena, uint64_t n,
 	n = MIN(n, (uint64_t)BREAKER_RAMP_MAX);
 	for (size_t i = 0; i < n_shares; i++) {
 		/* A double has 53 bits of precision, which is more than `n` needs. */
-		double exact = (double)n * ((double)(shares[i].requests +
-		    shares[i].rejected) / (double)total);
+		double exact = (double)n *
+		    ((double)(shares[i].requests + shares[i].rejected) / (double)total);
 		uint64_t whole = MIN((uint64_t)exact, n - given);
 
-		permits[i] = (struct breaker_permit){ shares[i].agent,
-			(uint32_t)whole };
-		parts[i] = (struct part){ i, (uint64_t)((exact -
-		    (double)whole) * 1e9) };
+		permits[i] = (struct breaker_permit){ shares[i].agent, (uint32_t)whole };
+		parts[i] = (struct part){ i, (uint64_t)((exact - (double)whole) * 1e9) };
 		given += whole;
 	}
 	qsort(parts, n_shares, sizeof(*parts), by_remainder);

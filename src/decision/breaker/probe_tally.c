@@ -4,8 +4,7 @@
 #include "decision/decision.h"
 
 bool
-probe_tally_take(struct probe_tally *tally, uint64_t max, uint64_t *ret_ok,
-    uint64_t *ret_failed)
+probe_tally_take(struct probe_tally *tally, uint64_t max, uint64_t *ret_ok, uint64_t *ret_failed)
 {
 	uint64_t ended = (uint64_t)MAX(tally->ended, 0);
 	uint64_t failed = MIN((uint64_t)MAX(tally->failed, 0), ended);

@@ -58,8 +58,7 @@ holds_without_worst(struct breaker_ctx *m, const struct voter *voters, size_t n)
 		const struct window_share *share = voters[i].share;
 		const struct window_share *worst_share = voters[worst].share;
 
-		if (share->errors + share->slow >
-		    worst_share->errors + worst_share->slow)
+		if (share->errors + share->slow > worst_share->errors + worst_share->slow)
 			worst = i;
 		rest.requests += share->requests;
 		rest.errors += share->errors;
@@ -76,8 +75,7 @@ holds_without_worst(struct breaker_ctx *m, const struct voter *voters, size_t n)
 	rest.overloads -= voters[worst].share->overloads;
 	if (in->agrees(in->ctx, &rest))
 		return true;
-	TRACE(m, "quorum depends on agent " STR_FMT,
-	    STR_ARG(voters[worst].share->agent));
+	TRACE(m, "quorum depends on agent " STR_FMT, STR_ARG(voters[worst].share->agent));
 	return false;
 }
 
@@ -95,7 +93,8 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 	const struct breaker_input *in = m->input;
 	const struct breaker_settings *s = in->settings;
 	uint64_t volume = MIN((uint64_t)MIN((int64_t)BREAKER_QUORUM_VOLUME, s->min_volume),
-	    in->evidence.samples), agreed_calls = 0;
+		     in->evidence.samples),
+		 agreed_calls = 0;
 	struct voter *voters;
 	size_t n = voters_get(m, &voters), n_agreeing = 0, n_expected, required, i;
 
@@ -110,18 +109,21 @@ quorum_agrees(struct breaker_ctx *m, const char **ret_reason)
 	if (n_expected == 1)
 		TRACE(m, "quorum 1 of 1 (a single agent is its own quorum)");
 	else
-		TRACE(m, "quorum %zu of %zu agents agree (%zu required, with "
-		    "%llu calls)", n_agreeing, n, required, (unsigned long long)volume);
+		TRACE(m, "quorum %zu of %zu agents agree (%zu required, with %llu calls)",
+		    n_agreeing, n, required, (unsigned long long)volume);
 	if (n != 0 && n < required)
-		TRACE(m, "quorum also counts %zu idle or silent agents, for up to 20 min after "
-		    "their last call, because the fault may be this agent's own", n_expected - n);
+		TRACE(m,
+		    "quorum also counts %zu idle or silent agents, for up to 20 min after their "
+		    "last call, because the fault may be this agent's own",
+		    n_expected - n);
 	if (n == 0 || n_agreeing < required || agreed_calls < volume ||
 	    !holds_without_worst(m, voters, n))
 		return false;
 	/* The remaining votes are needed only for the reason. */
 	for (; i < n; i++)
 		n_agreeing += in->agrees(in->ctx, voters[i].share);
-	*ret_reason = in->cause(in->ctx, arena_printf(m->arena, ", %zu of %zu %sagents",
-	    n_agreeing, n, n == BREAKER_VOTERS_MAX ? "sampled " : ""));
+	*ret_reason = in->cause(in->ctx,
+	    arena_printf(m->arena, ", %zu of %zu %sagents", n_agreeing, n,
+		n == BREAKER_VOTERS_MAX ? "sampled " : ""));
 	return true;
 }

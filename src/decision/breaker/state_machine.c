@@ -44,12 +44,12 @@ int64_t
 breaker_max_open_ms(const struct breaker_settings *settings)
 {
 	return settings->max_open_ms != 0 ? settings->max_open_ms :
-	    MAX(settings->open_ms, (int64_t)DEFAULT_MAX_OPEN_MS);
+					    MAX(settings->open_ms, (int64_t)DEFAULT_MAX_OPEN_MS);
 }
 
 int64_t
-breaker_open_ns(const struct breaker_settings *settings, struct str key,
-    uint64_t opens, unsigned level)
+breaker_open_ns(const struct breaker_settings *settings, struct str key, uint64_t opens,
+    unsigned level)
 {
 	int64_t max_ns = breaker_max_open_ms(settings) * NS_PER_MS;
 	int64_t ns = settings->open_ms * NS_PER_MS, spread, jitter;
@@ -58,8 +58,7 @@ breaker_open_ns(const struct breaker_settings *settings, struct str key,
 		ns *= 2;
 	ns = MIN(ns, max_ns);
 	spread = ns / 100 * settings->jitter;
-	jitter = (int64_t)(decision_hash(key, opens) % (uint64_t)(2 * spread + 1)) -
-	    spread;
+	jitter = (int64_t)(decision_hash(key, opens) % (uint64_t)(2 * spread + 1)) - spread;
 	return MIN(ns + jitter, max_ns);
 }
 
@@ -73,8 +72,7 @@ open_ns(const struct breaker_ctx *m, bool first)
 	const struct breaker_settings *s = m->input->settings;
 	const struct breaker *b = m->breaker;
 	bool doubles = first || s->max_open_ms != 0 || b->level == 0;
-	int64_t ns = breaker_open_ns(s, m->input->key, b->opens,
-	    doubles ? b->level : b->level - 1);
+	int64_t ns = breaker_open_ns(s, m->input->key, b->opens, doubles ? b->level : b->level - 1);
 
 	if (s->max_open_ms != 0)
 		return ns;
@@ -91,8 +89,7 @@ breaker_open(struct breaker_ctx *m, const char *reason)
 	int64_t ns;
 
 	/* Failed probes continue the current outage. */
-	if (b->state != ROW_HALF_OPEN || b->stage != BREAKER_PROBES ||
-	    b->down_ns == 0) {
+	if (b->state != ROW_HALF_OPEN || b->stage != BREAKER_PROBES || b->down_ns == 0) {
 		b->down_ns = in->tick_ns;
 		b->failed_rounds = 0;
 	} else {
@@ -104,8 +101,7 @@ breaker_open(struct breaker_ctx *m, const char *reason)
 	b->stage = BREAKER_PROBES;
 	b->share = 0;
 	ns = open_ns(m, first);
-	if (b->level < BREAKER_LEVEL_MAX &&
-	    (first || in->settings->max_open_ms != 0))
+	if (b->level < BREAKER_LEVEL_MAX && (first || in->settings->max_open_ms != 0))
 		b->level++;
 	b->state = ROW_OPEN;
 	b->since_ns = in->tick_ns;
@@ -148,19 +144,17 @@ has_evidence(struct breaker_ctx *m)
 	const struct breaker_settings *s = m->input->settings;
 
 	/* A few calls are enough evidence if all of them failed. */
-	return e->warm && e->agents_now != 0 &&
-	    e->coverage * 100 >= COVERAGE_MIN_PERCENT &&
+	return e->warm && e->agents_now != 0 && e->coverage * 100 >= COVERAGE_MIN_PERCENT &&
 	    (e->samples >= (uint64_t)s->min_volume ||
-	    (s->consecutive_failures != 0 &&
-	    m->input->consecutive_failures >= (uint64_t)s->consecutive_failures));
+		(s->consecutive_failures != 0 &&
+		    m->input->consecutive_failures >= (uint64_t)s->consecutive_failures));
 }
 
 /* Returns true if the policy wants to open the circuit. A long window dilutes
  * an outage that has just begun, so the last seconds are evaluated as well if
  * most of their calls failed. */
 static bool
-policy_wants_open(struct breaker_ctx *m, struct breaker_verdict *verdict,
-    bool *ret_sudden)
+policy_wants_open(struct breaker_ctx *m, struct breaker_verdict *verdict, bool *ret_sudden)
 {
 	const struct breaker_input *in = m->input;
 
@@ -208,8 +202,7 @@ closed_tick(struct breaker_ctx *m)
 	}
 	if (!policy_wants_open(m, &verdict, &sudden))
 		return;
-	TRACE(m, "policy open (%llu calls)",
-	    (unsigned long long)in->evidence.samples);
+	TRACE(m, "policy open (%llu calls)", (unsigned long long)in->evidence.samples);
 	/* Ejecting one instance loses no calls, so it needs no trial. */
 	if (!verdict.has_admit && !in->per_instance && in->settings->strategy == ROW_ADAPTIVE)
 		action = throttle_choose(m, sudden);
@@ -241,9 +234,8 @@ observe_tick(struct breaker_ctx *m)
 	struct breaker_verdict verdict = { .open = false };
 	bool sudden;
 
-	if (m->input->tick_ns >= m->breaker->open_until_ns && e->warm &&
-	    e->samples != 0 && !policy_wants_open(m, &verdict, &sudden) &&
-	    m->ret->outcome == POLICY_DEFINED)
+	if (m->input->tick_ns >= m->breaker->open_until_ns && e->warm && e->samples != 0 &&
+	    !policy_wants_open(m, &verdict, &sudden) && m->ret->outcome == POLICY_DEFINED)
 		breaker_close(m, m->input->cause(m->input->ctx, ""));
 }
 
@@ -254,8 +246,8 @@ on_override_end(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
 
-	breaker_close(m, "the override ended; evaluating the calls admitted "
-	    "while it was forced closed");
+	breaker_close(m,
+	    "the override ended; evaluating the calls admitted while it was forced closed");
 	b->since_ns = b->forced_closed_ns;
 	b->forced_closed_ns = 0;
 }
@@ -287,24 +279,23 @@ state_tick(struct breaker_ctx *m)
 }
 
 void
-breaker_decide(struct arena *arena, const struct breaker_input *input,
-    struct breaker *breaker, struct breaker_decision *ret)
+breaker_decide(struct arena *arena, const struct breaker_input *input, struct breaker *breaker,
+    struct breaker_decision *ret)
 {
-	struct breaker_ctx m = { .arena = arena, .input = input,
-		.breaker = breaker, .ret = ret };
+	struct breaker_ctx m = { .arena = arena, .input = input, .breaker = breaker, .ret = ret };
 
-	*ret = (struct breaker_decision){ .outcome = POLICY_UNDEFINED,
-		.limited_by = "", .reason = "" };
+	*ret = (struct breaker_decision){
+		.outcome = POLICY_UNDEFINED, .limited_by = "", .reason = ""
+	};
 	/* The end of a stop writes no circuit, so an open state would return with it. */
 	if (input->stopped && breaker->state != ROW_CLOSED) {
 		breaker_close(&m, "an emergency stop allows all calls");
 		breaker->forced_closed_ns = 0;
 	}
-	if (breaker->mode == BREAKER_FORCED_CLOSED &&
-	    breaker->forced_closed_ns == 0 && breaker->state != ROW_CLOSED)
+	if (breaker->mode == BREAKER_FORCED_CLOSED && breaker->forced_closed_ns == 0 &&
+	    breaker->state != ROW_CLOSED)
 		breaker->forced_closed_ns = input->tick_ns;
-	if (breaker->mode == BREAKER_FORCED_OPEN ||
-	    breaker->mode == BREAKER_FORCED_CLOSED)
+	if (breaker->mode == BREAKER_FORCED_OPEN || breaker->mode == BREAKER_FORCED_CLOSED)
 		return;
 	if (input->is_event) {
 		if (!input->local && breaker->state == ROW_CLOSED)

@@ -122,9 +122,13 @@ run_machine(struct trip *trip, const struct breaker_settings *settings,
     void (*transition)(struct breaker_ctx *m, const char *reason), int64_t now_ns)
 {
 	const struct breaker_settings local = local_settings(trip, settings);
-	const struct breaker_input input = { .settings = &local, .key = trip->key,
-		.tick_ns = now_ns, .evidence = { .warm = true }, .agents = list_self,
-		.probes_ok = trip->probes_ok, .probes_failed = trip->probes_failed };
+	const struct breaker_input input = { .settings = &local,
+		.key = trip->key,
+		.tick_ns = now_ns,
+		.evidence = { .warm = true },
+		.agents = list_self,
+		.probes_ok = trip->probes_ok,
+		.probes_failed = trip->probes_failed };
 	struct breaker_decision decision = { .changed = false };
 	struct breaker_ctx m = { .input = &input, .breaker = &trip->breaker, .ret = &decision };
 
@@ -165,7 +169,8 @@ trip_announce(struct trip *trip, struct str key, int64_t now_ns, struct metric_b
 	    now_ns - b->since_ns < ANNOUNCE_AFTER_MS * NS_PER_MS)
 		return false;
 	trip->announced_ns = b->since_ns;
-	*ret = (struct metric_bucket){ .key = key, .start_s = now_ns / NS_PER_S,
+	*ret = (struct metric_bucket){ .key = key,
+		.start_s = now_ns / NS_PER_S,
 		.probe_generation = METRIC_TRIP_EVENT_GEN,
 		.probes_failed = MIN(trip->run, METRIC_COUNT_MAX) };
 	return true;

@@ -63,8 +63,7 @@ void trip_open(struct trip *trip, const struct breaker_settings *settings, int64
 bool trip_announce(struct trip *trip, struct str key, int64_t now_ns, struct metric_bucket *ret);
 
 /* Opens a closed breaker because of its error rate. */
-void trip_open_by_rate(struct trip *trip, const struct breaker_settings *settings,
-    int64_t now_ns);
+void trip_open_by_rate(struct trip *trip, const struct breaker_settings *settings, int64_t now_ns);
 
 /* Returns the number of probes that a half-open breaker admits. */
 uint32_t trip_permits(const struct trip *trip, const struct breaker_settings *settings);

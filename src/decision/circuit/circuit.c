@@ -26,8 +26,8 @@ evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 	d->evaluated = &d->stats;
 	if (sudden) {
 		last = arena_alloc(d->object.arena, sizeof(*last));
-		window_store_read(d->object.tick->windows, d->metric_key,
-		    BREAKER_SUDDEN_S, object_tick_s(&d->object), last);
+		window_store_read(d->object.tick->windows, d->metric_key, BREAKER_SUDDEN_S,
+		    object_tick_s(&d->object), last);
 		outliers_subtract(d, BREAKER_SUDDEN_S, last);
 		d->evaluated = last;
 	}
@@ -48,21 +48,19 @@ static size_t
 voters(void *ctx, const struct window_share **ret_shares)
 {
 	struct circuit_ctx *d = ctx;
-	struct window_share *shares = arena_array(d->object.arena,
-	    circuit_agents_max(d), sizeof(*shares));
+	struct window_share *shares = arena_array(d->object.arena, circuit_agents_max(d),
+	    sizeof(*shares));
 
 	*ret_shares = shares;
-	return window_store_shares(d->object.tick->windows, d->metric_key,
-	    d->evaluated->window_s, object_tick_s(&d->object), shares,
-	    circuit_agents_max(d));
+	return window_store_shares(d->object.tick->windows, d->metric_key, d->evaluated->window_s,
+	    object_tick_s(&d->object), shares, circuit_agents_max(d));
 }
 
 /* Returns the generation as agents report it. */
 static uint64_t
 reported_generation(const struct circuit_ctx *d)
 {
-	return d->breaker.generation +
-	    (d->object.instance.len != 0 ? METRIC_INSTANCE_GEN_MIN : 0);
+	return d->breaker.generation + (d->object.instance.len != 0 ? METRIC_INSTANCE_GEN_MIN : 0);
 }
 
 static const struct breaker_flows *
@@ -75,10 +73,9 @@ flows(void *ctx)
 
 	if (at_s < WINDOW_EXACT_S)
 		return ret;
-	window_store_flow(windows, d->metric_key, 0, at_s - WINDOW_EXACT_S, at_s,
-	    ret->all);
-	window_store_flow(windows, d->metric_key, reported_generation(d),
-	    at_s - WINDOW_EXACT_S, at_s, ret->current);
+	window_store_flow(windows, d->metric_key, 0, at_s - WINDOW_EXACT_S, at_s, ret->all);
+	window_store_flow(windows, d->metric_key, reported_generation(d), at_s - WINDOW_EXACT_S,
+	    at_s, ret->current);
 	outliers_subtract_flows(d, ret->all);
 	return ret;
 }
@@ -131,8 +128,7 @@ has_calls(const struct window_share *shares, size_t n, struct str agent)
 		int order = str_cmp(shares[middle].agent, agent);
 
 		if (order == 0)
-			return shares[middle].requests +
-			    shares[middle].rejected != 0;
+			return shares[middle].requests + shares[middle].rejected != 0;
 		if (order < 0)
 			low = middle + 1;
 		else
@@ -155,8 +151,7 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 	struct window_share *shares = arena_array(arena, max, sizeof(*shares));
 
 	n = window_store_agents(windows, d->metric_key, at_s, names, max);
-	n_shares = window_store_shares(windows, d->metric_key, DEMAND_S, at_s,
-	    shares, max);
+	n_shares = window_store_shares(windows, d->metric_key, DEMAND_S, at_s, shares, max);
 	for (i = 0; i < n; i++)
 		if (has_calls(shares, n_shares, names[i]))
 			sorted[k++] = names[i];
@@ -170,13 +165,11 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 
 /* Returns each agent's recent demand, which includes its rejected calls. */
 static size_t
-demands(void *ctx, const struct window_share **ret_shares,
-    unsigned *ret_seconds)
+demands(void *ctx, const struct window_share **ret_shares, unsigned *ret_seconds)
 {
 	struct circuit_ctx *d = ctx;
 	size_t max = circuit_agents_max(d);
-	struct window_share *shares = arena_array(d->object.arena, max,
-	    sizeof(*shares));
+	struct window_share *shares = arena_array(d->object.arena, max, sizeof(*shares));
 
 	*ret_shares = shares;
 	*ret_seconds = DEMAND_S;
@@ -196,8 +189,7 @@ breaker_read(struct circuit_ctx *d, struct diag *diag)
 	b->state = state->state;
 	b->mode = circuit_mode(row);
 	if (d->object.override_ended != NULL && !row->stop.known)
-		b->mode = row->spec.mode == ROW_OBSERVE ? BREAKER_OBSERVE :
-		    BREAKER_AUTO;
+		b->mode = row->spec.mode == ROW_OBSERVE ? BREAKER_OBSERVE : BREAKER_AUTO;
 	/* A zone without stored state is as old as the circuit. */
 	b->since_ns = state->known ? state->since : row->since;
 	b->open_until_ns = state->open_until;
@@ -215,17 +207,16 @@ probes_read(struct circuit_ctx *d)
 	struct value permits = d->state.permits.agents;
 	int64_t at_s = object_tick_s(object);
 	size_t max = circuit_agents_max(d), n, i;
-	struct window_probes *probes = arena_array(object->arena, max,
-	    sizeof(*probes));
+	struct window_probes *probes = arena_array(object->arena, max, sizeof(*probes));
 
-	n = window_store_probes(object->tick->windows, d->metric_key,
-	    reported_generation(d), at_s - WINDOW_EXACT_S, at_s, probes, max);
+	n = window_store_probes(object->tick->windows, d->metric_key, reported_generation(d),
+	    at_s - WINDOW_EXACT_S, at_s, probes, max);
 	for (i = 0; i < n; i++) {
 		const struct value *v = permits.tag == VALUE_OBJECT ?
 		    value_object_get(permits, value_string(probes[i].agent)) :
 		    NULL;
-		uint64_t granted = v != NULL && v->tag == VALUE_INT && v->i > 0 ?
-		    (uint64_t)v->i : 0;
+		uint64_t granted = v != NULL && v->tag == VALUE_INT && v->i > 0 ? (uint64_t)v->i :
+										  0;
 		uint64_t failed = MIN(probes[i].failed, granted);
 
 		d->in.probes_failed += failed;
@@ -240,11 +231,11 @@ static void
 demand_read(struct circuit_ctx *d)
 {
 	const struct breaker_settings *s = &d->settings;
-	int64_t duration_ns = d->breaker.step != 0 ? s->ramp_s * NS_PER_S :
-	    s->probe_ms * NS_PER_MS;
+	int64_t duration_ns = d->breaker.step != 0 ? s->ramp_s * NS_PER_S : s->probe_ms * NS_PER_MS;
 	int64_t at_s = object_tick_s(&d->object);
 	int64_t begin_s = (d->breaker.stage != BREAKER_PROBES ?
-	    d->breaker.stage_ns : d->breaker.open_until_ns - duration_ns) /
+				  d->breaker.stage_ns :
+				  d->breaker.open_until_ns - duration_ns) /
 	    NS_PER_S;
 	int64_t window_s = MIN(at_s - begin_s, (int64_t)WINDOW_EXACT_S);
 	struct window_stats stats;
@@ -252,14 +243,12 @@ demand_read(struct circuit_ctx *d)
 	d->in.evidence.warm = window_s >= 1;
 	if (window_s < 1)
 		return;
-	window_store_read(d->object.tick->windows, d->metric_key,
-	    (unsigned)window_s, at_s, &stats);
+	window_store_read(d->object.tick->windows, d->metric_key, (unsigned)window_s, at_s, &stats);
 	d->in.evidence.warm = window_is_complete(&stats);
 	d->in.demand = stats.sums.requests + stats.sums.rejected != 0;
 	/* If callers do not consult the circuit, their ordinary calls serve as
 	 * probes. */
-	if (d->in.probes_ok + d->in.probes_failed == 0 &&
-	    stats.sums.rejected == 0 &&
+	if (d->in.probes_ok + d->in.probes_failed == 0 && stats.sums.rejected == 0 &&
 	    stats.sums.requests > d->state.permits.total) {
 		d->in.probes_failed = stats.sums.errors;
 		d->in.probes_ok = stats.sums.requests - stats.sums.errors;
@@ -302,36 +291,33 @@ static struct value
 permits_value(const struct circuit_ctx *d, const struct breaker_decision *decision)
 {
 	struct arena *arena = d->object.arena;
-	struct value_pair *pairs = arena_array(arena, decision->n_permits,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, decision->n_permits, sizeof(*pairs));
 	uint64_t total = 0;
 	size_t i;
 
 	if (decision->n_permits == 0 && decision->over_ms == 0)
-		return decision->share == 0 ? value_object_from(NULL, 0) :
+		return decision->share == 0 ?
+		    value_object_from(NULL, 0) :
 		    ROW_WRITE(arena, permits,
-			.share = value_number_from_double(arena,
-			    decision->share));
+			.share = value_number_from_double(arena, decision->share));
 	for (i = 0; i < decision->n_permits; i++) {
 		struct str agent = decision->permits[i].agent;
 
 		/* The window store may free the name before the row is written. */
 		pairs[i] = (struct value_pair){
-			value_string(str_from(arena_strndup(arena, agent.p,
-			agent.len), agent.len)),
-			value_int(decision->permits[i].n) };
+			value_string(str_from(arena_strndup(arena, agent.p, agent.len), agent.len)),
+			value_int(decision->permits[i].n)
+		};
 		total += decision->permits[i].n;
 	}
 	assert(total <= (uint64_t)d->settings.permits ||
 	    (decision->over_ms != 0 && total <= BREAKER_RAMP_MAX));
-	return ROW_WRITE(arena, permits,
-	    .agents = value_object_from(pairs, decision->n_permits),
+	return ROW_WRITE(arena, permits, .agents = value_object_from(pairs, decision->n_permits),
 	    .total = value_number_from_u64(arena, total),
 	    .probe_ms = value_int(d->settings.probe_ms),
-	    .share = decision->share != 0 ? value_number_from_double(arena,
-		decision->share) : VALUE_UNDEF,
-	    .over_ms = decision->over_ms != 0 ?
-		value_int(decision->over_ms) : VALUE_UNDEF);
+	    .share = decision->share != 0 ? value_number_from_double(arena, decision->share) :
+					    VALUE_UNDEF,
+	    .over_ms = decision->over_ms != 0 ? value_int(decision->over_ms) : VALUE_UNDEF);
 }
 
 /* Returns the snapshot of the input that per-request policies use while the
@@ -357,14 +343,14 @@ encode_breaker(struct circuit_ctx *d, struct value input)
 	bool freeze = d->previous.state == ROW_CLOSED || b->state == ROW_CLOSED;
 
 	return ROW_WRITE(arena, breaker_state,
-	    .state = row_enum_value(ROW_ENUM_state, (int)b->state),
-	    .since = value_int(b->since_ns),
+	    .state = row_enum_value(ROW_ENUM_state, (int)b->state), .since = value_int(b->since_ns),
 	    .opens = value_number_from_u64(arena, b->opens),
 	    .open_until = value_int(b->open_until_ns),
 	    .generation = value_number_from_u64(arena, b->generation),
 	    .permits = permits_value(d, &d->decision),
-	    .frozen = freeze ? frozen_value(d, input) :
-		d->zone.len == 0 ? VALUE_UNDEF : d->state.frozen);
+	    .frozen = freeze	 ? frozen_value(d, input) :
+		d->zone.len == 0 ? VALUE_UNDEF :
+				   d->state.frozen);
 }
 
 /* Returns the input as the policy saw it at this tick. */
@@ -379,9 +365,7 @@ build_policy_input(struct circuit_ctx *d)
 static const char *
 limit_reason(const struct breaker_decision *decision)
 {
-	return strcmp(decision->limited_by, "evidence") == 0 ?
-	    "" :
-	    decision->limited_by;
+	return strcmp(decision->limited_by, "evidence") == 0 ? "" : decision->limited_by;
 }
 
 /* Zones and instances */
@@ -399,8 +383,7 @@ get_sub_breakers(const struct breaker_set *set, struct value from)
 }
 
 static struct value
-with_sub_breakers(const struct breaker_set *set, struct value object,
-    struct value parts)
+with_sub_breakers(const struct breaker_set *set, struct value object, struct value parts)
 {
 	return value_object_with(set->items[0].object.arena, object,
 	    value_string_c(set->by_instance ? "instances" : "zones"), parts);
@@ -420,19 +403,17 @@ zone_add(struct breaker_set *set, struct str zone)
 	if (set->n == BREAKERS_MAX || zone.len > METRIC_ZONE_MAX)
 		return;
 	/* The window store may free the name before the row is written. */
-	zone = str_from(arena_strndup(main_ctx->object.arena, zone.p, zone.len),
-	    zone.len);
+	zone = str_from(arena_strndup(main_ctx->object.arena, zone.p, zone.len), zone.len);
 	state = value_object_get(get_sub_breakers(set, set->row.raw), name);
 	memory = value_object_get(get_sub_breakers(set, main_ctx->memory), name);
-	*d = (struct circuit_ctx){ .object = main_ctx->object, .zone = zone,
+	*d = (struct circuit_ctx){ .object = main_ctx->object,
+		.zone = zone,
 		.settings = main_ctx->settings,
 		.memory = memory == NULL ? VALUE_UNDEF : *memory };
 	row_breaker_state_read(state == NULL ? VALUE_UNDEF : *state, &d->state);
 	*(set->by_instance ? &d->object.instance : &d->object.zone) = zone;
 	zone = metric_zone_key(buffer, main_ctx->object.key, zone);
-	d->metric_key = str_from(arena_strndup(main_ctx->object.arena, zone.p,
-				 zone.len),
-	    zone.len);
+	d->metric_key = str_from(arena_strndup(main_ctx->object.arena, zone.p, zone.len), zone.len);
 	set->n++;
 }
 
@@ -443,13 +424,11 @@ zones_find(struct breaker_set *set)
 	struct circuit_ctx *main_ctx = &set->items[0];
 	struct value states = get_sub_breakers(set, set->row.raw);
 	struct str zones[METRIC_ZONES_MAX];
-	size_t n = window_store_zones(main_ctx->object.tick->windows,
-	    main_ctx->object.key, zones);
+	size_t n = window_store_zones(main_ctx->object.tick->windows, main_ctx->object.key, zones);
 	char buffer[METRIC_ZONE_KEY_MAX];
 	struct str signal;
 
-	for (uint32_t i = 0; states.tag == VALUE_OBJECT && i < states.len;
-	    i++) {
+	for (uint32_t i = 0; states.tag == VALUE_OBJECT && i < states.len; i++) {
 		struct row_breaker_state state;
 
 		row_breaker_state_read(states.pairs[i].val, &state);
@@ -461,8 +440,7 @@ zones_find(struct breaker_set *set)
 	if (set->by_instance)
 		return; /* The first breaker covers all calls. */
 	signal = metric_zone_key(buffer, main_ctx->object.key, STR(""));
-	main_ctx->metric_key = str_from(arena_strndup(main_ctx->object.arena,
-					    signal.p, signal.len),
+	main_ctx->metric_key = str_from(arena_strndup(main_ctx->object.arena, signal.p, signal.len),
 	    signal.len);
 }
 
@@ -475,12 +453,11 @@ build_zones_input(struct breaker_set *set)
 	struct value zones;
 
 	for (size_t i = 1; i < set->n; i++)
-		pairs[i - 1] = (struct value_pair){
-			value_string(set->items[i].zone), OBJECT(arena,
-			{ "state", row_enum_value(ROW_ENUM_state,
-			(int)set->items[i].breaker.state) },
-			{ "metrics", input_circuit_metrics(arena,
-			&set->items[i].stats) }) };
+		pairs[i - 1] = (struct value_pair){ value_string(set->items[i].zone),
+			OBJECT(arena,
+			    { "state",
+				row_enum_value(ROW_ENUM_state, (int)set->items[i].breaker.state) },
+			    { "metrics", input_circuit_metrics(arena, &set->items[i].stats) }) };
 	zones = value_object_from(pairs, set->n - 1);
 	for (size_t i = 0; i < set->n; i++)
 		set->items[i].object.zones = zones;
@@ -502,8 +479,7 @@ zones_value(struct breaker_set *set)
 		if (d->decision.changed)
 			encoded = encode_breaker(d, build_policy_input(d));
 		if (value_defined(encoded) && !d->removed)
-			pairs[n++] = (struct value_pair){ value_string(d->zone),
-				encoded };
+			pairs[n++] = (struct value_pair){ value_string(d->zone), encoded };
 		changed |= d->decision.changed;
 	}
 	return changed ? value_object_from(pairs, n) : VALUE_UNDEF;
@@ -530,15 +506,11 @@ memory_value(const struct breaker_set *set, bool before)
 	for (size_t i = 1; i < set->n; i++) {
 		const struct circuit_ctx *d = &set->items[i];
 
-		if (has_denied(before ? &d->previous : &d->breaker) &&
-		    (before || !d->removed))
-			pairs[n++] = (struct value_pair){
-				value_string(d->zone),
-				breaker_memory_value(arena, before ? &d->previous :
-				&d->breaker) };
+		if (has_denied(before ? &d->previous : &d->breaker) && (before || !d->removed))
+			pairs[n++] = (struct value_pair){ value_string(d->zone),
+				breaker_memory_value(arena, before ? &d->previous : &d->breaker) };
 	}
-	return n == 0 ? memory : with_sub_breakers(set, memory,
-	    value_object_from(pairs, n));
+	return n == 0 ? memory : with_sub_breakers(set, memory, value_object_from(pairs, n));
 }
 
 /* Returns the breaker that the decision describes: one that changed, or else
@@ -592,7 +564,7 @@ override_was_removed(const struct object *object)
 	return recorded_value.state.len != 0 && object->override == NULL &&
 	    object->changed->revision > object->decided->revision &&
 	    (object->circuit->spec.mode != ROW_OBSERVE ||
-	    !str_eq_c(recorded_value.state, "closed"));
+		!str_eq_c(recorded_value.state, "closed"));
 }
 
 /* Describes an override that began or ended since the last decision, or returns NULL. */
@@ -625,14 +597,14 @@ build_note(const struct circuit_ctx *primary)
 		    "the policy would open the circuit, but too few agents agree");
 	if (strcmp(primary->decision.limited_by, "max_open") == 0)
 		return circuit_scoped_text(primary,
-		    "outlier not ejected: max_ejection_percent "
-		    "is reached");
+		    "outlier not ejected: max_ejection_percent is reached");
 	if (object->error_percent != 0 && object->version == UINT64_MAX)
 		return arena_printf(object->arena, "the circuit trips above an error rate of %d%%",
 		    (int)object->error_percent);
 	if (object->tick->active.policy == NULL)
 		return object->tick->active.version == 0 ?
-		    "the built-in policy controls the circuit" : "no policy is active";
+		    "the built-in policy controls the circuit" :
+		    "no policy is active";
 	if (object->version == UINT64_MAX)
 		return "the policy now controls the circuit";
 	return object->version == object->tick->active.version ?
@@ -644,8 +616,8 @@ build_note(const struct circuit_ctx *primary)
  * recorded for another breaker and still applies is kept, so that it is not
  * recorded again. */
 static const char *
-choose_limit_reason(const struct breaker_set *set,
-    const struct circuit_ctx *primary, struct str recorded_value)
+choose_limit_reason(const struct breaker_set *set, const struct circuit_ctx *primary,
+    struct str recorded_value)
 {
 	const char *limited_by = limit_reason(&primary->decision);
 
@@ -662,22 +634,22 @@ status_value(const struct breaker_set *set, const struct circuit_ctx *primary,
     const char *limited_by, bool probing)
 {
 	enum breaker_mode mode = primary->breaker.mode;
-	bool overridden = mode != BREAKER_AUTO ||
-	    primary->object.override_ended != NULL ||
+	bool overridden = mode != BREAKER_AUTO || primary->object.override_ended != NULL ||
 	    override_was_removed(&primary->object);
 	bool failed = primary->object.failure != PIPELINE_OK &&
 	    primary->object.failure != PIPELINE_UNDEFINED;
 
 	return ROW_WRITE(primary->object.arena, status,
 	    .limited_by = row_text(str_from_c(limited_by)),
-	    .state = !overridden ? VALUE_UNDEF : row_enum_value(ROW_ENUM_state,
-		(int)set->effective),
+	    .state = !overridden ? VALUE_UNDEF :
+				   row_enum_value(ROW_ENUM_state, (int)set->effective),
 	    .incident = set->incident.known ? set->incident.raw : VALUE_UNDEF,
-	    .settings_error = set->items[0].settings_error == NULL ? VALUE_UNDEF :
+	    .settings_error = set->items[0].settings_error == NULL ?
+		VALUE_UNDEF :
 		value_string_c(set->items[0].settings_error),
 	    .probing = probing ? value_bool(true) : VALUE_UNDEF,
 	    .failure = !failed ? VALUE_UNDEF :
-		value_string_c(pipeline_failure_name(primary->object.failure)));
+				 value_string_c(pipeline_failure_name(primary->object.failure)));
 }
 
 /* Returns the new client settings, or undefined to keep the stored ones. An
@@ -693,8 +665,7 @@ settings_value(struct circuit_ctx *main_ctx, struct value input)
 	if (!value_defined(now) && value_defined(before) &&
 	    main_ctx->object.version != main_ctx->object.tick->active.version)
 		now = value_object_from(NULL, 0);
-	return value_defined(before) && value_eq(now, before) ? VALUE_UNDEF :
-	    now;
+	return value_defined(before) && value_eq(now, before) ? VALUE_UNDEF : now;
 }
 
 static struct value
@@ -727,35 +698,31 @@ build_row(struct breaker_set *set, struct circuit_ctx *primary, bool *ret_memory
 
 	row_status_read(before, &previous);
 	limited_by = choose_limit_reason(set, primary, previous.limited_by);
-	recorded_value = limited_by[0] == '\0' ||
-	    str_eq_c(previous.limited_by, limited_by);
+	recorded_value = limited_by[0] == '\0' || str_eq_c(previous.limited_by, limited_by);
 	*ret_memory_only = !primary->decision.changed && recorded_value &&
 	    object->override_ended == NULL && !object_has_new_override(object) &&
-	    !override_was_removed(object) &&
-	    object->version == object->tick->active.version;
+	    !override_was_removed(object) && object->version == object->tick->active.version;
 	if (!*ret_memory_only || circuit_settings_due(&set->items[0]))
-		settings = settings_value(&set->items[0],
-		    build_policy_input(&set->items[0]));
+		settings = settings_value(&set->items[0], build_policy_input(&set->items[0]));
 	else if (previous.settings_error.len != 0)
 		set->items[0].settings_error = one_line(object->arena, previous.settings_error);
 	*ret_memory_only = *ret_memory_only && !value_defined(settings);
-	status = status_value(set, primary, limited_by, *ret_memory_only ? previous.probing :
-	    circuit_only_probes(set) && override_note(object) == NULL);
+	status = status_value(set, primary, limited_by,
+	    *ret_memory_only ? previous.probing :
+			       circuit_only_probes(set) && override_note(object) == NULL);
 	if (*ret_memory_only && value_eq(memory, memory_value(set, true)) &&
-	    (value_eq(status, before) ||
-	    (!value_defined(before) && status.len == 0)))
+	    (value_eq(status, before) || (!value_defined(before) && status.len == 0)))
 		return VALUE_UNDEF;
 	if (*ret_memory_only)
-		return object_row(object, true, &(const struct row_proposed_decision_values){
-		    .status = status, .memory = memory });
+		return object_row(object, true,
+		    &(const struct row_proposed_decision_values){
+			.status = status, .memory = memory });
 	return object_row(object, false,
-	    &(const struct row_proposed_decision_values){
-		.circuit = circuit_value(set, settings),
+	    &(const struct row_proposed_decision_values){ .circuit = circuit_value(set, settings),
 		.reason = value_string_c(circuit_reason(set, build_note(primary))),
 		.trace = trace_value(set),
-		.input = primary->decision.changed ?
-		    recordable_input(build_policy_input(primary)) :
-		    VALUE_UNDEF,
+		.input = primary->decision.changed ? recordable_input(build_policy_input(primary)) :
+						     VALUE_UNDEF,
 		.status = status,
 		.memory = memory });
 }
@@ -792,9 +759,9 @@ zone_is_gone(const struct circuit_ctx *d)
 
 	return d->zone.len != 0 && d->breaker.state != ROW_CLOSED &&
 	    d->stats.agents_expected == 0 &&
-	    tick->tick_ns - d->breaker.open_until_ns >
-	    WINDOW_EXPECTED_S * NS_PER_S && window_store_counters(tick->windows,
-	    tick->tick_ns / NS_PER_S).known_s >= WINDOW_EXPECTED_S;
+	    tick->tick_ns - d->breaker.open_until_ns > WINDOW_EXPECTED_S * NS_PER_S &&
+	    window_store_counters(tick->windows, tick->tick_ns / NS_PER_S).known_s >=
+	    WINDOW_EXPECTED_S;
 }
 
 static void
@@ -808,10 +775,10 @@ decide_breaker(struct circuit_ctx *d)
 	d->breaker.state = ROW_CLOSED;
 	d->breaker.scheduled_ns = 0;
 	d->breaker.since_ns = d->object.tick->tick_ns;
-	d->decision = (struct breaker_decision){ .changed = true, .limited_by = "",
-		.reason = d->object.instance.len != 0 ?
-		    "the instance is no longer called" :
-		    "the zone has no agents left" };
+	d->decision = (struct breaker_decision){ .changed = true,
+		.limited_by = "",
+		.reason = d->object.instance.len != 0 ? "the instance is no longer called" :
+							"the zone has no agents left" };
 }
 
 static void
@@ -870,12 +837,10 @@ build_result(struct breaker_set *set, struct pipeline_result *ret)
 			ret->failure = d->object.failure;
 		if (d->previous.state == ROW_HALF_OPEN) {
 			ret->permits += d->state.permits.total;
-			ret->permits_used += d->in.probes_ok +
-			    d->in.probes_failed;
+			ret->permits_used += d->in.probes_ok + d->in.probes_failed;
 		}
 		if (d->decision.shedding_ineffective)
-			ret->shedding_ineffective = circuit_scoped_text(d,
-			    d->decision.reason);
+			ret->shedding_ineffective = circuit_scoped_text(d, d->decision.reason);
 		if (i == 0 || set->by_zone) {
 			ret->calls += d->stats.sums.requests;
 			ret->errors += d->stats.sums.errors;
@@ -893,10 +858,9 @@ build_explanation(struct breaker_set *set)
 	struct value input = build_policy_input(&set->items[0]);
 
 	for (size_t i = 0; i < set->n; i++)
-		lines[i] = circuit_scoped_text(&set->items[i],
-		    circuit_explain(&set->items[i]));
-	return OBJECT(arena, { "state", row_enum_value(ROW_ENUM_state,
-	    (int)circuit_effective_state(&set->row)) },
+		lines[i] = circuit_scoped_text(&set->items[i], circuit_explain(&set->items[i]));
+	return OBJECT(arena,
+	    { "state", row_enum_value(ROW_ENUM_state, (int)circuit_effective_state(&set->row)) },
 	    { "explanation", texts_value(arena, lines, set->n) },
 	    { "thresholds", evaluate_circuit_thresholds(&set->items[0].object, input) },
 	    { "input", input });
@@ -906,29 +870,37 @@ build_explanation(struct breaker_set *set)
 static struct row_breaker_state
 get_breaker_state(const struct row_circuit *row)
 {
-	return (struct row_breaker_state){ .known = row->known, .raw = row->raw,
-		.state = row->state, .since = row->since, .opens = row->opens,
-		.open_until = row->open_until, .generation = row->generation,
-		.permits = row->permits, .frozen = row->frozen };
+	return (struct row_breaker_state){ .known = row->known,
+		.raw = row->raw,
+		.state = row->state,
+		.since = row->since,
+		.opens = row->opens,
+		.open_until = row->open_until,
+		.generation = row->generation,
+		.permits = row->permits,
+		.frozen = row->frozen };
 }
 
 void
-pipeline_circuit(const struct pipeline_tick *tick, struct value row,
-    struct arena *arena, struct pipeline_result *ret)
+pipeline_circuit(const struct pipeline_tick *tick, struct value row, struct arena *arena,
+    struct pipeline_result *ret)
 {
 	struct breaker_set set = { .n = 1 };
 	struct circuit_ctx *main_ctx;
 	struct diag cause = { 0 };
 
-	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "",
-		.input = VALUE_UNDEF, .limited_by = "", .explanation = VALUE_UNDEF,
+	*ret = (struct pipeline_result){ .row = VALUE_UNDEF,
+		.text = "",
+		.input = VALUE_UNDEF,
+		.limited_by = "",
+		.explanation = VALUE_UNDEF,
 		.failure = PIPELINE_NOT_EVALUATED };
 	row_circuit_read(row, &set.row);
 	ret->state = set.row.state;
 	set.by_zone = set.row.spec.scope == ROW_ZONE;
 	set.by_instance = str_eq_c(set.row.spec.each, "instance");
-	set.items = arena_array(arena,
-	    set.by_zone || set.by_instance ? BREAKERS_MAX : 1, sizeof(*main_ctx));
+	set.items = arena_array(arena, set.by_zone || set.by_instance ? BREAKERS_MAX : 1,
+	    sizeof(*main_ctx));
 	main_ctx = &set.items[0];
 	*main_ctx = (struct circuit_ctx){ .memory = set.row.memory };
 	main_ctx->state = get_breaker_state(&set.row);
@@ -937,8 +909,7 @@ pipeline_circuit(const struct pipeline_tick *tick, struct value row,
 	main_ctx->metric_key = main_ctx->object.key;
 	object_breaker_settings(&main_ctx->object, &main_ctx->settings);
 	if (read_breakers(&set, &cause) != OK) {
-		object_fail(&main_ctx->object, PIPELINE_BAD_MEMORY, "%s",
-		    cause.text);
+		object_fail(&main_ctx->object, PIPELINE_BAD_MEMORY, "%s", cause.text);
 		ret->failure = main_ctx->object.failure;
 		ret->text = main_ctx->object.text;
 	} else {

@@ -7,8 +7,8 @@
 #include "decision/policy/tick.h"
 
 /* Decides one circuit, like pipeline_target(). */
-void pipeline_circuit(const struct pipeline_tick *tick, struct value row,
-    struct arena *arena, struct pipeline_result *ret);
+void pipeline_circuit(const struct pipeline_tick *tick, struct value row, struct arena *arena,
+    struct pipeline_result *ret);
 
 /* Returns true if the tick may skip a circuit whose last result had this `quiet_until_s`,
  * provided that its row and its policy are unchanged. No policy is asked without calls. */
@@ -59,19 +59,17 @@ struct pipeline_local {
 };
 /* Builds the input from the agent's calls in the tick's window store. The input
  * is allocated in `arena` and borrows from `local`. */
-void pipeline_local_read(const struct pipeline_tick *tick,
-    struct pipeline_local *local, const struct breaker_settings *settings,
-    struct arena *arena);
+void pipeline_local_read(const struct pipeline_tick *tick, struct pipeline_local *local,
+    const struct breaker_settings *settings, struct arena *arena);
 /* Evaluates the policy on that input. It does not use the window store, so it
  * may run on another thread. */
-void pipeline_local_evaluate(const struct pipeline_tick *tick,
-    struct pipeline_local *local, struct arena *arena);
+void pipeline_local_evaluate(const struct pipeline_tick *tick, struct pipeline_local *local,
+    struct arena *arena);
 /* Returns true if `policy` (NULL for the built-in one) rejects all calls, given a window
  * of `local->errors` calls that all failed. Sets the input and the verdict in `local`.
  * The evaluation has so little fuel that it may run on an event loop. */
-bool pipeline_local_allows_trip(const struct pipeline_policy *policy,
-    struct pipeline_local *local, const struct breaker_settings *settings,
-    int64_t now_ns, struct arena *arena);
+bool pipeline_local_allows_trip(const struct pipeline_policy *policy, struct pipeline_local *local,
+    const struct breaker_settings *settings, int64_t now_ns, struct arena *arena);
 
 /* Returns true if an agent may limit the circuit's calls in flight: its strategy is adaptive,
  * and the policy would open it if all calls failed. */

@@ -13,12 +13,10 @@ explain_calls(const struct circuit_ctx *d, struct buf *out)
 {
 	const struct metric_sums *sums = &d->stats.sums;
 
-	buf_printf(out, "%llu calls in %u s",
-	    (unsigned long long)sums->requests, d->window_s);
+	buf_printf(out, "%llu calls in %u s", (unsigned long long)sums->requests, d->window_s);
 	if (sums->requests != 0)
 		buf_printf(out, ", %.3g%% failed, %.3g%% slow",
-		    percent(sums->errors, sums->requests),
-		    percent(sums->slow, sums->requests));
+		    percent(sums->errors, sums->requests), percent(sums->slow, sums->requests));
 	if (sums->retries != 0)
 		buf_printf(out, ", %.3g%% retries", percent(sums->retries, sums->requests));
 	if (sums->overloads != 0)
@@ -40,8 +38,7 @@ explain_evidence(const struct circuit_ctx *d, struct buf *out)
 	else if (!e->warm && window_is_complete(&d->stats))
 		buf_add_c(out, "no agent has reported the called instances yet");
 	else if (!e->warm)
-		buf_printf(out, "the window is %u s and this controller has "
-		    "data for %u s",
+		buf_printf(out, "the window is %u s and this controller has data for %u s",
 		    d->window_s, d->stats.known_s);
 	else if (e->agents_now == 0)
 		buf_add_c(out, "no agent reports calls");
@@ -50,8 +47,7 @@ explain_evidence(const struct circuit_ctx *d, struct buf *out)
 		    COVERAGE_MIN_PERCENT);
 	else {
 		explain_calls(d, out);
-		buf_printf(out, "; min_volume is %lld",
-		    (long long)s->min_volume);
+		buf_printf(out, "; min_volume is %lld", (long long)s->min_volume);
 	}
 }
 
@@ -69,8 +65,8 @@ append_time(int64_t at_ns, struct buf *out)
 static void
 explain_ineffective(const struct circuit_ctx *d, struct buf *out)
 {
-	buf_printf(out, "rejecting calls did not help (%.3g%% still failed); "
-	    "no new trial before ", 100 * d->previous.failure_floor);
+	buf_printf(out, "rejecting calls did not help (%.3g%% still failed); no new trial before ",
+	    100 * d->previous.failure_floor);
 	append_time(d->previous.next_trial_ns, out);
 	buf_add_c(out, " unless more calls fail; ");
 	explain_calls(d, out);
@@ -90,14 +86,13 @@ explain_closed(const struct circuit_ctx *d, struct buf *out)
 		return;
 	}
 	if (decision->outcome != POLICY_DEFINED)
-		buf_printf(out, "the policy returned no verdict: %s",
-		    d->object.text);
+		buf_printf(out, "the policy returned no verdict: %s", d->object.text);
 	else if (strcmp(decision->limited_by, "quorum") == 0)
-		buf_add_c(out, "the policy would open the circuit, but too few "
-		    "agents agree");
+		buf_add_c(out, "the policy would open the circuit, but too few agents agree");
 	else if (decision->n_trace != 0 && strncmp(decision->trace[0], "policy open", 11) == 0)
-		buf_add_c(out, "the policy would open the circuit, but late calls may still "
-		    "succeed or the failures are subsiding");
+		buf_add_c(out,
+		    "the policy would open the circuit, but late calls may still succeed or the "
+		    "failures are subsiding");
 	else
 		buf_add_c(out, "the policy keeps the circuit closed");
 	buf_add_c(out, "; ");
@@ -115,9 +110,10 @@ explain_open(const struct circuit_ctx *d, struct buf *out)
 
 	if (d->previous.mode == BREAKER_OBSERVE)
 		buf_add_c(out, "open in observe mode, so no calls are rejected; ");
-	buf_add_c(out, expired ? "the open period ended at " :
-	    d->previous.mode == BREAKER_OBSERVE ? "next evaluation at " :
-	    "next probes at ");
+	buf_add_c(out,
+	    expired				    ? "the open period ended at " :
+		d->previous.mode == BREAKER_OBSERVE ? "next evaluation at " :
+						      "next probes at ");
 	append_time(d->previous.open_until_ns, out);
 	if (expired)
 		buf_add_c(out, ", but no agent is available to probe");
@@ -131,8 +127,10 @@ explain_share(const struct circuit_ctx *d, struct buf *out)
 
 	buf_printf(out, "%.3g%% of calls are admitted, ", b->share);
 	if (b->stage == BREAKER_TRIAL)
-		buf_printf(out, "within the agents' concurrency limits, to test whether the "
-		    "failure rate falls below %.3g%%; ", 100 * b->failures_before);
+		buf_printf(out,
+		    "within the agents' concurrency limits, to test whether the failure rate falls "
+		    "below %.3g%%; ",
+		    100 * b->failures_before);
 	else
 		buf_add_c(out, "as set by the policy; ");
 	explain_calls(d, out);
@@ -145,8 +143,9 @@ explain_half_open(const struct circuit_ctx *d, struct buf *out)
 	const char *label = d->previous.step == 0 ? "probes" : "ramp calls";
 
 	if (d->previous.mode == BREAKER_OBSERVE)
-		buf_add_c(out, "half-open in observe mode, so no calls are "
-		    "rejected and the effect is not measured");
+		buf_add_c(out,
+		    "half-open in observe mode, so no calls are rejected and the effect is not "
+		    "measured");
 	else if (d->previous.stage == BREAKER_INEFFECTIVE)
 		explain_ineffective(d, out);
 	else if (d->previous.stage != BREAKER_PROBES)
@@ -155,8 +154,7 @@ explain_half_open(const struct circuit_ctx *d, struct buf *out)
 		buf_add_c(out, "waiting for calls to use as probes");
 	else
 		buf_printf(out, "%s: %llu succeeded, %llu failed", label,
-		    (unsigned long long)(ok + d->previous.carried),
-		    (unsigned long long)failed);
+		    (unsigned long long)(ok + d->previous.carried), (unsigned long long)failed);
 }
 
 const char *
@@ -172,17 +170,17 @@ circuit_explain(const struct circuit_ctx *d)
 	else if (d->decision.changed)
 		buf_add_c(&text, d->decision.reason);
 	else if (d->ejection_deferred && (d->ejected || d->ejection_limited))
-		buf_add_c(&text, "outlier not ejected while the service's "
-		    "circuit limits calls");
+		buf_add_c(&text, "outlier not ejected while the service's circuit limits calls");
 	else if (d->in.per_instance && !d->ejected)
-		buf_add_c(&text, d->ejection_limited ?
-		    "outlier not ejected: max_ejection_percent is reached" :
-		    "not an outlier");
+		buf_add_c(&text,
+		    d->ejection_limited ? "outlier not ejected: max_ejection_percent is reached" :
+					  "not an outlier");
 	else if (d->previous.state == ROW_CLOSED)
 		explain_closed(d, &text);
 	else if (d->previous.scheduled_ns != 0 && d->previous.mode == BREAKER_AUTO)
-		buf_add_c(&text, "no call succeeds; the agents send one probe at a time, "
-		    "and the first success closes the circuit");
+		buf_add_c(&text,
+		    "no call succeeds; the agents send one probe at a time, and the first success "
+		    "closes the circuit");
 	else if (d->previous.state == ROW_OPEN)
 		explain_open(d, &text);
 	else
@@ -208,6 +206,6 @@ pipeline_circuit_for_display(struct arena *arena, struct value value)
 		value = value_object_with(arena, value, value_string_c("mode"),
 		    value_string_c("observe"));
 	return state != ROW_HALF_OPEN || !value_defined(row.permits.share) ?
-	    value : value_object_with(arena, value, value_string_c("share"),
-	    row.permits.share);
+	    value :
+	    value_object_with(arena, value, value_string_c("share"), row.permits.share);
 }

@@ -26,8 +26,10 @@ elapsed_text(const struct object *object, int64_t since_ns)
 const char *
 circuit_scoped_text(const struct circuit_ctx *d, const char *text)
 {
-	return d->zone.len == 0 ? text : arena_printf(d->object.arena, "%s " STR_FMT ": %s",
-	    d->object.instance.len != 0 ? "instance" : "zone", STR_ARG(d->zone), text);
+	return d->zone.len == 0 ?
+	    text :
+	    arena_printf(d->object.arena, "%s " STR_FMT ": %s",
+		d->object.instance.len != 0 ? "instance" : "zone", STR_ARG(d->zone), text);
 }
 
 /* Transitions of one breaker */
@@ -52,8 +54,9 @@ outage_start_ns(const struct circuit_ctx *d)
 	int64_t ns;
 
 	row_input_read(d->state.frozen, &frozen);
-	return frozen.time.tag == VALUE_STRING &&
-	    clock_parse_rfc3339(value_str(frozen.time), &ns) ? ns : d->previous.since_ns;
+	return frozen.time.tag == VALUE_STRING && clock_parse_rfc3339(value_str(frozen.time), &ns) ?
+	    ns :
+	    d->previous.since_ns;
 }
 
 static void
@@ -109,8 +112,9 @@ incident_update(struct breaker_set *set, const struct circuit_ctx *primary,
 	if (!is_ongoing(incident) && effective == ROW_CLOSED)
 		return;
 	if (!is_ongoing(incident))
-		*incident = (struct row_incident){ .known = true, .start = now_ns,
-			.cause = incident_cause(primary) };
+		*incident = (struct row_incident){
+			.known = true, .start = now_ns, .cause = incident_cause(primary)
+		};
 	if (effective == ROW_CLOSED)
 		incident->end = now_ns;
 	for (size_t i = 0; i < (set->by_instance ? 1 : set->n); i++)
@@ -153,7 +157,7 @@ recorded_state(const struct breaker_set *set)
 	row.mode = ROW_AUTO;
 	row.stop.known = false;
 	return status.state.len != 0 ? status.state :
-	    str_from_c(state_name(circuit_effective_state(&row)));
+				       str_from_c(state_name(circuit_effective_state(&row)));
 }
 
 const char *
@@ -171,10 +175,14 @@ circuit_reason(const struct breaker_set *set, const char *note)
 	for (size_t i = 0; i < set->n; i++) {
 		if (!set->items[i].decision.changed)
 			continue;
-		buf_add_c(&text, text.len != 0 ? "; " :
-		    first->breaker.mode == BREAKER_OBSERVE ? "observe mode: " : "");
-		add_change(&set->items[i], set->incident.end != first->object.tick->tick_ns &&
-		    set->items[i].previous.forced_closed_ns == 0, &text);
+		buf_add_c(&text,
+		    text.len != 0			       ? "; " :
+			first->breaker.mode == BREAKER_OBSERVE ? "observe mode: " :
+								 "");
+		add_change(&set->items[i],
+		    set->incident.end != first->object.tick->tick_ns &&
+			set->items[i].previous.forced_closed_ns == 0,
+		    &text);
 	}
 	add_summary(set, &text);
 	line = one_line(first->object.arena, buf_str(&text));

@@ -41,8 +41,8 @@ circuit_window_read(struct circuit_ctx *d)
 	if (d->breaker.state == ROW_CLOSED)
 		window_s = MIN(window_s, since_s);
 	d->window_s = (unsigned)MAX(window_s, 1);
-	window_store_read(tick->windows, d->metric_key, d->window_s,
-	    object_tick_s(&d->object), &d->stats);
+	window_store_read(tick->windows, d->metric_key, d->window_s, object_tick_s(&d->object),
+	    &d->stats);
 	if (d->breaker.state == ROW_CLOSED && latency_is_old(d))
 		d->stats.latency = (struct hist){ 0 };
 	evidence->warm = window_s >= 1 && window_is_complete(&d->stats);
@@ -50,8 +50,7 @@ circuit_window_read(struct circuit_ctx *d)
 	evidence->coverage = d->stats.coverage;
 	evidence->agents_now = d->stats.agents_active;
 	d->in.expected_agents = d->stats.agents_expected;
-	d->in.rate = (d->stats.sums.requests + d->stats.sums.rejected) * 1000 /
-	    d->window_s;
+	d->in.rate = (d->stats.sums.requests + d->stats.sums.rejected) * 1000 / d->window_s;
 }
 
 /* Consecutive failures */
@@ -67,8 +66,8 @@ circuit_read_streak(struct circuit_ctx *d)
 {
 	d->streak = d->stats.sums.errors == 0 ?
 	    0 :
-	    window_store_streak(d->object.tick->windows, d->metric_key,
-		streak_window_s(d), object_tick_s(&d->object));
+	    window_store_streak(d->object.tick->windows, d->metric_key, streak_window_s(d),
+		object_tick_s(&d->object));
 }
 
 uint64_t
@@ -80,9 +79,8 @@ circuit_agent_streak(struct circuit_ctx *d, struct str agent)
 		return 0;
 	if (d->streaks == NULL) {
 		d->streaks = arena_array(d->object.arena, max, sizeof(*d->streaks));
-		d->n_streaks = window_store_streaks(d->object.tick->windows,
-		    d->metric_key, streak_window_s(d),
-		    object_tick_s(&d->object), d->streaks, max);
+		d->n_streaks = window_store_streaks(d->object.tick->windows, d->metric_key,
+		    streak_window_s(d), object_tick_s(&d->object), d->streaks, max);
 	}
 	for (size_t i = 0; i < d->n_streaks; i++)
 		if (str_eq(d->streaks[i].agent, agent))
@@ -110,7 +108,8 @@ has_unknown_callers(const struct circuit_ctx *d, const struct window_share *shar
 	for (size_t i = 0; i < n; i++)
 		known += shares[i].requests;
 	return window_store_sums(d->object.tick->windows, d->metric_key, SUCCESS_WINDOW_S,
-	    object_tick_s(&d->object), &totals) && totals.requests > known;
+		   object_tick_s(&d->object), &totals) &&
+	    totals.requests > known;
 }
 
 /* Counts the trips that agents have announced, or reported for the last second. The calls of
@@ -124,10 +123,12 @@ read_announced_trips(struct circuit_ctx *d)
 	struct window_share *shares = arena_array(d->object.arena, max, sizeof(*shares));
 	struct window_probes *announced = arena_array(d->object.arena, 2 * max, sizeof(*announced));
 	struct window_probes *reported = announced + max;
-	const struct window_probes *announced_end = announced + window_store_probes(windows,
-	    d->metric_key, METRIC_TRIP_EVENT_GEN, at_s - 1, at_s + 1, announced, max);
-	const struct window_probes *reported_end = reported + window_store_probes(windows,
-	    d->metric_key, TRIP_GENERATION, at_s - 1, at_s, reported, max);
+	const struct window_probes *announced_end = announced +
+	    window_store_probes(windows, d->metric_key, METRIC_TRIP_EVENT_GEN, at_s - 1, at_s + 1,
+		announced, max);
+	const struct window_probes *reported_end = reported +
+	    window_store_probes(windows, d->metric_key, TRIP_GENERATION, at_s - 1, at_s, reported,
+		max);
 
 	n = window_store_shares(windows, d->metric_key, SUCCESS_WINDOW_S, at_s, shares, max);
 	if (has_unknown_callers(d, shares, n))

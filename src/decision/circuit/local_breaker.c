@@ -32,15 +32,14 @@ pipeline_local_read(const struct pipeline_tick *tick, struct pipeline_local *loc
 		circuit_read_streak(&d);
 		local->requests = d.stats.sums.requests;
 		local->errors = d.stats.sums.errors;
-		local->input = input_circuit(&d.object, &d.stats, d.streak,
-		    &d.breaker);
+		local->input = input_circuit(&d.object, &d.stats, d.streak, &d.breaker);
 	}
 	object_fini(&d.object);
 }
 
 void
-pipeline_local_evaluate(const struct pipeline_tick *tick,
-    struct pipeline_local *local, struct arena *arena)
+pipeline_local_evaluate(const struct pipeline_tick *tick, struct pipeline_local *local,
+    struct arena *arena)
 {
 	struct breaker_verdict verdict;
 	struct breaker_settings settings;
@@ -66,15 +65,16 @@ pipeline_local_evaluate(const struct pipeline_tick *tick,
 }
 
 bool
-pipeline_local_allows_trip(const struct pipeline_policy *policy,
-    struct pipeline_local *local, const struct breaker_settings *settings,
-    int64_t now_ns, struct arena *arena)
+pipeline_local_allows_trip(const struct pipeline_policy *policy, struct pipeline_local *local,
+    const struct breaker_settings *settings, int64_t now_ns, struct arena *arena)
 {
 	const struct pipeline_active active = { .policy = policy };
-	const struct window_stats stats = { .known = true, .coverage = 1,
+	const struct window_stats stats = { .known = true,
+		.coverage = 1,
 		.window_s = (unsigned)settings->window_s,
 		.known_s = (unsigned)settings->window_s,
-		.agents_active = 1, .agents_expected = 1,
+		.agents_active = 1,
+		.agents_expected = 1,
 		.sums = { .requests = local->errors, .errors = local->errors } };
 	struct pipeline_tick tick = pipeline_tick_init(NULL, now_ns, NS_PER_S, &active);
 	struct row_circuit row;
@@ -95,8 +95,9 @@ bool
 pipeline_local_allows_limit(const struct pipeline_policy *policy, const struct row_circuit *row,
     const struct breaker_settings *settings, int64_t now_ns)
 {
-	struct pipeline_local local = { .key = row->key, .spec = row->spec.raw,
-		.errors = (uint64_t)settings->min_volume };
+	struct pipeline_local local = {
+		.key = row->key, .spec = row->spec.raw, .errors = (uint64_t)settings->min_volume
+	};
 	struct arena *arena = arena_new();
 	bool allowed = settings->strategy == ROW_ADAPTIVE &&
 	    pipeline_local_allows_trip(policy, &local, settings, now_ns, arena);

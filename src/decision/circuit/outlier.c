@@ -40,8 +40,7 @@ struct instance_calls {
 static struct calls
 calls_from_sums(const struct metric_sums *sums)
 {
-	return (struct calls){ (double)sums->requests,
-		(double)MAX(sums->errors, sums->slow) };
+	return (struct calls){ (double)sums->requests, (double)MAX(sums->errors, sums->slow) };
 }
 
 static struct instance_calls
@@ -52,8 +51,7 @@ get_instance_calls(const struct circuit_ctx *d)
 }
 
 static void
-instance_calls_add(struct instance_calls *sum, struct instance_calls more,
-    int times)
+instance_calls_add(struct instance_calls *sum, struct instance_calls more, int times)
 {
 	sum->window.n += times * more.window.n;
 	sum->window.bad += times * more.window.bad;
@@ -72,8 +70,7 @@ excess_failure_ratio(struct calls own, struct calls all)
 	if (own.n < CALLS_MIN || others.n < CALLS_MIN)
 		return 0;
 	excess = own.bad / own.n - others.bad / others.n;
-	return excess >= MIN_EXCESS_PERCENT / 100.0 +
-		    SIGMAS * sqrt(share * (1 - share) / own.n) ?
+	return excess >= MIN_EXCESS_PERCENT / 100.0 + SIGMAS * sqrt(share * (1 - share) / own.n) ?
 	    excess :
 	    0;
 }
@@ -95,9 +92,10 @@ find_worst_outlier(struct breaker_set *all, const struct instance_calls *sum)
 		struct circuit_ctx *d = &all->items[i];
 		struct instance_calls own = get_instance_calls(d);
 		double excess = d->ejected || d->ejection_limited ||
-		    d->breaker.next_trial_ns > d->in.tick_ns ? 0 :
+			d->breaker.next_trial_ns > d->in.tick_ns ?
+		    0 :
 		    MAX(excess_failure_ratio(own.window, sum->window),
-		    excess_failure_ratio(own.last, sum->last));
+			excess_failure_ratio(own.last, sum->last));
 
 		if (excess <= max_excess)
 			continue;
@@ -116,8 +114,7 @@ is_outlier(const struct circuit_ctx *d)
 /* Calls without an instance label are assumed to be distributed like the
  * labeled ones. */
 void
-outliers_subtract(const struct circuit_ctx *service, unsigned window_s,
-    struct window_stats *stats)
+outliers_subtract(const struct circuit_ctx *service, unsigned window_s, struct window_stats *stats)
 {
 	const struct breaker_set *all = service->set;
 	struct metric_sums *sums = &stats->sums, out = { 0 };
@@ -140,10 +137,8 @@ outliers_subtract(const struct circuit_ctx *service, unsigned window_s,
 		out.retries += part.sums.retries;
 		out.overloads += part.sums.overloads;
 	}
-	more = known == 0 ? 1 : MAX((double)sums->requests / (double)known,
-	    1.0);
-#define LESS(name) (sums->name -= MIN(sums->name, \
-	    (uint64_t)ceil((double)out.name * more)))
+	more = known == 0 ? 1 : MAX((double)sums->requests / (double)known, 1.0);
+#define LESS(name) (sums->name -= MIN(sums->name, (uint64_t)ceil((double)out.name * more)))
 	LESS(requests);
 	LESS(errors);
 	LESS(slow);
@@ -160,15 +155,13 @@ outliers_subtract_flows(const struct circuit_ctx *service,
 	const struct breaker_set *all = service->set;
 	int64_t at_s = object_tick_s(&service->object);
 
-	for (size_t i = 1; all != NULL && service->breaker.state == ROW_CLOSED &&
-	    i < all->n; i++) {
+	for (size_t i = 1; all != NULL && service->breaker.state == ROW_CLOSED && i < all->n; i++) {
 		struct metric_flow out[WINDOW_EXACT_S];
 
 		if (!is_outlier(&all->items[i]))
 			continue;
-		window_store_flow(service->object.tick->windows,
-		    all->items[i].metric_key, 0, at_s - WINDOW_EXACT_S, at_s,
-		    out);
+		window_store_flow(service->object.tick->windows, all->items[i].metric_key, 0,
+		    at_s - WINDOW_EXACT_S, at_s, out);
 		for (size_t s = 0; s < WINDOW_EXACT_S; s++) {
 #define LESS(name) (seconds[s].name -= MIN(seconds[s].name, out[s].name))
 			LESS(admitted);
@@ -208,8 +201,8 @@ outliers_detect(struct breaker_set *all)
 	for (size_t i = 1; i < all->n; i++) {
 		d = &all->items[i];
 		adapt_settings(d);
-		if (!window_store_sums(d->object.tick->windows, d->metric_key,
-		    BREAKER_SUDDEN_S, object_tick_s(&d->object), &d->last))
+		if (!window_store_sums(d->object.tick->windows, d->metric_key, BREAKER_SUDDEN_S,
+			object_tick_s(&d->object), &d->last))
 			d->last = (struct metric_sums){ 0 };
 		d->ejected = d->breaker.state != ROW_CLOSED;
 		called += is_called(d) || d->ejected;
@@ -235,8 +228,7 @@ outliers_detect(struct breaker_set *all)
 	service->in.evidence.samples = service->stats.sums.requests;
 	service->in.bad = service->stats.sums.errors + service->stats.sums.slow;
 	if (few_labeled && service->breaker.opens == 0 &&
-	    service->in.tick_ns - service->breaker.since_ns <
-		DISCOVERY_S * NS_PER_S)
+	    service->in.tick_ns - service->breaker.since_ns < DISCOVERY_S * NS_PER_S)
 		service->in.evidence.warm = false;
 }
 
@@ -246,8 +238,7 @@ static bool
 is_limiting(const struct breaker *service)
 {
 	return service->state == ROW_OPEN ||
-	    (service->state == ROW_HALF_OPEN &&
-		service->stage != BREAKER_INEFFECTIVE);
+	    (service->state == ROW_HALF_OPEN && service->stage != BREAKER_INEFFECTIVE);
 }
 
 bool
@@ -255,8 +246,9 @@ outlier_should_decide(struct circuit_ctx *d, const struct breaker *service)
 {
 	struct breaker *b = &d->breaker;
 
-	d->decision = (struct breaker_decision){ .outcome = POLICY_UNDEFINED,
-		.limited_by = "", .reason = "" };
+	d->decision = (struct breaker_decision){
+		.outcome = POLICY_UNDEFINED, .limited_by = "", .reason = ""
+	};
 	if (service->mode != BREAKER_AUTO && service->mode != BREAKER_OBSERVE)
 		return false;
 	if (!is_limiting(service)) {
@@ -271,7 +263,8 @@ outlier_should_decide(struct circuit_ctx *d, const struct breaker *service)
 	b->since_ns = d->in.tick_ns;
 	b->next_trial_ns = d->in.tick_ns + EJECTION_COOLDOWN_S * NS_PER_S;
 	d->decision.changed = true;
-	d->decision.reason = "the whole service is failing, possibly because "
-	    "of this ejection; the instance is restored for 10 min";
+	d->decision.reason =
+	    "the whole service is failing, possibly because of this ejection; the instance is "
+	    "restored for 10 min";
 	return false;
 }

@@ -19,7 +19,7 @@ preview_policy(struct circuit_ctx *d, struct pipeline_circuit_preview *ret)
 		ret->admit = verdict.has_admit ? verdict.admit : !verdict.open;
 	ret->failure = error != NULL ? PIPELINE_UNUSABLE : object->failure;
 	ret->text = error != NULL ? arena_printf(object->arena, "invalid settings: %s", error) :
-	    object->text;
+				    object->text;
 	ret->call_settings = call_settings_merge(object->arena, object->spec, settings, NULL);
 }
 
@@ -32,21 +32,24 @@ opens_if_worse(struct circuit_ctx *d)
 
 	sums->errors = MIN(sums->errors * NEARLY_PERCENT / 100, sums->requests);
 	sums->slow = MIN(sums->slow * NEARLY_PERCENT / 100, sums->requests);
-	return sums->errors + sums->slow != 0 && evaluate_circuit_policy(&d->object,
-	    input_circuit(&d->object, &stats, d->streak, &d->breaker), &verdict) ==
-	    POLICY_DEFINED && verdict.open;
+	return sums->errors + sums->slow != 0 &&
+	    evaluate_circuit_policy(&d->object,
+		input_circuit(&d->object, &stats, d->streak, &d->breaker),
+		&verdict) == POLICY_DEFINED &&
+	    verdict.open;
 }
 
 void
-pipeline_preview_circuit(const struct pipeline_tick *tick, struct value row,
-    struct arena *arena, struct pipeline_circuit_preview *ret)
+pipeline_preview_circuit(const struct pipeline_tick *tick, struct value row, struct arena *arena,
+    struct pipeline_circuit_preview *ret)
 {
 	struct circuit_ctx d = { .breaker.state = ROW_CLOSED };
 	struct pipeline_result result;
 	struct row_circuit circuit;
 
-	*ret = (struct pipeline_circuit_preview){ .failure = PIPELINE_BAD_SPEC, .text = "",
-		.admit = 1 };
+	*ret = (struct pipeline_circuit_preview){
+		.failure = PIPELINE_BAD_SPEC, .text = "", .admit = 1
+	};
 	row_circuit_read(row, &circuit);
 	row = ROW_WRITE(arena, circuit, .key = value_string(circuit.key), .revision = value_int(1),
 	    .version = value_int((int64_t)tick->active.version), .spec = circuit.spec.raw);

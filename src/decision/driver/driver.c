@@ -16,7 +16,8 @@ store_row(struct driver *d, struct value row)
 	pairs = arena_array(arena, row.len, sizeof(*pairs));
 	for (uint32_t i = 0; i < row.len; i++)
 		pairs[i] = (struct value_pair){ value_copy(arena, row.pairs[i].key),
-			str_eq_c(value_str(row.pairs[i].key), "spec") ? row.pairs[i].val :
+			str_eq_c(value_str(row.pairs[i].key), "spec") ?
+			    row.pairs[i].val :
 			    value_copy(arena, row.pairs[i].val) };
 	d->row = value_object_from(pairs, row.len);
 }
@@ -28,8 +29,8 @@ driver_init(struct driver *d, enum row_object kind, struct str key, struct value
 	struct arena *arena = arena_new();
 
 	*d = (struct driver){ .kind = kind, .desired = desired, .arenas[0] = arena };
-	d->row = ROW_WRITE(arena, target, .key = value_copy(arena, value_string(key)),
-	    .spec = spec, .version = value_int(0),
+	d->row = ROW_WRITE(arena, target, .key = value_copy(arena, value_string(key)), .spec = spec,
+	    .version = value_int(0),
 	    .desired = kind == ROW_TARGET ? value_int(desired) : VALUE_UNDEF);
 }
 

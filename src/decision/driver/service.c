@@ -43,8 +43,10 @@ fluid_service_resize(struct fluid_service *s, unsigned replicas)
 struct fluid_step
 fluid_service_step(struct fluid_service *s, double offered, double cpu_error)
 {
-	struct fluid_step step = { .at_s = s->now_s, .offered = offered,
-		.replicas = s->replicas.size, .ready = s->replicas.ready };
+	struct fluid_step step = { .at_s = s->now_s,
+		.offered = offered,
+		.replicas = s->replicas.size,
+		.ready = s->replicas.ready };
 	double capacity = step.ready * s->capacity, step_s = (double)s->step_s;
 	double idle = 1 - MIN(offered / capacity, 1);
 	double queued = MAX(s->backlog + (offered - capacity) * step_s, 0);

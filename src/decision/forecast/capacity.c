@@ -173,8 +173,9 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 		    (0.1 + 3 * reading_error(r)) * c->latency_s;
 
 		/* A larger jump may be a wait, and begins a trial that finds out. */
-		blend(&c->latency_s, c->latency_s == 0 ? o->latency_s :
-		    MIN(o->latency_s, SLOW_FACTOR * c->latency_s),
+		blend(&c->latency_s,
+		    c->latency_s == 0 ? o->latency_s :
+					MIN(o->latency_s, SLOW_FACTOR * c->latency_s),
 		    has_jumped ? 1 : MIN(3 * r->steps, LATENCY_STEPS_MAX));
 	}
 	learn_records(c, o, s, in_trial);
@@ -183,8 +184,9 @@ capacity_learn(struct capacity *c, const struct observation *o, const struct for
 	if (c->latency_s < c->knees.throughput.latency_s / 2)
 		c->knees.throughput = (struct record){ 0 };
 	/* A verdict ends when calls are fast again, or slower than in its trial. */
-	if (!in_trial && (c->held.rate < STALE_SHARE * record_rate(c->best, c->latency_s) ||
-	    STALE_SHARE * c->latency_s > c->held.latency_s))
+	if (!in_trial &&
+	    (c->held.rate < STALE_SHARE * record_rate(c->best, c->latency_s) ||
+		STALE_SHARE * c->latency_s > c->held.latency_s))
 		c->held = (struct record){ 0 };
 	/* CPU is prompt, so it matches late call counts only at a steady size. */
 	if (o->steady_steps >= o->lag_steps - 1 || o->lag_steps < 2)

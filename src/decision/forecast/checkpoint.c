@@ -18,9 +18,11 @@ enum {
 	MEAN_LENGTH_SLOTS = 4, /* The code follows the size of this many differences. */
 };
 
+/* clang-format off */
 #define PART(member, type) \
 	{ offsetof(struct forecaster, member), \
 	    sizeof(((struct forecaster *)0)->member), sizeof(type) }
+/* clang-format on */
 /* A change to any of these structs, or to the profiles, needs a new REGENT_FORMAT_FORECAST. */
 static const struct {
 	size_t offset, size, width;
@@ -63,8 +65,14 @@ code_bits(struct coder *c, uint64_t value, unsigned n)
 static void
 code_number(struct coder *c, unsigned char *number, size_t width)
 {
-	union { uint64_t bits; double value; } d = { 0 };
-	union { uint32_t bits; float value; } f = { 0 };
+	union {
+		uint64_t bits;
+		double value;
+	} d = { 0 };
+	union {
+		uint32_t bits;
+		float value;
+	} f = { 0 };
 	void *copy = width == sizeof(d) ? (void *)&d : (void *)&f;
 	unsigned len = (unsigned)width;
 	uint64_t bits;
@@ -142,8 +150,8 @@ code_slots(struct coder *c, uint16_t *slots, size_t n, unsigned dropped)
 		zigzag = code_golomb(c, zigzag, mean - (mean != 0));
 		last = zigzag % 2 == 0 ? last + zigzag / 2 : last - (zigzag + 1) / 2;
 		c->failed |= last >> (SLOT_BITS - dropped) != 0;
-		lengths = lengths + bit_length(zigzag) - (lengths + MEAN_LENGTH_SLOTS - 1) /
-		    MEAN_LENGTH_SLOTS;
+		lengths = lengths + bit_length(zigzag) -
+		    (lengths + MEAN_LENGTH_SLOTS - 1) / MEAN_LENGTH_SLOTS;
 		if (c->reads)
 			slots[i] = (uint16_t)(last << dropped);
 	}

@@ -100,13 +100,12 @@ struct forecaster *forecaster_new(void);
 
 /* Learns from `sample` if it begins a new step. A sample without the load is a
  * gap, from which nothing is learned. */
-void forecaster_observe(struct forecaster *forecaster,
-    const struct forecast_sample *sample);
+void forecaster_observe(struct forecaster *forecaster, const struct forecast_sample *sample);
 
 /* Computes the recommendation for `sample` from the last step's prediction.
  * Returns false if the load is unknown or that prediction is out of date. */
-bool forecaster_recommend(const struct forecaster *forecaster,
-    const struct forecast_sample *sample, struct forecast *ret);
+bool forecaster_recommend(const struct forecaster *forecaster, const struct forecast_sample *sample,
+    struct forecast *ret);
 
 /* Appends a checkpoint of the learned state, as text. Appends nothing if the
  * forecaster has had no sample. */

@@ -34,8 +34,9 @@ enum {
 static void
 forecaster_init(struct forecaster *f, enum forecast_signal signal, double startup_s)
 {
-	*f = (struct forecaster){ .control = { .signal = signal, .startup_s = startup_s,
-		.price = PRICE_INITIAL } };
+	*f = (struct forecaster){
+		.control = { .signal = signal, .startup_s = startup_s, .price = PRICE_INITIAL }
+	};
 	capacity_init(&f->capacity);
 }
 
@@ -63,7 +64,8 @@ load_per_call(const struct forecaster *f, const struct forecast_sample *s)
 	double calls = f->observation.recent.completed;
 
 	return f->control.signal == FORECAST_METRIC && observes_calls(f, s) && calls > 0 ?
-	    s->stated_load / calls : 1;
+	    s->stated_load / calls :
+	    1;
 }
 
 /* Returns the arriving load in the forecaster's signal, or -1 if it is unknown. Calls count when
@@ -110,11 +112,9 @@ choose_signal(const struct forecaster *f, const struct forecast_sample *s, int64
 static unsigned
 horizon_steps(const struct forecaster *f)
 {
-	double startup_s = f->control.startup_s < 0 ? STARTUP_DEFAULT_S :
-	    f->control.startup_s;
+	double startup_s = f->control.startup_s < 0 ? STARTUP_DEFAULT_S : f->control.startup_s;
 
-	return (unsigned)MIN(startup_s / FORECAST_STEP_S + 0.5 + REACTION_STEPS,
-	    HORIZON_STEPS_MAX);
+	return (unsigned)MIN(startup_s / FORECAST_STEP_S + 0.5 + REACTION_STEPS, HORIZON_STEPS_MAX);
 }
 
 /* Times one scale-out at a time, from the decision until its replicas are
@@ -155,8 +155,9 @@ utilization(const struct forecaster *f)
 static double
 drain_load(const struct forecaster *f, const struct forecast_sample *s)
 {
-	return s->backlog <= 0 ? 0 : s->backlog * load_per_call(f, s) /
-	    MAX(s->drain_s, 2.0 * horizon_steps(f) * FORECAST_STEP_S);
+	return s->backlog <= 0 ? 0 :
+				 s->backlog * load_per_call(f, s) /
+		MAX(s->drain_s, 2.0 * horizon_steps(f) * FORECAST_STEP_S);
 }
 
 /* Sets the loads and the capacity in `out`. Returns the replicas that they need, or -1 if the
@@ -167,8 +168,8 @@ size_for_load(const struct forecaster *f, const struct forecast_sample *s, struc
 	double budget = s->budget > 0 ? s->budget : SPEC_BUDGET_DEFAULT, needed;
 
 	out->signal = (enum forecast_signal)bounded(f->control.signal, 0, FORECAST_METRIC);
-	load_model_provision(&f->model, get_load(f, s), f->control.price / budget,
-	    horizon_steps(f), out);
+	load_model_provision(&f->model, get_load(f, s), f->control.price / budget, horizon_steps(f),
+	    out);
 	if (out->signal == FORECAST_METRIC) {
 		/* The spec's target value has its own headroom. */
 		out->basis = FORECAST_BY_SPEC;
@@ -279,7 +280,8 @@ learn_capacity(struct forecaster *f, const struct forecast_sample *s)
 	trial_step(t, &f->capacity, o, s);
 	f->is_limit_unknown = f->control.signal == FORECAST_REQUEST_RATE &&
 	    probe_step(&f->capacity, o, s, t->replicas == 0 && t->normal.failed < FAILED_FEW,
-		utilization(f)) && s->ready > 1;
+		utilization(f)) &&
+	    s->ready > 1;
 }
 
 void
@@ -320,7 +322,8 @@ forecaster_observe(struct forecaster *f, const struct forecast_sample *s)
 	}
 	needed = size_for_load(f, s, &(struct forecast){ 0 });
 	f->surplus_steps = needed >= 0 && SCALE_OUT_ABOVE * needed <= s->desired - 1.0 ?
-	    f->surplus_steps + 1 : 0;
+	    f->surplus_steps + 1 :
+	    0;
 	/* Hysteresis must not keep a step that did not help. */
 	if (f->trial.replicas != 0)
 		f->surplus_steps = SURPLUS_STEPS;
@@ -352,8 +355,9 @@ forecaster_recommend(const struct forecaster *f, const struct forecast_sample *s
 		least = MAX(least, s->desired);
 	else if (out.activity == FORECAST_STEADY)
 		out.activity = f->capacity.held.rate != 0 ? FORECAST_NO_HELP :
-		    f->capacity.probe.rate != 0 ? FORECAST_PROBES :
-		    f->is_limit_unknown ? FORECAST_UNKNOWN_LIMIT : FORECAST_STEADY;
+		    f->capacity.probe.rate != 0		  ? FORECAST_PROBES :
+		    f->is_limit_unknown			  ? FORECAST_UNKNOWN_LIMIT :
+							    FORECAST_STEADY;
 	out.is_sized = out.basis != FORECAST_NO_BASIS || least > 0 || s->backlog > 0;
 	out.replicas = (uint32_t)bounded(MAX(replicas, least), 0, SCALE_REPLICAS_MAX);
 	out.budget_unmet = s->budget > 0 && f->control.violating > s->budget &&

@@ -75,8 +75,7 @@ struct load_model {
 void load_model_resume(struct load_model *model, double load, int64_t gap_steps);
 /* Learns the load of `step`, counted from the epoch, and predicts the peak of
  * the next `horizon` steps. */
-void load_model_step(struct load_model *model, int64_t step, double load,
-    unsigned horizon);
+void load_model_step(struct load_model *model, int64_t step, double load, unsigned horizon);
 /* Sets the loads and `cold_start` in `ret`. At a `price` of 10, a violation costs
  * as much as serving ten times the typical load for the same time. */
 void load_model_provision(const struct load_model *model, double load, double price,
@@ -115,8 +114,7 @@ struct observation {
 
 /* Adds a sample whose call rate is known and that has ready replicas. `service_s` is the
  * latency without a queue, or 0. */
-void observation_add(struct observation *o, const struct forecast_sample *sample,
-    double service_s);
+void observation_add(struct observation *o, const struct forecast_sample *sample, double service_s);
 
 /* Returns the steps after a change of size until `recent` describes only the new one. */
 static inline double
@@ -195,7 +193,7 @@ static inline double
 record_rate(struct record r, double latency_s)
 {
 	return r.latency_s > 0 && latency_s > r.latency_s ? r.rate * r.latency_s / latency_s :
-	    r.rate;
+							    r.rate;
 }
 
 /* Sets the initial estimates. */

@@ -56,8 +56,7 @@ slot_blend(uint16_t *slot, double value, double samples)
 	blend(&mean, value, samples);
 	magnitude = (float)bounded(fabs(mean), 0x1p-14, 0x1p16);
 	memcpy(&bits, &magnitude, sizeof(bits));
-	*slot = (uint16_t)((((bits + 0x1000) >> 13) - HALF_BIAS) |
-	    (mean < 0 ? HALF_SIGN : 0));
+	*slot = (uint16_t)((((bits + 0x1000) >> 13) - HALF_BIAS) | (mean < 0 ? HALF_SIGN : 0));
 }
 
 static double
@@ -154,7 +153,8 @@ score(struct load_model *m, const struct prediction *p, int64_t minute)
 	blend(&m->stats.error_1d, size, MIN(age + 10, MINUTES_PER_DAY));
 	slot_blend(&m->profiles.error_daily[minute % MINUTES_PER_DAY / ERROR_SLOT_MINUTES], size,
 	    MIN(floor(age / MINUTES_PER_DAY) * ERROR_SLOT_MINUTES +
-	    (double)(minute % ERROR_SLOT_MINUTES) + 1, PROFILE_DAYS * ERROR_SLOT_MINUTES));
+		    (double)(minute % ERROR_SLOT_MINUTES) + 1,
+		PROFILE_DAYS * ERROR_SLOT_MINUTES));
 	slot_blend(&m->profiles.error_hourly[minute % 60], size,
 	    MIN(floor(age / 60) + 1, 2 * PROFILE_HOURS));
 }
@@ -224,8 +224,7 @@ load_model_resume(struct load_model *m, double load, int64_t gap_steps)
 		m->stats.error_15m = m->stats.error_1d = INITIAL_ERROR * x;
 		/* The prior is heavy-tailed, and worth about an hour of errors. */
 		for (int b = 0; b < ERROR_BUCKETS; b++)
-			m->errors.count[b] =
-			    (float)(3 / (1 + bucket_edge(b) * bucket_edge(b)));
+			m->errors.count[b] = (float)(3 / (1 + bucket_edge(b) * bucket_edge(b)));
 	}
 	refit(m);
 }
@@ -241,7 +240,8 @@ static struct seasons
 seasons_ahead(const struct load_model *m, int64_t step, unsigned horizon)
 {
 	struct seasons s = { .has_daily = m->daily_last != 0,
-		.has_hourly = minutes_learned(m) >= 120, .hourly = -INFINITY };
+		.has_hourly = minutes_learned(m) >= 120,
+		.hourly = -INFINITY };
 
 	/* These must be exactly the minutes that the horizon touches. With one
 	 * more, the regression learns to ignore a sharp, regular rise. */
@@ -273,12 +273,13 @@ estimate_spread(const struct load_model *m, const struct seasons *s, int64_t min
 
 	if (s->has_daily)
 		at_this_time = (2 * slot_or(daily[slot % SLOTS], usual) +
-		    slot_or(daily[(slot + 1) % SLOTS], usual) +
-		    slot_or(daily[(slot - 1) % SLOTS], usual)) / 4;
+				   slot_or(daily[(slot + 1) % SLOTS], usual) +
+				   slot_or(daily[(slot - 1) % SLOTS], usual)) /
+		    4;
 	spread = 0.45 * m->stats.error_15m + 0.15 * usual + 0.4 * at_this_time;
 	if (s->has_hourly)
-		spread *= 0.3 + 0.7 * MIN(60,
-		    slot_or(m->profiles.error_hourly[minute % 60], usual) / usual);
+		spread *= 0.3 +
+		    0.7 * MIN(60, slot_or(m->profiles.error_hourly[minute % 60], usual) / usual);
 	/* The error is larger while the load moves, and after it has dropped. */
 	spread += 0.1 * fabs(m->level - m->mean_2m);
 	spread += 0.15 * MAX(0, earlier_peak - m->level);
@@ -294,11 +295,14 @@ predict(struct load_model *m, int64_t step, unsigned horizon)
 	struct prediction *p = &m->pending[minute % PENDING_MINUTES];
 	const double feature[FEATURES] = {
 		/* The momentum. */
-		m->recent[0] - m->level, m->mean_2m - m->level,
+		m->recent[0] - m->level,
+		m->mean_2m - m->level,
 		/* A return to the recent mean or peak. */
-		m->mean_15m - m->level, m->peak_10m - m->level,
+		m->mean_15m - m->level,
+		m->peak_10m - m->level,
 		/* A peak lies above the mean. */
-		m->stats.error_15m, 0.02 * m->level,
+		m->stats.error_15m,
+		0.02 * m->level,
 		/* The usual rise, and the distance to the usual load. */
 		s.has_daily ? s.daily - m->daily_last : 0,
 		s.has_daily ? s.daily - m->level : 0,
@@ -322,7 +326,8 @@ predict(struct load_model *m, int64_t step, unsigned horizon)
 	if (step % STEPS_PER_MINUTE != 0)
 		return;
 	*p = (struct prediction){ .level = (float)m->level,
-		.expected = (float)m->expected, .spread = (float)m->spread,
+		.expected = (float)m->expected,
+		.spread = (float)m->spread,
 		.remaining = horizon };
 	for (int i = 0; i < FEATURES; i++)
 		p->feature[i] = (float)feature[i];
@@ -376,8 +381,8 @@ ramp_peak(const struct load_model *m, unsigned horizon)
 }
 
 void
-load_model_provision(const struct load_model *m, double load, double price,
-    unsigned horizon, struct forecast *ret)
+load_model_provision(const struct load_model *m, double load, double price, unsigned horizon,
+    struct forecast *ret)
 {
 	double lowest_cost = INFINITY, ramp = ramp_peak(m, horizon);
 

@@ -37,7 +37,8 @@ steps_for(const struct observation *o, const struct forecast_sample *s, double c
 {
 	double rate = MAX(reading_offered(&o->usual), reading_offered(&o->recent));
 
-	return calls <= rate * sample_span_s(s) ? 1 :
+	return calls <= rate * sample_span_s(s) ?
+	    1 :
 	    bounded(calls / MAX(rate, 1e-9) / FORECAST_STEP_S / MEAN_SPAN, 1, READING_STEPS_MAX);
 }
 
@@ -53,8 +54,9 @@ reading_add(struct reading *r, const struct observation *o, const struct forecas
 	blend(&r->in_service, s->completed * MAX(s->latency_s, 0), r->steps);
 	blend(&r->cpu, MAX(s->cpu, 0) * s->ready, r->steps);
 	blend(&r->size, o->largest, r->steps);
-	r->calls = reading_offered(r) * MAX(sample_span_s(s),
-	    FORECAST_STEP_S * r->steps * (r->steps < steps || steps == 1 ? 1 : MEAN_SPAN));
+	r->calls = reading_offered(r) *
+	    MAX(sample_span_s(s),
+		FORECAST_STEP_S * r->steps * (r->steps < steps || steps == 1 ? 1 : MEAN_SPAN));
 }
 
 /* Returns true if two rates differ by four standard errors. The Anscombe transform gives a

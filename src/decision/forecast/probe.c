@@ -121,12 +121,13 @@ probe_step(struct capacity *c, const struct observation *o, const struct forecas
 		end_probe(c);
 		return is_healthy && !is_known && (s->is_tail_latency || c->latency_s == 0);
 	}
-	if (o->periods < PERIODS_MIN || o->steady_steps < dwell || c->probe_steps <
-	    (c->probe.rate == 0 ? c->probe_delay : dwell + STABILIZATION_STEPS))
+	if (o->periods < PERIODS_MIN || o->steady_steps < dwell ||
+	    c->probe_steps < (c->probe.rate == 0 ? c->probe_delay : dwell + STABILIZATION_STEPS))
 		return c->probe.rate == 0 && c->probe_delay != 0 && !is_known;
 	rate = next_rate(c, o, s);
 	if (!can_prove_more(c, o, s, load / ceil(load / rate)))
-		rate = o->usual.cpu * rate / load < CPU_BUSY ? 0 :
+		rate = o->usual.cpu * rate / load < CPU_BUSY ?
+		    0 :
 		    MIN(rate, KEPT_SHARE * capacity_limit(c) * (1 + 2 * reading_error(&o->load)));
 	if (rate <= MAX(capacity_planned_rate(c, o, utilization), c->probe.rate) ||
 	    ceil(load / rate) >= s->ready) {

@@ -92,7 +92,8 @@ serves_its_limit(const struct capacity *c, const struct observation *o, const st
 {
 	double limit = capacity_limit_at(c, o->latency_s);
 
-	return limit > 0 && r->good / (r->steps > 1 ? r->size : MIN(o->mean_size, r->size)) >=
+	return limit > 0 &&
+	    r->good / (r->steps > 1 ? r->size : MIN(o->mean_size, r->size)) >=
 	    AT_LIMIT_SHARE * limit;
 }
 
@@ -128,12 +129,13 @@ is_at_limit(const struct trial *t, const struct capacity *c, const struct observ
 	    c->probe.rate != 0 || c->probed_size != 0 || r->calls < LIMIT_CALLS_MIN ||
 	    reading_failed(r) > FAILED_MOST ||
 	    (c->held.rate != 0 && t->retry_steps > 0 &&
-	    r->good / r->size < c->held.rate / IMPROVED) ||
+		r->good / r->size < c->held.rate / IMPROVED) ||
 	    (c->is_initial_tested == 0 && o->steps < IDLE_TEST_STEPS &&
-	    has_idle_worker(c, &o->usual)))
+		has_idle_worker(c, &o->usual)))
 		return false;
-	return serves_its_limit(c, o, r) || (c->is_initial_tested == 0 && capacity_limit(c) > 0 &&
-	    r->good / r->size > IMPROVED * capacity_limit(c));
+	return serves_its_limit(c, o, r) ||
+	    (c->is_initial_tested == 0 && capacity_limit(c) > 0 &&
+		r->good / r->size > IMPROVED * capacity_limit(c));
 }
 
 static enum symptom
@@ -147,7 +149,9 @@ find_symptom(const struct trial *t, const struct capacity *c, const struct obser
 	/* Replicas that fail what exceeds their limit are shedding load. */
 	if (is_failing(t, &o->recent) && !has_ample_replicas(t, c, o))
 		return reading_failed(&o->recent) > 1 - IMPROVED &&
-		    serves_its_limit(c, o, &o->recent) ? OVERLOADED : DEGRADED;
+			serves_its_limit(c, o, &o->recent) ?
+		    OVERLOADED :
+		    DEGRADED;
 	if (misses_slo(t, &o->recent))
 		return DEGRADED;
 	return is_at_limit(t, c, o, s) ? AT_LIMIT : HEALTHY;
@@ -160,8 +164,10 @@ learn_normal(struct normal *n, const struct observation *o, const struct forecas
 	bool is_new = n->latency_s == 0 || o->usual.calls < LIMIT_CALLS_MIN;
 
 	if (n->latency_s == 0 || reading_failed(r) < FAILED_FEW)
-		blend(&n->latency_s, o->latency_s, is_new ? (n->latency_s == 0 ? 1 : r->steps) :
-		    o->latency_s < n->latency_s ? MAX(END_STEPS, r->steps) : NORMAL_STEPS);
+		blend(&n->latency_s, o->latency_s,
+		    is_new			    ? (n->latency_s == 0 ? 1 : r->steps) :
+			o->latency_s < n->latency_s ? MAX(END_STEPS, r->steps) :
+						      NORMAL_STEPS);
 	if (MAX(reading_failed(&o->usual), reading_failed(r)) < n->failed / 2)
 		n->failed = 0;
 	if (s->scrape_s >= 0)
@@ -234,8 +240,9 @@ take_first_step(struct trial *t, const struct capacity *c, enum symptom symptom)
 		grow(t, unproven_factor(t, OVERLOAD_STEP));
 		t->replicas = MAX(t->replicas, round(t->undo_size));
 	} else if (symptom == AT_LIMIT) {
-		grow(t, bounded(1 + 3 * reading_error(b),
-		    c->is_initial_tested != 0 ? LIMIT_STEP : SMALL_STEP, 1.5));
+		grow(t,
+		    bounded(1 + 3 * reading_error(b),
+			c->is_initial_tested != 0 ? LIMIT_STEP : SMALL_STEP, 1.5));
 	} else {
 		grow(t, unproven_factor(t, SMALL_STEP));
 	}
@@ -262,7 +269,8 @@ end(struct trial *t, struct capacity *c, const struct observation *o)
 
 		/* Throughput that rose with the replicas had been held back by as much. */
 		c->initial = (struct record){ MIN(after, t->first_good * t->first_good / after) /
-			t->first_size, o != NULL ? o->latency_s : 0 };
+			    t->first_size,
+			o != NULL ? o->latency_s : 0 };
 		c->is_initial_tested = 1;
 		/* Unlike a record, this rate is not the highest of many, and needs no discount. */
 		if (t->symptom == AT_LIMIT && t->has_helped == 0 && c->initial.rate > c->best.rate)
@@ -301,8 +309,9 @@ lowest_blamed_rate(const struct trial *t, const struct capacity *c, const struct
 	if (t->was_saturated != 0)
 		return capacity_limit(c) / 2;
 	return t->symptom == OVERLOADED && reading_failed(&t->before) <= SLO_SLOW_SHARE &&
-	    fabs(t->before.good / MAX(o->recent.good, 1e-9) - 1) + noise < 1 - IMPROVED ?
-	    record : record / 2;
+		fabs(t->before.good / MAX(o->recent.good, 1e-9) - 1) + noise < 1 - IMPROVED ?
+	    record :
+	    record / 2;
 }
 
 /* A fault may also end by itself during a trial. A rate below the known limit is therefore
@@ -334,7 +343,7 @@ end_relieved(struct trial *t, struct capacity *c, const struct observation *o)
 	t->ended_steps = 1;
 	if (t->is_relapse == 0 || t->symptom == AT_LIMIT ||
 	    (t->has_helped == 0 && t->symptom == DEGRADED &&
-	    reading_slow(&t->before) <= SLO_SLOW_SHARE))
+		reading_slow(&t->before) <= SLO_SLOW_SHARE))
 		return;
 	least = lowest_blamed_rate(t, c, o);
 	if (t->symptom == OVERLOADED || reading_failed(&t->before) > SLO_SLOW_SHARE)
@@ -358,7 +367,8 @@ end_unrelieved(struct trial *t, struct capacity *c, const struct observation *o,
 		return;
 	t->normal.latency_s = MAX(t->normal.latency_s, o->latency_s);
 	t->normal.failed = reading_failed(&o->recent) > SLO_SLOW_SHARE ?
-	    reading_failed(&o->recent) : 0;
+	    reading_failed(&o->recent) :
+	    0;
 	t->normal.slow = MAX(reading_slow(&o->recent), reading_slow(&t->before));
 	if (t->normal.failed < FAILED_MOST && (t->symptom == OVERLOADED || c->held.rate != 0))
 		hold(t, c, o);
@@ -406,9 +416,9 @@ measure_effect(const struct trial *t, const struct observation *o, const struct 
 	    o->latency_s > MAX(sqrt(growth), 1.1 + noise) * t->before_latency_s;
 	e.improves = e.gains || e.is_faster ||
 	    (!e.is_slower && reading_failed(r) < IMPROVED * reading_failed(b) &&
-	    reading_failed(b) - reading_failed(r) > 1.5 * noise * sqrt(reading_failed(b)));
-	e.is_blind = reading_failed(r) > FAILED_MOST && (is_slow(t, o, s) ||
-	    r->cpu / s->ready > MAX(IMPROVED * b->cpu / b->size, 0.1));
+		reading_failed(b) - reading_failed(r) > 1.5 * noise * sqrt(reading_failed(b)));
+	e.is_blind = reading_failed(r) > FAILED_MOST &&
+	    (is_slow(t, o, s) || r->cpu / s->ready > MAX(IMPROVED * b->cpu / b->size, 0.1));
 	return e;
 }
 
@@ -440,7 +450,8 @@ next_factor(const struct trial *t, const struct capacity *c, const struct observ
 		return OVERLOAD_STEP;
 	if (e.improves && (is_failing(t, &o->recent) || scrapes_stall(t, s)))
 		return reading_failed(&o->recent) > 1 - IMPROVED || scrapes_stall(t, s) ?
-		    OVERLOAD_STEP : SMALL_STEP;
+		    OVERLOAD_STEP :
+		    SMALL_STEP;
 	if (t->symptom == DEGRADED && misses_slo(t, &o->recent) &&
 	    reading_slow(&o->recent) < reading_slow(&t->before) / 2)
 		return SMALL_STEP;
@@ -488,7 +499,7 @@ has_arrived(const struct trial *t, const struct forecast_sample *s)
 {
 	return s->ready > t->first_size &&
 	    (s->ready >= t->before.size + IMPROVED * (t->replicas - t->before.size) ||
-	    (s->ready >= s->desired && s->constrained && !s->is_passive));
+		(s->ready >= s->desired && s->constrained && !s->is_passive));
 }
 
 static void
@@ -500,7 +511,8 @@ advance(struct trial *t, struct capacity *c, const struct observation *o,
 	    t->arrived_steps > 0;
 
 	t->healthy_steps = symptom == HEALTHY || (symptom == AT_LIMIT && !is_waiting) ?
-	    t->healthy_steps + 1 : 0;
+	    t->healthy_steps + 1 :
+	    0;
 	t->has_stalled = MAX(t->has_stalled, scrapes_stall(t, s));
 	if (has_worsened)
 		t->round_steps = t->arrived_steps = 0;
@@ -560,7 +572,8 @@ trial_floor(const struct trial *t, enum forecast_activity *ret_activity)
 	if (t->replicas != 0) {
 		*ret_activity = t->symptom == OVERLOADED || t->was_saturated != 0 ?
 		    FORECAST_OVERLOADED :
-		    t->symptom == AT_LIMIT ? FORECAST_TESTS_LIMIT : FORECAST_RELIEVES;
+		    t->symptom == AT_LIMIT ? FORECAST_TESTS_LIMIT :
+					     FORECAST_RELIEVES;
 		return t->replicas;
 	}
 	*ret_activity = is_failing ? FORECAST_NO_HELP : FORECAST_STEADY;

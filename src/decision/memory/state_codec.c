@@ -17,8 +17,7 @@ static void
 add(struct builder *builder, const char *key, struct value v)
 {
 	assert(builder->n < ARRAY_LEN(builder->pairs));
-	builder->pairs[builder->n++] = (struct value_pair){ value_string_c(key),
-		v };
+	builder->pairs[builder->n++] = (struct value_pair){ value_string_c(key), v };
 }
 
 static void
@@ -32,7 +31,8 @@ static struct value
 builder_finish(struct builder *builder)
 {
 	return value_object_from(arena_memdup(builder->arena, builder->pairs,
-	    builder->n * sizeof(*builder->pairs)), builder->n);
+				     builder->n * sizeof(*builder->pairs)),
+	    builder->n);
 }
 
 /* Returns the number, or 0 if it is absent or outside 0..max. */
@@ -41,8 +41,7 @@ number(const struct value *v, int64_t max)
 {
 	int64_t n;
 
-	if (v == NULL || !value_is_number(*v) || !value_to_int64(*v, &n) ||
-	    n < 0 || n > max)
+	if (v == NULL || !value_is_number(*v) || !value_to_int64(*v, &n) || n < 0 || n > max)
 		return 0;
 	return n;
 }
@@ -89,9 +88,8 @@ history_row(struct value list, uint32_t i, uint32_t n, int64_t *ret)
 	if (row.tag != VALUE_ARRAY || row.len != n)
 		return false;
 	for (uint32_t k = 0; k < n; k++)
-		if (!value_is_number(row.items[k]) ||
-		    !value_to_int64(row.items[k], &ret[k]) || ret[k] < 0 ||
-		    (k > 0 && ret[k] > UINT32_MAX))
+		if (!value_is_number(row.items[k]) || !value_to_int64(row.items[k], &ret[k]) ||
+		    ret[k] < 0 || (k > 0 && ret[k] > UINT32_MAX))
 			return false;
 	return true;
 }
@@ -105,14 +103,12 @@ get_list(struct value map, const char *key)
 }
 
 static void
-add_events(struct builder *builder, const char *key,
-    const struct scale_event *events, unsigned n)
+add_events(struct builder *builder, const char *key, const struct scale_event *events, unsigned n)
 {
 	struct value *rows = arena_array(builder->arena, n, sizeof(*rows));
 
 	for (unsigned i = 0; i < n; i++)
-		rows[i] = row_value(builder->arena, events[i].end_ns, events[i].n,
-		    NULL);
+		rows[i] = row_value(builder->arena, events[i].end_ns, events[i].n, NULL);
 	if (n != 0)
 		add(builder, key, value_array(rows, n));
 }
@@ -133,12 +129,11 @@ events_read(struct value list, struct scale_event *events)
 static void
 add_slots(struct builder *builder, const struct scale_memory *m)
 {
-	struct value *rows = arena_array(builder->arena, m->n_slots,
-	    sizeof(*rows));
+	struct value *rows = arena_array(builder->arena, m->n_slots, sizeof(*rows));
 
 	for (unsigned i = 0; i < m->n_slots; i++)
-		rows[i] = row_value(builder->arena, m->slots[i].end_ns,
-		    m->slots[i].low, &m->slots[i].high);
+		rows[i] = row_value(builder->arena, m->slots[i].end_ns, m->slots[i].low,
+		    &m->slots[i].high);
 	if (m->n_slots != 0)
 		add(builder, "slots", value_array(rows, m->n_slots));
 }
@@ -146,12 +141,11 @@ add_slots(struct builder *builder, const struct scale_memory *m)
 static void
 add_history(struct builder *builder, const struct scale_memory *m)
 {
-	struct value *rows = arena_array(builder->arena, m->n_history,
-	    sizeof(*rows));
+	struct value *rows = arena_array(builder->arena, m->n_history, sizeof(*rows));
 
 	for (unsigned i = 0; i < m->n_history; i++)
-		rows[i] = row_value(builder->arena, m->history[i].tick_ns,
-		    m->history[i].desired, &m->history[i].proposed);
+		rows[i] = row_value(builder->arena, m->history[i].tick_ns, m->history[i].desired,
+		    &m->history[i].proposed);
 	if (m->n_history != 0)
 		add(builder, "history", value_array(rows, m->n_history));
 }
@@ -160,13 +154,13 @@ add_history(struct builder *builder, const struct scale_memory *m)
 static void
 add_compared(struct builder *builder, const struct scale_memory *m)
 {
-	const struct value items[] = { value_int(!m->compared ? 2 :
-	    m->agrees), value_int(m->compared_ns), value_int(m->agreed_ns),
-		value_int(m->differed_ns) };
+	const struct value items[] = { value_int(!m->compared ? 2 : m->agrees),
+		value_int(m->compared_ns), value_int(m->agreed_ns), value_int(m->differed_ns) };
 
 	if (m->compared || m->agreed_ns != 0 || m->differed_ns != 0)
-		add(builder, "compared", value_array(arena_memdup(builder->arena,
-		    items, sizeof(items)), ARRAY_LEN(items)));
+		add(builder, "compared",
+		    value_array(arena_memdup(builder->arena, items, sizeof(items)),
+			ARRAY_LEN(items)));
 }
 
 static void
@@ -185,23 +179,21 @@ compared_read(struct value list, struct scale_memory *m)
 static void
 add_trial(struct builder *builder, const struct scale_trial *t)
 {
-	struct value items[] = { VALUE_NIL, value_int(t->replicas),
-		value_int((int64_t)t->worst), value_int((int64_t)t->offered),
-		value_int((int64_t)t->goodput), value_int(t->content_ns),
-		value_int(t->stopped_ns) };
+	struct value items[] = { VALUE_NIL, value_int(t->replicas), value_int((int64_t)t->worst),
+		value_int((int64_t)t->offered), value_int((int64_t)t->goodput),
+		value_int(t->content_ns), value_int(t->stopped_ns) };
 
 	if (t->replicas == 0)
 		return;
 	items[0] = value_string_c(arena_strdup(builder->arena, t->signal));
-	add(builder, "trial", value_array(arena_memdup(builder->arena, items,
-	    sizeof(items)), ARRAY_LEN(items)));
+	add(builder, "trial",
+	    value_array(arena_memdup(builder->arena, items, sizeof(items)), ARRAY_LEN(items)));
 }
 
 static void
 trial_read(struct value list, struct scale_trial *t)
 {
-	if (list.tag != VALUE_ARRAY || list.len != 7 ||
-	    list.items[0].tag != VALUE_STRING ||
+	if (list.tag != VALUE_ARRAY || list.len != 7 || list.items[0].tag != VALUE_STRING ||
 	    list.items[0].len >= sizeof(t->signal) ||
 	    number(&list.items[1], SCALE_REPLICAS_MAX) == 0)
 		return;
@@ -218,8 +210,7 @@ trial_read(struct value list, struct scale_trial *t)
 static void
 add_reported(struct builder *builder, const struct scale_memory *m)
 {
-	struct value *items = arena_array(builder->arena, MEASURE_GAUGE,
-	    sizeof(*items));
+	struct value *items = arena_array(builder->arena, MEASURE_GAUGE, sizeof(*items));
 	bool any = false;
 
 	for (size_t i = 0; i < MEASURE_GAUGE; i++) {
@@ -244,8 +235,8 @@ metric_state_read(struct value map, struct scale_memory *m)
 {
 	struct value list = get_list(map, "reported");
 
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY &&
-	    i < MIN(list.len, (uint32_t)MEASURE_GAUGE); i++)
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < MIN(list.len, (uint32_t)MEASURE_GAUGE);
+	     i++)
 		m->reported_s[i] = number(&list.items[i], INT64_MAX);
 	m->delay.size = (uint32_t)get_int(map, "delay_size", SCALE_REPLICAS_MAX);
 	if (m->delay.size == 0)
@@ -254,8 +245,7 @@ metric_state_read(struct value map, struct scale_memory *m)
 	m->delay.load = get_int(map, "delay_load", INT64_MAX);
 	m->delay.n_past = events_read(get_list(map, "delay_past"), m->delay.past);
 	for (unsigned i = 0; i < m->delay.n_past; i++)
-		m->delay.past[i].n = MIN(m->delay.past[i].n,
-		    (uint32_t)SCALE_REPLICAS_MAX);
+		m->delay.past[i].n = MIN(m->delay.past[i].n, (uint32_t)SCALE_REPLICAS_MAX);
 }
 
 /* Scaling state */
@@ -269,8 +259,7 @@ scale_memory_value(struct arena *arena, const struct scale_memory *m)
 	add_u64(&builder, "abandoned", m->n_abandoned);
 	add_u64(&builder, "activation", m->activation);
 	if (m->cause[0] != '\0')
-		add(&builder, "cause",
-		    value_string_c(arena_strdup(arena, m->cause)));
+		add(&builder, "cause", value_string_c(arena_strdup(arena, m->cause)));
 	add_compared(&builder, m);
 	add_delay(&builder, &m->delay);
 	if (m->direction != 0)
@@ -306,15 +295,13 @@ lists_read(struct value map, struct scale_memory *m)
 	struct value list = get_list(map, "slots");
 	int64_t row[3];
 
-	while (m->n_slots < SCALE_SLOTS_MAX &&
-	    history_row(list, m->n_slots, 3, row))
-		m->slots[m->n_slots++] = (struct scale_slot){ row[0],
-			(uint32_t)row[1], (uint32_t)row[2] };
+	while (m->n_slots < SCALE_SLOTS_MAX && history_row(list, m->n_slots, 3, row))
+		m->slots[m->n_slots++] = (struct scale_slot){ row[0], (uint32_t)row[1],
+			(uint32_t)row[2] };
 	list = get_list(map, "history");
-	while (m->n_history < SCALE_HISTORY_MAX &&
-	    history_row(list, m->n_history, 3, row))
-		m->history[m->n_history++] = (struct scale_history_entry){ row[0],
-			(uint32_t)row[1], (uint32_t)row[2] };
+	while (m->n_history < SCALE_HISTORY_MAX && history_row(list, m->n_history, 3, row))
+		m->history[m->n_history++] = (struct scale_history_entry){ row[0], (uint32_t)row[1],
+			(uint32_t)row[2] };
 	m->n_ups = events_read(get_list(map, "ups"), m->ups);
 	m->n_downs = events_read(get_list(map, "downs"), m->downs);
 }
@@ -327,8 +314,8 @@ format_check(struct value map, struct diag *diag)
 
 	if (format == REGENT_FORMAT_MEMORY || value_object_find(map, "format") == NULL)
 		return OK;
-	return err_set(diag, ERR_VERSION, "cannot read guard state: it has "
-	    "format %llu, and this version supports up to %d",
+	return err_set(diag, ERR_VERSION,
+	    "cannot read guard state: it has format %llu, and this version supports up to %d",
 	    (unsigned long long)format, REGENT_FORMAT_MEMORY);
 }
 
@@ -434,9 +421,12 @@ breaker_memory_read(struct value map, struct breaker *b, struct diag *diag)
 {
 	enum err e;
 
-	*b = (struct breaker){ .state = b->state, .mode = b->mode,
-		.since_ns = b->since_ns, .open_until_ns = b->open_until_ns,
-		.opens = b->opens, .generation = b->generation };
+	*b = (struct breaker){ .state = b->state,
+		.mode = b->mode,
+		.since_ns = b->since_ns,
+		.open_until_ns = b->open_until_ns,
+		.opens = b->opens,
+		.generation = b->generation };
 	if (map.tag != VALUE_OBJECT)
 		return OK;
 	e = format_check(map, diag);

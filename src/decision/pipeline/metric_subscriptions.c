@@ -21,24 +21,26 @@ watch_agents(struct arena *arena, struct value list, struct window_watch *watch)
 static void
 watch_gauges(struct value map, struct window_watch *watch)
 {
-	for (uint32_t i = 0; map.tag == VALUE_OBJECT && i < map.len &&
-	    watch->n_gauges < METRIC_GAUGES_MAX; i++) {
+	for (uint32_t i = 0;
+	     map.tag == VALUE_OBJECT && i < map.len && watch->n_gauges < METRIC_GAUGES_MAX; i++) {
 		struct str rule = map.pairs[i].val.tag == VALUE_STRING ?
-		    value_str(map.pairs[i].val) : STR("");
+		    value_str(map.pairs[i].val) :
+		    STR("");
 		size_t n = watch->n_gauges;
 
 		if (map.pairs[i].key.tag != VALUE_STRING)
 			continue;
 		watch->gauges[n].name = value_str(map.pairs[i].key);
 		watch->gauges[n].merge = str_eq_c(rule, "max") ? METRIC_MERGE_MAX :
-		    str_eq_c(rule, "last") ? METRIC_MERGE_LAST : METRIC_MERGE_SUM;
+		    str_eq_c(rule, "last")		       ? METRIC_MERGE_LAST :
+								 METRIC_MERGE_SUM;
 		watch->n_gauges++;
 	}
 }
 
 static bool
-watch_circuit(const struct pipeline_tick *tick, struct value value,
-    struct arena *arena, struct window_watch *watch)
+watch_circuit(const struct pipeline_tick *tick, struct value value, struct arena *arena,
+    struct window_watch *watch)
 {
 	struct breaker_settings settings;
 	struct row_circuit row;
@@ -58,8 +60,8 @@ watch_circuit(const struct pipeline_tick *tick, struct value value,
 }
 
 static bool
-watch_target(const struct pipeline_tick *tick, struct value value, bool live,
-    struct arena *arena, struct window_watch *watch)
+watch_target(const struct pipeline_tick *tick, struct value value, bool live, struct arena *arena,
+    struct window_watch *watch)
 {
 	struct scale_settings settings;
 	struct row_target row;
@@ -72,8 +74,7 @@ watch_target(const struct pipeline_tick *tick, struct value value, bool live,
 	object_fini(&object);
 	watch->key = pipeline_metric_key(arena, row.key, row.spec.service);
 	watch->windows_s[watch->n_windows++] = (unsigned)settings.window_s;
-	watch->windows_s[watch->n_windows++] =
-	    (unsigned)settings.short_window_s;
+	watch->windows_s[watch->n_windows++] = (unsigned)settings.short_window_s;
 	watch_gauges(scaling_spec_gauges(arena, &row.spec), watch);
 	watch->is_scraped = live && scaling_spec_scrapes_calls(&row.spec);
 	watch->scraper = row_target_lease(&row).agent;
@@ -82,24 +83,23 @@ watch_target(const struct pipeline_tick *tick, struct value value, bool live,
 }
 
 static bool
-subscribe(const struct pipeline_policy *policy, enum row_object kind, struct value row,
-    bool live, struct arena *arena, struct window_watch *ret)
+subscribe(const struct pipeline_policy *policy, enum row_object kind, struct value row, bool live,
+    struct arena *arena, struct window_watch *ret)
 {
 	const struct pipeline_active active = { .policy = policy };
-	const struct pipeline_tick tick = pipeline_tick_init(NULL, INT64_MAX, 0,
-	    &active);
+	const struct pipeline_tick tick = pipeline_tick_init(NULL, INT64_MAX, 0, &active);
 	struct window_watch watch = { .n_windows = 0 };
 
 	if (!(kind == ROW_CIRCUIT ? watch_circuit(&tick, row, arena, &watch) :
-	    watch_target(&tick, row, live, arena, &watch)))
+				    watch_target(&tick, row, live, arena, &watch)))
 		return false;
 	*ret = watch;
 	return true;
 }
 
 bool
-pipeline_subscription(const struct pipeline_policy *policy, enum row_object kind,
-    struct value row, struct arena *arena, struct window_watch *ret)
+pipeline_subscription(const struct pipeline_policy *policy, enum row_object kind, struct value row,
+    struct arena *arena, struct window_watch *ret)
 {
 	return subscribe(policy, kind, row, false, arena, ret);
 }

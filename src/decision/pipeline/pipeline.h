@@ -22,9 +22,9 @@ enum { PIPELINE_RECORDING_MAX = 64 << 10 }; /* Bytes of a recording. */
  * the policy and its documents. Returns a recording row, or undefined if it
  * exceeds PIPELINE_RECORDING_MAX. The caller must have exclusive access to the
  * tick's window store. `observed` applies to targets. */
-struct value pipeline_record(const struct pipeline_tick *tick,
-    struct window_store *windows, enum row_object kind, struct value row,
-    const struct pipeline_observed *observed, struct arena *arena);
+struct value pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
+    enum row_object kind, struct value row, const struct pipeline_observed *observed,
+    struct arena *arena);
 
 struct pipeline_replay_result {
 	/* NULL if the result is identical byte for byte; otherwise one line
@@ -35,9 +35,8 @@ struct pipeline_replay_result {
 /* Replays a history entry with its original `policy`, which is NULL if there
  * was none. The entry is treated as untrusted. Returns ERR_NOTFOUND if it has
  * no recording, and ERR_INVAL if it has no tick. */
-MUST_CHECK enum err pipeline_replay(const struct pipeline_policy *policy,
-    struct value entry, struct arena *arena, struct pipeline_replay_result *ret,
-    struct diag *diag);
+MUST_CHECK enum err pipeline_replay(const struct pipeline_policy *policy, struct value entry,
+    struct arena *arena, struct pipeline_replay_result *ret, struct diag *diag);
 
 /* Policy tests */
 
@@ -82,31 +81,28 @@ struct pipeline_tester;
 /* Creates a tester that holds a reference to `policy`. `scaling` and `circuit`
  * are the entry points, such as "data.scaling". The tester is immutable and can
  * be shared by threads. Compile errors are added to `errors`. */
-MUST_CHECK enum err pipeline_tester_new(struct rego_policy *policy,
-    const char *scaling, const char *circuit, struct pipeline_tester **ret,
-    struct rego_errors *errors);
+MUST_CHECK enum err pipeline_tester_new(struct rego_policy *policy, const char *scaling,
+    const char *circuit, struct pipeline_tester **ret, struct rego_errors *errors);
 
 /* Frees a tester; `tester` may be NULL. */
 void pipeline_tester_free(struct pipeline_tester *tester);
 /* Returns the host functions for rego_eval. The policy must have been compiled
  * with rego_options.host. */
-const struct rego_host *
-pipeline_tester_host(const struct pipeline_tester *tester);
+const struct rego_host *pipeline_tester_host(const struct pipeline_tester *tester);
 /* Creates the policy for one builtin call, with the data that the test sees.
  * `target` and `circuit` are specs as in regent.pipeline, or undefined. The
  * caller frees the policy before the call returns. Returns ERR_INVAL for a bad
  * entry point or bad settings, and ERR_REFUSED if no rule can decide. */
 MUST_CHECK enum err pipeline_tester_policy(const struct pipeline_tester *tester,
-    const struct rego_host_call *call, struct value target,
-    struct value circuit, struct pipeline_policy **ret, struct diag *diag);
+    const struct rego_host_call *call, struct value target, struct value circuit,
+    struct pipeline_policy **ret, struct diag *diag);
 
 /* Metric subscriptions */
 
 /* Determines the metrics and agents that the row's object needs. The result
  * borrows from `arena` and the row. Returns false if the row's key is invalid. */
-bool pipeline_subscription(const struct pipeline_policy *policy,
-    enum row_object kind, struct value row, struct arena *arena,
-    struct window_watch *ret);
+bool pipeline_subscription(const struct pipeline_policy *policy, enum row_object kind,
+    struct value row, struct arena *arena, struct window_watch *ret);
 /* Does the same for a cluster, where scraped calls count only from the target's actuator.
  * A simulation has none. */
 bool pipeline_live_subscription(const struct pipeline_policy *policy, enum row_object kind,

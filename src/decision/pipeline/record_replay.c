@@ -27,50 +27,45 @@ enum {
 static struct value
 observed_value(struct arena *arena, const struct pipeline_observed *observed)
 {
-	struct value *parts = arena_array(arena, OBSERVED_PARTS,
-	    sizeof(*parts));
+	struct value *parts = arena_array(arena, OBSERVED_PARTS, sizeof(*parts));
 
 	if (!observed->known)
 		return VALUE_UNDEF;
 	parts[OBSERVED] = value_int(observed->replicas);
 	parts[OBSERVED_AT] = value_int(observed->at_ns);
 	parts[OBSERVED_SINCE] = value_int(observed->since_ns);
-	parts[OBSERVED_READY] = observed->ready_known ?
-	    value_int(observed->ready) :
-	    VALUE_NIL;
-	parts[OBSERVED_REQUESTED] = observed->requested_known ?
-	    value_int(observed->requested) :
-	    VALUE_NIL;
+	parts[OBSERVED_READY] = observed->ready_known ? value_int(observed->ready) : VALUE_NIL;
+	parts[OBSERVED_REQUESTED] = observed->requested_known ? value_int(observed->requested) :
+								VALUE_NIL;
 	parts[OBSERVED_TAKEOVER] = value_int((int64_t)observed->takeover);
 	parts[OBSERVED_YIELDED] = value_int(observed->yielded);
 	parts[OBSERVED_ROLLING] = value_int(observed->rolling);
 	parts[OBSERVED_DELEGATED] = value_int(observed->delegated);
-	return value_array(parts, observed->takeover != 0 || observed->yielded ||
-	    observed->rolling || observed->delegated ? OBSERVED_PARTS : OBSERVED_TAKEOVER);
+	return value_array(parts,
+	    observed->takeover != 0 || observed->yielded || observed->rolling ||
+		    observed->delegated ?
+		OBSERVED_PARTS :
+		OBSERVED_TAKEOVER);
 }
 
 static struct value
 encode_recording(const struct pipeline_tick *tick, const struct object *object,
-    const struct pipeline_observed *observed, struct value signals,
-    struct value input)
+    const struct pipeline_observed *observed, struct value signals, struct value input)
 {
 	bool target = object->target != NULL;
 
-	return ROW_WRITE(object->arena, recorded_inputs,
-	    .program = value_string_c(REGENT_VERSION),
+	return ROW_WRITE(object->arena, recorded_inputs, .program = value_string_c(REGENT_VERSION),
 	    .period = value_int(tick->period_ns),
-	    .observed = target ? observed_value(object->arena, observed) :
-				 VALUE_UNDEF,
+	    .observed = target ? observed_value(object->arena, observed) : VALUE_UNDEF,
 	    .woken = target && observed->woken ? value_bool(true) : VALUE_UNDEF,
 	    .event = tick->is_event ? value_bool(true) : VALUE_UNDEF,
 	    .queried = target ? object_query_results(object) : VALUE_UNDEF,
 	    .samples = target ? samples_decode(object->arena, observed->samples) : VALUE_UNDEF,
-	    .samples_time = target && observed->samples.len != 0 ?
-		value_int(observed->samples_ns) : VALUE_UNDEF,
+	    .samples_time = target && observed->samples.len != 0 ? value_int(observed->samples_ns) :
+								   VALUE_UNDEF,
 	    .allowance = allowance_value(object->arena, &tick->allowance),
 	    .circuits = target ? related_circuits(object) : VALUE_UNDEF,
-	    .forecast = value_get(input, value_string_c("forecast")),
-	    .signals = signals);
+	    .forecast = value_get(input, value_string_c("forecast")), .signals = signals);
 }
 
 static bool
@@ -87,8 +82,8 @@ fits_limit(struct value recording)
 
 struct value
 pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
-    enum row_object kind, struct value row,
-    const struct pipeline_observed *observed, struct arena *arena)
+    enum row_object kind, struct value row, const struct pipeline_observed *observed,
+    struct arena *arena)
 {
 	struct value recording = VALUE_UNDEF;
 	struct pipeline_result result;
@@ -105,13 +100,11 @@ pipeline_record(const struct pipeline_tick *tick, struct window_store *windows,
 	else
 		pipeline_circuit(tick, row, arena, &result);
 	recording = window_store_record_end(windows);
-	valid = kind == ROW_TARGET ?
-	    object_init_target(&object, tick, &target, arena) :
-	    object_init_circuit(&object, tick, &circuit, arena);
+	valid = kind == ROW_TARGET ? object_init_target(&object, tick, &target, arena) :
+				     object_init_circuit(&object, tick, &circuit, arena);
 	if (!valid)
 		return VALUE_UNDEF;
-	recording = encode_recording(tick, &object, observed, recording,
-	    result.input);
+	recording = encode_recording(tick, &object, observed, recording, result.input);
 	object_fini(&object);
 	return fits_limit(recording) ? recording : VALUE_UNDEF;
 }
@@ -158,13 +151,11 @@ find_difference(struct value *original, struct value *replayed, struct buf *out)
 		uint32_t i = 0;
 
 		if (original->tag != replayed->tag ||
-		    (original->tag != VALUE_OBJECT &&
-			original->tag != VALUE_ARRAY) ||
+		    (original->tag != VALUE_OBJECT && original->tag != VALUE_ARRAY) ||
 		    original->len != replayed->len)
 			return;
 		if (original->tag == VALUE_ARRAY) {
-			while (i < original->len &&
-			    same(original->items[i], replayed->items[i]))
+			while (i < original->len && same(original->items[i], replayed->items[i]))
 				i++;
 			if (i == original->len)
 				return;
@@ -174,14 +165,11 @@ find_difference(struct value *original, struct value *replayed, struct buf *out)
 			continue;
 		}
 		while (i < original->len &&
-		    same(original->pairs[i].val,
-			value_get(*replayed, original->pairs[i].key)))
+		    same(original->pairs[i].val, value_get(*replayed, original->pairs[i].key)))
 			i++;
-		if (i == original->len ||
-		    original->pairs[i].key.tag != VALUE_STRING)
+		if (i == original->len || original->pairs[i].key.tag != VALUE_STRING)
 			return;
-		buf_printf(out, "." STR_FMT,
-		    STR_ARG(value_str(original->pairs[i].key)));
+		buf_printf(out, "." STR_FMT, STR_ARG(value_str(original->pairs[i].key)));
 		*replayed = value_get(*replayed, original->pairs[i].key);
 		*original = original->pairs[i].val;
 	}
@@ -215,17 +203,17 @@ comparable_trace(struct arena *arena, struct str kind, struct value trace)
 {
 	struct value *lines;
 
-	if (trace.tag != VALUE_ARRAY ||
-	    str_eq_c(kind, row_enum_name(ROW_ENUM_object, ROW_CIRCUIT)))
+	if (trace.tag != VALUE_ARRAY || str_eq_c(kind, row_enum_name(ROW_ENUM_object, ROW_CIRCUIT)))
 		return VALUE_UNDEF;
 	lines = arena_array(arena, trace.len, sizeof(*lines));
 	for (uint32_t i = 0; i < trace.len; i++) {
-		const char *line = trace.items[i].tag != VALUE_STRING ? "" :
+		const char *line = trace.items[i].tag != VALUE_STRING ?
+		    "" :
 		    arena_strndup(arena, trace.items[i].text, trace.items[i].len);
 		size_t len = strcspn(line, " ");
 
-		lines[i] = value_string_c(arena_printf(arena, "%.*s %llu",
-		    (int)len, line, strtoull(line + len, NULL, 10)));
+		lines[i] = value_string_c(arena_printf(arena, "%.*s %llu", (int)len, line,
+		    strtoull(line + len, NULL, 10)));
 	}
 	return value_array(lines, trace.len);
 }
@@ -242,8 +230,7 @@ difference(struct arena *arena, const struct row_decision *original,
 	} steps[] = {
 		{ "input", original->input, replayed->input },
 		{ "proposed", original->proposed, replayed->proposed },
-		{ "trace",
-		    comparable_trace(arena, original->kind, original->trace),
+		{ "trace", comparable_trace(arena, original->kind, original->trace),
 		    comparable_trace(arena, original->kind, replayed->trace) },
 		{ "desired", count_value(arena, original->desired),
 		    count_value(arena, replayed->desired) },
@@ -281,10 +268,7 @@ get_element(struct value list, int i, int64_t max)
 {
 	int64_t n;
 
-	return value_to_int64(value_get(list, value_int(i)), &n) && n >= 0 &&
-		n <= max ?
-	    n :
-	    0;
+	return value_to_int64(value_get(list, value_int(i)), &n) && n >= 0 && n <= max ? n : 0;
 }
 
 static struct pipeline_observed
@@ -298,45 +282,39 @@ decode_observed(struct value parts)
 		.rolling = get_element(parts, OBSERVED_ROLLING, 1) != 0,
 		.at_ns = get_element(parts, OBSERVED_AT, INT64_MAX),
 		.since_ns = get_element(parts, OBSERVED_SINCE, INT64_MAX),
-		.ready_known = value_is_number(value_get(parts,
-		    value_int(OBSERVED_READY))),
+		.ready_known = value_is_number(value_get(parts, value_int(OBSERVED_READY))),
 		.ready = (uint32_t)get_element(parts, OBSERVED_READY, UINT32_MAX),
-		.requested_known = value_is_number(value_get(parts,
-		    value_int(OBSERVED_REQUESTED))),
-		.requested = (uint32_t)get_element(parts, OBSERVED_REQUESTED,
-		    UINT32_MAX) };
+		.requested_known = value_is_number(value_get(parts, value_int(OBSERVED_REQUESTED))),
+		.requested = (uint32_t)get_element(parts, OBSERVED_REQUESTED, UINT32_MAX) };
 }
 
 static struct pipeline_tick
-restore_tick(const struct pipeline_policy *policy,
-    const struct row_decision *decision, const struct row_recorded_inputs *recording,
-    const struct window_store *windows, struct arena *arena)
+restore_tick(const struct pipeline_policy *policy, const struct row_decision *decision,
+    const struct row_recorded_inputs *recording, const struct window_store *windows,
+    struct arena *arena)
 {
 	struct pipeline_tick tick = pipeline_tick_init(windows, decision->tick,
 	    MAX(recording->period, NS_PER_S),
 	    &(struct pipeline_active){ .policy = policy,
 		.version = decision->version,
 		.activation = decision->activation,
-		.external = arena_strndup(arena, decision->external.p,
-		    decision->external.len) });
+		.external = arena_strndup(arena, decision->external.p, decision->external.len) });
 	struct value_pair *queried = arena_array(arena, 1, sizeof(*queried));
 
-	*queried = (struct value_pair){ value_string(decision->key),
-		recording->queried };
+	*queried = (struct value_pair){ value_string(decision->key), recording->queried };
 	if (value_defined(recording->queried))
 		tick.queried = value_object_from(queried, 1);
 	tick.is_event = recording->event;
 	tick.allowance = recording->allowance;
 	tick.recorded_forecast = recording->forecast;
 	pipeline_tick_circuits(&tick, arena,
-	    recording->circuits.tag == VALUE_ARRAY ? recording->circuits :
-						value_array(NULL, 0));
+	    recording->circuits.tag == VALUE_ARRAY ? recording->circuits : value_array(NULL, 0));
 	return tick;
 }
 
 enum err
-pipeline_replay(const struct pipeline_policy *policy, struct value from,
-    struct arena *arena, struct pipeline_replay_result *ret, struct diag *diag)
+pipeline_replay(const struct pipeline_policy *policy, struct value from, struct arena *arena,
+    struct pipeline_replay_result *ret, struct diag *diag)
 {
 	struct pipeline_observed observed;
 	struct pipeline_result result;
@@ -352,8 +330,7 @@ pipeline_replay(const struct pipeline_policy *policy, struct value from,
 	row_decision_read(entry.decision, &decision);
 	row_recorded_inputs_read(entry.recorded_inputs, &recording);
 	if (!recording.known || entry.object_before.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_NOTFOUND,
-		    "the decision's inputs were not recorded");
+		return err_set(diag, ERR_NOTFOUND, "the decision's inputs were not recorded");
 	if (decision.tick <= 0)
 		return err_set(diag, ERR_INVAL, "the decision has no tick time");
 	windows = window_store_from_recording(arena, recording.signals);
@@ -372,8 +349,7 @@ pipeline_replay(const struct pipeline_policy *policy, struct value from,
 	*ret = (struct pipeline_replay_result){ .program = recording.program,
 		.difference = difference(arena, &decision, &proposed) };
 	if (ret->difference != NULL && window_store_replay_miss(windows) != NULL)
-		ret->difference = arena_printf(arena,
-		    "metrics: %s is not in the recording",
+		ret->difference = arena_printf(arena, "metrics: %s is not in the recording",
 		    window_store_replay_miss(windows));
 	window_store_free(windows);
 	buf_fini(&samples);

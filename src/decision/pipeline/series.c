@@ -35,16 +35,15 @@ time_read(struct series *s, uint32_t i, struct value v)
 	int64_t now, before = s->tick.tick_ns;
 
 	if (v.tag == VALUE_STRING ? !clock_parse_rfc3339(value_str(v), &now) :
-	    !value_is_number(v) || !value_to_int64(v, &now))
-		return series_fail(s, i, ".time: expected an RFC 3339 "
-		    "timestamp or nanoseconds");
+				    !value_is_number(v) || !value_to_int64(v, &now))
+		return series_fail(s, i, ".time: expected an RFC 3339 timestamp or nanoseconds");
 	if (now <= 0 || (i > 0 && now <= before))
-		return series_fail(s, i, ".time: must be later than the "
-		    "previous tick");
+		return series_fail(s, i, ".time: must be later than the previous tick");
 	s->tick.tick_ns = now;
 	/* The first tick has no predecessor, so it uses the production interval. */
-	s->tick.period_ns = i > 0 ? now - before : NS_PER_S *
-	    (s->kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S);
+	s->tick.period_ns = i > 0 ?
+	    now - before :
+	    NS_PER_S * (s->kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S);
 	return OK;
 }
 
@@ -55,10 +54,9 @@ evidence_read(struct target_ctx *d)
 	struct decision_evidence *evidence = &d->in.evidence;
 
 	evidence->warm = true;
-	evidence->samples = window->samples == UINT64_MAX ? SERIES_SAMPLES :
-	    window->samples;
-	evidence->coverage = value_is_number(window->coverage) ?
-	    value_to_double(window->coverage) : 1;
+	evidence->samples = window->samples == UINT64_MAX ? SERIES_SAMPLES : window->samples;
+	evidence->coverage = value_is_number(window->coverage) ? value_to_double(window->coverage) :
+								 1;
 	evidence->agents_now = evidence->coverage > 0;
 }
 
@@ -83,16 +81,13 @@ rates_read(struct series *s, struct target_ctx *d)
 	if (!value_is_number(long_window.request_rate))
 		return;
 	for (i = 0; i < n; i++)
-		evidence->rate_before = MAX(evidence->rate_before,
-		    s->rates[i].rate);
-	evidence->rate =
-	    value_to_double(value_is_number(short_window.request_rate) ?
-		    short_window.request_rate :
-		    long_window.request_rate);
+		evidence->rate_before = MAX(evidence->rate_before, s->rates[i].rate);
+	evidence->rate = value_to_double(value_is_number(short_window.request_rate) ?
+		short_window.request_rate :
+		long_window.request_rate);
 	if (n == SERIES_RATES_MAX)
 		memmove(s->rates, s->rates + 1, --n * sizeof(*s->rates));
-	s->rates[n] = (struct series_rate){ now,
-		value_to_double(long_window.request_rate) };
+	s->rates[n] = (struct series_rate){ now, value_to_double(long_window.request_rate) };
 	s->n_rates = n + 1;
 }
 
@@ -101,8 +96,7 @@ rates_read(struct series *s, struct target_ctx *d)
 static void
 since_read(struct series *s, struct target_ctx *d)
 {
-	bool converging = d->in.observed_known &&
-	    d->in.observed != d->in.desired;
+	bool converging = d->in.observed_known && d->in.observed != d->in.desired;
 
 	if (s->converging && !converging)
 		s->since_ns = s->tick.tick_ns;
@@ -138,39 +132,37 @@ replicas_read(struct value v)
 {
 	int64_t n;
 
-	return value_is_number(v) && value_to_int64(v, &n) && n >= 0 ?
-	    clamp_replicas((uint64_t)n) : SCALE_REPLICAS_MAX;
+	return value_is_number(v) && value_to_int64(v, &n) && n >= 0 ? clamp_replicas((uint64_t)n) :
+								       SCALE_REPLICAS_MAX;
 }
 
 static enum err
-input_read(struct series *s, uint32_t i, struct target_ctx *d,
-    struct value input)
+input_read(struct series *s, uint32_t i, struct target_ctx *d, struct value input)
 {
 	const struct object *object = &d->object;
 	struct scale_input *in = &d->in;
 
-	d->input = input_with_defaults(s->arena, input, OBJECT(s->arena,
-	    { "region", value_string(object->region) },
-	    { "namespace", value_string(object->namespace) },
-	    { "kind", value_string(object->kind) },
-	    { "deployment", value_string(object->name) },
-	    { "time", time_value(s->arena, s->tick.tick_ns) },
-	    { "history", history_value(s->arena, &s->memory) },
-	    { "metrics", value_object_from(NULL, 0) },
-	    { "spec", spec_value(s->arena, &s->target.spec, &d->settings) },
-	    { "current_replicas", value_int(s->desired) }));
+	d->input = input_with_defaults(s->arena, input,
+	    OBJECT(s->arena, { "region", value_string(object->region) },
+		{ "namespace", value_string(object->namespace) },
+		{ "kind", value_string(object->kind) },
+		{ "deployment", value_string(object->name) },
+		{ "time", time_value(s->arena, s->tick.tick_ns) },
+		{ "history", history_value(s->arena, &s->memory) },
+		{ "metrics", value_object_from(NULL, 0) },
+		{ "spec", spec_value(s->arena, &s->target.spec, &d->settings) },
+		{ "current_replicas", value_int(s->desired) }));
 	target_note_missing_agents(d);
 	in->observed_known = value_defined(d->parsed.current_replicas);
 	in->observed = replicas_read(d->parsed.current_replicas);
 	if (in->observed_known && in->observed >= SCALE_REPLICAS_MAX)
-		return series_fail(s, i, ".input.current_replicas: expected a "
-		    "replica count or null");
-	in->ready_known = in->observed_known &&
-	    value_defined(d->parsed.ready_replicas);
+		return series_fail(s, i,
+		    ".input.current_replicas: expected a replica count or null");
+	in->ready_known = in->observed_known && value_defined(d->parsed.ready_replicas);
 	in->ready = replicas_read(d->parsed.ready_replicas);
 	if (in->ready_known && in->ready > in->observed)
-		return series_fail(s, i, ".input.ready_replicas: expected a "
-		    "count of at most current_replicas");
+		return series_fail(s, i,
+		    ".input.ready_replicas: expected a count of at most current_replicas");
 	evidence_read(d);
 	rates_read(s, d);
 	since_read(s, d);
@@ -181,19 +173,17 @@ input_read(struct series *s, uint32_t i, struct target_ctx *d,
 /* Running one tick */
 
 static struct value
-build_result(struct series *s, const struct target_ctx *d,
-    const struct scale_decision *decision)
+build_result(struct series *s, const struct target_ctx *d, const struct scale_decision *decision)
 {
 	struct arena *arena = s->results;
-	const char **trace = arena_array(arena, decision->n_trace,
-	    sizeof(*trace));
+	const char **trace = arena_array(arena, decision->n_trace, sizeof(*trace));
 	size_t i;
 
 	for (i = 0; i < decision->n_trace; i++)
 		trace[i] = arena_strdup(arena, decision->trace[i]);
 	return OBJECT(arena,
-	    { "proposed", d->in.proposal.outcome == POLICY_DEFINED ?
-	    value_int(decision->raw) : VALUE_NIL },
+	    { "proposed",
+		d->in.proposal.outcome == POLICY_DEFINED ? value_int(decision->raw) : VALUE_NIL },
 	    { "desired", value_int(decision->desired) },
 	    { "trace", texts_value(arena, trace, decision->n_trace) });
 }
@@ -235,5 +225,5 @@ series_tick(struct series *s, uint32_t i, struct value entry, struct value *ret)
 		return series_fail(s, i, ".input: expected an object");
 	arena_reset(s->arena);
 	return s->kind == ROW_CIRCUIT ? series_circuit_tick(s, i, &step, ret) :
-	    target_tick(s, i, step.input, ret);
+					target_tick(s, i, step.input, ret);
 }

@@ -31,56 +31,52 @@ enum err
 series_circuit_begin(struct series *s)
 {
 	if (s->circuit.spec.scope == ROW_AGENT)
-		return err_set(s->diag, ERR_INVAL, "circuit.scope: controllers "
-		    "do not decide circuits with scope \"agent\"; remove it "
-		    "to test the policy");
-	s->breaker = (struct breaker){ .state = ROW_CLOSED,
-		.mode = circuit_mode(&s->circuit) };
+		return err_set(s->diag, ERR_INVAL,
+		    "circuit.scope: controllers do not decide circuits with scope \"agent\"; "
+		    "remove it to test the policy");
+	s->breaker = (struct breaker){ .state = ROW_CLOSED, .mode = circuit_mode(&s->circuit) };
 	return OK;
 }
 
 /* Parsing the test's input */
 
 static enum err
-count_read(struct circuit_tick *t, struct value from, const char *where,
-    const char *name, uint64_t *ret)
+count_read(struct circuit_tick *t, struct value from, const char *where, const char *name,
+    uint64_t *ret)
 {
 	struct value v = value_get(from, value_string_c(name));
 	int64_t n = 0;
 
-	if (value_defined(v) && v.tag != VALUE_NULL && (!value_is_number(v) ||
-	    !value_to_int64(v, &n) || n < 0 ||
-	    (uint64_t)n > METRIC_COUNT_MAX))
-		return series_fail(t->s, t->i, arena_printf(
-		    t->s->arena, "%s.%s: expected a count from 0 to 10^9",
-		    where, name));
+	if (value_defined(v) && v.tag != VALUE_NULL &&
+	    (!value_is_number(v) || !value_to_int64(v, &n) || n < 0 ||
+		(uint64_t)n > METRIC_COUNT_MAX))
+		return series_fail(t->s, t->i,
+		    arena_printf(t->s->arena, "%s.%s: expected a count from 0 to 10^9", where,
+			name));
 	*ret = (uint64_t)n;
 	return OK;
 }
 
 static enum err
-share_read(struct circuit_tick *t, struct value name, struct value counts,
-    struct window_share *ret)
+share_read(struct circuit_tick *t, struct value name, struct value counts, struct window_share *ret)
 {
-	static const char *const names[] = { "requests", "errors", "slow",
-		"rejected", "retries", "overloads", NULL };
-	uint64_t *const to[] = { &ret->requests, &ret->errors, &ret->slow,
-		&ret->rejected, &ret->retries, &ret->overloads };
+	static const char *const names[] = { "requests", "errors", "slow", "rejected", "retries",
+		"overloads", NULL };
+	uint64_t *const to[] = { &ret->requests, &ret->errors, &ret->slow, &ret->rejected,
+		&ret->retries, &ret->overloads };
 	const char *where;
 	enum err e;
 
 	if (name.tag != VALUE_STRING)
 		return series_fail(t->s, t->i, ".agents: keys must be agent names");
 	ret->agent = value_str(name);
-	where = arena_printf(t->s->arena, ".agents[\"" STR_FMT "\"]",
-	    STR_ARG(ret->agent));
+	where = arena_printf(t->s->arena, ".agents[\"" STR_FMT "\"]", STR_ARG(ret->agent));
 	e = series_check_keys(t->s, t->i, counts, where, names);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(to); i++)
 		e = count_read(t, counts, where, names[i], to[i]);
-	if (e == OK && (ret->errors > ret->requests ||
-	    ret->slow > ret->requests))
-		e = series_fail(t->s, t->i, arena_printf(t->s->arena,
-		    "%s: errors or slow calls exceed requests", where));
+	if (e == OK && (ret->errors > ret->requests || ret->slow > ret->requests))
+		e = series_fail(t->s, t->i,
+		    arena_printf(t->s->arena, "%s: errors or slow calls exceed requests", where));
 	return e;
 }
 
@@ -93,15 +89,13 @@ agents_read(struct circuit_tick *t, struct value agents)
 	if (!t->by_agent)
 		return OK;
 	if (agents.tag != VALUE_OBJECT || agents.len > SERIES_AGENTS_MAX)
-		return series_fail(t->s, t->i, ".agents: expected an object "
-		    "with at most 1000 agents");
-	t->shares = arena_zalloc(t->s->arena,
-	    (agents.len + 1) * sizeof(*t->shares));
+		return series_fail(t->s, t->i,
+		    ".agents: expected an object with at most 1000 agents");
+	t->shares = arena_zalloc(t->s->arena, (agents.len + 1) * sizeof(*t->shares));
 	for (uint32_t i = 0; e == OK && i < agents.len; i++) {
 		struct window_share *share = &t->shares[t->n_shares++];
 
-		e = share_read(t, agents.pairs[i].key, agents.pairs[i].val,
-		    share);
+		e = share_read(t, agents.pairs[i].key, agents.pairs[i].val, share);
 		t->sum.requests += share->requests;
 		t->sum.errors += share->errors;
 		t->sum.slow += share->slow;
@@ -129,8 +123,7 @@ probes_read(struct circuit_tick *t, struct value probes)
 		e = count_read(t, probes, ".probes", names[i], to[i]);
 	if (e != OK || s->breaker.state != ROW_HALF_OPEN)
 		return e;
-	s->probes_failed = MIN(s->probes_failed + t->failed,
-	    s->permits - s->probes_ok);
+	s->probes_failed = MIN(s->probes_failed + t->failed, s->permits - s->probes_ok);
 	s->probes_ok = MIN(s->probes_ok + t->ok, s->permits - s->probes_failed);
 	t->in.probes_ok = s->probes_ok;
 	t->in.probes_failed = s->probes_failed;
@@ -146,7 +139,8 @@ static struct value
 build_metrics(struct circuit_tick *t, const struct window_share *share)
 {
 	struct arena *arena = t->s->arena;
-	struct window_stats stats = { .known = true, .agents_active = 1,
+	struct window_stats stats = { .known = true,
+		.agents_active = 1,
 		.window_s = (unsigned)t->settings.window_s,
 		.known_s = (unsigned)t->settings.window_s };
 	struct value metrics;
@@ -158,18 +152,18 @@ build_metrics(struct circuit_tick *t, const struct window_share *share)
 	stats.sums.retries = share->retries;
 	stats.sums.overloads = share->overloads;
 	metrics = input_circuit_metrics(arena, &stats);
-	return share->requests == 0 ? metrics : value_object_with(arena,
-	    metrics, value_string_c("consecutive_failures"),
-	    value_number_from_u64(arena, share->errors == share->requests ?
-	    share->requests : 0));
+	return share->requests == 0 ?
+	    metrics :
+	    value_object_with(arena, metrics, value_string_c("consecutive_failures"),
+		value_number_from_u64(arena,
+		    share->errors == share->requests ? share->requests : 0));
 }
 
 static struct value
 build_window(struct circuit_tick *t, uint64_t samples)
 {
 	return OBJECT(t->s->arena,
-	    { "coverage", value_number_from_double(t->s->arena,
-	    t->in.evidence.coverage) },
+	    { "coverage", value_number_from_double(t->s->arena, t->in.evidence.coverage) },
 	    { "samples", value_number_from_u64(t->s->arena, samples) },
 	    { "seconds", value_int(t->settings.window_s) });
 }
@@ -189,15 +183,16 @@ build_input(struct circuit_tick *t, struct value input)
 	row_input_read(input, &parsed);
 	window = parsed.window;
 	evidence->warm = true;
-	evidence->coverage = value_is_number(window.coverage) ?
-	    value_to_double(window.coverage) : 1;
+	evidence->coverage = value_is_number(window.coverage) ? value_to_double(window.coverage) :
+								1;
 	evidence->agents_now = evidence->coverage > 0;
 	evidence->samples = window.samples != UINT64_MAX ? window.samples :
-	    t->by_agent ? t->sum.requests : SERIES_SAMPLES;
-	defaults = input_with_defaults(s->arena, OBJECT(s->arena,
-	    { "metrics", t->by_agent ? build_metrics(t, &t->sum) :
-	    value_object_from(NULL, 0) },
-	    { "window", build_window(t, evidence->samples) }),
+	    t->by_agent					 ? t->sum.requests :
+							   SERIES_SAMPLES;
+	defaults = input_with_defaults(s->arena,
+	    OBJECT(s->arena,
+		{ "metrics", t->by_agent ? build_metrics(t, &t->sum) : value_object_from(NULL, 0) },
+		{ "window", build_window(t, evidence->samples) }),
 	    input_circuit(&t->object, &none, 0, &s->breaker));
 	t->input = input_with_defaults(s->arena, input, defaults);
 	row_input_read(t->input, &parsed);
@@ -219,8 +214,7 @@ calls_in_second(double per_second, int64_t at_s)
 {
 	double before = floor(per_second * (double)(at_s % WINDOW_EXACT_S));
 
-	return (uint64_t)(floor(per_second * (double)(at_s % WINDOW_EXACT_S +
-	    1)) - before);
+	return (uint64_t)(floor(per_second * (double)(at_s % WINDOW_EXACT_S + 1)) - before);
 }
 
 /* Synthesizes one second of calls from the metrics and the admitted share, or
@@ -229,11 +223,9 @@ static struct metric_flow
 synthesize_second(struct circuit_tick *t, int64_t at_s)
 {
 	const struct breaker *b = &t->s->breaker;
-	double calls = (double)t->in.evidence.samples /
-	    (double)t->settings.window_s;
+	double calls = (double)t->in.evidence.samples / (double)t->settings.window_s;
 	double share = b->state == ROW_CLOSED ? 1 : b->share / 100;
-	double admitted = calls * share,
-	       errors = parse_ratio(t->metrics.error_rate);
+	double admitted = calls * share, errors = parse_ratio(t->metrics.error_rate);
 	double bad = MAX(errors, parse_ratio(t->metrics.slow_rate));
 	struct metric_flow f = { .failed = calls_in_second(admitted * errors, at_s),
 		.late = calls_in_second(admitted * (bad - errors), at_s),
@@ -257,8 +249,8 @@ static void
 advance_flows(struct circuit_tick *t)
 {
 	struct breaker_flows *flows = &t->s->flows;
-	int64_t shift = t->s->breaker.state == ROW_CLOSED ?
-	    t->settings.window_s : t->s->tick.period_ns / NS_PER_S;
+	int64_t shift = t->s->breaker.state == ROW_CLOSED ? t->settings.window_s :
+							    t->s->tick.period_ns / NS_PER_S;
 
 	shift = MIN(MAX(shift, (int64_t)1), (int64_t)WINDOW_EXACT_S);
 	for (int64_t i = 0; i + shift < WINDOW_EXACT_S; i++) {
@@ -275,8 +267,7 @@ static enum policy_outcome
 evaluate_policy(void *ctx, bool sudden, struct breaker_verdict *ret)
 {
 	struct circuit_tick *t = ctx;
-	enum policy_outcome outcome = evaluate_circuit_policy(&t->object,
-	    t->input, ret);
+	enum policy_outcome outcome = evaluate_circuit_policy(&t->object, t->input, ret);
 
 	UNUSED(sudden); /* The test's input applies to every window. */
 	t->has_verdict = outcome == POLICY_DEFINED;
@@ -303,13 +294,13 @@ flows(void *ctx)
 static struct value
 without_failures(struct circuit_tick *t)
 {
-	static const char *const names[] = { "consecutive_failures",
-		"error_rate", "slow_rate", "retry_rate", "overload_rate" };
+	static const char *const names[] = { "consecutive_failures", "error_rate", "slow_rate",
+		"retry_rate", "overload_rate" };
 	struct value metrics = t->metrics.raw;
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
-		metrics = value_object_with(t->s->arena, metrics,
-		    value_string_c(names[i]), value_int(0));
+		metrics = value_object_with(t->s->arena, metrics, value_string_c(names[i]),
+		    value_int(0));
 	return value_object_with(t->s->arena, metrics, value_string_c("attempts_per_request"),
 	    value_int(1));
 }
@@ -332,26 +323,22 @@ agrees(void *ctx, const struct window_share *share)
 	struct breaker_verdict verdict;
 
 	if (t->by_agent && share->requests != t->sum.requests) {
-		input = value_object_with(arena, input,
-		    value_string_c("metrics"), build_metrics(t, share));
-		input = value_object_with(arena, input,
-		    value_string_c("window"), build_window(t, share->requests));
-	} else if (share->agent.len == 0 && share->errors == 0 &&
-	    share->slow == 0) {
-		input = value_object_with(arena, input,
-		    value_string_c("metrics"), without_failures(t));
+		input = value_object_with(arena, input, value_string_c("metrics"),
+		    build_metrics(t, share));
+		input = value_object_with(arena, input, value_string_c("window"),
+		    build_window(t, share->requests));
+	} else if (share->agent.len == 0 && share->errors == 0 && share->slow == 0) {
+		input = value_object_with(arena, input, value_string_c("metrics"),
+		    without_failures(t));
 	}
-	return evaluate_circuit_policy(&scratch, input, &verdict) ==
-	    POLICY_DEFINED &&
-	    verdict.open;
+	return evaluate_circuit_policy(&scratch, input, &verdict) == POLICY_DEFINED && verdict.open;
 }
 
 static size_t
 agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 {
 	struct circuit_tick *t = ctx;
-	struct str *names = arena_array(t->s->arena, t->n_shares,
-	    sizeof(*names));
+	struct str *names = arena_array(t->s->arena, t->n_shares, sizeof(*names));
 
 	for (size_t i = 0; i < t->n_shares; i++)
 		names[i] = t->shares[i].agent;
@@ -361,8 +348,7 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 }
 
 static size_t
-demands(void *ctx, const struct window_share **ret_shares,
-    unsigned *ret_seconds)
+demands(void *ctx, const struct window_share **ret_shares, unsigned *ret_seconds)
 {
 	struct circuit_tick *t = ctx;
 
@@ -403,18 +389,15 @@ init_breaker_input(struct circuit_tick *t)
 	in->demands = demands;
 	in->ctx = t;
 	in->consecutive_failures = t->metrics.consecutive_failures;
-	in->bad = parse_ratio(t->metrics.error_rate) +
-	    parse_ratio(t->metrics.slow_rate) > 0;
+	in->bad = parse_ratio(t->metrics.error_rate) + parse_ratio(t->metrics.slow_rate) > 0;
 	in->demand = t->sum.requests + t->sum.rejected != 0;
-	in->rate = (t->sum.requests + t->sum.rejected) * 1000 /
-	    (uint64_t)t->settings.window_s;
+	in->rate = (t->sum.requests + t->sum.rejected) * 1000 / (uint64_t)t->settings.window_s;
 }
 
 static struct value
 text_or_none(struct circuit_tick *t, const char *text)
 {
-	return text[0] == '\0' ? VALUE_UNDEF :
-	    value_string_c(arena_strdup(t->s->results, text));
+	return text[0] == '\0' ? VALUE_UNDEF : value_string_c(arena_strdup(t->s->results, text));
 }
 
 static struct value
@@ -422,8 +405,7 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 {
 	const struct breaker *b = &t->s->breaker;
 	struct arena *arena = t->s->results;
-	const char **trace = arena_array(arena, decision->n_trace,
-	    sizeof(*trace));
+	const char **trace = arena_array(arena, decision->n_trace, sizeof(*trace));
 	bool failed = strcmp(decision->limited_by, "failed") == 0;
 	bool half_open = b->state == ROW_HALF_OPEN;
 	struct value settings = VALUE_UNDEF;
@@ -435,17 +417,20 @@ build_result(struct circuit_tick *t, const struct breaker_decision *decision)
 	    { "proposed", t->has_verdict ? value_bool(t->verdict.open) : VALUE_NIL },
 	    { "state", row_enum_value(ROW_ENUM_state, (int)b->state) },
 	    { "limited_by", text_or_none(t, decision->limited_by) },
-	    { "reason", text_or_none(t, failed ? t->object.text :
-	    decision->reason) },
+	    { "reason", text_or_none(t, failed ? t->object.text : decision->reason) },
 	    { "opens", value_number_from_u64(arena, b->opens) },
-	    { "open_until", b->state == ROW_OPEN ? time_value(arena,
-	    b->open_until_ns) : VALUE_UNDEF },
-	    { "permits", half_open && b->stage == BREAKER_PROBES ?
-	    value_number_from_u64(arena, t->s->permits) : VALUE_UNDEF },
-	    { "share", half_open && t->s->share != 0 ?
-	    value_number_from_double(arena, t->s->share) : VALUE_UNDEF },
-	    { "settings", decision->changed && value_defined(settings) ? value_copy(arena,
-	    settings) : VALUE_UNDEF },
+	    { "open_until",
+		b->state == ROW_OPEN ? time_value(arena, b->open_until_ns) : VALUE_UNDEF },
+	    { "permits",
+		half_open && b->stage == BREAKER_PROBES ?
+		    value_number_from_u64(arena, t->s->permits) :
+		    VALUE_UNDEF },
+	    { "share",
+		half_open && t->s->share != 0 ? value_number_from_double(arena, t->s->share) :
+						VALUE_UNDEF },
+	    { "settings",
+		decision->changed && value_defined(settings) ? value_copy(arena, settings) :
+							       VALUE_UNDEF },
 	    { "settings_error", text_or_none(t, error == NULL ? "" : error) },
 	    { "trace", texts_value(arena, trace, decision->n_trace) });
 }
@@ -473,8 +458,8 @@ tick_read(struct circuit_tick *t, const struct row_test_step *step)
 }
 
 enum err
-series_circuit_tick(struct series *s, uint32_t i,
-    const struct row_test_step *step, struct value *ret)
+series_circuit_tick(struct series *s, uint32_t i, const struct row_test_step *step,
+    struct value *ret)
 {
 	struct circuit_tick t = { .s = s, .i = i };
 	struct breaker_decision decision;

@@ -30,12 +30,11 @@ static void check_term(struct checker *c, struct position at, const struct ast_t
 static void
 fail(struct checker *c, struct position at, const struct ast_term *term, const char *text)
 {
-	const struct ast_loc *loc = term->loc != NULL && term->loc->file != NULL ?
-	    term->loc : &at.rule->loc;
+	const struct ast_loc *loc = term->loc != NULL && term->loc->file != NULL ? term->loc :
+										   &at.rule->loc;
 
 	if (!c->failed)
-		err_at(c->diag, ERR_REFUSED, loc->file, loc->row, 0, "invalid settings: %s",
-		    text);
+		err_at(c->diag, ERR_REFUSED, loc->file, loc->row, 0, "invalid settings: %s", text);
 	c->failed = true;
 }
 
@@ -45,9 +44,10 @@ check_value(struct checker *c, struct position at, const struct ast_term *term, 
 	struct call_settings settings;
 	struct diag cause = { 0 };
 
-	if (!at.names_only && (at.field == NULL ? call_settings_parse(v, &settings, &cause) :
-	    call_settings_check_field(at.field->group, value_string_c(at.field->name), v,
-	    NULL, &cause)) != OK)
+	if (!at.names_only &&
+	    (at.field == NULL ? call_settings_parse(v, &settings, &cause) :
+				call_settings_check_field(at.field->group,
+				    value_string_c(at.field->name), v, NULL, &cause)) != OK)
 		fail(c, at, term, cause.text);
 }
 
@@ -57,11 +57,10 @@ descend(struct checker *c, struct position *at, const struct ast_term *key)
 {
 	struct diag cause = { 0 };
 
-	if (key->kind != TERM_SCALAR ||
-	    (at->field != NULL && at->field->type != CALL_FIELD_GROUP))
+	if (key->kind != TERM_SCALAR || (at->field != NULL && at->field->type != CALL_FIELD_GROUP))
 		return false;
 	if (call_settings_check_field(at->field == NULL ? "" : at->field->name, key->scalar,
-	    VALUE_UNDEF, &at->field, &cause) != OK)
+		VALUE_UNDEF, &at->field, &cause) != OK)
 		fail(c, *at, key, cause.text);
 	return !c->failed;
 }
@@ -75,7 +74,8 @@ ref_part(const struct ast_list *ref, size_t i)
 	if (i == 0 && part->kind == TERM_VAR)
 		return part->var;
 	return part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING ?
-	    value_str(part->scalar) : STR("");
+	    value_str(part->scalar) :
+	    STR("");
 }
 
 static bool
@@ -151,8 +151,7 @@ check_var(struct checker *c, struct position at, struct str name)
 			continue;
 		args = expr->call.items;
 		op = &args[0]->list;
-		if (expr->call.n == 3 && str_eq_c(ref_part(op, 0), "eq") &&
-		    is_var(args[1], name)) {
+		if (expr->call.n == 3 && str_eq_c(ref_part(op, 0), "eq") && is_var(args[1], name)) {
 			check_term(c, at, args[2]);
 			return;
 		}
@@ -191,15 +190,16 @@ check_term(struct checker *c, struct position at, const struct ast_term *term)
 }
 
 enum err
-pipeline_check_call_settings(const struct rego_policy *rego, const char *circuit,
-    struct value data, struct diag *diag)
+pipeline_check_call_settings(const struct rego_policy *rego, const char *circuit, struct value data,
+    struct diag *diag)
 {
 	struct checker c = { .rego = rego, .data = data, .arena = arena_new(), .diag = diag };
 	struct rego_errors errors = { .arena = c.arena };
 	struct ast_term *ref;
 
 	if (parse_term_text(c.arena, str_from_c(arena_printf(c.arena, "%s.settings", circuit)),
-	    &ref, &errors) == OK && ref->kind == TERM_REF)
+		&ref, &errors) == OK &&
+	    ref->kind == TERM_REF)
 		check_rules(&c, (struct position){ 0 }, &ref->list);
 	arena_free(c.arena);
 	return c.failed ? ERR_REFUSED : OK;

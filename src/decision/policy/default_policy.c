@@ -10,7 +10,8 @@ static void
 compile_default_policy(void)
 {
 	const struct bundle bundle = { .sources = &rego_default_policy,
-		.n_sources = 1, .n_policies = 1,
+		.n_sources = 1,
+		.n_policies = 1,
 		.data = value_object_from(NULL, 0),
 		.scaling = "data." REGO_DEFAULT_POLICY_PACKAGE,
 		.circuit = "data.circuit_breaker" };
@@ -32,8 +33,7 @@ pipeline_default_policy(void)
 const struct pipeline_policy *
 pipeline_scaling_policy(const struct pipeline_active *active)
 {
-	if (active->policy == NULL ? active->version != 0 :
-	    active->policy->has_scaling)
+	if (active->policy == NULL ? active->version != 0 : active->policy->has_scaling)
 		return active->policy;
 	return pipeline_default_policy();
 }

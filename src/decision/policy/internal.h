@@ -33,8 +33,8 @@ struct pipeline_policy {
 	struct rego_policy *rego;
 	struct rego_query *queries[QUERY__COUNT];
 	struct value data;
-	struct rego_precomputed *
-	    precomputed; /* Results that depend only on `data`; NULL in tests. */
+	struct rego_precomputed
+	    *precomputed; /* Results that depend only on `data`; NULL in tests. */
 	/* Map keys to the setting layers of data.regent.targets and
 	 * data.regent.circuits. */
 	struct map targets, circuits;
@@ -69,8 +69,7 @@ uint32_t clamp_replicas(uint64_t n);
 struct value time_value(struct arena *arena, int64_t ns);
 
 /* Returns an array that borrows the `n` strings. */
-struct value texts_value(struct arena *arena, const char *const *texts,
-    size_t n);
+struct value texts_value(struct arena *arena, const char *const *texts, size_t n);
 /* Returns `input` if it fits into PIPELINE_INPUT_MAX bytes, and otherwise undefined. */
 struct value recordable_input(struct value input);
 /* Copies `text` into `arena` as one line of at most PIPELINE_REASON_MAX bytes. */
@@ -121,9 +120,8 @@ bool object_init_target(struct object *object, const struct pipeline_tick *tick,
     const struct row_target *row, struct arena *arena);
 
 /* Initializes `object` from a circuit row, like object_init_target(). */
-bool object_init_circuit(struct object *object,
-    const struct pipeline_tick *tick, const struct row_circuit *row,
-    struct arena *arena);
+bool object_init_circuit(struct object *object, const struct pipeline_tick *tick,
+    const struct row_circuit *row, struct arena *arena);
 
 /* Frees the object's settings and scratch arena. */
 void object_fini(struct object *object);
@@ -137,20 +135,19 @@ bool object_has_new_override(const struct object *object);
 const char *object_override_text(const struct object *object);
 
 /* Records why an evaluation gave no result. Only the first failure is kept. */
-void object_fail(struct object *object, enum pipeline_failure failure,
-    const char *fmt, ...) PRINTF_LIKE(3, 4);
+void object_fail(struct object *object, enum pipeline_failure failure, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
 
 /* Parses data.regent into the policy's setting layers. Returns ERR_INVAL with
  * the path of a bad value. */
-MUST_CHECK enum err policy_read_settings(struct pipeline_policy *policy,
-    struct diag *diag);
+MUST_CHECK enum err policy_read_settings(struct pipeline_policy *policy, struct diag *diag);
 
 /* Frees the policy's setting layers. */
 void policy_free_settings(struct pipeline_policy *policy);
 /* Compiles the queries for the given entry points. Compile errors are added to
  * `errors`. */
-MUST_CHECK enum err policy_prepare(struct pipeline_policy *policy,
-    const char *scaling, const char *circuit, struct rego_errors *errors);
+MUST_CHECK enum err policy_prepare(struct pipeline_policy *policy, const char *scaling,
+    const char *circuit, struct rego_errors *errors);
 
 /* Frees the compiled queries. */
 void policy_queries_free(struct pipeline_policy *policy);
@@ -162,8 +159,7 @@ void object_scale_settings(struct object *object, struct scale_settings *ret);
 bool object_is_self_tuning(const struct object *object);
 
 /* Computes a circuit's settings, like object_scale_settings(). */
-void object_breaker_settings(struct object *object,
-    struct breaker_settings *ret);
+void object_breaker_settings(struct object *object, struct breaker_settings *ret);
 
 /* Builds a row of a decide command from the common fields and `extra`. */
 struct value object_row(struct object *object, bool memory_only,
@@ -178,8 +174,8 @@ struct scale_proposal evaluate_scaling(struct object *object, struct value input
 /* Returns the policy's reasons joined into one line, or "". */
 const char *evaluate_reasons(struct object *object, struct value input);
 /* Evaluates whether the policy opens the circuit, or which share of calls it admits. */
-enum policy_outcome evaluate_circuit_policy(struct object *object,
-    struct value input, struct breaker_verdict *ret);
+enum policy_outcome evaluate_circuit_policy(struct object *object, struct value input,
+    struct breaker_verdict *ret);
 /* Returns {error_rate, slow_rate}: the thresholds at which the policy trips the
  * circuit, as far as it has any. */
 struct value evaluate_circuit_thresholds(const struct object *object, struct value input);
@@ -199,8 +195,7 @@ struct target_windows {
 };
 
 /* Builds `input.history` from the past decisions. */
-struct value history_value(struct arena *arena,
-    const struct scale_memory *memory);
+struct value history_value(struct arena *arena, const struct scale_memory *memory);
 /* Returns input.spec, which borrows from `spec`. */
 struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
     const struct scale_settings *settings);
@@ -209,19 +204,15 @@ struct value spec_value(struct arena *arena, const struct row_target_spec *spec,
 struct value object_query_results(const struct object *object);
 
 /* Returns `metrics` overlaid with `queried`. A null in `queried` removes the metric. */
-struct value metrics_with(struct arena *arena, struct value metrics,
-    struct value queried);
+struct value metrics_with(struct arena *arena, struct value metrics, struct value queried);
 /* Returns `input` with its missing members taken from `defaults`. */
-struct value input_with_defaults(struct arena *arena, struct value input,
-    struct value defaults);
+struct value input_with_defaults(struct arena *arena, struct value input, struct value defaults);
 /* Builds the input of a scaling policy. */
-struct value input_target(struct object *object,
-    const struct target_windows *windows, struct value queried,
-    const struct scale_memory *memory, const struct scale_input *in);
+struct value input_target(struct object *object, const struct target_windows *windows,
+    struct value queried, const struct scale_memory *memory, const struct scale_input *in);
 
 /* Builds the input of a circuit policy. */
-struct value input_circuit(struct object *object,
-    const struct window_stats *stats, uint64_t consecutive_failures,
-    const struct breaker *breaker);
+struct value input_circuit(struct object *object, const struct window_stats *stats,
+    uint64_t consecutive_failures, const struct breaker *breaker);
 /* Builds a circuit's input.metrics, except for consecutive_failures. */
 struct value input_circuit_metrics(struct arena *arena, const struct window_stats *stats);

@@ -29,19 +29,17 @@ is_layer_key(enum row_object object, struct str key)
 		return true;
 	while ((slash = str_find(rest, STR("/"), 0)) > 0) {
 		kind = str_from(rest.p, (size_t)slash);
-		rest = str_from(rest.p + slash + 1,
-		    rest.len - (size_t)slash - 1);
+		rest = str_from(rest.p + slash + 1, rest.len - (size_t)slash - 1);
 		n++;
 	}
 	return slash != 0 && rest.len != 0 && (n == 2 || n == 3) &&
-	    str_find(key, STR("*"), 0) < 0 &&
-	    str_eq_c(kind, "circuit") == (object == ROW_CIRCUIT);
+	    str_find(key, STR("*"), 0) < 0 && str_eq_c(kind, "circuit") == (object == ROW_CIRCUIT);
 }
 
 /* Fills `map` with the layers of one section of data.regent. */
 static enum err
-layers_read(enum row_object object, const char *name, struct value layers,
-    struct map *map, struct diag *diag)
+layers_read(enum row_object object, const char *name, struct value layers, struct map *map,
+    struct diag *diag)
 {
 	const char *kind = object == ROW_CIRCUIT ? "circuit" : "KIND";
 	struct diag cause = { 0 };
@@ -50,22 +48,20 @@ layers_read(enum row_object object, const char *name, struct value layers,
 
 	if (value_defined(layers) && layers.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_INVAL,
-		    "data.regent.%s: expected an object that maps keys to settings",
-		    name);
+		    "data.regent.%s: expected an object that maps keys to settings", name);
 	for (i = 0; value_defined(layers) && i < layers.len; i++) {
 		struct str key = key_text(layers.pairs[i].key);
 		struct setting_layer *layer;
 
 		if (!is_layer_key(object, key))
-			return err_set(diag, ERR_INVAL, "data.regent.%s[\""
-			    STR_FMT "\"]: the key must be *, NAMESPACE/%s/NAME "
-			    "or REGION/NAMESPACE/%s/NAME",
+			return err_set(diag, ERR_INVAL,
+			    "data.regent.%s[\"" STR_FMT
+			    "\"]: the key must be *, NAMESPACE/%s/NAME or REGION/NAMESPACE/%s/NAME",
 			    name, STR_ARG(key), kind, kind);
-		e = setting_layer_new(object, layers.pairs[i].val, &layer,
-		    &cause);
+		e = setting_layer_new(object, layers.pairs[i].val, &layer, &cause);
 		if (e != OK)
-			return err_set(diag, e, "data.regent.%s[\"" STR_FMT
-			    "\"]: %s", name, STR_ARG(key), cause.text);
+			return err_set(diag, e, "data.regent.%s[\"" STR_FMT "\"]: %s", name,
+			    STR_ARG(key), cause.text);
 		setting_layer_free(map_put(map, key, layer));
 	}
 	return OK;
@@ -97,34 +93,32 @@ policy_read_settings(struct pipeline_policy *policy, struct diag *diag)
 	if (!value_defined(regent))
 		return OK;
 	if (regent.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL,
-		    "data.regent: expected an object, got %s",
+		return err_set(diag, ERR_INVAL, "data.regent: expected an object, got %s",
 		    value_type_name(regent));
 	for (i = 0; i < regent.len; i++) {
 		struct str key = key_text(regent.pairs[i].key);
 		const char *nearest = key_nearest(&row_bundle_settings_table, key);
 
 		if (!str_eq_c(key, nearest))
-			return err_set(diag, ERR_INVAL, "data.regent: unknown "
-			    "key \"" STR_FMT "\"; did you mean \"%s\"?",
+			return err_set(diag, ERR_INVAL,
+			    "data.regent: unknown key \"" STR_FMT "\"; did you mean \"%s\"?",
 			    STR_ARG(key), nearest);
 	}
 	row_bundle_settings_read(regent, &parts);
 	e = rollout_rules_validate(parts.rollout, &cause);
 	if (e != OK)
 		return err_set(diag, e, PIPELINE_ROLLOUT ": %s", cause.text);
-	e = layers_read(ROW_TARGET, "targets", parts.targets,
-	    &policy->targets, diag);
-	return e != OK ? e : layers_read(ROW_CIRCUIT, "circuits",
-	    parts.circuits, &policy->circuits, diag);
+	e = layers_read(ROW_TARGET, "targets", parts.targets, &policy->targets, diag);
+	return e != OK ?
+	    e :
+	    layers_read(ROW_CIRCUIT, "circuits", parts.circuits, &policy->circuits, diag);
 }
 
 /* Queries */
 
 /* Returns true if the package `circuit` defines `rule`. */
 static bool
-has_rule(const struct pipeline_policy *policy, const char *circuit,
-    const char *rule)
+has_rule(const struct pipeline_policy *policy, const char *circuit, const char *rule)
 {
 	struct buf path = { 0 };
 	bool has;
@@ -136,8 +130,8 @@ has_rule(const struct pipeline_policy *policy, const char *circuit,
 }
 
 enum err
-policy_prepare(struct pipeline_policy *policy, const char *scaling,
-    const char *circuit, struct rego_errors *errors)
+policy_prepare(struct pipeline_policy *policy, const char *scaling, const char *circuit,
+    struct rego_errors *errors)
 {
 	const struct {
 		const char *entry, *rule;
@@ -154,8 +148,8 @@ policy_prepare(struct pipeline_policy *policy, const char *scaling,
 		struct buf text = { 0 };
 
 		buf_printf(&text, "%s.%s", queries[i].entry, queries[i].rule);
-		e = rego_prepare(policy->rego, buf_str(&text), &options,
-		    &policy->queries[i], errors);
+		e = rego_prepare(policy->rego, buf_str(&text), &options, &policy->queries[i],
+		    errors);
 		buf_fini(&text);
 	}
 	policy->has_scaling = rego_policy_has_path(policy->rego, scaling);
@@ -166,8 +160,7 @@ policy_prepare(struct pipeline_policy *policy, const char *scaling,
 	policy->has_admit_rule = has_rule(policy, circuit, "admit");
 	policy->has_rollout_rules = has_rule(policy, PIPELINE_ROLLOUT, "deny");
 	policy->has_circuits = policy->has_open_rule || policy->has_admit_rule ||
-	    has_rule(policy, circuit, "allow") ||
-	    has_rule(policy, circuit, "deny");
+	    has_rule(policy, circuit, "allow") || has_rule(policy, circuit, "deny");
 	return e;
 }
 
@@ -200,8 +193,8 @@ can_have_type(struct rego_policy *rego, const char *path, enum rule_type type)
 	bool possible;
 
 	buf_printf(&text, "%s%s", path, types[type].comparison);
-	possible = rego_prepare(rego, buf_str(&text), &options, &query,
-	    &errors) == OK || errors.list.items[0].code != REGO_TYPE;
+	possible = rego_prepare(rego, buf_str(&text), &options, &query, &errors) == OK ||
+	    errors.list.items[0].code != REGO_TYPE;
 	rego_query_free(query);
 	buf_fini(&text);
 	arena_free(errors.arena);
@@ -209,8 +202,7 @@ can_have_type(struct rego_policy *rego, const char *path, enum rule_type type)
 }
 
 static enum err
-check_rule(struct rego_policy *rego, const char *path, enum rule_type type,
-    struct diag *diag)
+check_rule(struct rego_policy *rego, const char *path, enum rule_type type, struct diag *diag)
 {
 	struct rego_rule_info rule = { .file = NULL };
 	size_t n = rego_policy_n_rules(rego);
@@ -223,14 +215,13 @@ check_rule(struct rego_policy *rego, const char *path, enum rule_type type,
 			break;
 	}
 	return err_at(diag, ERR_REFUSED, rule.file, rule.row, 0,
-	    "%s can never be %s, so it cannot decide anything", path,
-	    types[type].name);
+	    "%s can never be %s, so it cannot decide anything", path, types[type].name);
 }
 
 /* Checks the rules of the package `entry`, if it exists. */
 static enum err
-check_rules(struct rego_policy *rego, const char *entry,
-    const struct expected_rule *rules, size_t n, struct diag *diag)
+check_rules(struct rego_policy *rego, const char *entry, const struct expected_rule *rules,
+    size_t n, struct diag *diag)
 {
 	struct buf path = { 0 }, names = { 0 };
 	bool decides = !rego_policy_has_path(rego, entry);
@@ -244,24 +235,23 @@ check_rules(struct rego_policy *rego, const char *entry,
 		if (rego_policy_has_path(rego, buf_cstr(&path))) {
 			/* Call settings have an effect of their own. */
 			decides |= rules[i].type != NOTE || i == QUERY_SETTINGS;
-			e = check_rule(rego, buf_cstr(&path), rules[i].type,
-			    diag);
+			e = check_rule(rego, buf_cstr(&path), rules[i].type, diag);
 		} else if (rules[i].type != NOTE) {
-			buf_printf(&names, "%s%s", names.len == 0 ? "" : ", ",
-			    rules[i].rule);
+			buf_printf(&names, "%s%s", names.len == 0 ? "" : ", ", rules[i].rule);
 		}
 	}
 	if (e == OK && !decides)
-		e = err_set(diag, ERR_REFUSED, "%s cannot decide anything: "
-		    "define one of the rules %s", entry, buf_cstr(&names));
+		e = err_set(diag, ERR_REFUSED,
+		    "%s cannot decide anything: define one of the rules %s", entry,
+		    buf_cstr(&names));
 	buf_fini(&path);
 	buf_fini(&names);
 	return e;
 }
 
 enum err
-pipeline_check_rules(struct rego_policy *rego, const char *scaling,
-    const char *circuit, struct diag *diag)
+pipeline_check_rules(struct rego_policy *rego, const char *scaling, const char *circuit,
+    struct diag *diag)
 {
 	const struct expected_rule rules[] = {
 #define X(ident, entry, rule, type) { entry, rule, type },
@@ -270,8 +260,7 @@ pipeline_check_rules(struct rego_policy *rego, const char *scaling,
 	};
 	enum err e = check_rules(rego, scaling, rules, ARRAY_LEN(rules), diag);
 
-	return e != OK ? e : check_rules(rego, circuit, rules,
-	    ARRAY_LEN(rules), diag);
+	return e != OK ? e : check_rules(rego, circuit, rules, ARRAY_LEN(rules), diag);
 }
 
 void
@@ -284,16 +273,14 @@ policy_queries_free(struct pipeline_policy *policy)
 }
 
 static enum err
-compile(struct pipeline_policy *policy, const struct bundle *bundle,
-    struct rego_errors *errors)
+compile(struct pipeline_policy *policy, const struct bundle *bundle, struct rego_errors *errors)
 {
 	const struct rego_options options = { .data = bundle->data };
-	enum err e = rego_compile(bundle->sources, bundle->n_policies, &options,
-	    &policy->rego, errors);
+	enum err e = rego_compile(bundle->sources, bundle->n_policies, &options, &policy->rego,
+	    errors);
 
 	if (e == OK)
-		e = policy_prepare(policy, bundle->scaling, bundle->circuit,
-		    errors);
+		e = policy_prepare(policy, bundle->scaling, bundle->circuit, errors);
 	if (e != OK)
 		return ERR_SYNTAX;
 	policy->precomputed = rego_precomputed_new(policy->rego, policy->data);
@@ -312,7 +299,7 @@ pipeline_policy_new(const struct bundle *bundle, struct pipeline_policy **ret,
 	policy->scaling = arena_strdup(policy->arena, bundle->scaling);
 	policy->circuit = arena_strdup(policy->arena, bundle->circuit);
 	policy->request = bundle->request == NULL ? policy->circuit :
-	    arena_strdup(policy->arena, bundle->request);
+						    arena_strdup(policy->arena, bundle->request);
 	e = policy_read_settings(policy, diag);
 	if (e == OK)
 		e = compile(policy, bundle, errors);
@@ -429,15 +416,15 @@ layers_get(const struct object *object, enum row_object kind,
     const struct setting_layer *layers[SETTING_LAYERS])
 {
 	const struct pipeline_policy *policy = object->tick->active.policy;
-	const struct map *map = policy == NULL ? NULL : kind == ROW_CIRCUIT ?
-	    &policy->circuits : &policy->targets;
+	const struct map *map = policy == NULL ? NULL :
+	    kind == ROW_CIRCUIT		       ? &policy->circuits :
+						 &policy->targets;
 	struct str keys[SETTING_LAYERS];
 	size_t i;
 
 	setting_keys(object->key, keys);
 	for (i = 0; i < SETTING_LAYERS; i++)
-		layers[i] = map == NULL || map->n == 0 ? NULL :
-		    map_get(map, keys[i]);
+		layers[i] = map == NULL || map->n == 0 ? NULL : map_get(map, keys[i]);
 }
 
 /* Parses the spec's layer. Returns NULL without one, and records a failure if it is invalid. */
@@ -462,8 +449,8 @@ object_is_self_tuning(const struct object *object)
 	for (uint32_t i = 0; metric_entry_at(metrics, i, &entry); i++)
 		if (metric_entry_has_target(&entry) && !entry.forecast)
 			return false;
-	return value_defined(value_get(object->spec, value_string_c("slo"))) ||
-	    policy == NULL || !policy->has_scaling || policy->has_self_tuning;
+	return value_defined(value_get(object->spec, value_string_c("slo"))) || policy == NULL ||
+	    !policy->has_scaling || policy->has_self_tuning;
 }
 
 void
@@ -512,15 +499,13 @@ object_breaker_settings(struct object *object, struct breaker_settings *ret)
 
 /* Computes scaling or breaker settings for an object outside a tick. */
 static void
-compute_settings(const struct pipeline_policy *policy, struct str key,
-    struct value spec, struct scale_settings *scale,
-    struct breaker_settings *breaker)
+compute_settings(const struct pipeline_policy *policy, struct str key, struct value spec,
+    struct scale_settings *scale, struct breaker_settings *breaker)
 {
 	const struct pipeline_active active = { .policy = policy };
 	const struct pipeline_tick tick = pipeline_tick_init(NULL, 0, 0, &active);
 	struct row_circuit_spec parsed_spec; /* A target's spec has the same `settings` member. */
-	struct object object = { .tick = &tick, .key = key, .spec = spec,
-		.text = "" };
+	struct object object = { .tick = &tick, .key = key, .spec = spec, .text = "" };
 
 	row_circuit_spec_read(spec, &parsed_spec);
 	object.settings = parsed_spec.settings;
@@ -533,15 +518,15 @@ compute_settings(const struct pipeline_policy *policy, struct str key,
 }
 
 void
-pipeline_breaker_settings(const struct pipeline_policy *policy, struct str key,
-    struct value spec, struct breaker_settings *ret)
+pipeline_breaker_settings(const struct pipeline_policy *policy, struct str key, struct value spec,
+    struct breaker_settings *ret)
 {
 	compute_settings(policy, key, spec, NULL, ret);
 }
 
 void
-pipeline_scale_settings(const struct pipeline_policy *policy, struct str key,
-    struct value spec, struct scale_settings *ret)
+pipeline_scale_settings(const struct pipeline_policy *policy, struct str key, struct value spec,
+    struct scale_settings *ret)
 {
 	compute_settings(policy, key, spec, ret, NULL);
 }

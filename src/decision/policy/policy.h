@@ -56,16 +56,15 @@ struct pipeline_policy;
 /* Compiles a bundle into a policy, which the caller frees. Returns ERR_SYNTAX
  * with `errors`, whose arena the caller provides, or ERR_INVAL with `diag` for
  * invalid settings. */
-MUST_CHECK enum err pipeline_policy_new(const struct bundle *bundle,
-    struct pipeline_policy **ret, struct rego_errors *errors,
-    struct diag *diag);
+MUST_CHECK enum err pipeline_policy_new(const struct bundle *bundle, struct pipeline_policy **ret,
+    struct rego_errors *errors, struct diag *diag);
 
 /* Frees a policy; `policy` may be NULL. */
 void pipeline_policy_free(struct pipeline_policy *policy);
 /* Checks that each existing entry point has a deciding rule of a usable type.
  * Without one, the policy would silently change nothing. Returns ERR_REFUSED. */
-MUST_CHECK enum err pipeline_check_rules(struct rego_policy *rego,
-    const char *scaling, const char *circuit, struct diag *diag);
+MUST_CHECK enum err pipeline_check_rules(struct rego_policy *rego, const char *scaling,
+    const char *circuit, struct diag *diag);
 /* Checks the names and constants in all branches of the rule `settings` of the package
  * `circuit`. `data` may be undefined. Returns ERR_REFUSED with the file and line. */
 MUST_CHECK enum err pipeline_check_call_settings(const struct rego_policy *rego,
@@ -77,8 +76,7 @@ struct rego_policy *pipeline_policy_rego(const struct pipeline_policy *policy);
 struct value pipeline_policy_data(const struct pipeline_policy *policy);
 
 /* Returns the precomputed rule results, which the policy owns. */
-const struct rego_precomputed *
-pipeline_policy_precomputed(const struct pipeline_policy *policy);
+const struct rego_precomputed *pipeline_policy_precomputed(const struct pipeline_policy *policy);
 /* Returns the entry point for targets, such as "data.scaling". */
 const char *pipeline_policy_scaling(const struct pipeline_policy *policy);
 
@@ -87,8 +85,7 @@ const char *pipeline_policy_circuit(const struct pipeline_policy *policy);
 
 /* Validates a spec and its settings before it is committed. Returns ERR_INVAL with the
  * offending key, and suggests the closest name for an unknown key. */
-MUST_CHECK enum err pipeline_check_spec(enum row_object kind, struct value spec,
-    struct diag *diag);
+MUST_CHECK enum err pipeline_check_spec(enum row_object kind, struct value spec, struct diag *diag);
 
 /* Likewise validates the spec in a policy test or a simulation, which may omit required fields
  * and have those of test_scenario.def. Allocates in `arena`. */
@@ -111,8 +108,7 @@ const struct pipeline_policy *pipeline_default_policy(void);
 /* Returns the policy that scales a region's targets: the active one, or the
  * built-in one if there is no bundle or it has no scaling policy. Returns NULL
  * if a version is active but did not compile. */
-const struct pipeline_policy *
-pipeline_scaling_policy(const struct pipeline_active *active);
+const struct pipeline_policy *pipeline_scaling_policy(const struct pipeline_active *active);
 
 /* Returns true if the policy has any rule for circuits. */
 bool pipeline_policy_has_circuits(const struct pipeline_policy *policy);
@@ -121,11 +117,11 @@ bool pipeline_policy_has_circuits(const struct pipeline_policy *policy);
 
 /* Computes a circuit's settings from the bundle (`policy` may be NULL) and the
  * spec. Invalid spec settings are ignored. */
-void pipeline_breaker_settings(const struct pipeline_policy *policy,
-    struct str key, struct value spec, struct breaker_settings *ret);
+void pipeline_breaker_settings(const struct pipeline_policy *policy, struct str key,
+    struct value spec, struct breaker_settings *ret);
 /* Computes a target's settings, like pipeline_breaker_settings(). */
-void pipeline_scale_settings(const struct pipeline_policy *policy,
-    struct str key, struct value spec, struct scale_settings *ret);
+void pipeline_scale_settings(const struct pipeline_policy *policy, struct str key,
+    struct value spec, struct scale_settings *ret);
 
 struct setting_difference { /* The first setting in which two versions differ. */
 	const char *name; /* Static; NULL if there is none. */

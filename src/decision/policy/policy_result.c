@@ -39,43 +39,44 @@ record_failure(struct object *object, enum err e, const struct rego_errors *erro
 }
 
 static struct rego_eval
-eval_options(const struct object *object, const struct pipeline_policy *policy,
-    struct value input)
+eval_options(const struct object *object, const struct pipeline_policy *policy, struct value input)
 {
 	const struct pipeline_tick *tick = object->tick;
 
-	return (struct rego_eval){ .input = input, .data = policy->data,
-		.precomputed = policy->precomputed, .now_ns = tick->tick_ns,
+	return (struct rego_eval){ .input = input,
+		.data = policy->data,
+		.precomputed = policy->precomputed,
+		.now_ns = tick->tick_ns,
 		.seed = pipeline_seed(object->key, tick->tick_ns),
 		.limits = { .fuel = tick->fuel != 0 ? tick->fuel : PIPELINE_FUEL,
 		    .memory = PIPELINE_MEMORY_MAX },
-		.cancel = tick->cancel, .fuel_used = tick->fuel_used };
+		.cancel = tick->cancel,
+		.fuel_used = tick->fuel_used };
 }
 
 /* Evaluates one query. The result may be undefined, and is valid until the next
  * query. Returns false after recording a failure. */
 static bool
-run_query(struct object *object, enum query query, struct value input,
-    struct value *ret)
+run_query(struct object *object, enum query query, struct value input, struct value *ret)
 {
 	const struct pipeline_tick *tick = object->tick;
 	struct rego_eval eval;
 	const struct pipeline_policy *policy = object->target != NULL ?
-	    pipeline_scaling_policy(&tick->active) : tick->active.policy;
+	    pipeline_scaling_policy(&tick->active) :
+	    tick->active.policy;
 	struct rego_errors errors = { .arena = object->scratch };
 	enum err e;
 
 	if (policy == NULL) {
-		object_fail(object, PIPELINE_NO_POLICY, tick->active.version != 0 ?
-		    "the active bundle does not compile" :
-		    "no bundle is active in the region");
+		object_fail(object, PIPELINE_NO_POLICY,
+		    tick->active.version != 0 ? "the active bundle does not compile" :
+						"no bundle is active in the region");
 		return false;
 	}
 	eval = eval_options(object, policy, input);
 	object->query = query;
 	arena_reset(object->scratch);
-	e = rego_eval_value(policy->queries[query], &eval, object->scratch,
-	    ret, &errors);
+	e = rego_eval_value(policy->queries[query], &eval, object->scratch, ret, &errors);
 	if (e == OK)
 		return true;
 	record_failure(object, e, &errors);
@@ -89,8 +90,7 @@ static bool
 to_replicas(struct object *object, const char *label, double d, uint32_t *ret)
 {
 	if (!(d >= 0) || d > SCALE_REPLICAS_MAX) {
-		object_fail(object, PIPELINE_UNUSABLE,
-		    "%s is %.6g; expected 0 to %d", label, d,
+		object_fail(object, PIPELINE_UNUSABLE, "%s is %.6g; expected 0 to %d", label, d,
 		    SCALE_REPLICAS_MAX);
 		return false;
 	}
@@ -99,12 +99,11 @@ to_replicas(struct object *object, const char *label, double d, uint32_t *ret)
 }
 
 static bool
-read_replicas(struct object *object, const char *label, struct value v,
-    uint32_t *ret)
+read_replicas(struct object *object, const char *label, struct value v, uint32_t *ret)
 {
 	if (!value_is_number(v)) {
-		object_fail(object, PIPELINE_UNUSABLE,
-		    "%s has type %s; expected a number", label, value_type_name(v));
+		object_fail(object, PIPELINE_UNUSABLE, "%s has type %s; expected a number", label,
+		    value_type_name(v));
 		return false;
 	}
 	return to_replicas(object, label, value_to_double(v), ret);
@@ -126,8 +125,7 @@ expected_missing(struct object *object, struct value proposals,
 	size_t i;
 
 	for (i = 0; i < expects->n; i++)
-		if (value_object_get(proposals,
-			value_string(expects->rows[i])) == NULL)
+		if (value_object_get(proposals, value_string(expects->rows[i])) == NULL)
 			return arena_strndup(object->arena, expects->rows[i].p,
 			    expects->rows[i].len);
 	return NULL;
@@ -140,23 +138,21 @@ merge_proposals(struct object *object, struct value proposals,
     const struct scale_settings *settings)
 {
 	struct scale_proposal ret = { .outcome = POLICY_FAILED,
-		.missing = expected_missing(object, proposals,
-		    &settings->expects) };
+		.missing = expected_missing(object, proposals, &settings->expects) };
 	struct buf parts = { 0 };
 	uint32_t i, n;
 
 	for (i = 0; i < proposals.len; i++) {
 		struct str name = key_text(proposals.pairs[i].key);
 
-		if (!read_replicas(object, "a proposal",
-		    proposals.pairs[i].val, &n)) {
+		if (!read_replicas(object, "a proposal", proposals.pairs[i].val, &n)) {
 			ret.missing = arena_strndup(object->arena, name.p,
 			    MIN(name.len, (size_t)SETTING_NAME_MAX));
 			continue;
 		}
 		if (parts.len < PIPELINE_REASON_MAX)
-			buf_printf(&parts, "%s" STR_FMT " %u",
-			    parts.len == 0 ? "" : ", ", STR_ARG(name), n);
+			buf_printf(&parts, "%s" STR_FMT " %u", parts.len == 0 ? "" : ", ",
+			    STR_ARG(name), n);
 		ret.replicas = MAX(ret.replicas, n);
 		ret.outcome = POLICY_DEFINED;
 	}
@@ -171,35 +167,31 @@ merge_proposals(struct object *object, struct value proposals,
 static struct scale_proposal
 count_proposal(uint32_t replicas)
 {
-	return (struct scale_proposal){ .outcome = POLICY_DEFINED,
-		.replicas = replicas };
+	return (struct scale_proposal){ .outcome = POLICY_DEFINED, .replicas = replicas };
 }
 
 static struct scale_proposal
 failed_proposal(const struct object *object)
 {
-	return (struct scale_proposal){ .outcome = POLICY_FAILED,
-		.reason = object->text };
+	return (struct scale_proposal){ .outcome = POLICY_FAILED, .reason = object->text };
 }
 
 static struct scale_proposal
 evaluate_ratio(struct object *object, struct value input, uint32_t current)
 {
-	struct scale_proposal proposal = { .outcome = POLICY_DEFINED,
-		.has_ratio = true };
+	struct scale_proposal proposal = { .outcome = POLICY_DEFINED, .has_ratio = true };
 	struct row_input parsed;
 	struct value v;
 
 	if (!run_query(object, QUERY_RATIO, input, &v))
 		return failed_proposal(object);
 	if (!value_defined(v)) {
-		object_fail(object, PIPELINE_UNDEFINED,
-		    "the policy returned no result");
+		object_fail(object, PIPELINE_UNDEFINED, "the policy returned no result");
 		return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
 	}
 	if (!value_is_number(v)) {
-		object_fail(object, PIPELINE_UNUSABLE,
-		    "ratio has type %s; expected a number", value_type_name(v));
+		object_fail(object, PIPELINE_UNUSABLE, "ratio has type %s; expected a number",
+		    value_type_name(v));
 		return failed_proposal(object);
 	}
 	/* A ratio applied to the desired count would compound at every tick. */
@@ -217,20 +209,20 @@ evaluate_ratio(struct object *object, struct value input, uint32_t current)
 		if (current == 0) {
 			object_fail(object, PIPELINE_UNDEFINED,
 			    "a ratio needs ready replicas, and none is ready");
-			return (struct scale_proposal){
-				.outcome = POLICY_UNDEFINED, .reason = object->text };
+			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED,
+				.reason = object->text };
 		}
 	}
 	proposal.ratio = value_to_double(v);
-	if (!to_replicas(object, "ratio times replicas",
-	    proposal.ratio * MAX(current, 1), &proposal.replicas))
+	if (!to_replicas(object, "ratio times replicas", proposal.ratio * MAX(current, 1),
+		&proposal.replicas))
 		return failed_proposal(object);
 	return proposal;
 }
 
 struct scale_proposal
-evaluate_scaling(struct object *object, struct value input,
-    const struct scale_settings *settings, uint32_t current)
+evaluate_scaling(struct object *object, struct value input, const struct scale_settings *settings,
+    uint32_t current)
 {
 	struct value v;
 	uint32_t n;
@@ -238,8 +230,8 @@ evaluate_scaling(struct object *object, struct value input,
 	if (!run_query(object, QUERY_DESIRED, input, &v))
 		return failed_proposal(object);
 	if (value_defined(v))
-		return read_replicas(object, "desired_replicas", v, &n) ?
-		    count_proposal(n) : failed_proposal(object);
+		return read_replicas(object, "desired_replicas", v, &n) ? count_proposal(n) :
+									  failed_proposal(object);
 	if (!run_query(object, QUERY_PROPOSALS, input, &v))
 		return failed_proposal(object);
 	/* A partial rule without any proposal is an empty object. */
@@ -247,8 +239,8 @@ evaluate_scaling(struct object *object, struct value input,
 		return evaluate_ratio(object, input, current);
 	if (v.tag == VALUE_OBJECT)
 		return merge_proposals(object, v, settings);
-	object_fail(object, PIPELINE_UNUSABLE,
-	    "proposals has type %s; expected an object", value_type_name(v));
+	object_fail(object, PIPELINE_UNUSABLE, "proposals has type %s; expected an object",
+	    value_type_name(v));
 	return failed_proposal(object);
 }
 
@@ -285,12 +277,10 @@ static enum policy_outcome
 unusable(struct object *object, const char *rule, struct value v)
 {
 	if (v.tag == VALUE_STRING)
-		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported "
-		    "value \"%.60s\"", rule,
-		    arena_strndup(object->arena, v.text, MIN(v.len, 60)));
+		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported value \"%.60s\"",
+		    rule, arena_strndup(object->arena, v.text, MIN(v.len, 60)));
 	else
-		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported "
-		    "type %s", rule,
+		object_fail(object, PIPELINE_UNUSABLE, "%s has the unsupported type %s", rule,
 		    value_type_name(v));
 	return POLICY_FAILED;
 }
@@ -301,8 +291,7 @@ read_decision(struct object *object, struct value v, bool *ret_open)
 	struct str text = v.tag == VALUE_STRING ? value_str(v) : STR("");
 
 	*ret_open = !str_eq_c(text, "allow");
-	if (str_eq_c(text, "allow") || str_eq_c(text, "deny") ||
-	    str_eq_c(text, "open_circuit"))
+	if (str_eq_c(text, "allow") || str_eq_c(text, "deny") || str_eq_c(text, "open_circuit"))
 		return POLICY_DEFINED;
 	return unusable(object, "decision", v);
 }
@@ -325,8 +314,7 @@ evaluate_allow(struct object *object, struct value input, bool *ret_open)
 		return POLICY_FAILED;
 	if (value_defined(v)) {
 		*ret_open = v.tag == VALUE_FALSE;
-		return value_is_bool(v) ? POLICY_DEFINED :
-		    unusable(object, "allow", v);
+		return value_is_bool(v) ? POLICY_DEFINED : unusable(object, "allow", v);
 	}
 	if (!run_query(object, QUERY_DENY, input, &v))
 		return POLICY_FAILED;
@@ -366,8 +354,7 @@ read_admit(struct object *object, struct value v, struct breaker_verdict *ret)
 	ret->open = ret->admit < (object->all_or_none ? 0.5 : 1);
 	if (ret->admit >= 0 && ret->admit <= 1)
 		return POLICY_DEFINED;
-	object_fail(object, PIPELINE_UNUSABLE,
-	    "admit is %.6g; expected 0 to 1", ret->admit);
+	object_fail(object, PIPELINE_UNUSABLE, "admit is %.6g; expected 0 to 1", ret->admit);
 	return POLICY_FAILED;
 }
 
@@ -409,8 +396,7 @@ evaluate_default(struct object *object, struct value input, bool *ret_open,
 }
 
 enum policy_outcome
-evaluate_circuit_policy(struct object *object, struct value input,
-    struct breaker_verdict *ret)
+evaluate_circuit_policy(struct object *object, struct value input, struct breaker_verdict *ret)
 {
 	const struct pipeline_policy *policy = object->tick->active.policy;
 	struct value v = VALUE_UNDEF;
@@ -419,11 +405,10 @@ evaluate_circuit_policy(struct object *object, struct value input,
 	*ret = (struct breaker_verdict){ .open = false };
 	if (!uses_rego(object))
 		return evaluate_default(object, input, &ret->open, &cause);
-	if (policy != NULL && policy->has_admit_rule &&
-	    !run_query(object, QUERY_ADMIT, input, &v))
+	if (policy != NULL && policy->has_admit_rule && !run_query(object, QUERY_ADMIT, input, &v))
 		return POLICY_FAILED;
 	return value_defined(v) ? read_admit(object, v, ret) :
-	    evaluate_open(object, input, &ret->open);
+				  evaluate_open(object, input, &ret->open);
 }
 
 /* Appends the relation that holds between the numbers, so that a failed or negated
@@ -449,7 +434,10 @@ add_comparison(const struct rego_comparison *c, struct buf *out)
 	for (size_t i = 0; i < c->name.len - (is_ms ? 3 : 0); i++)
 		buf_add_byte(out, is_field && c->name.p[i] == '_' ? ' ' : c->name.p[i]);
 	buf_printf(out, " %.*g%s %s %.7g%s", digits, value, unit,
-	    c->value > c->threshold ? ">" : c->value < c->threshold ? "<" : "=", threshold, unit);
+	    c->value > c->threshold	? ">" :
+		c->value < c->threshold ? "<" :
+					  "=",
+	    threshold, unit);
 }
 
 enum { COMPARISONS_MAX = 3 };
@@ -490,8 +478,10 @@ evaluate_circuit_thresholds(const struct object *object, struct value input)
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		struct value rates = OBJECT(arena, { names[0], value_int(i == 0) },
 		    { names[1], value_int(i == 1) });
-		size_t n = find_comparisons(object, ROW_REWRITE(arena, input, input,
-		    .metrics = metrics_with(arena, parsed.metrics, rates)), found);
+		size_t n = find_comparisons(object,
+		    ROW_REWRITE(arena, input, input,
+			.metrics = metrics_with(arena, parsed.metrics, rates)),
+		    found);
 
 		while (n-- > 0)
 			if (str_eq_c(found[n].name, names[i]) && isfinite(found[n].threshold))
@@ -545,8 +535,7 @@ locate_settings_error(const struct object *object, const char *text)
 }
 
 const char *
-evaluate_call_settings(const struct object *object, struct value input,
-    struct value *ret)
+evaluate_call_settings(const struct object *object, struct value input, struct value *ret)
 {
 	struct object scratch = *object;
 	struct call_settings settings;
@@ -554,15 +543,14 @@ evaluate_call_settings(const struct object *object, struct value input,
 	struct value v = VALUE_UNDEF;
 
 	scratch.failure = PIPELINE_OK;
-	if (object->tick->active.policy != NULL &&
-	    !run_query(&scratch, QUERY_SETTINGS, input, &v))
+	if (object->tick->active.policy != NULL && !run_query(&scratch, QUERY_SETTINGS, input, &v))
 		return scratch.text;
 	if (call_settings_parse(v, &settings, &cause) != OK) {
 		utf8_sanitize(cause.text);
 		return one_line(object->arena,
 		    str_from_c(locate_settings_error(object, cause.text)));
 	}
-	*ret = !value_defined(v) ? v : value_to_json_value(object->arena,
-	    value_copy(object->arena, v));
+	*ret = !value_defined(v) ? v :
+				   value_to_json_value(object->arena, value_copy(object->arena, v));
 	return NULL;
 }

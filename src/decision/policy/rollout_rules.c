@@ -2,12 +2,10 @@
 #include "decision/policy/internal.h"
 
 struct value
-pipeline_comparison_value(struct arena *arena,
-    const struct row_rollout_comparison *sums)
+pipeline_comparison_value(struct arena *arena, const struct row_rollout_comparison *sums)
 {
 	const struct row_table *table = &row_rollout_comparison_table;
-	struct value_pair *pairs = arena_array(arena, table->n_fields,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, table->n_fields, sizeof(*pairs));
 	size_t n = 0;
 
 	for (size_t i = 0; i < table->n_fields; i++) {
@@ -15,42 +13,36 @@ pipeline_comparison_value(struct arena *arena,
 		const char *at = (const char *)sums + field->offset;
 		struct value v = field->type == ROW_ANY ?
 		    *(const struct value *)(const void *)at :
-		    value_number_from_u64(arena,
-			*(const uint64_t *)(const void *)at);
+		    value_number_from_u64(arena, *(const uint64_t *)(const void *)at);
 
 		if (value_defined(v))
-			pairs[n++] = (struct value_pair){
-				value_string_c(field->name), v
-			};
+			pairs[n++] = (struct value_pair){ value_string_c(field->name), v };
 	}
 	return value_object_from(pairs, n);
 }
 
 /* Evaluates the `deny` rule, whose input is the whole rollout. */
 static const char *
-check_deny_rule(const struct pipeline_policy *policy,
-    const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
+check_deny_rule(const struct pipeline_policy *policy, const struct row_rollout *rollout,
+    int64_t tick_ns, struct arena *arena)
 {
 	const struct rego_eval eval = { .data = policy->data,
 		.precomputed = policy->precomputed,
 		.now_ns = tick_ns,
-		.limits = { .fuel = PIPELINE_FUEL,
-		    .memory = PIPELINE_MEMORY_MAX },
+		.limits = { .fuel = PIPELINE_FUEL, .memory = PIPELINE_MEMORY_MAX },
 		.input = ROW_REWRITE(arena, rollout->raw, rollout,
-		    .comparison = pipeline_comparison_value(arena,
-			&rollout->comparison)) };
+		    .comparison = pipeline_comparison_value(arena, &rollout->comparison)) };
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf text = { 0 };
 	struct value deny = VALUE_UNDEF;
 	const char *line;
 
-	if (rego_eval_value(policy->queries[QUERY_ROLLOUT], &eval, errors.arena,
-		&deny, &errors) != OK) {
+	if (rego_eval_value(policy->queries[QUERY_ROLLOUT], &eval, errors.arena, &deny, &errors) !=
+	    OK) {
 		buf_add_c(&text, PIPELINE_ROLLOUT " failed: ");
 		rego_errors_format(&errors, &text);
 	}
-	for (uint32_t i = 0;
-	     (deny.tag == VALUE_SET || deny.tag == VALUE_ARRAY) && i < deny.len;
+	for (uint32_t i = 0; (deny.tag == VALUE_SET || deny.tag == VALUE_ARRAY) && i < deny.len;
 	     i++) {
 		buf_add_c(&text, text.len == 0 ? "" : "; ");
 		if (deny.items[i].tag == VALUE_STRING)
@@ -65,8 +57,8 @@ check_deny_rule(const struct pipeline_policy *policy,
 }
 
 const char *
-pipeline_check_rollout(const struct pipeline_policy *policy,
-    const struct row_rollout *rollout, int64_t tick_ns, struct arena *arena)
+pipeline_check_rollout(const struct pipeline_policy *policy, const struct row_rollout *rollout,
+    int64_t tick_ns, struct arena *arena)
 {
 	if (rollout->comparison.ticks < ROLLOUT_TICKS_MIN || policy == NULL ||
 	    !policy->has_rollout_rules)

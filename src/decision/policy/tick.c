@@ -5,8 +5,7 @@
 #include <assert.h>
 
 bool
-pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns,
-    int64_t *ret_tick_ns)
+pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_tick_ns)
 {
 	int64_t newest, next, oldest;
 
@@ -46,12 +45,15 @@ pipeline_failure_name(enum pipeline_failure failure)
 }
 
 struct pipeline_tick
-pipeline_tick_init(const struct window_store *windows, int64_t tick_ns,
-    int64_t period_ns, const struct pipeline_active *active)
+pipeline_tick_init(const struct window_store *windows, int64_t tick_ns, int64_t period_ns,
+    const struct pipeline_active *active)
 {
-	struct pipeline_tick tick = { .windows = windows, .tick_ns = tick_ns,
-		.period_ns = period_ns, .circuits = VALUE_UNDEF,
-		.by_service = VALUE_UNDEF, .queried = VALUE_UNDEF,
+	struct pipeline_tick tick = { .windows = windows,
+		.tick_ns = tick_ns,
+		.period_ns = period_ns,
+		.circuits = VALUE_UNDEF,
+		.by_service = VALUE_UNDEF,
+		.queried = VALUE_UNDEF,
 		.recorded_forecast = VALUE_UNDEF };
 
 	if (active != NULL)
@@ -66,11 +68,9 @@ copy_text(const char *text, struct arena *arena)
 }
 
 void
-pipeline_result_copy(struct pipeline_result *result, bool whole_input,
-    struct arena *arena)
+pipeline_result_copy(struct pipeline_result *result, bool whole_input, struct arena *arena)
 {
-	const char **trace = arena_array(arena, result->n_trace,
-	    sizeof(*trace));
+	const char **trace = arena_array(arena, result->n_trace, sizeof(*trace));
 	struct row_input input;
 
 	for (size_t i = 0; i < result->n_trace; i++)
@@ -78,24 +78,21 @@ pipeline_result_copy(struct pipeline_result *result, bool whole_input,
 	result->trace = trace;
 	result->text = copy_text(result->text, arena);
 	result->settings_error = copy_text(result->settings_error, arena);
-	result->shedding_ineffective = copy_text(result->shedding_ineffective,
-	    arena);
-	result->evidence.missing_metrics = copy_text(
-	    result->evidence.missing_metrics, arena);
+	result->shedding_ineffective = copy_text(result->shedding_ineffective, arena);
+	result->evidence.missing_metrics = copy_text(result->evidence.missing_metrics, arena);
 	result->evidence.missing_agents = copy_text(result->evidence.missing_agents, arena);
 	result->evidence.query_error = copy_text(result->evidence.query_error, arena);
 	result->actuator = value_copy(arena, result->actuator);
 	result->sample.reason = copy_text(result->sample.reason, arena);
 	result->anomaly = copy_text(result->anomaly, arena);
-	result->candidate_divergence = copy_text(result->candidate_divergence,
-	    arena);
+	result->candidate_divergence = copy_text(result->candidate_divergence, arena);
 	result->sampled = value_copy(arena, result->sampled);
 	result->row = value_copy(arena, result->row);
 	result->explanation = value_copy(arena, result->explanation);
 	row_input_read(result->input, &input);
 	if (!whole_input && input.known)
-		result->input = OBJECT(arena, { "forecast",
-		    value_get(result->input, value_string_c("forecast")) },
+		result->input = OBJECT(arena,
+		    { "forecast", value_get(result->input, value_string_c("forecast")) },
 		    { "metrics", input.metrics },
 		    { "window", ROW_WRITE(arena, window, .recent = input.window.recent) });
 	result->input = value_copy(arena, result->input);
@@ -111,8 +108,8 @@ pipeline_metric_key(struct arena *arena, struct str key, struct str service)
 		slash = str_find(key, STR("/"), (size_t)slash + 1);
 	if (service.len == 0 || slash < 0)
 		return key;
-	text = arena_printf(arena, STR_FMT "/service/" STR_FMT, (int)slash,
-	    key.p, STR_ARG(service));
+	text = arena_printf(arena, STR_FMT "/service/" STR_FMT, (int)slash, key.p,
+	    STR_ARG(service));
 	return str_from_c(text);
 }
 
@@ -163,8 +160,7 @@ one_line(struct arena *arena, struct str text)
 	char *line;
 
 	/* Do not cut inside a UTF-8 sequence. */
-	while (len < text.len && len > 0 &&
-	    ((unsigned char)text.p[len] & 0xc0) == 0x80)
+	while (len < text.len && len > 0 && ((unsigned char)text.p[len] & 0xc0) == 0x80)
 		len--;
 	line = arena_strndup(arena, text.p, len);
 	for (i = 0; i < len; i++)
@@ -178,8 +174,7 @@ one_line(struct arena *arena, struct str text)
 static bool
 key_split(struct object *object)
 {
-	struct str *parts[] = { &object->region, &object->namespace, &object->kind,
-		&object->name };
+	struct str *parts[] = { &object->region, &object->namespace, &object->kind, &object->name };
 	struct str rest = object->key;
 	size_t i;
 
@@ -203,14 +198,12 @@ override_name(const struct object *object, const struct row_override *override)
 		return arena_printf(object->arena, "emergency stop of %s",
 		    stop_scope_text(object->arena, override->key));
 	if (object->circuit != NULL)
-		return object->circuit->mode == ROW_FORCED_OPEN ?
-		    "forced open" : "forced closed";
+		return object->circuit->mode == ROW_FORCED_OPEN ? "forced open" : "forced closed";
 	return override->kind == ROW_OVERRIDE_SET ? "set" : "paused";
 }
 
 static const char *
-override_text(const struct object *object, const struct row_override *override,
-    bool until)
+override_text(const struct object *object, const struct row_override *override, bool until)
 {
 	char time[RFC3339_MAX];
 	struct buf text = { 0 };
@@ -267,8 +260,7 @@ object_begin(struct object *object, int64_t decided_ns)
 	if (!object->override->known) {
 		object->override = NULL;
 	} else if (object->override->until <= tick->tick_ns) {
-		object->override_ended = arena_printf(object->arena,
-		    "override expired: %s",
+		object->override_ended = arena_printf(object->arena, "override expired: %s",
 		    override_text(object, object->override, false));
 		object->override = NULL;
 	}
@@ -279,19 +271,21 @@ object_begin(struct object *object, int64_t decided_ns)
 
 /* Initializes the fields that target and circuit rows share. */
 #define COMMON_FIELDS(row) \
-	.failure = PIPELINE_OK, .text = "", .zones = VALUE_UNDEF, \
-	.key = (row)->key, .spec = (row)->spec.raw, \
-	.settings = (row)->spec.settings, .labels = (row)->spec.labels, \
-	.service = (row)->spec.service, .status = (row)->status, \
-	.revision = (row)->revision, .version = (row)->version, \
-	.changed = &(row)->changed, .decided = &(row)->decided, .stop = &(row)->stop
+	.failure = PIPELINE_OK, .text = "", .zones = VALUE_UNDEF, .key = (row)->key, \
+	.spec = (row)->spec.raw, .settings = (row)->spec.settings, .labels = (row)->spec.labels, \
+	.service = (row)->spec.service, .status = (row)->status, .revision = (row)->revision, \
+	.version = (row)->version, .changed = &(row)->changed, .decided = &(row)->decided, \
+	.stop = &(row)->stop
 
 bool
 object_init_target(struct object *object, const struct pipeline_tick *tick,
     const struct row_target *row, struct arena *arena)
 {
-	*object = (struct object){ .tick = tick, .arena = arena,
-		.target = row, .override = &row->override, COMMON_FIELDS(row),
+	*object = (struct object){ .tick = tick,
+		.arena = arena,
+		.target = row,
+		.override = &row->override,
+		COMMON_FIELDS(row),
 		.queries = scaling_spec_queries(arena, &row->spec),
 		.tracked = scaling_spec_tracked(arena, &row->spec) };
 	return object_begin(object, row->tick);
@@ -301,8 +295,11 @@ bool
 object_init_circuit(struct object *object, const struct pipeline_tick *tick,
     const struct row_circuit *row, struct arena *arena)
 {
-	*object = (struct object){ .tick = tick, .arena = arena,
-		.circuit = row, .override = &row->override, COMMON_FIELDS(row) };
+	*object = (struct object){ .tick = tick,
+		.arena = arena,
+		.circuit = row,
+		.override = &row->override,
+		COMMON_FIELDS(row) };
 	return object_begin(object, row->tick);
 }
 
@@ -319,7 +316,8 @@ object_query_results(const struct object *object)
 {
 	struct value all = object->tick->queried;
 
-	return all.tag == VALUE_STRING && value_defined(object->queries) ? all :
+	return all.tag == VALUE_STRING && value_defined(object->queries) ?
+	    all :
 	    value_get(all, value_string(object->key));
 }
 
@@ -330,8 +328,7 @@ object_tick_s(const struct object *object)
 }
 
 void
-object_fail(struct object *object, enum pipeline_failure failure,
-    const char *fmt, ...)
+object_fail(struct object *object, enum pipeline_failure failure, const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;
@@ -354,15 +351,13 @@ object_row(struct object *object, bool memory_only,
 	const char *external = tick->active.external;
 	struct row_proposed_decision_values row = *extra;
 
-	row.activation = value_number_from_u64(object->arena,
-	    tick->active.activation);
+	row.activation = value_number_from_u64(object->arena, tick->active.activation);
 	if (object->override_ended != NULL)
 		row.override_expired = value_bool(true);
 	if (object->stop->known)
 		row.stop = value_int(object->stop->time);
 	if (external != NULL && external[0] != '\0')
-		row.external = value_string_c(arena_strdup(object->arena,
-		    external));
+		row.external = value_string_c(arena_strdup(object->arena, external));
 	row.key = value_string(object->key);
 	row.kind = row_enum_value(ROW_ENUM_object,
 	    object->circuit != NULL ? ROW_CIRCUIT : ROW_TARGET);
@@ -370,7 +365,6 @@ object_row(struct object *object, bool memory_only,
 		row.memory_only = value_bool(true);
 	row.revision = value_number_from_u64(object->arena, object->revision);
 	row.tick = value_int(tick->tick_ns);
-	row.version = value_number_from_u64(object->arena,
-	    tick->active.version);
+	row.version = value_number_from_u64(object->arena, tick->active.version);
 	return row_write(&row_proposed_decision_table, object->arena, &row);
 }

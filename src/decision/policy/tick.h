@@ -11,8 +11,7 @@ struct pipeline_shadow;
  * the epoch, and are ready PIPELINE_LATE_S after their time. With `last_ns` 0
  * it returns the newest tick. Ticks missed by more than PIPELINE_MISSED_S are
  * skipped. Returns false if no tick is ready at `now_ns`. */
-bool pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns,
-    int64_t *ret_tick_ns);
+bool pipeline_next_tick(int64_t period_ns, int64_t last_ns, int64_t now_ns, int64_t *ret_tick_ns);
 
 /* Evaluating one tick */
 
@@ -56,8 +55,8 @@ struct pipeline_tick {
 };
 
 /* Returns a tick with defaults for the other fields. `active` may be NULL. */
-struct pipeline_tick pipeline_tick_init(const struct window_store *windows,
-    int64_t tick_ns, int64_t period_ns, const struct pipeline_active *active);
+struct pipeline_tick pipeline_tick_init(const struct window_store *windows, int64_t tick_ns,
+    int64_t period_ns, const struct pipeline_active *active);
 
 /* The outcome of an evaluation. The names are also values of a metric label. */
 enum pipeline_failure {
@@ -182,11 +181,9 @@ struct pipeline_result {
 
 /* Copies a result into `arena`, so that the original arena can be reused.
  * Without `whole_input`, only the input's metrics, short window and forecast are kept. */
-void pipeline_result_copy(struct pipeline_result *result, bool whole_input,
-    struct arena *arena);
+void pipeline_result_copy(struct pipeline_result *result, bool whole_input, struct arena *arena);
 
 /* Returns the key under which a target's traffic is reported:
  * REGION/NAMESPACE/service/SERVICE in `arena` if `service` is set, and
  * otherwise `key`. */
-struct str pipeline_metric_key(struct arena *arena, struct str key,
-    struct str service);
+struct str pipeline_metric_key(struct arena *arena, struct str key, struct str service);

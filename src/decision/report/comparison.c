@@ -82,8 +82,11 @@ set_reason(struct report_comparison *c, const char *text)
 void
 report_comparison_begin(struct report_comparison *c, int64_t from_s)
 {
-	c->rollup = (struct rollup){ .from_s = from_s, .to_s = from_s, .key = c->rollup.key,
-		.reason = STR(""), .n[ROLLUP_STARTUP_S] = c->rollup.n[ROLLUP_STARTUP_S] };
+	c->rollup = (struct rollup){ .from_s = from_s,
+		.to_s = from_s,
+		.key = c->rollup.key,
+		.reason = STR(""),
+		.n[ROLLUP_STARTUP_S] = c->rollup.n[ROLLUP_STARTUP_S] };
 }
 
 void

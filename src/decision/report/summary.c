@@ -26,7 +26,8 @@ static const char *const model[] = {
 	"Time without metrics, a replica count or a controller counts for neither side.",
 };
 static const char *const goals[] = { [OBSERVE_GOAL_NONE] = "none",
-	[OBSERVE_GOAL_METRICS] = "metrics", [OBSERVE_GOAL_CPU] = "cpu",
+	[OBSERVE_GOAL_METRICS] = "metrics",
+	[OBSERVE_GOAL_CPU] = "cpu",
 	[OBSERVE_GOAL_LATENCY] = "latency" };
 
 struct reason {
@@ -120,8 +121,8 @@ close_difference(struct report *r, struct difference *d)
 }
 
 static void
-add_difference(struct report *r, struct target *t, const struct rollup *rollup,
-    int64_t from_s, double share)
+add_difference(struct report *r, struct target *t, const struct rollup *rollup, int64_t from_s,
+    double share)
 {
 	const int64_t *n = rollup->n;
 	double fewer = share * (double)(n[ROLLUP_ACTUAL] - n[ROLLUP_REGENT]);
@@ -137,8 +138,9 @@ add_difference(struct report *r, struct target *t, const struct rollup *rollup,
 		d->from_s = from_s;
 		d->uncounted = 0;
 	}
-	if (d->fewer == 0 || sign * (n[ROLLUP_PEAK_ACTUAL] - n[ROLLUP_PEAK_REGENT]) >
-	    sign * (d->actual - d->regent)) {
+	if (d->fewer == 0 ||
+	    sign * (n[ROLLUP_PEAK_ACTUAL] - n[ROLLUP_PEAK_REGENT]) >
+		sign * (d->actual - d->regent)) {
 		d->peak_s = rollup->from_s + n[ROLLUP_PEAK_S];
 		d->actual = n[ROLLUP_PEAK_ACTUAL];
 		d->regent = n[ROLLUP_PEAK_REGENT];
@@ -152,8 +154,7 @@ add_difference(struct report *r, struct target *t, const struct rollup *rollup,
 
 /* Spreads the rollup evenly over the points that it overlaps. */
 static void
-add_points(const struct report *r, struct target *t, const struct rollup *rollup,
-    int64_t from_s)
+add_points(const struct report *r, struct target *t, const struct rollup *rollup, int64_t from_s)
 {
 	for (int64_t i = (from_s - r->from_s) / r->step_s; from_s < t->to_s; i++) {
 		int64_t end_s = MIN(r->from_s + (i + 1) * r->step_s, t->to_s);
@@ -212,7 +213,7 @@ static struct value
 quotient(struct arena *arena, double dividend, double divisor)
 {
 	return divisor == 0 ? VALUE_NIL :
-	    metric_round(arena, round(dividend / divisor * 1e4) / 1e4);
+			      metric_round(arena, round(dividend / divisor * 1e4) / 1e4);
 }
 
 static struct value
@@ -230,24 +231,26 @@ figures_value(const struct report *r, struct arena *arena, const double sums[ROL
 	double saving = sums[ROLLUP_ACTUAL] - sums[ROLLUP_REGENT] - sums[ROLLUP_UNCOUNTED];
 
 	return OBJECT(arena,
-	    { "actual", OBJECT(arena,
-		{ "replica_hours", quotient(arena, sums[ROLLUP_ACTUAL], hour) },
-		{ "estimated_minutes_below_needed",
-		    quotient(arena, sums[ROLLUP_ACTUAL_BELOW_S], minute) }) },
+	    { "actual",
+		OBJECT(arena, { "replica_hours", quotient(arena, sums[ROLLUP_ACTUAL], hour) },
+		    { "estimated_minutes_below_needed",
+			quotient(arena, sums[ROLLUP_ACTUAL_BELOW_S], minute) }) },
 	    { "assessed_hours", quotient(arena, sums[ROLLUP_ASSESSED_S], 3600) },
 	    { "covered_hours", quotient(arena, sums[ROLLUP_COVERED_S], 3600) },
-	    { "covered_percent", quotient(arena, 100 * sums[ROLLUP_COVERED_S],
-		MAX((double)n_targets * (double)(r->to_s - r->from_s), 1)) },
-	    { "estimated_saving", OBJECT(arena,
-		{ "percent", quotient(arena, 100 * saving, sums[ROLLUP_ACTUAL]) },
-		{ "replica_hours", quotient(arena, saving, hour) },
-		{ "uncounted_replica_hours", quotient(arena, sums[ROLLUP_UNCOUNTED], hour) }) },
-	    { "regent", OBJECT(arena,
-		{ "estimated_replica_hours", quotient(arena, sums[ROLLUP_REGENT], hour) },
-		{ "estimated_minutes_below_needed",
-		    quotient(arena, sums[ROLLUP_REGENT_BELOW_S], minute) },
-		{ "estimated_minutes_limited",
-		    quotient(arena, sums[ROLLUP_REGENT_LIMITED_S], hour / 60) }) });
+	    { "covered_percent",
+		quotient(arena, 100 * sums[ROLLUP_COVERED_S],
+		    MAX((double)n_targets * (double)(r->to_s - r->from_s), 1)) },
+	    { "estimated_saving",
+		OBJECT(arena, { "percent", quotient(arena, 100 * saving, sums[ROLLUP_ACTUAL]) },
+		    { "replica_hours", quotient(arena, saving, hour) },
+		    { "uncounted_replica_hours", quotient(arena, sums[ROLLUP_UNCOUNTED], hour) }) },
+	    { "regent",
+		OBJECT(arena,
+		    { "estimated_replica_hours", quotient(arena, sums[ROLLUP_REGENT], hour) },
+		    { "estimated_minutes_below_needed",
+			quotient(arena, sums[ROLLUP_REGENT_BELOW_S], minute) },
+		    { "estimated_minutes_limited",
+			quotient(arena, sums[ROLLUP_REGENT_LIMITED_S], hour / 60) }) });
 }
 
 /* Returns the sum of the targets' means at each point, or null where none has one. */
@@ -275,13 +278,13 @@ line_value(const struct report *r, struct arena *arena, struct target *const *ta
 }
 
 static struct value
-series_value(const struct report *r, struct arena *arena, struct target *const *targets,
-    size_t n)
+series_value(const struct report *r, struct arena *arena, struct target *const *targets, size_t n)
 {
-	return r->step_s == 0 ? VALUE_UNDEF : OBJECT(arena,
-	    { "actual", line_value(r, arena, targets, n, ROLLUP_ACTUAL) },
-	    { "estimated_needed", line_value(r, arena, targets, n, ROLLUP_NEEDED) },
-	    { "estimated_regent", line_value(r, arena, targets, n, ROLLUP_REGENT) });
+	return r->step_s == 0 ?
+	    VALUE_UNDEF :
+	    OBJECT(arena, { "actual", line_value(r, arena, targets, n, ROLLUP_ACTUAL) },
+		{ "estimated_needed", line_value(r, arena, targets, n, ROLLUP_NEEDED) },
+		{ "estimated_regent", line_value(r, arena, targets, n, ROLLUP_REGENT) });
 }
 
 static struct value
@@ -289,15 +292,17 @@ target_value(const struct report *r, struct arena *arena, size_t i)
 {
 	struct target *t = r->targets.items[i];
 
-	return value_merge(arena, figures_value(r, arena, t->sums, 1), OBJECT(arena,
-	    { "gap_reason", t->gap.len == 0 ? VALUE_UNDEF :
-		text_value(arena, str_from(t->gap.text, t->gap.len)) },
-	    { "goal", value_string_c(goals[t->goal]) },
-	    { "key", text_value(arena, t->key) },
-	    { "series", i < REPORT_CHARTS_MAX && t->to_s != 0 ?
-		series_value(r, arena, &t, 1) : VALUE_UNDEF },
-	    { "startup_measured", value_bool(t->startup != 0) },
-	    { "startup_s", value_int(t->startup != 0 ? t->startup - 1 : STARTUP_ASSUMED_S) }));
+	return value_merge(arena, figures_value(r, arena, t->sums, 1),
+	    OBJECT(arena,
+		{ "gap_reason",
+		    t->gap.len == 0 ? VALUE_UNDEF :
+				      text_value(arena, str_from(t->gap.text, t->gap.len)) },
+		{ "goal", value_string_c(goals[t->goal]) }, { "key", text_value(arena, t->key) },
+		{ "series",
+		    i < REPORT_CHARTS_MAX && t->to_s != 0 ? series_value(r, arena, &t, 1) :
+							    VALUE_UNDEF },
+		{ "startup_measured", value_bool(t->startup != 0) },
+		{ "startup_s", value_int(t->startup != 0 ? t->startup - 1 : STARTUP_ASSUMED_S) }));
 }
 
 static struct value
@@ -352,8 +357,9 @@ report_finish(struct report *r, struct arena *arena, struct value *ret, struct d
 	double totals[ROLLUP_SUMS] = { 0 };
 
 	if (r->overflowed)
-		return err_set(diag, ERR_LIMIT, "cannot report on more than %d targets: select "
-		    "a region or a namespace", REPORT_TARGETS_MAX);
+		return err_set(diag, ERR_LIMIT,
+		    "cannot report on more than %d targets: select a region or a namespace",
+		    REPORT_TARGETS_MAX);
 	if (n != 0)
 		qsort(r->targets.items, n, sizeof(*r->targets.items), by_difference);
 	for (size_t i = 0; i < n; i++) {
@@ -365,10 +371,10 @@ report_finish(struct report *r, struct arena *arena, struct value *ret, struct d
 	}
 	*ret = OBJECT(arena, { "largest_differences", differences_value(r, arena) },
 	    { "model", texts_value(arena, model, ARRAY_LEN(model)) },
-	    { "period", period_value(r, arena) },
-	    { "targets", value_array(rows, n_rows) },
-	    { "totals", value_merge(arena, figures_value(r, arena, totals, n), OBJECT(arena,
-		{ "series", series_value(r, arena, r->targets.items, n) },
-		{ "targets", value_int((int64_t)n) })) });
+	    { "period", period_value(r, arena) }, { "targets", value_array(rows, n_rows) },
+	    { "totals",
+		value_merge(arena, figures_value(r, arena, totals, n),
+		    OBJECT(arena, { "series", series_value(r, arena, r->targets.items, n) },
+			{ "targets", value_int((int64_t)n) })) });
 	return OK;
 }

@@ -81,8 +81,9 @@ start_step(struct rollout_analysis *a)
 	struct map_entry *entry;
 
 	for (size_t i = 0; (entry = map_next(&a->objects, &i)) != NULL;)
-		((struct tracked_object *)entry->data)->object.step =
-		    (struct object_evidence){ .seconds = 0 };
+		((struct tracked_object *)entry->data)->object.step = (struct object_evidence){
+			.seconds = 0
+		};
 	comparison_free(a->comparison);
 	a->comparison = comparison_new(&a->row.comparison);
 	a->stress = a->row.comparison.stress;
@@ -200,21 +201,24 @@ needs_stress_test(const struct rollout_analysis *a, const struct tracked_object 
 {
 	if (a->row.step != (a->row.rules.shadow_s != 0 ? ROW_STEP_SHADOW : ROW_STEP_CANARY))
 		return false;
-	return tracked->stress <
-	    (tracked->object.step.has_traffic ? STRESS_RUN : STRESS_RUN_IDLE);
+	return tracked->stress < (tracked->object.step.has_traffic ? STRESS_RUN : STRESS_RUN_IDLE);
 }
 
 static void
 run_stress_test(struct rollout_analysis *a, struct tracked_object *tracked, struct value input,
     const struct pipeline_tick *tick, struct arena *arena)
 {
-	const struct stress_subject subject = { .tick = tick, .active = a->subject.baseline,
-		.candidate = a->subject.candidate, .kind = a->subject.kind, .row = a->subject.row,
+	const struct stress_subject subject = { .tick = tick,
+		.active = a->subject.baseline,
+		.candidate = a->subject.candidate,
+		.kind = a->subject.kind,
+		.row = a->subject.row,
 		.input = input };
 	struct stress_result result;
 
-	if (a->tick_fuel >= STRESS_TICK_FUEL || a->tick_stressed >=
-	    (subject.kind == ROW_TARGET ? STRESS_TARGETS_MAX : STRESS_CIRCUITS_MAX))
+	if (a->tick_fuel >= STRESS_TICK_FUEL ||
+	    a->tick_stressed >=
+		(subject.kind == ROW_TARGET ? STRESS_TARGETS_MAX : STRESS_CIRCUITS_MAX))
 		return;
 	stress_test(&subject, arena, &result);
 	a->tick_stressed++;
@@ -254,8 +258,12 @@ rollout_analysis_compare(struct rollout_analysis *a, const struct pipeline_resul
 	    tracked->seen_s / CONTROL_SAMPLE_S == tracked->sampled_s / CONTROL_SAMPLE_S)
 		return;
 	tracked->sampled_s = tracked->seen_s;
-	outcomes_observe(a->outcomes, tick, &(const struct outcomes_subject){ .kind = subject->kind,
-	    .row = subject->row, .treated = subject->treated, .differs = status.in_effect }, arena);
+	outcomes_observe(a->outcomes, tick,
+	    &(const struct outcomes_subject){ .kind = subject->kind,
+		.row = subject->row,
+		.treated = subject->treated,
+		.differs = status.in_effect },
+	    arena);
 }
 
 /* The verdict */
@@ -308,8 +316,9 @@ summary_text(const struct findings *f)
 {
 	const char *decisions = f->decisions == ROW_VERDICT_PENDING ? NULL : f->decisions_text;
 	const char *outcomes = !value_defined(f->outcomes.canary) ? NULL :
-	    !f->outcomes.has_calls ? "errors and latency were not measured" :
-	    f->outcomes.verdict != ROW_VERDICT_PENDING ? f->outcomes.reason : NULL;
+	    !f->outcomes.has_calls		       ? "errors and latency were not measured" :
+	    f->outcomes.verdict != ROW_VERDICT_PENDING ? f->outcomes.reason :
+							 NULL;
 
 	if (decisions == NULL || outcomes == NULL || *outcomes == '\0')
 		return decisions != NULL ? decisions : outcomes;
@@ -370,8 +379,9 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 	const char *text;
 
 	if (f->outcomes.suspect || f->decisions == ROW_VERDICT_PENDING)
-		return (struct missing_evidence){ f->outcomes.suspect ? f->outcomes.reason :
-			f->decisions_text, wait_s, true };
+		return (struct missing_evidence){
+			f->outcomes.suspect ? f->outcomes.reason : f->decisions_text, wait_s, true
+		};
 	if (f->row.step == ROW_STEP_ALL)
 		return (struct missing_evidence){ .text = NULL };
 	if (f->n_unstressed != 0)
@@ -380,11 +390,12 @@ find_missing_evidence(const struct findings *f, uint64_t length_s)
 			    f->n_unstressed) };
 	if (f->stress == ROW_VERDICT_INCONCLUSIVE)
 		return (struct missing_evidence){ .text = arena_printf(f->arena,
-			"a review of " STR_FMT, STR_ARG(f->stress_text)) };
+						      "a review of " STR_FMT,
+						      STR_ARG(f->stress_text)) };
 	text = canary_missing_traffic(&f->objects, in_canary, f->arena);
 	if (text == NULL && in_canary)
-		text = canary_missing_exposure(&f->objects, MIN((uint64_t)EXPOSURE_S,
-		    (length_s + 1) / 2), f->arena, &expected);
+		text = canary_missing_exposure(&f->objects,
+		    MIN((uint64_t)EXPOSURE_S, (length_s + 1) / 2), f->arena, &expected);
 	if (text == NULL && in_canary && f->outcomes.has_calls &&
 	    f->outcomes.verdict == ROW_VERDICT_PENDING) {
 		text = f->outcomes.reason;
@@ -401,7 +412,8 @@ judge_evidence(struct rollout_analysis *a, struct findings *f, const char **ret_
 {
 	const struct row_rollout_rules *rules = &f->row.rules;
 	uint64_t length_s = f->row.step == ROW_STEP_SHADOW ? rules->shadow_s :
-	    f->row.step == ROW_STEP_CANARY ? rules->canary_s : rules->watch_s;
+	    f->row.step == ROW_STEP_CANARY		   ? rules->canary_s :
+							     rules->watch_s;
 	struct missing_evidence missing = find_missing_evidence(f, length_s);
 
 	if (a->ticks < ROLLOUT_TICKS_MIN)
@@ -472,6 +484,7 @@ rollout_analysis_judge(struct rollout_analysis *a, const struct pipeline_tick *t
 	    f.row.phase == ROW_WAITING)
 		f.row.comparison.checkpoint = value_object_with(arena,
 		    value_defined(f.outcomes.checkpoint) ? f.outcomes.checkpoint :
-		    value_object_from(NULL, 0), value_string_c("tick_s"), value_int(a->judged_s));
+							   value_object_from(NULL, 0),
+		    value_string_c("tick_s"), value_int(a->judged_s));
 	ret->comparison = value_copy(arena, pipeline_comparison_value(arena, &f.row.comparison));
 }

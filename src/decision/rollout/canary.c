@@ -96,8 +96,9 @@ cover_change(struct selection *s, enum effect_kind change)
 struct value
 canary_choose(struct rollout_objects *objects, uint64_t percent, struct arena *arena)
 {
-	struct selection s = { .objects = objects, .arena = arena,
-		.chosen = arena_zalloc(arena, objects->n + 1) };
+	struct selection s = {
+		.objects = objects, .arena = arena, .chosen = arena_zalloc(arena, objects->n + 1)
+	};
 	size_t n_treated, size = MAX(objects->n * MIN(percent, 100) / 100, 1);
 
 	if (objects->n == 0)
@@ -111,8 +112,8 @@ canary_choose(struct rollout_objects *objects, uint64_t percent, struct arena *a
 		cover_change(&s, change);
 	/* An unaffected object is more useful as a control. */
 	for (size_t i = 0; i < objects->n && (s.keys.n < size || s.n_with_traffic == 0); i++)
-		if (has_traffic(objects->items[i]) && (s.n_with_traffic == 0 ||
-		    (n_treated == 0 && is_affected(objects->items[i]))))
+		if (has_traffic(objects->items[i]) &&
+		    (s.n_with_traffic == 0 || (n_treated == 0 && is_affected(objects->items[i]))))
 			select_object(&s, i, 0.5);
 	return s.keys.n == n_treated ? VALUE_UNDEF : value_array(s.keys.items, s.keys.n);
 }
@@ -139,8 +140,7 @@ find_idle(const struct rollout_objects *objects, enum row_object kind)
 }
 
 const char *
-canary_missing_traffic(const struct rollout_objects *objects, bool in_canary,
-    struct arena *arena)
+canary_missing_traffic(const struct rollout_objects *objects, bool in_canary, struct arena *arena)
 {
 	const struct rollout_object *idle = find_idle(objects, ROW_TARGET);
 	bool any = false, treated = false, treated_with_traffic = false;
@@ -156,12 +156,13 @@ canary_missing_traffic(const struct rollout_objects *objects, bool in_canary,
 	if (idle == NULL)
 		idle = find_idle(objects, ROW_CIRCUIT);
 	if (idle != NULL)
-		return arena_printf(arena, "traffic to " STR_FMT
-		    ", which the candidate treats differently", STR_ARG(idle->key));
+		return arena_printf(arena,
+		    "traffic to " STR_FMT ", which the candidate treats differently",
+		    STR_ARG(idle->key));
 	if (!in_canary || treated_with_traffic)
 		return NULL;
 	return treated ? "traffic to the canary, which is idle" :
-	    "a canary: no target or circuit is selected";
+			 "a canary: no target or circuit is selected";
 }
 
 const char *
@@ -189,7 +190,8 @@ canary_missing_exposure(const struct rollout_objects *objects, uint64_t needed_s
 			    STR_ARG(example->key), change_texts[change],
 			    (unsigned long long)applied_s, (unsigned long long)needed_s,
 			    applied_s == 0 && change == EFFECT_FEWER ?
-			    "; stabilization delays a scale-in" : "");
+				"; stabilization delays a scale-in" :
+				"");
 		return arena_printf(arena, "a canary that gets %s, as " STR_FMT " would",
 		    change_texts[change], STR_ARG(example->key));
 	}

@@ -31,8 +31,7 @@ struct rollout_objects {
 
 /* Returns the keys of the canary in `arena`, or undefined if it needs no more objects. The
  * treated objects stay in it. Reorders `objects`. */
-struct value canary_choose(struct rollout_objects *objects, uint64_t percent,
-    struct arena *arena);
+struct value canary_choose(struct rollout_objects *objects, uint64_t percent, struct arena *arena);
 
 /* Returns the traffic that a verdict lacks, as a text that completes "waiting for", or NULL.
  * With `in_canary`, a treated object must have had traffic too. */

@@ -81,8 +81,10 @@ struct comparison {
 	struct rollout_timeline timeline;
 };
 
-#define SUMS(X) X(ticks) X(targets) X(differing) X(halved) X(current) X(candidate) X(circuits) \
-	X(opened) X(kept_closed) X(failed)
+#define SUMS(X) \
+	X(ticks) \
+	X(targets) X(differing) X(halved) X(current) X(candidate) X(circuits) X(opened) \
+	    X(kept_closed) X(failed)
 
 static void
 copy_sums(struct row_rollout_comparison *to, const struct row_rollout_comparison *from)
@@ -141,7 +143,9 @@ load_entry(struct comparison *c, struct value stored)
 	entry->last_s = row.last;
 	entry->verdict = row.verdict;
 	entry->shown = f = &entry->largest;
-	*f = (struct finding){ .kind = stored_kind(&row), .at_s = row.at, .baseline = row.current,
+	*f = (struct finding){ .kind = stored_kind(&row),
+		.at_s = row.at,
+		.baseline = row.current,
 		.candidate = row.candidate };
 	IGNORE_RESULT(snprintf(f->what, sizeof(f->what), STR_FMT, STR_ARG(row.field)));
 	IGNORE_RESULT(snprintf(f->summary, sizeof(f->summary), STR_FMT, STR_ARG(row.summary)));
@@ -158,8 +162,8 @@ comparison_new(const struct row_rollout_comparison *stored)
 		return c;
 	copy_sums(&c->sums, stored);
 	rollout_timeline_load(&c->timeline, stored->periods);
-	for (uint32_t i = 0; stored->divergences.tag == VALUE_ARRAY &&
-	    i < stored->divergences.len; i++)
+	for (uint32_t i = 0; stored->divergences.tag == VALUE_ARRAY && i < stored->divergences.len;
+	     i++)
 		load_entry(c, stored->divergences.items[i]);
 	return c;
 }
@@ -198,9 +202,9 @@ comparison_add(struct comparison *c, struct str key, const struct difference *d)
 			continue;
 		entry->status.changes_now |= kinds[kind].change;
 		if (kind != DIFFERENCE_SETTING)
-			entry->status.magnitude = fmax(entry->status.magnitude, magnitude(
-			    (uint64_t)MAX(d->by_kind[kind].values[SIDE_BASELINE], 0),
-			    (uint64_t)MAX(d->by_kind[kind].values[SIDE_CANDIDATE], 0)));
+			entry->status.magnitude = fmax(entry->status.magnitude,
+			    magnitude((uint64_t)MAX(d->by_kind[kind].values[SIDE_BASELINE], 0),
+				(uint64_t)MAX(d->by_kind[kind].values[SIDE_CANDIDATE], 0)));
 	}
 	entry->status.changes |= entry->status.changes_now;
 }
@@ -242,9 +246,10 @@ observe_target(struct comparison *c, struct entry *entry, const struct compariso
 	difference_of_target(results[treated], results[!treated], &setting, result->before, &d);
 	d.has_traffic = difference_has_traffic(result->input);
 	if (setting.name != NULL)
-		difference_set_settings(&d, setting_changes(ROW_TARGET, entry->key,
-		    &(struct object_version){ subject->baseline.policy, spec },
-		    &(struct object_version){ subject->candidate.policy, spec }, arena));
+		difference_set_settings(&d,
+		    setting_changes(ROW_TARGET, entry->key,
+			&(struct object_version){ subject->baseline.policy, spec },
+			&(struct object_version){ subject->candidate.policy, spec }, arena));
 	comparison_add(c, entry->key, &d);
 	/* The shadow starts from the actual size, where its guards may hold it for a while. */
 	if (results[0]->desired == results[0]->settled &&
@@ -310,8 +315,9 @@ finding_update(struct finding *f, const struct difference *d, enum difference_ki
 	uint64_t a = (uint64_t)MAX(d->by_kind[kind].values[SIDE_BASELINE], 0);
 	uint64_t b = (uint64_t)MAX(d->by_kind[kind].values[SIDE_CANDIDATE], 0);
 
-	if (f->what[0] != '\0' && (kind < f->kind ||
-	    (kind == f->kind && magnitude(a, b) <= magnitude(f->baseline, f->candidate))))
+	if (f->what[0] != '\0' &&
+	    (kind < f->kind ||
+		(kind == f->kind && magnitude(a, b) <= magnitude(f->baseline, f->candidate))))
 		return;
 	*f = (struct finding){ .kind = kind, .at_s = tick_s, .baseline = a, .candidate = b };
 	IGNORE_RESULT(snprintf(f->what, sizeof(f->what), "%s", d->by_kind[kind].what));
@@ -458,11 +464,13 @@ comparison_end_tick(struct comparison *c, const struct row_rollout_rules *rules,
 	for (size_t i = 0; i < c->entries.n; i++)
 		if (c->entries.items[i]->latest_tick == c->sums.ticks)
 			track_entry(c, c->entries.items[i], rules, tick_s);
-	rollout_timeline_add(&c->timeline, (struct timeline_period){ .from_s = tick_s, .ticks = 1,
-	    .targets = c->sums.targets - before.targets,
-	    .differ = c->sums.differing - before.differing,
-	    .current = c->sums.current - before.current,
-	    .candidate = c->sums.candidate - before.candidate });
+	rollout_timeline_add(&c->timeline,
+	    (struct timeline_period){ .from_s = tick_s,
+		.ticks = 1,
+		.targets = c->sums.targets - before.targets,
+		.differ = c->sums.differing - before.differing,
+		.current = c->sums.current - before.current,
+		.candidate = c->sums.candidate - before.candidate });
 }
 
 /* The report */
@@ -472,9 +480,10 @@ has_lasted(const struct comparison *c, const struct interval *interval)
 {
 	uint64_t seconds = counted_s(interval);
 
-	return seconds != 0 && (seconds >= kinds[interval->finding.kind].hold_s ||
-	    (interval->ticks >= ROLLOUT_TICKS_MIN &&
-		interval->ticks * HOLD_FRACTION >= c->sums.ticks));
+	return seconds != 0 &&
+	    (seconds >= kinds[interval->finding.kind].hold_s ||
+		(interval->ticks >= ROLLOUT_TICKS_MIN &&
+		    interval->ticks * HOLD_FRACTION >= c->sums.ticks));
 }
 
 /* Returns false for an object that was deleted. Circuits can miss a tick of targets. */
@@ -504,8 +513,9 @@ judge_entry(const struct comparison *c, struct entry *entry, const struct row_ro
 	enum row_verdict verdict = ROW_VERDICT_PASSED;
 
 	entry->shown = &entry->largest;
-	if (entry->verdict == ROW_VERDICT_FAILED || (entry->errors >= ROLLOUT_TICKS_MIN &&
-	    entry->errors * 100 > entry->evaluations * rules->max_eval_error_percent))
+	if (entry->verdict == ROW_VERDICT_FAILED ||
+	    (entry->errors >= ROLLOUT_TICKS_MIN &&
+		entry->errors * 100 > entry->evaluations * rules->max_eval_error_percent))
 		return ROW_VERDICT_FAILED;
 	for (int kind = DIFFERENCE_KINDS - 1; kind >= 0; kind--) {
 		const struct excess *excess = entry->excesses[kind];
@@ -514,7 +524,7 @@ judge_entry(const struct comparison *c, struct entry *entry, const struct row_ro
 		if (excess == NULL)
 			continue;
 		worst = counted_s(&excess->current) > excess->longest.seconds ? &excess->current :
-		    &excess->longest;
+										&excess->longest;
 		if (has_lasted(c, worst)) {
 			entry->largest = dated_finding(worst);
 			entry->shown = &entry->largest;
@@ -532,7 +542,7 @@ static double
 rank(const struct entry *entry)
 {
 	int severity = entry->verdict == ROW_VERDICT_FAILED ? 2 :
-	    entry->verdict == ROW_VERDICT_PENDING;
+							      entry->verdict == ROW_VERDICT_PENDING;
 
 	return severity * DIFFERENCE_KINDS + (int)entry->shown->kind +
 	    magnitude(entry->shown->baseline, entry->shown->candidate);

@@ -47,7 +47,7 @@ compare_failures(struct difference *d, enum pipeline_failure baseline,
 	IGNORE_RESULT(snprintf(d->error, sizeof(d->error), "%s", text));
 	utf8_sanitize(d->error);
 	if (is_error(candidate) ? !is_error(baseline) :
-	    baseline == PIPELINE_OK && d->kind == ROW_TARGET)
+				  baseline == PIPELINE_OK && d->kind == ROW_TARGET)
 		set_values(d, DIFFERENCE_FAILURE, "failure", 0, 1);
 }
 
@@ -78,7 +78,8 @@ difference_of_target(const struct pipeline_version_result *baseline,
 
 	/* Replicas that only wait for a scale-in are not needed, nor are those that the
 	 * baseline's own guards hold back. */
-	*ret = (struct difference){ .kind = ROW_TARGET, .results = { a, b },
+	*ret = (struct difference){ .kind = ROW_TARGET,
+		.results = { a, b },
 		.needed = MIN(a, MAX(size, baseline->desired)),
 		.allowed = MAX(a, baseline->desired) };
 	compare_failures(ret, baseline->failure, candidate->failure, candidate->text);
@@ -203,7 +204,8 @@ difference_of_circuit_rows(const struct pipeline_tick *tick,
 		sides[side] = (struct object_version){ own.active.policy,
 			wire_get(rows[side], "spec"), p->call_settings };
 		if (p->opens || (assume_traffic && p->admit < 1))
-			ret->results[side] = p->admit >= 1 ? 100 :
+			ret->results[side] = p->admit >= 1 ?
+			    100 :
 			    (uint32_t)MAX(lround(100 * (1 - p->admit)), 1);
 	}
 	ret->has_traffic = sums->requests + sums->rejected != 0;
@@ -218,8 +220,9 @@ difference_of_circuit_rows(const struct pipeline_tick *tick,
 	setting = pipeline_compare_breakers(&a->settings, &b->settings);
 	set_values(ret, DIFFERENCE_SETTING, setting.name, setting.values[0], setting.values[1]);
 	if (setting.name != NULL || !value_eq(a->call_settings, b->call_settings))
-		difference_set_settings(ret, setting_changes(ROW_CIRCUIT,
-		    value_str(wire_get(rows[0], "key")), &sides[0], &sides[1], arena));
+		difference_set_settings(ret,
+		    setting_changes(ROW_CIRCUIT, value_str(wire_get(rows[0], "key")), &sides[0],
+			&sides[1], arena));
 	if (rejected[0] != rejected[1])
 		set_values(ret, rejected[1] > rejected[0] ? DIFFERENCE_REJECTS : DIFFERENCE_ADMITS,
 		    "rejected_percent", rejected[0], rejected[1]);
@@ -263,7 +266,8 @@ difference_exceeds(const struct difference *d, enum difference_kind kind,
 		return candidate == 0 && baseline > rules->max_affected_calls_percent &&
 		    d->bad_percent > FAILING_PERCENT && !d->nearly_opens;
 	case DIFFERENCE_REJECTS:
-		return difference_is_healthy(d) && (double)candidate >
+		return difference_is_healthy(d) &&
+		    (double)candidate >
 		    (double)baseline * LIMIT_MARGIN + (double)rules->max_affected_calls_percent;
 	case DIFFERENCE_FAILURE:
 		return rules->max_eval_error_percent < 100;

@@ -84,8 +84,9 @@ outage_risk_of_call_settings(struct value before, struct value after, struct are
 		if (field->group[0] != '\0' && !retries)
 			continue;
 		for (const struct risk *risk = risks; risk < risks + ARRAY_LEN(risks); risk++)
-			if (strcmp(risk->path, field->path) == 0 && is_harmful(risk,
-			    call_field_value(before, field), call_field_value(after, field)))
+			if (strcmp(risk->path, field->path) == 0 &&
+			    is_harmful(risk, call_field_value(before, field),
+				call_field_value(after, field)))
 				setting_changes_add_call_field(field, before, after, &list);
 	}
 	text = list.len == 0 ? NULL : arena_strdup(arena, buf_cstr(&list));
@@ -158,7 +159,7 @@ residual_value(const struct partial_result *residual, struct value data, struct 
 
 			avec_push(arena, &parts, normalize(rule, data, arena));
 			rest = end < 0 ? STR("") :
-			    str_from(rest.p + rule.len + 1, rest.len - rule.len - 1);
+					 str_from(rest.p + rule.len + 1, rest.len - rule.len - 1);
 		}
 	}
 	return value_set_from(parts.items, parts.n);
@@ -171,8 +172,9 @@ admitted_requests(const struct pipeline_tick *tick, struct str key,
     const struct object_version *version, struct arena *arena)
 {
 	const struct pipeline_policy *policy = version->policy;
-	struct pipeline_local local = { .key = key, .spec = version->spec,
-		.breaker.state = ROW_OPEN, .errors = OUTAGE_CALLS };
+	struct pipeline_local local = {
+		.key = key, .spec = version->spec, .breaker.state = ROW_OPEN, .errors = OUTAGE_CALLS
+	};
 	struct rego_errors errors = { .arena = arena };
 	struct partial_result residual = { 0 };
 	struct value result = value_bool(false);
@@ -184,15 +186,21 @@ admitted_requests(const struct pipeline_tick *tick, struct str key,
 	pipeline_breaker_settings(policy, key, version->spec, &settings);
 	IGNORE_RESULT(pipeline_local_allows_trip(policy, &local, &settings, tick->tick_ns, arena));
 	if (e == OK)
-		e = rego_prepare(policy->rego, str_from_c(arena_printf(arena,
-		    "%s.allow; not %s.deny", policy->request, policy->request)),
+		e = rego_prepare(policy->rego,
+		    str_from_c(arena_printf(arena, "%s.allow; not %s.deny", policy->request,
+			policy->request)),
 		    &(struct rego_options){ .partial_query = true }, &query, &errors);
 	if (e == OK)
-		e = rego_query_partial_eval(query, &(struct partial_options){
-		    .unknowns = &unknown->list, .n_unknowns = 1, .inlines = true,
-		    .eval = { .input = local.input, .data = policy->data, .now_ns = tick->tick_ns,
-			.limits = { .fuel = PIPELINE_FUEL, .memory = PIPELINE_MEMORY_MAX },
-			.cancel = tick->cancel, .fuel_used = tick->fuel_used } },
+		e = rego_query_partial_eval(query,
+		    &(struct partial_options){ .unknowns = &unknown->list,
+			.n_unknowns = 1,
+			.inlines = true,
+			.eval = { .input = local.input,
+			    .data = policy->data,
+			    .now_ns = tick->tick_ns,
+			    .limits = { .fuel = PIPELINE_FUEL, .memory = PIPELINE_MEMORY_MAX },
+			    .cancel = tick->cancel,
+			    .fuel_used = tick->fuel_used } },
 		    arena, &residual, &errors);
 	if (e == OK)
 		result = residual_value(&residual, policy->data, arena);
@@ -214,6 +222,7 @@ outage_risk_of_request_rules(const struct pipeline_tick *tick, struct str key,
 	b = admitted_requests(tick, key, after, arena);
 	if (!value_defined(b))
 		return "the per-request rules need too many evaluation steps to be compared";
-	return value_eq(a, b) ? NULL :
+	return value_eq(a, b) ?
+	    NULL :
 	    "while the circuit is open, the per-request rules admit other calls";
 }

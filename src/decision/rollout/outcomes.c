@@ -65,7 +65,7 @@ update_baseline(struct outcome_object *object)
 	for (size_t i = 0; i < n; i++) {
 		struct period period = { .calls = (double)object->past[i].calls };
 
-		EACH_FIGURE(f) {
+		EACH_FIGURE (f) {
 			period.value[f] = (double)object->past[i].value[f];
 			period.n[f] = (double)object->past[i].n[f];
 		}
@@ -73,7 +73,7 @@ update_baseline(struct outcome_object *object)
 		values[i] = period.calls;
 	}
 	before->low_calls = nth_largest(values, n, n * 4 / 5);
-	EACH_FIGURE(f) {
+	EACH_FIGURE (f) {
 		size_t known = 0;
 
 		for (size_t i = 0; i < n; i++)
@@ -92,7 +92,7 @@ period_trials(const struct period *period)
 {
 	double n = 0;
 
-	EACH_FIGURE(f)
+	EACH_FIGURE (f)
 		n = fmax(n, period->n[f]);
 	return n;
 }
@@ -107,7 +107,7 @@ remember(struct outcome_object *object, const struct period *period, unsigned wi
 	if (object->n_past == 0 && period_trials(period) == 0)
 		return;
 	interval->calls = (float)(period->calls * scale);
-	EACH_FIGURE(f) {
+	EACH_FIGURE (f) {
 		interval->value[f] = (float)period->value[f];
 		interval->n[f] = (float)(period->n[f] * scale);
 	}
@@ -125,7 +125,8 @@ latency_limit(const struct outcomes *o, const struct outcome_object *object, dou
 
 	if (object->slo_ms > 0)
 		return fmax(object->slo_ms, usual_ms * effect->slo_factor);
-	return usual_ms == 0 ? METRIC_NUMBER_MAX :
+	return usual_ms == 0 ?
+	    METRIC_NUMBER_MAX :
 	    fmax(usual_ms * effect->latency_factor, usual_ms + LATENCY_MARGIN_MS);
 }
 
@@ -198,7 +199,7 @@ add_queries(const struct source *source, unsigned window_s, struct period *p)
 	double rate = query_result(source, PIPELINE_RATE);
 	double n = (rate >= 0 ? rate : QUERY_RATE) * window_s;
 
-	EACH_FIGURE(f) {
+	EACH_FIGURE (f) {
 		double value = query_result(source, outcome_figure_name(f));
 
 		if (p->n[f] > 0 || value < 0)
@@ -217,7 +218,7 @@ read_past(struct outcome_object *object, struct source *source, int64_t now_s)
 	int64_t last_s = (now_s - 1) / WINDOW_INTERVAL_S * WINDOW_INTERVAL_S;
 
 	for (int64_t at_s = MAX(last_s - WINDOW_EXACT_S, (int64_t)0) + WINDOW_INTERVAL_S;
-	    at_s <= last_s; at_s += WINDOW_INTERVAL_S) {
+	     at_s <= last_s; at_s += WINDOW_INTERVAL_S) {
 		struct period period = read_window(source, WINDOW_INTERVAL_S, at_s);
 
 		/* Queries lag, so their first result describes the past. */
@@ -249,8 +250,8 @@ read_sample(struct outcome_object *object, struct source *source, int64_t now_s)
 {
 	double usual;
 
-	object->window_s = (unsigned)MIN(MAX(now_s - object->judged_s,
-	    (int64_t)WINDOW_INTERVAL_S), (int64_t)WINDOW_EXACT_S);
+	object->window_s = (unsigned)MIN(MAX(now_s - object->judged_s, (int64_t)WINDOW_INTERVAL_S),
+	    (int64_t)WINDOW_EXACT_S);
 	object->sample_s = now_s;
 	object->sample = read_window(source, object->window_s, now_s);
 	add_queries(source, object->window_s, &object->sample);
@@ -280,11 +281,12 @@ classify_sample(const struct outcomes *o, struct outcome_object *object,
     const struct source *source)
 {
 	object->degraded = false;
-	EACH_FIGURE(f) {
+	EACH_FIGURE (f) {
 		double level = object->before.level[f];
 
 		object->degraded |= log_ratio(object->sample.n[f],
-		    bad_share(o, object, source, f, level), tolerated_share(o, object, f)) > 1;
+					bad_share(o, object, source, f, level),
+					tolerated_share(o, object, f)) > 1;
 		if (object->tested)
 			object->bad_share[f] = bad_share(o, object, source, f,
 			    fmax(level * (1 + o->shift[f]), object->inherited[f]));
@@ -304,9 +306,9 @@ update_exposure(struct outcome_object *object, const struct outcomes_subject *su
 	if (caller || (subject->treated && subject->differs)) {
 		if (!object->tested) {
 			object->tested_s = object->sample_s;
-			EACH_FIGURE(f)
-				object->inherited[f] =
-				    object->degraded ? object->sample.value[f] : 0;
+			EACH_FIGURE (f)
+				object->inherited[f] = object->degraded ? object->sample.value[f] :
+									  0;
 			/* Rejections are the proper response to an outage. */
 			if (object->degraded)
 				object->inherited[FIGURE_REJECTED] = 1;
@@ -316,9 +318,9 @@ update_exposure(struct outcome_object *object, const struct outcomes_subject *su
 			object->during = (struct period){ .calls = 0 };
 		object->tested = object->was_tested = true;
 		object->differed_s = object->sample_s;
-	} else if (!subject->treated || (object->score[outcome_worst_figure(object)] == 0 &&
-	    !object->vanished && !object->degraded &&
-	    object->sample_s - object->differed_s > OUTCOMES_EXPOSURE_S)) {
+	} else if (!subject->treated ||
+	    (object->score[outcome_worst_figure(object)] == 0 && !object->vanished &&
+		!object->degraded && object->sample_s - object->differed_s > OUTCOMES_EXPOSURE_S)) {
 		object->tested = false;
 		memset(object->score, 0, sizeof(object->score));
 	}
@@ -362,8 +364,10 @@ find_subject(struct outcomes *o, const struct outcomes_subject *subject, struct 
 		if (!scaling_spec_slo(&target.spec, &object->slo_ms, &budget))
 			object->slo_ms = 0;
 	}
-	object->service = pipeline_seed(pipeline_metric_key(arena, str_from_c(object->key),
-	    service.len != 0 ? service : str_from_c(outcome_object_name(object))), 0);
+	object->service =
+	    pipeline_seed(pipeline_metric_key(arena, str_from_c(object->key),
+			      service.len != 0 ? service : str_from_c(outcome_object_name(object))),
+		0);
 	return object;
 }
 
@@ -468,8 +472,9 @@ measure_controls(struct outcomes *o, struct arena *arena)
 		n_degraded += controls[i]->degraded;
 	/* Recovery may take as long as the incident did. */
 	o->incident_s = n_degraded > control_rank(n) ?
-	    fmin(o->incident_s + elapsed_s, RECOVERY_MAX_S) : fmax(o->incident_s - elapsed_s, 0);
-	EACH_FIGURE(f) {
+	    fmin(o->incident_s + elapsed_s, RECOVERY_MAX_S) :
+	    fmax(o->incident_s - elapsed_s, 0);
+	EACH_FIGURE (f) {
 		size_t known = 0;
 
 		for (size_t i = 0; i < n; i++) {
@@ -509,7 +514,7 @@ update_scores(const struct outcomes *o, struct outcome_object *object, double se
 	double limit = fmin(seconds, SAMPLE_WEIGHT_MAX_S) / minimum_effect(o)->duration_s;
 	double weight = seconds / object->window_s;
 
-	EACH_FIGURE(f) {
+	EACH_FIGURE (f) {
 		double step = sample_evidence(o, object, f) * weight / o->threshold;
 
 		object->score[f] = fmax(object->score[f] + fmax(fmin(step, limit), -limit / 3), 0);
@@ -532,8 +537,8 @@ judge_object(struct outcomes *o, struct outcome_object *object)
 	outcome_period_add(&object->during, &object->sample, seconds / object->window_s);
 	calls = period_trials(&object->sample) * seconds / object->window_s;
 	/* An outage is no evidence of health, even if it began before the rollout. */
-	if (object->degraded || object->vanished || object->sample.value[FIGURE_ERRORS] +
-	    object->sample.value[FIGURE_REJECTED] >= 0.5)
+	if (object->degraded || object->vanished ||
+	    object->sample.value[FIGURE_ERRORS] + object->sample.value[FIGURE_REJECTED] >= 0.5)
 		calls = 0;
 	if (object->treated)
 		o->treated_calls += calls;

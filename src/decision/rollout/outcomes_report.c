@@ -33,7 +33,7 @@ void
 outcome_period_add(struct period *to, const struct period *from, double weight)
 {
 	to->calls += from->calls * weight;
-	EACH_FIGURE(f) {
+	EACH_FIGURE (f) {
 		double n = from->n[f] * weight;
 
 		to->n[f] += n;
@@ -49,7 +49,7 @@ outcome_worst_figure(const struct outcome_object *object)
 {
 	enum figure worst = FIGURE_ERRORS;
 
-	EACH_FIGURE(f)
+	EACH_FIGURE (f)
 		if (object->score[f] > object->score[worst])
 			worst = f;
 	return worst;
@@ -102,12 +102,11 @@ changes_text(struct arena *arena, const struct period *before, const struct peri
 
 	if ((mask & 1u << FIGURE_P99) != 0)
 		mask &= ~(1u << FIGURE_P50);
-	EACH_FIGURE(f)
+	EACH_FIGURE (f)
 		if ((mask & 1u << f) != 0 && during->n[f] > 0)
 			text = arena_printf(arena, "%s%s%s %s -> %s", text,
-			    *text != '\0' ? ", " : "",
-			    figures[f].label, figure_text(arena, before, f),
-			    figure_text(arena, during, f));
+			    *text != '\0' ? ", " : "", figures[f].label,
+			    figure_text(arena, before, f), figure_text(arena, during, f));
 	return text;
 }
 
@@ -117,15 +116,16 @@ failure_text(const struct outcomes *o, const struct outcome_object *object, stru
 	size_t n_degraded = 0;
 	unsigned mask = 0;
 
-	EACH_FIGURE(f)
+	EACH_FIGURE (f)
 		mask |= object->score[f] >= SUSPECT_SCORE ? 1u << f : 0;
 	for (size_t i = 0; i < o->objects.n; i++)
 		n_degraded += o->objects.items[i] != object && o->objects.items[i]->degraded;
 	return arena_printf(arena, "%s: %s; %s", outcome_object_name(object),
 	    changes_text(arena, &object->before.mean, &object->excursion, mask),
-	    n_degraded != 0 ? arena_printf(arena, "%zu of %zu other objects also got worse",
-		n_degraded, o->objects.n - 1) :
-	    o->uncontrolled ? "no unaffected object to compare with" : "other objects unchanged");
+	    n_degraded != 0	? arena_printf(arena, "%zu of %zu other objects also got worse",
+				      n_degraded, o->objects.n - 1) :
+		o->uncontrolled ? "no unaffected object to compare with" :
+				  "other objects unchanged");
 }
 
 static const char *
@@ -147,7 +147,7 @@ period_value(struct arena *arena, const struct period *period)
 {
 	struct value v[FIGURE__COUNT];
 
-	EACH_FIGURE(f)
+	EACH_FIGURE (f)
 		v[f] = period->n[f] > 0 ? metric_round(arena, period->value[f]) : VALUE_UNDEF;
 	return ROW_WRITE(arena, call_outcomes,
 	    .calls = value_int(llround(fmin(period->calls, METRIC_NUMBER_MAX))),
@@ -160,9 +160,9 @@ object_value(const struct outcomes *o, const struct outcome_object *object, stru
 {
 	enum figure worst = outcome_worst_figure(object);
 	double score = object->score[worst];
-	enum row_verdict verdict = score >= 1 ? ROW_VERDICT_FAILED :
-	    severity(object) >= SUSPECT_SCORE || object->during.calls == 0 ?
-	    ROW_VERDICT_PENDING : ROW_VERDICT_PASSED;
+	enum row_verdict verdict = score >= 1				   ? ROW_VERDICT_FAILED :
+	    severity(object) >= SUSPECT_SCORE || object->during.calls == 0 ? ROW_VERDICT_PENDING :
+									     ROW_VERDICT_PASSED;
 
 	return ROW_WRITE(arena, rollout_outcome,
 	    .key = value_string_c(arena_strdup(arena, object->key)),
@@ -170,7 +170,8 @@ object_value(const struct outcomes *o, const struct outcome_object *object, stru
 	    .during = period_value(arena, score >= 1 ? &object->excursion : &object->during),
 	    .verdict = row_enum_value(ROW_ENUM_verdict, (int)verdict),
 	    .metric = score > 0 ? value_string_c(figures[worst].name) : VALUE_UNDEF,
-	    .p_value = !object->tested ? VALUE_UNDEF :
+	    .p_value = !object->tested ?
+		VALUE_UNDEF :
 		metric_round(arena, fmin(OUTCOMES_ALPHA * exp(o->threshold * (1 - score)), 1)));
 }
 
@@ -182,9 +183,10 @@ struct group {
 static struct value
 group_value(struct arena *arena, const struct group *group, struct value verdict)
 {
-	return group->n == 0 ? VALUE_UNDEF : ROW_WRITE(arena, rollout_outcome,
-	    .before = period_value(arena, &group->before),
-	    .during = period_value(arena, &group->during), .verdict = verdict);
+	return group->n == 0 ?
+	    VALUE_UNDEF :
+	    ROW_WRITE(arena, rollout_outcome, .before = period_value(arena, &group->before),
+		.during = period_value(arena, &group->during), .verdict = verdict);
 }
 
 /* The checkpoint */
@@ -199,7 +201,7 @@ saved_numbers(struct outcome_object *object, double *ret[SAVED_NUMBERS])
 	*ret++ = &object->before.low_calls;
 	*ret++ = &object->before.mean.calls;
 	*ret++ = &object->during.calls;
-	EACH_FIGURE(f) {
+	EACH_FIGURE (f) {
 		*ret++ = &object->before.level[f];
 		*ret++ = &object->before.mean.value[f];
 		*ret++ = &object->before.mean.n[f];
@@ -229,7 +231,8 @@ save_objects(struct arena *arena, struct outcome_object **sorted, size_t n, bool
 			items[k] = metric_round(arena, *numbers[k]);
 		pairs[n_saved++] = (struct value_pair){
 			value_string_c(arena_strdup(arena, sorted[i]->key)),
-			value_array(items, SAVED_NUMBERS) };
+			value_array(items, SAVED_NUMBERS)
+		};
 	}
 	return value_object_from(pairs, n_saved);
 }
@@ -237,8 +240,7 @@ save_objects(struct arena *arena, struct outcome_object **sorted, size_t n, bool
 static struct value
 checkpoint_value(const struct outcomes *o, struct outcome_object **sorted, struct arena *arena)
 {
-	return OBJECT(arena,
-	    { "tested", save_objects(arena, sorted, o->objects.n, true) },
+	return OBJECT(arena, { "tested", save_objects(arena, sorted, o->objects.n, true) },
 	    { "controls", save_objects(arena, sorted, o->objects.n, false) },
 	    { "treated_calls", metric_round(arena, o->treated_calls) },
 	    { "tested_calls", metric_round(arena, o->tested_calls) },
@@ -254,8 +256,8 @@ saved_number(struct value v)
 static void
 restore_objects(struct outcomes *o, struct value saved, bool tested)
 {
-	for (uint32_t i = 0; saved.tag == VALUE_OBJECT && i < saved.len &&
-	    i < OUTCOMES_SAVED_MAX; i++) {
+	for (uint32_t i = 0; saved.tag == VALUE_OBJECT && i < saved.len && i < OUTCOMES_SAVED_MAX;
+	     i++) {
 		struct outcome_object *object;
 		double *numbers[SAVED_NUMBERS];
 
@@ -329,7 +331,7 @@ outcomes_report(const struct outcomes *o, uint64_t min_calls, struct arena *aren
 		if (sorted[i]->treated && rows.n < OUTCOMES_LISTED_MAX)
 			avec_push(arena, &rows, object_value(o, sorted[i], arena));
 	}
-	EACH_FIGURE(f)
+	EACH_FIGURE (f)
 		ret->has_calls |= canary.before.n[f] + canary.during.n[f] > 0;
 	ret->calls = (uint64_t)fmin(tested ? o->tested_calls : o->treated_calls, METRIC_NUMBER_MAX);
 	set_verdict(o, sorted[0], &canary, min_calls, arena, ret);

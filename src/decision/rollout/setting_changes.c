@@ -16,8 +16,10 @@ add_name(const char *name, struct buf *list)
 struct value
 call_field_value(struct value settings, const struct call_field *field)
 {
-	return value_get(field->group[0] == '\0' ? settings :
-	    value_get(settings, value_string_c(field->group)), value_string_c(field->key));
+	return value_get(field->group[0] == '\0' ?
+		settings :
+		value_get(settings, value_string_c(field->group)),
+	    value_string_c(field->key));
 }
 
 void

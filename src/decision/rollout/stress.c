@@ -15,8 +15,8 @@ stress_end(struct stress *s, enum row_verdict verdict, const char *fmt, ...)
 
 	if (!stress_is_running(s))
 		return;
-	buf_printf(&text, "%s: ", strrchr(arena_printf(s->arena, "/" STR_FMT,
-	    STR_ARG(key)), '/') + 1);
+	buf_printf(&text,
+	    "%s: ", strrchr(arena_printf(s->arena, "/" STR_FMT, STR_ARG(key)), '/') + 1);
 	va_start(ap, fmt);
 	buf_vprintf(&text, fmt, ap);
 	va_end(ap);
@@ -53,9 +53,15 @@ stress_report(struct stress *s, unsigned agent, struct metric_bucket bucket, dou
 	bucket.instance = bucket.endpoint = STR("");
 	bucket.latency = &latency;
 	bucket.n_latency = n_latencies != 0;
-	IGNORE_RESULT(window_store_add(s->windows, &(struct metric_report){
-	    .agent = str_from(&name, 1), .region = STR(""), .zone = STR(""), .epoch = 1,
-	    .seq = ++s->n_reports, .buckets = &bucket, .n_buckets = 1 }, bucket.start_s + 1));
+	IGNORE_RESULT(window_store_add(s->windows,
+	    &(struct metric_report){ .agent = str_from(&name, 1),
+		.region = STR(""),
+		.zone = STR(""),
+		.epoch = 1,
+		.seq = ++s->n_reports,
+		.buckets = &bucket,
+		.n_buckets = 1 },
+	    bucket.start_s + 1));
 	s->result->fuel += REPORT_FUEL;
 }
 
@@ -70,7 +76,7 @@ stress_tick(struct stress *s, int64_t at_s, const struct pipeline_observed *obse
 	if (!stress_is_running(s))
 		return false;
 	s->tick.period_ns = s->tick.tick_ns == 0 ? period_s * NS_PER_S :
-	    at_s * NS_PER_S - s->tick.tick_ns;
+						   at_s * NS_PER_S - s->tick.tick_ns;
 	s->tick.tick_ns = at_s * NS_PER_S;
 	driver_tick(&s->driver, &s->tick, observed, s->step_arena, &result);
 	s->proposed = result.proposed;
@@ -80,8 +86,9 @@ stress_tick(struct stress *s, int64_t at_s, const struct pipeline_observed *obse
 	if (cancel != NULL && atomic_load(cancel))
 		stress_end(s, ROW_VERDICT_INCONCLUSIVE, "the stress tests were canceled");
 	if (s->result->fuel > limit)
-		stress_end(s, ROW_VERDICT_INCONCLUSIVE, "the stress tests exceeded %.3g million "
-		    "evaluation steps; simplify the policy or approve the change",
+		stress_end(s, ROW_VERDICT_INCONCLUSIVE,
+		    "the stress tests exceeded %.3g million evaluation steps; simplify the policy "
+		    "or approve the change",
 		    (double)limit / 1e6);
 	return stress_is_running(s);
 }
@@ -101,11 +108,11 @@ stress_hour_s(const struct stress *s, int hours)
 const char *
 stress_hour_text(const struct stress *s, int64_t at_s)
 {
-	static const char *const days_from_epoch[] = { "Thursday", "Friday", "Saturday",
-		"Sunday", "Monday", "Tuesday", "Wednesday" };
+	static const char *const days_from_epoch[] = { "Thursday", "Friday", "Saturday", "Sunday",
+		"Monday", "Tuesday", "Wednesday" };
 
-	return arena_printf(s->arena, "on %s at %02d:00 UTC ",
-	    days_from_epoch[at_s / 86400 % 7], (int)(at_s / 3600 % 24));
+	return arena_printf(s->arena, "on %s at %02d:00 UTC ", days_from_epoch[at_s / 86400 % 7],
+	    (int)(at_s / 3600 % 24));
 }
 
 double
@@ -126,18 +133,20 @@ prepare_object(struct stress *s)
 
 	for (int i = 0; i < STRESS_VERSIONS; i++) {
 		struct value spec = i == STRESS_CANDIDATE &&
-		    value_defined(subject->candidate_spec) ? subject->candidate_spec :
+			value_defined(subject->candidate_spec) ?
+		    subject->candidate_spec :
 		    wire_get(subject->row, "spec");
 
 		s->specs[i] = subject->kind == ROW_TARGET ?
 		    ROW_REWRITE(s->arena, spec, target_spec, .mode = VALUE_NIL) :
-		    ROW_REWRITE(s->arena, spec, circuit_spec, .mode = VALUE_NIL,
-			.scope = VALUE_NIL, .each = VALUE_NIL);
+		    ROW_REWRITE(s->arena, spec, circuit_spec, .mode = VALUE_NIL, .scope = VALUE_NIL,
+			.each = VALUE_NIL);
 		driver_fini(&s->driver);
 		driver_init(&s->driver, subject->kind, s->result->key, s->specs[i], 0);
 		if (!pipeline_subscription(i == STRESS_ACTIVE ? subject->active.policy :
-		    subject->candidate.policy, subject->kind, value_copy(s->arena, s->driver.row),
-		    s->arena, &s->watches[i]))
+								subject->candidate.policy,
+			subject->kind, value_copy(s->arena, s->driver.row), s->arena,
+			&s->watches[i]))
 			return false;
 		s->watches[i].n_agents = 0; /* A spec's `agents` are not the simulated ones. */
 	}
@@ -145,17 +154,22 @@ prepare_object(struct stress *s)
 }
 
 void
-stress_test(const struct stress_subject *subject, struct arena *arena,
-    struct stress_result *ret)
+stress_test(const struct stress_subject *subject, struct arena *arena, struct stress_result *ret)
 {
-	struct stress s = { .subject = subject, .result = ret, .arena = arena,
-		.step_arena = arena_new(), .scenario = "", .guard = "",
+	struct stress s = { .subject = subject,
+		.result = ret,
+		.arena = arena,
+		.step_arena = arena_new(),
+		.scenario = "",
+		.guard = "",
 		.tick = pipeline_tick_init(NULL, 0, 0, NULL) };
 	struct row_object_ref ref;
 
 	row_object_ref_read(subject->row, &ref);
-	*ret = (struct stress_result){ .verdict = ROW_VERDICT_PASSED, .scenario = "",
-		.summary = "", .key = str_from_c(arena_strndup(arena, ref.key.p, ref.key.len)) };
+	*ret = (struct stress_result){ .verdict = ROW_VERDICT_PASSED,
+		.scenario = "",
+		.summary = "",
+		.key = str_from_c(arena_strndup(arena, ref.key.p, ref.key.len)) };
 	s.tick.scratch = arena_new();
 	s.tick.cancel = subject->tick->cancel;
 	s.tick.fuel_used = &ret->fuel;
@@ -179,13 +193,13 @@ static enum row_verdict
 finding_verdict(struct value finding)
 {
 	return value_eq(wire_get(finding, "verdict"),
-	    row_enum_value(ROW_ENUM_verdict, ROW_VERDICT_FAILED)) ?
-	    ROW_VERDICT_FAILED : ROW_VERDICT_INCONCLUSIVE;
+		   row_enum_value(ROW_ENUM_verdict, ROW_VERDICT_FAILED)) ?
+	    ROW_VERDICT_FAILED :
+	    ROW_VERDICT_INCONCLUSIVE;
 }
 
 struct value
-stress_findings_add(struct arena *arena, struct value findings,
-    const struct stress_result *result)
+stress_findings_add(struct arena *arena, struct value findings, const struct stress_result *result)
 {
 	uint32_t n_before = findings.tag == VALUE_ARRAY ? findings.len : 0, n = 0, at;
 	struct value key = value_string(result->key), *items;
@@ -200,8 +214,7 @@ stress_findings_add(struct arena *arena, struct value findings,
 			return findings;
 	for (at = n; at > 0 && finding_verdict(items[at - 1]) < result->verdict; at--)
 		items[at] = items[at - 1];
-	items[at] = OBJECT(arena, { "key", key },
-	    { "scenario", value_string_c(result->scenario) },
+	items[at] = OBJECT(arena, { "key", key }, { "scenario", value_string_c(result->scenario) },
 	    { "summary", value_string_c(result->summary) },
 	    { "verdict", row_enum_value(ROW_ENUM_verdict, (int)result->verdict) });
 	return value_array(items, MIN(n + 1, (uint32_t)STRESS_FINDINGS_MAX));

@@ -39,8 +39,7 @@ struct scenario {
 
 static const struct scenario scenarios[] = {
 	{ "background errors", "when 2% of the calls fail", true, 1, .errors = 0.02 },
-	{ "healthy peak", "at 8 times the load without failures", true, 8,
-	    .at_other_hours = true },
+	{ "healthy peak", "at 8 times the load without failures", true, 8, .at_other_hours = true },
 	{ "healthy trough", "at a quarter of the load without failures", true, .load = 0.25 },
 	{ "major failure", "when 60% of the calls fail", false, 1, .errors = 0.6,
 	    .at_other_hours = true },
@@ -48,12 +47,12 @@ static const struct scenario scenarios[] = {
 	{ "outage", "when all calls fail", false, 1, .errors = 1 },
 	{ "failure at peak", "when 60% of the calls fail at 4 times the load", false, 4,
 	    .errors = 0.6 },
-	{ "failure at trough", "when 60% of the calls fail at a quarter of the load", false,
-	    0.25, .errors = 0.6 },
+	{ "failure at trough", "when 60% of the calls fail at a quarter of the load", false, 0.25,
+	    .errors = 0.6 },
 	{ "partition", "when all calls of 60% of the agents fail", false, 1, .errors = 1,
 	    .unaffected = 0.4 },
-	{ "missing agents", "when 60% of the calls fail and 30% of the agents do not report",
-	    false, 1, .errors = 0.6, .missing = 0.3 },
+	{ "missing agents", "when 60% of the calls fail and 30% of the agents do not report", false,
+	    1, .errors = 0.6, .missing = 0.3 },
 	{ "slow dependency", "when 75% of the calls are slow", false, 1, .slow = 0.75 },
 	{ "stalled dependency", "when all calls are slow", false, 1, .slow = 1 },
 };
@@ -98,8 +97,10 @@ model_init(struct model *m, struct stress *s)
 	struct row_circuit circuit;
 
 	row_circuit_read(s->subject->row, &circuit);
-	*m = (struct model){ .stress = s, .agents = NOMINAL_AGENTS,
-		.rate = STRESS_NOMINAL_RATE, .latency_ms = STRESS_NOMINAL_LATENCY_MS };
+	*m = (struct model){ .stress = s,
+		.agents = NOMINAL_AGENTS,
+		.rate = STRESS_NOMINAL_RATE,
+		.latency_ms = STRESS_NOMINAL_LATENCY_MS };
 	pipeline_breaker_settings(s->subject->active.policy, circuit.key, s->specs[STRESS_ACTIVE],
 	    &m->settings[STRESS_ACTIVE]);
 	pipeline_breaker_settings(s->subject->candidate.policy, circuit.key,
@@ -121,8 +122,9 @@ model_init(struct model *m, struct stress *s)
 	}
 	m->agents = MIN(m->agents, AGENTS_MAX);
 	/* With fewer calls than `min_volume`, the policies would never be evaluated. */
-	m->rate = MAX(m->rate, 0.5 * (double)m->settings[STRESS_ACTIVE].min_volume /
-	    (double)m->settings[STRESS_ACTIVE].window_s);
+	m->rate = MAX(m->rate,
+	    0.5 * (double)m->settings[STRESS_ACTIVE].min_volume /
+		(double)m->settings[STRESS_ACTIVE].window_s);
 }
 
 static double
@@ -156,15 +158,18 @@ static void
 report_calls(struct model *m, struct run *run, int64_t length_s, double faulty)
 {
 	const struct scenario *scenario = run->scenario;
-	double affected = scenario->unaffected == 0 ? run->n_agents :
+	double affected = scenario->unaffected == 0 ?
+	    run->n_agents :
 	    round(run->n_agents * (1 - scenario->unaffected) * run->severity);
 	double errors = MIN(scenario->errors * run->severity, 1) * faulty;
 	double delayed = MIN(scenario->slow * run->severity, 1) * faulty;
 	double limit_ms = slow_limit_ms(m, run->version);
-	double p99_ms = run->severity * (delayed > 0.01 ? 2 * slow_limit_ms(m, STRESS_ACTIVE) :
-	    m->latency_ms * (scenario->load > 1 ? 2 : 1));
+	double p99_ms = run->severity *
+	    (delayed > 0.01 ? 2 * slow_limit_ms(m, STRESS_ACTIVE) :
+			      m->latency_ms * (scenario->load > 1 ? 2 : 1));
 	double slow = delayed <= 0.01 ? pow(0.01, limit_ms / p99_ms) :
-	    p99_ms > limit_ms ? delayed : 0;
+	    p99_ms > limit_ms	      ? delayed :
+					0;
 	double each = m->rate * scenario->load * run->severity * (double)length_s / run->n_agents;
 
 	for (unsigned i = 0; i < run->n_agents; i++) {
@@ -173,14 +178,24 @@ report_calls(struct model *m, struct run *run, int64_t length_s, double faulty)
 		uint64_t failed = driver_count(&agent->errors,
 		    i < affected ? (double)n * errors : 0);
 		uint64_t late = driver_count(&agent->slow, (double)(n - failed) * slow);
-		const struct generation_flow flow = { agent->generation, { .admitted = n,
-			.rejected = calls - n, .good = n - failed - late, .failed = failed,
-			.late = late, .succeeded = n - failed, .ended = n } };
+		const struct generation_flow flow = { agent->generation,
+			{ .admitted = n,
+			    .rejected = calls - n,
+			    .good = n - failed - late,
+			    .failed = failed,
+			    .late = late,
+			    .succeeded = n - failed,
+			    .ended = n } };
 
-		stress_report(m->stress, i, (struct metric_bucket){ .start_s = run->now_s,
-		    .sums = { n, failed, late, calls - n }, .flows = &flow, .n_flows = 1,
-		    .probe_generation = run->decided[0].is_closed ? 0 : agent->generation,
-		    .probes_ok = n - failed, .probes_failed = failed }, p99_ms, n);
+		stress_report(m->stress, i,
+		    (struct metric_bucket){ .start_s = run->now_s,
+			.sums = { n, failed, late, calls - n },
+			.flows = &flow,
+			.n_flows = 1,
+			.probe_generation = run->decided[0].is_closed ? 0 : agent->generation,
+			.probes_ok = n - failed,
+			.probes_failed = failed },
+		    p99_ms, n);
 	}
 	run->now_s += length_s;
 }
@@ -268,8 +283,9 @@ compare_detection(struct model *m, struct run *active, struct run *candidate)
 
 	m->stress->result->differs |= active_s != candidate_s;
 	if (candidate_s > 2 * active_s + DETECTION_SLACK_S)
-		stress_end(m->stress, ROW_VERDICT_FAILED, "%s, the active version opens the "
-		    "circuit after %lld s and the candidate after %lld s",
+		stress_end(m->stress, ROW_VERDICT_FAILED,
+		    "%s, the active version opens the circuit after %lld s and the candidate after "
+		    "%lld s",
 		    active->scenario->condition, (long long)active_s, (long long)candidate_s);
 }
 
@@ -362,9 +378,10 @@ test_recovery(struct model *m)
 	candidate_s = recovery_s(m, STRESS_CANDIDATE, &is_closed);
 	s->result->differs |= active_s != candidate_s;
 	if (active_s > 0 && candidate_s > 2 * active_s + RECOVERY_SLACK_S)
-		stress_end(s, ROW_VERDICT_FAILED, "after an outage, the active version rejects "
-		    "calls for %.0f s and the candidate for %s%.0f s", active_s,
-		    is_closed ? "" : "more than ", candidate_s);
+		stress_end(s, ROW_VERDICT_FAILED,
+		    "after an outage, the active version rejects calls for %.0f s and the "
+		    "candidate for %s%.0f s",
+		    active_s, is_closed ? "" : "more than ", candidate_s);
 }
 
 /* Trade-offs that require approval */
@@ -402,9 +419,10 @@ test_overload(struct model *m)
 	active = overload_goodput(m, STRESS_ACTIVE);
 	candidate = overload_goodput(m, STRESS_CANDIDATE);
 	if (active > OVERLOAD_CAPACITY / 3 && candidate < active / 2)
-		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE, "at twice the dependency's "
-		    "capacity, %.0f%% of the calls succeed with the active version and %.0f%% with "
-		    "the candidate", 100 * active, 100 * candidate);
+		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE,
+		    "at twice the dependency's capacity, %.0f%% of the calls succeed with the "
+		    "active version and %.0f%% with the candidate",
+		    100 * active, 100 * candidate);
 }
 
 /* Returns the most probes per second that an open circuit may send. */
@@ -423,9 +441,10 @@ test_probes(struct model *m)
 
 	m->stress->scenario = "probes";
 	if (candidate > PROBES_FACTOR * active && candidate > PROBES_SHARE * m->rate)
-		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE, "during an outage, the active "
-		    "version allows up to %.1f probes per second and the candidate %.1f", active,
-		    candidate);
+		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE,
+		    "during an outage, the active version allows up to %.1f probes per second and "
+		    "the candidate %.1f",
+		    active, candidate);
 }
 
 /* Returns the call settings that callers get once a scenario has filled the window. */
@@ -440,8 +459,8 @@ call_settings_in(struct model *m, const struct scenario *scenario, enum stress_v
 		report_calls(m, &run, 1, 1);
 		run_tick(m, &run);
 	}
-	return value_copy(s->arena, call_settings_merge(s->arena, s->specs[version],
-	    run.row.settings, NULL));
+	return value_copy(s->arena,
+	    call_settings_merge(s->arena, s->specs[version], run.row.settings, NULL));
 }
 
 static bool
@@ -466,8 +485,9 @@ test_call_settings(struct model *m)
 		    call_settings_in(m, &scenarios[i], STRESS_CANDIDATE), s->arena);
 
 		if (risk != NULL)
-			stress_end(s, ROW_VERDICT_INCONCLUSIVE, "%s, callers may retry more or "
-			    "lose a limit: %s", scenarios[i].condition, risk);
+			stress_end(s, ROW_VERDICT_INCONCLUSIVE,
+			    "%s, callers may retry more or lose a limit: %s",
+			    scenarios[i].condition, risk);
 	}
 }
 

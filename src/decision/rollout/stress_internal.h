@@ -51,15 +51,14 @@ void stress_restart(struct stress *s, enum stress_version version, uint32_t repl
 
 /* Completes `bucket` with `latency_ms` for `n_latencies` calls, and reports it for agent
  * number `agent`, which is below 26. */
-void stress_report(struct stress *s, unsigned agent, struct metric_bucket bucket,
-    double latency_ms, uint64_t n_latencies);
+void stress_report(struct stress *s, unsigned agent, struct metric_bucket bucket, double latency_ms,
+    uint64_t n_latencies);
 
 /* Runs a tick at `at_s` since the epoch. Returns stress_is_running(). */
 bool stress_tick(struct stress *s, int64_t at_s, const struct pipeline_observed *observed);
 
 /* Ends the tests with a verdict and its summary, unless they have ended. */
-void stress_end(struct stress *s, enum row_verdict verdict, const char *fmt, ...)
-    PRINTF_LIKE(3, 4);
+void stress_end(struct stress *s, enum row_verdict verdict, const char *fmt, ...) PRINTF_LIKE(3, 4);
 
 /* Returns the time of the subject's tick, rounded down to the windows' intervals. */
 int64_t stress_now_s(const struct stress *s);

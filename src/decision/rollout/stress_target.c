@@ -125,14 +125,16 @@ find_source(const struct model *m, struct metric_model *metric)
 {
 	struct arena *arena = m->stress->arena;
 	struct value name = value_string(metric->name), list = m->spec.metrics;
-	bool is_sampled = value_defined(value_get(wire_get(m->stress->subject->input,
-	    "hpa_replicas"), name)) || !metric_name_is_builtin(metric->name);
+	bool is_sampled =
+	    value_defined(value_get(wire_get(m->stress->subject->input, "hpa_replicas"), name)) ||
+	    !metric_name_is_builtin(metric->name);
 	struct metric_entry entry;
 
 	for (uint32_t i = 0; metric_entry_at(list, i, &entry); i++)
-		if (str_eq(metric_entry_name(arena, &entry), metric->name) && (is_sampled ||
-		    (entry.from != METRIC_FROM_RESOURCE &&
-			!metric_entry_only_counts_calls(&entry)))) {
+		if (str_eq(metric_entry_name(arena, &entry), metric->name) &&
+		    (is_sampled ||
+			(entry.from != METRIC_FROM_RESOURCE &&
+			    !metric_entry_only_counts_calls(&entry)))) {
 			metric->from = entry.from;
 			metric->is_mean = metric_entry_is_mean(&entry);
 		}
@@ -199,7 +201,8 @@ add_spec_metrics(struct model *m, struct value live, bool idle)
 		struct value raw = list.items[i];
 		struct metric_entry entry;
 		struct str name;
-		double now, goal = stress_number(raw, "per_replica", 0) * m->replicas +
+		double now,
+		    goal = stress_number(raw, "per_replica", 0) * m->replicas +
 		    stress_number(raw, "average", 0) + stress_number(raw, "value", 0) +
 		    stress_number(raw, "utilization", 0) / 100;
 
@@ -222,7 +225,7 @@ add_builtin_metrics(struct model *m, struct value live, bool idle)
 	double errors = stress_number(live, "error_rate", 0);
 
 	m->rate = idle ? (double)STRESS_NOMINAL_RATE * m->replicas :
-	    stress_number(live, PIPELINE_RATE, 0);
+			 stress_number(live, PIPELINE_RATE, 0);
 	m->has_cpu = !idle && cpu > 0 && cpu < KNEE;
 	m->utilization = cpu > 0 ? MIN(cpu, KNEE) : NOMINAL_UTILIZATION;
 	/* The scenarios start from a healthy service, also during an incident. */
@@ -273,12 +276,13 @@ model_init(struct model *m, struct stress *s)
 	    stress_number(s->subject->row, "desired", 0));
 	bool idle = is_idle(live);
 
-	*m = (struct model){ .stress = s, .peak = PEAK,
+	*m = (struct model){ .stress = s,
+		.peak = PEAK,
 		.replicas = (uint32_t)MIN(MAX(replicas, 1), SCALE_REPLICAS_MAX - 1),
 		.forecast = wire_get(input, "forecast") };
 	row_target_spec_read(s->specs[STRESS_ACTIVE], &m->spec);
-	pipeline_scale_settings(s->subject->active.policy, s->result->key,
-	    s->specs[STRESS_ACTIVE], &m->settings[STRESS_ACTIVE]);
+	pipeline_scale_settings(s->subject->active.policy, s->result->key, s->specs[STRESS_ACTIVE],
+	    &m->settings[STRESS_ACTIVE]);
 	pipeline_scale_settings(s->subject->candidate.policy, s->result->key,
 	    s->specs[STRESS_CANDIDATE], &m->settings[STRESS_CANDIDATE]);
 	add_builtin_metrics(m, live, idle);
@@ -324,8 +328,9 @@ compute_signals(const struct model *m, double load, double severity, uint32_t re
 	ret[LOAD] = load * severity;
 	ret[PER_REPLICA] = per_replica;
 	ret[CPU] = MIN(busy, 1);
-	ret[LATENCY] = severity * (m->latency_ms * (1 - m->utilization) / (1 - MIN(busy, KNEE)) +
-	    MIN(MAX(busy - KNEE, 0) / QUEUE_FULL_RANGE, 1) * QUEUE_WAIT_MS);
+	ret[LATENCY] = severity *
+	    (m->latency_ms * (1 - m->utilization) / (1 - MIN(busy, KNEE)) +
+		MIN(MAX(busy - KNEE, 0) / QUEUE_FULL_RANGE, 1) * QUEUE_WAIT_MS);
 	ret[ERRORS] = MAX(m->errors * severity, 1 - 1 / MAX(busy, 1));
 	ret[SLOW] = queued * queued;
 	ret[BACKLOG] = MAX(busy - KNEE, 0) * BACKLOG_GAIN;
@@ -360,7 +365,9 @@ report_slot(const struct model *m, struct run *run, int64_t end_s, const double 
 	struct metric_bucket bucket = { .gauges = gauges };
 	struct metric_sums *sums = &bucket.sums;
 	int64_t length_s = settings->window_s % SLOT_S == 0 &&
-	    settings->short_window_s % SLOT_S == 0 ? SLOT_S : 1;
+		settings->short_window_s % SLOT_S == 0 ?
+	    SLOT_S :
+	    1;
 
 	for (size_t i = 0; i < m->metrics.n && bucket.n_gauges < METRIC_GAUGES_MAX; i++) {
 		const struct metric_model *k = &m->metrics.items[i];
@@ -379,12 +386,14 @@ report_slot(const struct model *m, struct run *run, int64_t end_s, const double 
 	sums->memory_n = memory < 0 ? 0 : (uint64_t)length_s;
 	sums->memory_sum = memory * (double)sums->memory_n;
 	for (bucket.start_s = end_s - SLOT_S + length_s - 1; bucket.start_s < end_s;
-	    bucket.start_s += length_s) {
+	     bucket.start_s += length_s) {
 		sums->requests = driver_count(&run->calls, rate * (double)length_s);
 		sums->errors = driver_count(&run->errors, (double)sums->requests * MIN(errors, 1));
 		sums->slow = driver_count(&run->slow, (double)sums->requests * signals[SLOW]);
 		stress_report(m->stress, 0, bucket, latency_ms,
-		    latency_ms < 0 ? 0 : rate < 0 ? 1 : sums->requests);
+		    latency_ms < 0 ? 0 :
+			rate < 0   ? 1 :
+				     sums->requests);
 	}
 }
 
@@ -403,11 +412,14 @@ forecast_value(const struct model *m, double load)
 
 	if (live.tag != VALUE_OBJECT)
 		return VALUE_UNDEF;
-	return input_with_defaults(arena, OBJECT(arena,
-	    { "expected", metric_round(arena, stress_number(live, "expected", 0) * load) },
-	    { "load", metric_round(arena, stress_number(live, "load", 0) * load) },
-	    { "provisioned", metric_round(arena, stress_number(live, "provisioned", 0) * load) },
-	    { "replicas", replicas < 0 ? VALUE_UNDEF : count_value(replicas * load) }), live);
+	return input_with_defaults(arena,
+	    OBJECT(arena,
+		{ "expected", metric_round(arena, stress_number(live, "expected", 0) * load) },
+		{ "load", metric_round(arena, stress_number(live, "load", 0) * load) },
+		{ "provisioned",
+		    metric_round(arena, stress_number(live, "provisioned", 0) * load) },
+		{ "replicas", replicas < 0 ? VALUE_UNDEF : count_value(replicas * load) }),
+	    live);
 }
 
 /* Makes the target's dependencies known, with the first one open or all closed. */
@@ -464,16 +476,22 @@ run_tick(const struct model *m, struct run *run, int slot, const double signals[
 		value_to_msgpack(samples, &encoded);
 	if (value_defined(wire_get(queried, PIPELINE_RATE)))
 		queried = value_object_with(arena, queried, value_string_c(PIPELINE_RATE_BEFORE),
-		    metric_round(arena, stress_number(queried, PIPELINE_RATE, 0) *
-			earlier_load / signals[LOAD]));
+		    metric_round(arena,
+			stress_number(queried, PIPELINE_RATE, 0) * earlier_load / signals[LOAD]));
 	s->tick.queried = OBJECT(arena, { s->result->key.p, queried });
 	s->tick.recorded_forecast = forecast_value(m, signals[LOAD]);
 	set_circuits(m, slot > 0 && run->scenario->opens_circuit);
-	is_running = stress_tick(s, at_s, &(struct pipeline_observed){ .known = true,
-	    .replicas = replicas, .ready = replicas, .requested = replicas, .requested_known = true,
-	    .ready_known = value_defined(wire_get(s->subject->input, "ready_replicas")),
-	    .at_ns = at_s * NS_PER_S, .since_ns = run->resized_s * NS_PER_S,
-	    .samples = buf_str(&encoded), .samples_ns = at_s * NS_PER_S });
+	is_running = stress_tick(s, at_s,
+	    &(struct pipeline_observed){ .known = true,
+		.replicas = replicas,
+		.ready = replicas,
+		.requested = replicas,
+		.requested_known = true,
+		.ready_known = value_defined(wire_get(s->subject->input, "ready_replicas")),
+		.at_ns = at_s * NS_PER_S,
+		.since_ns = run->resized_s * NS_PER_S,
+		.samples = buf_str(&encoded),
+		.samples_ns = at_s * NS_PER_S });
 	if (s->driver.desired != replicas)
 		run->resized_s = at_s;
 	buf_fini(&encoded);
@@ -530,7 +548,7 @@ run_scenario(struct model *m, struct run *run)
 			next = changed = slot;
 		if (slot == next) {
 			if (!run_tick(m, run, slot, now,
-			    load_at(m, scenario, MAX(slot - MINUTE, 0)) * run->severity))
+				load_at(m, scenario, MAX(slot - MINUTE, 0)) * run->severity))
 				return;
 			if (slot == 0)
 				run->first_proposal = s->proposed;
@@ -571,8 +589,9 @@ is_worse_at(const struct model *m, enum harm harm, const struct run *active,
 		    utilization_at(m, active, slot) < UNSATURATED_BELOW;
 	/* Not growing at all is worse even if the bounds leave little room. */
 	if (harm == TOO_FEW && load > 1)
-		return n < least * low || (n <= MIN(m->replicas, candidate->first_proposal) &&
-		    low >= MAX(m->replicas, active->first_proposal) + GAP_REPLICAS);
+		return n < least * low ||
+		    (n <= MIN(m->replicas, candidate->first_proposal) &&
+			low >= MAX(m->replicas, active->first_proposal) + GAP_REPLICAS);
 	if (harm == TOO_FEW)
 		return n < least * low && low - n >= GAP_REPLICAS;
 	if (harm == TOO_MANY)
@@ -614,12 +633,12 @@ report_harm(struct model *m, const struct run *active, const struct run *candida
 	bool in_trough = slot >= scenario->minutes * MINUTE;
 	uint32_t n = candidate->replicas[slot];
 
-	stress_end(s, ROW_VERDICT_FAILED, "%s%s, the active version has %u replica%s after %d "
-	    "min and the candidate %s %u",
+	stress_end(s, ROW_VERDICT_FAILED,
+	    "%s%s, the active version has %u replica%s after %d min and the candidate %s %u",
 	    scenario == &other_hours ? stress_hour_text(s, active->start_s) : "",
 	    scenario->condition != NULL ? scenario->condition :
-	    in_trough ? "when a peak falls to a quarter of the load" :
-	    arena_printf(s->arena, "at %.0f times the load", m->peak),
+		in_trough		? "when a peak falls to a quarter of the load" :
+					  arena_printf(s->arena, "at %.0f times the load", m->peak),
 	    active->replicas[slot], active->replicas[slot] == 1 ? "" : "s",
 	    slot / MINUTE - (in_trough ? scenario->minutes : 0),
 	    n == m->replicas ? "stays at" : "has", n);
@@ -645,8 +664,9 @@ compare_reaction(struct model *m)
 
 	m->stress->scenario = "reaction time";
 	if (active > 0 && candidate > MAX(active + MINUTE, active * STRESS_MARGIN))
-		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE, "at %.0f times the load, the "
-		    "active version scales out within %d s and the candidate within %d s",
+		stress_end(m->stress, ROW_VERDICT_INCONCLUSIVE,
+		    "at %.0f times the load, the active version scales out within %d s and the "
+		    "candidate within %d s",
 		    m->peak, active * SLOT_S, candidate * SLOT_S);
 }
 
@@ -654,8 +674,10 @@ compare_reaction(struct model *m)
 static void
 compare_with(struct model *m, const struct run *active)
 {
-	struct run candidate = { .scenario = active->scenario, .version = STRESS_CANDIDATE,
-		.start_s = active->start_s, .severity = 1 };
+	struct run candidate = { .scenario = active->scenario,
+		.version = STRESS_CANDIDATE,
+		.start_s = active->start_s,
+		.severity = 1 };
 	double least;
 
 	run_scenario(m, &candidate);
@@ -664,8 +686,8 @@ compare_with(struct model *m, const struct run *active)
 		m->rise_slots[STRESS_ACTIVE] = count_rise_slots(m, active);
 		m->rise_slots[STRESS_CANDIDATE] = count_rise_slots(m, &candidate);
 	}
-	m->stress->result->differs |=
-	    memcmp(active->replicas, candidate.replicas, sizeof(active->replicas)) != 0;
+	m->stress->result->differs |= memcmp(active->replicas, candidate.replicas,
+					  sizeof(active->replicas)) != 0;
 	m->stress->result->shrinks |= candidate.first_proposal < active->first_proposal;
 	for (int slot = 0; slot < count_slots(active->scenario); slot++)
 		m->stress->result->shrinks |= candidate.replicas[slot] < active->replicas[slot];
@@ -673,7 +695,7 @@ compare_with(struct model *m, const struct run *active)
 	if (!active->responds && !candidate.responds && active->scenario != &other_hours)
 		return;
 	least = candidate.first_proposal < active->first_proposal ? TOO_FEW_SHARE_IF_SMALLER :
-	    TOO_FEW_SHARE;
+								    TOO_FEW_SHARE;
 	for (enum harm harm = 0; harm < HARMS && stress_is_running(m->stress); harm++) {
 		int slot = find_harm(m, harm, active, &candidate, least);
 		struct run favored = candidate, reference = *active;
@@ -698,8 +720,7 @@ test_scenario(struct model *m, const struct scenario *scenario, int64_t start_s)
 
 	m->stress->scenario = scenario->name;
 	run_scenario(m, &active);
-	while (scenario == &scenarios[0] && m->peak < PEAK_MAX &&
-	    m->replicas < m->spec.max &&
+	while (scenario == &scenarios[0] && m->peak < PEAK_MAX && m->replicas < m->spec.max &&
 	    active.replicas[scenario->minutes * MINUTE - 1] <= m->replicas) {
 		m->peak *= PEAK;
 		run_scenario(m, &active);
@@ -746,7 +767,7 @@ test_other_hours(struct model *m, int64_t now_s)
 
 	s->scenario = other_hours.name;
 	for (int hour = 0; hour <= STRESS_HOURS && stress_is_running(s);
-	    hour += STRESS_HOUR_STRIDE) {
+	     hour += STRESS_HOUR_STRIDE) {
 		int64_t at_s = hour == 0 ? now_s : stress_hour_s(s, hour);
 		uint64_t active = probe_time(m, STRESS_ACTIVE, at_s);
 		uint64_t candidate = probe_time(m, STRESS_CANDIDATE, at_s);

@@ -30,9 +30,11 @@ scale_delay_measure(struct scale_delay *delay, const struct scale_input *in)
 static int64_t
 propose_at(const struct scale_input *in, uint32_t size)
 {
-	struct scale_proposal p = in->propose(in->ctx, &(struct scale_variant){
-	    .observed = MIN(size, (uint32_t)SCALE_REPLICAS_MAX), .load = 1,
-	    .all_ready = true, .omit_utilization = in->evidence.cpu_corrected });
+	struct scale_proposal p = in->propose(in->ctx,
+	    &(struct scale_variant){ .observed = MIN(size, (uint32_t)SCALE_REPLICAS_MAX),
+		.load = 1,
+		.all_ready = true,
+		.omit_utilization = in->evidence.cpu_corrected });
 
 	return p.outcome == POLICY_DEFINED ? (int64_t)p.replicas : -1;
 }
@@ -41,8 +43,7 @@ propose_at(const struct scale_input *in, uint32_t size)
  * count nor a fixed step compounds. Rounding can hide the factor between two close
  * sizes, so a distant size is also tried. */
 static bool
-is_proportional(const struct scale_input *in, uint32_t size, uint32_t earlier,
-    int64_t at_earlier)
+is_proportional(const struct scale_input *in, uint32_t size, uint32_t earlier, int64_t at_earlier)
 {
 	int64_t at_size = propose_at(in, size);
 
@@ -60,8 +61,8 @@ has_responded(const struct scale_input *in, const struct scale_delay *delay)
 	int64_t first = delay->past[0].n, n = propose_at(in, delay->past[0].n);
 	int64_t size = delay->size, moved = first < size ? size - n : n - size;
 
-	return n >= 0 && first != size && (2 * moved > llabs(size - first) ||
-	    100 * moved > SCALE_RESPONSE_PERCENT * size);
+	return n >= 0 && first != size &&
+	    (2 * moved > llabs(size - first) || 100 * moved > SCALE_RESPONSE_PERCENT * size);
 }
 
 /* Returns the count that corrected CPU utilization or prompt agent metrics justify
@@ -76,8 +77,8 @@ propose_without_late_metrics(const struct guard_ctx *g)
 		return propose_at(in, g->memory->delay.size) < g->n ? g->n : 0;
 	if (in->settings->metric_delay_s > 0)
 		return 0;
-	p = in->propose(in->ctx, &(struct scale_variant){ .observed = in->observed,
-	    .load = 1, .omit_queries = true });
+	p = in->propose(in->ctx,
+	    &(struct scale_variant){ .observed = in->observed, .load = 1, .omit_queries = true });
 	return p.outcome == POLICY_DEFINED ? p.replicas : 0;
 }
 
@@ -92,11 +93,10 @@ guard_metric_delay(struct guard_ctx *g)
 	uint32_t earlier = g->n > in->desired ? sizes.low : sizes.high;
 	int64_t n;
 
-	if (delay->n_past == 0 || !in->observed_known || in->observe ||
-	    in->propose == NULL || in->proposal.outcome != POLICY_DEFINED)
+	if (delay->n_past == 0 || !in->observed_known || in->observe || in->propose == NULL ||
+	    in->proposal.outcome != POLICY_DEFINED)
 		return;
-	if (delay->measured_s == 0 && !in->evidence.cpu_corrected &&
-	    has_responded(in, delay))
+	if (delay->measured_s == 0 && !in->evidence.cpu_corrected && has_responded(in, delay))
 		scale_delay_measure(delay, in);
 	if (g->n == in->desired || earlier == delay->size)
 		return;
@@ -107,6 +107,5 @@ guard_metric_delay(struct guard_ctx *g)
 		n = MAX(n, propose_without_late_metrics(g));
 	g->n = (uint32_t)MIN(MAX(n, (int64_t)MIN(g->n, in->desired)),
 	    (int64_t)MAX(g->n, in->desired));
-	g->reason = arena_printf(g->arena,
-	    "the metrics may still describe %u replicas", earlier);
+	g->reason = arena_printf(g->arena, "the metrics may still describe %u replicas", earlier);
 }

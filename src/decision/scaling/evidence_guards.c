@@ -31,8 +31,7 @@ serving_replicas(const struct scale_input *in)
 static bool
 is_already_running(const struct scale_input *in, uint32_t n)
 {
-	return in->observed_known && !in->observe && n > in->desired &&
-	    n <= in->observed;
+	return in->observed_known && !in->observe && n > in->desired && n <= in->observed;
 }
 
 /* Freshness and significance */
@@ -50,13 +49,12 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	if (e->failed_queries != 0 && e->missing_metrics != NULL)
 		return e->missing_metrics;
 	if (e->failed_queries != 0)
-		return arena_printf(g->arena, "%u Prometheus queries returned "
-		    "no result", e->failed_queries);
+		return arena_printf(g->arena, "%u Prometheus queries returned no result",
+		    e->failed_queries);
 	if (e->agents_now == 0)
 		return "no agent reports metrics";
 	if (e->coverage * 100 < COVERAGE_MIN_PERCENT)
-		return arena_printf(g->arena,
-		    "%.0f%% of the agents report, %d%% required",
+		return arena_printf(g->arena, "%.0f%% of the agents report, %d%% required",
 		    e->coverage * 100, COVERAGE_MIN_PERCENT);
 	*ret_no_data = false;
 	if (e->missing_metrics != NULL)
@@ -64,8 +62,8 @@ find_missing_evidence(const struct guard_ctx *g, bool *ret_no_data)
 	if (e->has_unmeasured_pods)
 		return "the CPU usage of new pods is not measured yet";
 	if (e->p99_overflows)
-		return "the p99 latency is above the highest bucket of its histogram; "
-		    "add a higher bucket";
+		return "the p99 latency is above the highest bucket of its histogram; add a higher "
+		       "bucket";
 	if (g->input->proposal.missing != NULL)
 		return arena_printf(g->arena, "the proposal %s is missing",
 		    g->input->proposal.missing);
@@ -78,11 +76,11 @@ static void
 impute_missing_agents(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
-	struct scale_proposal imputed = in->propose(in->ctx, &(struct scale_variant){
-	    .observed = current_replicas(in), .load = 1, .impute = true });
+	struct scale_proposal imputed = in->propose(in->ctx,
+	    &(struct scale_variant){ .observed = current_replicas(in), .load = 1, .impute = true });
 
 	g->n = imputed.outcome != POLICY_DEFINED ? in->desired :
-	    MIN(MAX(g->n, imputed.replicas), in->desired);
+						   MIN(MAX(g->n, imputed.replicas), in->desired);
 	g->reason = in->evidence.missing_agents;
 	g->always_trace = true;
 }
@@ -125,20 +123,19 @@ guard_significance(struct guard_ctx *g)
 	struct scale_proposal retry;
 	uint32_t before = g->n;
 
-	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
-	    g->n <= in->desired || !has_few_calls(in))
+	if (in->proposal.outcome != POLICY_DEFINED || in->propose == NULL || g->n <= in->desired ||
+	    !has_few_calls(in))
 		return;
 	retry = in->propose(in->ctx,
-	    &(struct scale_variant){ .observed = current_replicas(in),
-		.load = 1,
-		.ignored_bad_calls = n_ignored });
+	    &(struct scale_variant){
+		.observed = current_replicas(in), .load = 1, .ignored_bad_calls = n_ignored });
 	if (retry.outcome == POLICY_FAILED)
 		return;
 	g->n = retry.outcome == POLICY_UNDEFINED ? in->desired :
-	    MAX(MIN(g->n, retry.replicas), in->desired);
+						   MAX(MIN(g->n, retry.replicas), in->desired);
 	if (g->n != before)
-		g->reason = arena_printf(g->arena, "without the %llu worst calls "
-		    "the policy does not propose %u",
+		g->reason = arena_printf(g->arena,
+		    "without the %llu worst calls the policy does not propose %u",
 		    (unsigned long long)n_ignored, before);
 }
 
@@ -149,15 +146,15 @@ guard_significance(struct guard_ctx *g)
 bool
 is_relative_step(const struct scale_input *in, bool short_window, uint32_t proposed)
 {
-	struct scale_variant variant = { .observed = in->desired, .load = 1,
-		.short_window = short_window };
+	struct scale_variant variant = {
+		.observed = in->desired, .load = 1, .short_window = short_window
+	};
 	struct scale_proposal retry;
 
 	if (in->propose == NULL)
 		return false;
 	if (in->desired == current_replicas(in))
-		variant.observed = in->desired > 1 ? in->desired - 1 :
-		    in->desired + 1;
+		variant.observed = in->desired > 1 ? in->desired - 1 : in->desired + 1;
 	retry = in->propose(in->ctx, &variant);
 	return retry.outcome != POLICY_DEFINED || retry.replicas != proposed;
 }
@@ -166,8 +163,7 @@ static bool
 is_stuck(const struct guard_ctx *g)
 {
 	return g->memory->progress_ns != 0 &&
-	    g->input->tick_ns - g->memory->progress_ns >=
-	    S_TO_NS(g->input->settings->progress_s);
+	    g->input->tick_ns - g->memory->progress_ns >= S_TO_NS(g->input->settings->progress_s);
 }
 
 /* Returns true if most of the short window predates the last size change. Those
@@ -175,9 +171,8 @@ is_stuck(const struct guard_ctx *g)
 static bool
 is_unmeasured(const struct scale_input *in)
 {
-	return in->observed_known && !in->observe &&
-	    in->observed_since_ns != 0 && in->tick_ns - in->observed_since_ns <
-	    S_TO_NS(in->settings->short_window_s) * 3 / 5;
+	return in->observed_known && !in->observe && in->observed_since_ns != 0 &&
+	    in->tick_ns - in->observed_since_ns < S_TO_NS(in->settings->short_window_s) * 3 / 5;
 }
 
 /* Returns true if the HPA that applies the decisions ignores the remaining
@@ -203,12 +198,11 @@ guard_in_progress(struct guard_ctx *g)
 	if (in->observe || in->observed == in->desired || is_within_hpa_tolerance(in)) {
 		m->progress_ns = 0;
 		m->progress = 0;
-		if (in->proposal.outcome == POLICY_DEFINED &&
-		    g->n > in->desired && is_unmeasured(in) &&
-		    is_relative_step(in, false, in->proposal.replicas))
-			guard_keep(g, arena_printf(g->arena, "%u are running; "
-			    "their effect is not measured yet",
-			    in->observed));
+		if (in->proposal.outcome == POLICY_DEFINED && g->n > in->desired &&
+		    is_unmeasured(in) && is_relative_step(in, false, in->proposal.replicas))
+			guard_keep(g,
+			    arena_printf(g->arena,
+				"%u are running; their effect is not measured yet", in->observed));
 		return;
 	}
 	if (m->progress_ns == 0 || m->progress != in->observed) {
@@ -219,11 +213,10 @@ guard_in_progress(struct guard_ctx *g)
 		return;
 	if (!is_relative_step(in, false, in->proposal.replicas))
 		return;
-	if (!is_stuck(g) || g->n == in->observed ||
-	    is_already_running(in, g->n))
-		guard_keep(g, arena_printf(g->arena, "%u are running, %u are "
-		    "desired",
-		    in->observed, in->desired));
+	if (!is_stuck(g) || g->n == in->observed || is_already_running(in, g->n))
+		guard_keep(g,
+		    arena_printf(g->arena, "%u are running, %u are desired", in->observed,
+			in->desired));
 	else if (g->n > in->observed && g->n < in->desired)
 		guard_keep(g, "the previous scale-out is stuck");
 }
@@ -246,8 +239,8 @@ ratio_tolerance(const struct scale_settings *s, double ratio)
 static int64_t
 proposal_tolerance(const struct scale_input *in, const struct scale_proposal *p)
 {
-	if (p->outcome != POLICY_DEFINED || !p->has_ratio || p->replicas !=
-	    (uint32_t)ceil(MAX(serving_replicas(in), 1) * p->ratio - 1e-9))
+	if (p->outcome != POLICY_DEFINED || !p->has_ratio ||
+	    p->replicas != (uint32_t)ceil(MAX(serving_replicas(in), 1) * p->ratio - 1e-9))
 		return -1;
 	return ratio_tolerance(in->settings, p->ratio);
 }
@@ -260,8 +253,8 @@ short_window_count(const struct guard_ctx *g, bool *ret_undefined)
 {
 	const struct scale_input *in = g->input;
 	struct scale_proposal short_window = in->propose(in->ctx,
-	    &(struct scale_variant){ .observed = current_replicas(in), .load = 1,
-	    .short_window = true });
+	    &(struct scale_variant){
+		.observed = current_replicas(in), .load = 1, .short_window = true });
 
 	*ret_undefined = short_window.outcome == POLICY_UNDEFINED;
 	if (*ret_undefined)
@@ -286,8 +279,7 @@ is_growing(const struct guard_ctx *g)
 	const struct scale_memory *m = g->memory;
 
 	return !has_few_calls(g->input) && m->direction > 0 &&
-	    g->input->tick_ns - m->scaled_ns <
-	    S_TO_NS(g->input->settings->window_s);
+	    g->input->tick_ns - m->scaled_ns < S_TO_NS(g->input->settings->window_s);
 }
 
 /* Two seconds may be a burst, so the tick decides about anything above this multiple. It covers
@@ -319,10 +311,8 @@ guard_windows(struct guard_ctx *g)
 	if (in->is_surge)
 		limit_surge(g);
 	if (in->is_surge || in->proposal.outcome != POLICY_DEFINED || in->propose == NULL ||
-	    mode == SCALE_WINDOWS_OFF ||
-	    (mode == SCALE_WINDOWS_IN && g->n >= in->desired) ||
-	    (mode == SCALE_WINDOWS_BOTH && g->n == in->desired &&
-	    !is_growing(g)))
+	    mode == SCALE_WINDOWS_OFF || (mode == SCALE_WINDOWS_IN && g->n >= in->desired) ||
+	    (mode == SCALE_WINDOWS_BOTH && g->n == in->desired && !is_growing(g)))
 		return;
 	short_window = short_window_count(g, &undefined);
 	if (mode == SCALE_WINDOWS_PANIC && !undefined)
@@ -338,8 +328,7 @@ guard_windows(struct guard_ctx *g)
 	    !is_relative_step(in, false, in->proposal.replicas))
 		g->n = before;
 	if (g->n != before)
-		g->reason = arena_printf(g->arena, "the short window proposes %u",
-		    short_window);
+		g->reason = arena_printf(g->arena, "the short window proposes %u", short_window);
 }
 
 /* Tolerance */
@@ -355,17 +344,17 @@ is_close_to_one(struct guard_ctx *g)
 	int64_t percent = g->n != p.replicas ? -1 : proposal_tolerance(in, &p);
 	const char *reference = "1";
 
-	if (percent < 0 && g->n == p.replicas && p.has_ratio &&
-	    in->observed_known && !in->observe && in->desired != 0) {
+	if (percent < 0 && g->n == p.replicas && p.has_ratio && in->observed_known &&
+	    !in->observe && in->desired != 0) {
 		p.ratio *= (double)MAX(serving_replicas(in), 1) / in->desired;
 		percent = ratio_tolerance(in->settings, p.ratio);
 		reference = "1 for the desired count";
 	}
 	if (percent < 0)
 		return false;
-	guard_keep(g, arena_printf(g->arena,
-	    "the ratio %.4g is within %lld%% of %s", p.ratio,
-	    (long long)percent, reference));
+	guard_keep(g,
+	    arena_printf(g->arena, "the ratio %.4g is within %lld%% of %s", p.ratio,
+		(long long)percent, reference));
 	return true;
 }
 
@@ -377,8 +366,8 @@ guard_tolerance(struct guard_ctx *g)
 	if (in->proposal.outcome != POLICY_DEFINED || g->n == in->desired || is_close_to_one(g))
 		return;
 	/* An overload can make replicas unready, and must not remove them. */
-	if (g->n < in->desired && in->proposal.has_ratio &&
-	    in->proposal.ratio > 1 && serving_replicas(in) < current_replicas(in))
+	if (g->n < in->desired && in->proposal.has_ratio && in->proposal.ratio > 1 &&
+	    serving_replicas(in) < current_replicas(in))
 		guard_keep(g, "the ready replicas are overloaded");
 }
 
@@ -392,14 +381,13 @@ would_bounce(const struct guard_ctx *g, uint32_t n, uint32_t *ret_proposed)
 	const struct scale_input *in = g->input;
 	struct scale_proposal retry = in->propose(in->ctx,
 	    &(struct scale_variant){ .observed = n,
-	    .fewer_ready = in->ready - MIN(in->ready, n),
-	    .load = MAX((double)serving_replicas(in) / n, 1) });
+		.fewer_ready = in->ready - MIN(in->ready, n),
+		.load = MAX((double)serving_replicas(in) / n, 1) });
 
 	*ret_proposed = retry.outcome == POLICY_DEFINED ? retry.replicas : n + 1;
 	if (retry.outcome == POLICY_UNDEFINED)
 		return false;
-	if (retry.has_ratio &&
-	    (retry.ratio - 1) * 100 <= (double)in->settings->up_tolerance + 1e-9)
+	if (retry.has_ratio && (retry.ratio - 1) * 100 <= (double)in->settings->up_tolerance + 1e-9)
 		return false;
 	return *ret_proposed > n;
 }
@@ -417,8 +405,7 @@ guard_scale_in_check(struct guard_ctx *g)
 	    low >= current_replicas(in) || in->lacks_inverse_metric ||
 	    !would_bounce(g, low, &first))
 		return;
-	g->reason = arena_printf(g->arena, "with %u the policy would propose %u",
-	    low, first);
+	g->reason = arena_printf(g->arena, "with %u the policy would propose %u", low, first);
 	for (unsigned i = 1; i < SCALE_WHAT_IF_MAX && high - low > 1; i++) {
 		uint32_t middle = low + (high - low) / 2;
 

@@ -49,18 +49,15 @@ history_add(struct scale_memory *m, const struct scale_history_entry *earlier)
 {
 	if (m->n_history == SCALE_HISTORY_MAX) {
 		m->n_history--;
-		memmove(m->history, m->history + 1,
-		    m->n_history * sizeof(*m->history));
+		memmove(m->history, m->history + 1, m->n_history * sizeof(*m->history));
 	}
 	m->history[m->n_history++] = *earlier;
 }
 
 static void
-memory_end(struct scale_memory *m, const struct scale_input *in,
-    const struct scale_decision *d)
+memory_end(struct scale_memory *m, const struct scale_input *in, const struct scale_decision *d)
 {
-	int64_t period = MAX(in->settings->up_period_s,
-	    in->settings->down_period_s) * NS_PER_S;
+	int64_t period = MAX(in->settings->up_period_s, in->settings->down_period_s) * NS_PER_S;
 	int direction = d->desired > in->desired ? 1 : -1;
 
 	memset(m->cause, 0, sizeof(m->cause));
@@ -68,17 +65,14 @@ memory_end(struct scale_memory *m, const struct scale_input *in,
 	if (d->desired == in->desired)
 		return;
 	if (direction > 0)
-		events_add(m->ups, &m->n_ups, d->desired - in->desired,
-		    in->tick_ns, period);
+		events_add(m->ups, &m->n_ups, d->desired - in->desired, in->tick_ns, period);
 	else
-		events_add(m->downs, &m->n_downs, in->desired - d->desired,
-		    in->tick_ns, period);
+		events_add(m->downs, &m->n_downs, in->desired - d->desired, in->tick_ns, period);
 	m->direction = direction;
 	m->scaled_ns = in->tick_ns;
 	m->progress_ns = 0;
 	m->progress = 0;
-	history_add(m,
-	    &(struct scale_history_entry){ in->tick_ns, d->desired, d->raw });
+	history_add(m, &(struct scale_history_entry){ in->tick_ns, d->desired, d->raw });
 }
 
 /* Formats "raw 5" without printf, because every tick of every target needs two
@@ -113,13 +107,12 @@ first_line(struct arena *arena, const struct scale_input *in)
 	case POLICY_UNDEFINED:
 		return arena_printf(arena, "raw %u (%s: kept)", in->desired,
 		    in->proposal.reason == NULL ? "the policy returned no result" :
-		    in->proposal.reason);
+						  in->proposal.reason);
 	case POLICY_FAILED:
 		break;
 	}
 	return arena_printf(arena, "raw %u (%s: kept)", in->desired,
-	    in->proposal.reason == NULL ? "the policy failed" :
-					  in->proposal.reason);
+	    in->proposal.reason == NULL ? "the policy failed" : in->proposal.reason);
 }
 
 /* Comparison with another autoscaler */
@@ -129,15 +122,13 @@ total_time_ns(const struct scale_memory *m, bool agrees, int64_t now_ns)
 {
 	int64_t earlier = agrees ? m->agreed_ns : m->differed_ns;
 
-	return earlier + (m->compared && m->agrees == agrees ?
-	    MAX(now_ns - m->compared_ns, 0) : 0);
+	return earlier + (m->compared && m->agrees == agrees ? MAX(now_ns - m->compared_ns, 0) : 0);
 }
 
 /* Updates the agreement statistics. The state changes only when agreement
  * flips, so it is not written at every tick. */
 static void
-compare(struct scale_memory *m, const struct scale_input *in,
-    struct scale_decision *d)
+compare(struct scale_memory *m, const struct scale_input *in, struct scale_decision *d)
 {
 	int64_t now = in->tick_ns, agreement_ns, disagreement_ns;
 	bool agrees = in->observed == d->desired;
@@ -160,7 +151,8 @@ compare(struct scale_memory *m, const struct scale_input *in,
 	}
 	d->compared = true;
 	d->agrees = agrees;
-	d->agreement = agreement_ns + disagreement_ns == 0 ? agrees :
+	d->agreement = agreement_ns + disagreement_ns == 0 ?
+	    agrees :
 	    (double)agreement_ns / (double)(agreement_ns + disagreement_ns);
 }
 
@@ -168,8 +160,7 @@ compare(struct scale_memory *m, const struct scale_input *in,
 
 /* Returns a stable one-word name for what limited the count. */
 static const char *
-get_cause(const struct scale_input *in, const struct scale_decision *d,
-    const char *guard)
+get_cause(const struct scale_input *in, const struct scale_decision *d, const char *guard)
 {
 	if (in->override != NULL)
 		return guard; /* The override guard runs last. */
@@ -181,8 +172,8 @@ get_cause(const struct scale_input *in, const struct scale_decision *d,
 }
 
 void
-scale_decide(struct arena *arena, const struct scale_input *in,
-    struct scale_memory *memory, struct scale_decision *ret)
+scale_decide(struct arena *arena, const struct scale_input *in, struct scale_memory *memory,
+    struct scale_decision *ret)
 {
 	const char **trace = arena_array(arena, TRACE_MAX, sizeof(*trace));
 	struct guard_ctx g = { .arena = arena, .input = in, .memory = memory };
@@ -206,21 +197,20 @@ scale_decide(struct arena *arena, const struct scale_input *in,
 			limited_by = guards[i].name;
 			d.until_ns = g.until_ns;
 		}
-		trace[d.n_trace++] = arena_printf(arena, "%s %u (%s)",
-		    guards[i].name, g.n, g.reason);
+		trace[d.n_trace++] = arena_printf(arena, "%s %u (%s)", guards[i].name, g.n,
+		    g.reason);
 	}
 	trace[d.n_trace++] = number_line(arena, "final", g.n);
 	assert(d.n_trace <= TRACE_MAX);
 	d.desired = g.n;
 	d.cause = get_cause(in, &d, limited_by);
 	d.stuck = in->observed_known && memory->progress_ns != 0 &&
-	    in->tick_ns - memory->progress_ns >=
-	    in->settings->progress_s * NS_PER_S;
+	    in->tick_ns - memory->progress_ns >= in->settings->progress_s * NS_PER_S;
 	compare(memory, in, &d);
 	if (d.compared && !d.agrees)
 		trace[d.n_trace++] = arena_printf(arena,
-		    "observed %u (set by another autoscaler, which agrees "
-		    "%.0f%% of the time)", in->observed, d.agreement * 100);
+		    "observed %u (set by another autoscaler, which agrees %.0f%% of the time)",
+		    in->observed, d.agreement * 100);
 	memory_end(memory, in, &d);
 	*ret = d;
 }
@@ -233,8 +223,8 @@ block_direction(struct guard_ctx *g)
 	const struct scale_settings *s = g->input->settings;
 
 	if (g->n > g->input->desired ? s->up_select == SCALE_SELECT_DISABLED :
-	    s->down_select == SCALE_SELECT_DISABLED || s->down_replicas + s->down_percent == 0 ||
-	    g->input->proposal.missing != NULL)
+				       s->down_select == SCALE_SELECT_DISABLED ||
+		    s->down_replicas + s->down_percent == 0 || g->input->proposal.missing != NULL)
 		g->n = g->input->desired;
 }
 
@@ -242,10 +232,12 @@ uint32_t
 scale_settle(struct arena *arena, const struct scale_input *in, const struct scale_memory *memory)
 {
 	static guard_function *const lasting[] = { guard_significance, guard_tolerance,
-		guard_scale_in_check, block_direction, guard_zero,
-		guard_fallback, guard_schedule, guard_bounds };
+		guard_scale_in_check, block_direction, guard_zero, guard_fallback, guard_schedule,
+		guard_bounds };
 	struct scale_memory copy = *memory;
-	struct guard_ctx g = { .arena = arena, .input = in, .memory = &copy,
+	struct guard_ctx g = { .arena = arena,
+		.input = in,
+		.memory = &copy,
 		.n = in->proposal.outcome == POLICY_DEFINED ? in->proposal.replicas : in->desired };
 
 	for (size_t i = 0; i < ARRAY_LEN(lasting); i++)

@@ -76,15 +76,13 @@ hours_read(struct str baseline)
 	int64_t newest = 0;
 	size_t n = 0;
 
-	for (; n < baseline.len && n < HOUR_DIGITS && ascii_is_digit(baseline.p[n]);
-	     n++)
+	for (; n < baseline.len && n < HOUR_DIGITS && ascii_is_digit(baseline.p[n]); n++)
 		newest = newest * 10 + baseline.p[n] - '0';
 	if (n == 0 || baseline.len - n < 1 + BAND_LEN || baseline.p[n++] != ' ')
 		return (struct hours){ .newest = 0 };
 	return (struct hours){ .newest = newest,
 		.band = baseline.p + n,
-		.pairs = str_from(baseline.p + n + BAND_LEN,
-		    baseline.len - n - BAND_LEN) };
+		.pairs = str_from(baseline.p + n + BAND_LEN, baseline.len - n - BAND_LEN) };
 }
 
 static bool
@@ -114,8 +112,7 @@ band_find(const struct hours *hours, int64_t hour, char ret[BAND_LEN])
 	for (int64_t day = 1; day <= BASELINE_DAYS; day++) {
 		bool known = false;
 
-		for (int64_t offset = -NEIGHBOR_HOURS; offset <= NEIGHBOR_HOURS;
-		     offset++) {
+		for (int64_t offset = -NEIGHBOR_HOURS; offset <= NEIGHBOR_HOURS; offset++) {
 			const char *pair = hour_at(hours,
 			    hours->newest - hour + day * DAY + offset);
 
@@ -133,12 +130,10 @@ band_find(const struct hours *hours, int64_t hour, char ret[BAND_LEN])
 }
 
 struct str
-baseline_add(struct arena *arena, struct str baseline, int64_t hour,
-    uint32_t replicas)
+baseline_add(struct arena *arena, struct str baseline, int64_t hour, uint32_t replicas)
 {
 	struct hours old = hours_read(baseline);
-	char low = encode_count(replicas, false),
-	     high = encode_count(replicas, true);
+	char low = encode_count(replicas, false), high = encode_count(replicas, true);
 	int64_t elapsed = hour - old.newest;
 	const char *pair = elapsed == 0 ? hour_at(&old, 0) : NULL;
 	int64_t known = (int64_t)old.pairs.len / 2;
@@ -154,11 +149,9 @@ baseline_add(struct arena *arena, struct str baseline, int64_t hour,
 		high = MAX(high, pair[1]);
 	}
 	band_find(&old, hour, band);
-	buf_printf(&text, "%lld %.*s%c%c", (long long)hour, BAND_LEN, band, low,
-	    high);
-	for (int64_t age = 1; elapsed >= 0 && elapsed < HOURS &&
-	     age < MIN(elapsed + known, (int64_t)HOURS);
-	     age++) {
+	buf_printf(&text, "%lld %.*s%c%c", (long long)hour, BAND_LEN, band, low, high);
+	for (int64_t age = 1;
+	     elapsed >= 0 && elapsed < HOURS && age < MIN(elapsed + known, (int64_t)HOURS); age++) {
 		pair = hour_at(&old, age - elapsed);
 		buf_add(&text, pair == NULL ? "  " : pair, 2);
 	}
@@ -176,8 +169,7 @@ baseline_at(struct str baseline, int64_t hour)
 		band_find(&hours, hour, found);
 		band = found;
 	}
-	if (band == NULL || band[0] <= '0' || band[0] > '0' + BASELINE_DAYS ||
-	    !is_pair(band + 1))
+	if (band == NULL || band[0] <= '0' || band[0] > '0' + BASELINE_DAYS || !is_pair(band + 1))
 		return (struct baseline_band){ .days = 0 };
 	return (struct baseline_band){ .days = (unsigned)(band[0] - '0'),
 		.low = decode_count(band[1]),
@@ -187,12 +179,11 @@ baseline_at(struct str baseline, int64_t hour)
 /* Detection */
 
 bool
-baseline_is_anomalous(const struct baseline_band *band, uint32_t replicas,
-    int64_t percent, bool was_anomalous)
+baseline_is_anomalous(const struct baseline_band *band, uint32_t replicas, int64_t percent,
+    bool was_anomalous)
 {
 	/* Hysteresis: an anomaly lasts until half of the margin is regained. */
-	uint64_t threshold = 100 +
-	    (uint64_t)(was_anomalous ? percent / 2 : percent);
+	uint64_t threshold = 100 + (uint64_t)(was_anomalous ? percent / 2 : percent);
 	uint64_t n = replicas, low = band->low, high = band->high;
 
 	return percent != 0 &&

@@ -64,7 +64,8 @@ static double
 for_total(const struct scale_input *in, double total, double per_replica)
 {
 	return in->existing != 0 && is_tolerated(in, total / (per_replica * in->existing)) ?
-	    in->existing : ceil(total / per_replica);
+	    in->existing :
+	    ceil(total / per_replica);
 }
 
 /* Without a ready pod, the HPA would recommend zero at any load. */
@@ -91,12 +92,14 @@ hpa_replicas(const struct scale_input *in, const struct metric_entry *entry,
 	else if (single && each > 0)
 		replicas = for_total(in, sum, each);
 	else if (percent > 0 && s->requests != 0)
-		replicas = for_mean(in, s, (struct pod_mean){ sum * 100, percent,
-		    (double)s->requests, (double)s->unready_requests,
-		    (double)s->missing_requests, MAX(percent, 100) });
+		replicas = for_mean(in, s,
+		    (struct pod_mean){ sum * 100, percent, (double)s->requests,
+			(double)s->unready_requests, (double)s->missing_requests,
+			MAX(percent, 100) });
 	else if (each > 0 && s->pods != 0)
-		replicas = for_mean(in, s, (struct pod_mean){ sum, each, (double)s->pods,
-		    (double)s->unready, (double)s->missing, each });
+		replicas = for_mean(in, s,
+		    (struct pod_mean){
+			sum, each, (double)s->pods, (double)s->unready, (double)s->missing, each });
 	else
 		return false;
 	*ret = (uint32_t)MIN(replicas, (double)SCALE_REPLICAS_MAX);

@@ -14,18 +14,16 @@ static void
 end_run(struct scale_memory *m, int64_t end_ns, int64_t window_ns)
 {
 	int64_t width = MAX(window_ns / SCALE_SLOTS_PER_WINDOW, 1);
-	struct scale_slot *slot = m->n_slots == 0 ? NULL :
-	    &m->slots[m->n_slots - 1];
+	struct scale_slot *slot = m->n_slots == 0 ? NULL : &m->slots[m->n_slots - 1];
 
-	if (slot != NULL && (slot->end_ns / width == end_ns / width ||
-	    m->n_slots == SCALE_SLOTS_MAX)) {
+	if (slot != NULL &&
+	    (slot->end_ns / width == end_ns / width || m->n_slots == SCALE_SLOTS_MAX)) {
 		slot->end_ns = MAX(slot->end_ns, end_ns);
 		slot->low = MIN(slot->low, m->last);
 		slot->high = MAX(slot->high, m->last);
 		return;
 	}
-	m->slots[m->n_slots++] = (struct scale_slot){ end_ns, m->last,
-		m->last };
+	m->slots[m->n_slots++] = (struct scale_slot){ end_ns, m->last, m->last };
 }
 
 static void
@@ -69,16 +67,16 @@ guard_stabilization(struct guard_ctx *g)
 	}
 	/* The older algorithm also continues a scale-out after the load has fallen. */
 	g->n = in->emulate == SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR ? high :
-	    MIN(MAX(in->desired, low), high);
+								   MIN(MAX(in->desired, low), high);
 	for (unsigned i = 0; g->n > before && i < m->n_slots; i++)
 		if (m->slots[i].high >= g->n)
 			g->until_ns = MAX(g->until_ns, m->slots[i].end_ns + down_ns);
 	if (g->n > before)
-		g->reason = arena_printf(g->arena, "the highest proposal of the "
-		    "last %lld s", (long long)(down_ns / NS_PER_S));
+		g->reason = arena_printf(g->arena, "the highest proposal of the last %lld s",
+		    (long long)(down_ns / NS_PER_S));
 	else if (g->n < before)
-		g->reason = arena_printf(g->arena, "the lowest proposal of the "
-		    "last %lld s", (long long)in->settings->scale_up_stabilization_s);
+		g->reason = arena_printf(g->arena, "the lowest proposal of the last %lld s",
+		    (long long)in->settings->scale_up_stabilization_s);
 }
 
 /* Rate limits */
@@ -86,8 +84,8 @@ guard_stabilization(struct guard_ctx *g)
 enum { HPA_SCALE_UP_LIMIT_MIN = 4 }; /* An HPA without `behavior` may always go to this size. */
 
 void
-events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
-    int64_t now_ns, int64_t period_ns)
+events_add(struct scale_event *events, unsigned *n_events, uint32_t n, int64_t now_ns,
+    int64_t period_ns)
 {
 	int64_t width = MAX(period_ns / SCALE_SLOTS_PER_WINDOW, 1);
 	unsigned kept = 0;
@@ -95,8 +93,8 @@ events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
 	for (unsigned i = 0; i < *n_events; i++)
 		if (events[i].end_ns > now_ns - period_ns)
 			events[kept++] = events[i];
-	if (kept > 0 && (events[kept - 1].end_ns / width == now_ns / width ||
-	    kept == SCALE_SLOTS_MAX)) {
+	if (kept > 0 &&
+	    (events[kept - 1].end_ns / width == now_ns / width || kept == SCALE_SLOTS_MAX)) {
 		events[kept - 1].end_ns = now_ns;
 		events[kept - 1].n = (uint32_t)MIN((uint64_t)UINT32_MAX,
 		    (uint64_t)events[kept - 1].n + n);
@@ -107,8 +105,7 @@ events_add(struct scale_event *events, unsigned *n_events, uint32_t n,
 }
 
 uint64_t
-events_sum(const struct scale_event *events, unsigned n_events, int64_t now_ns,
-    int64_t period_ns)
+events_sum(const struct scale_event *events, unsigned n_events, int64_t now_ns, int64_t period_ns)
 {
 	uint64_t sum = 0;
 
@@ -163,21 +160,20 @@ limit_up(struct guard_ctx *g)
 	int64_t start = period_start(g, s->up_period_s);
 	/* A percentage of zero would never grow, so allow at least one. */
 	int64_t share = MAX(percent_step(g->input, start, s->up_percent), 1);
-	int64_t limit = start + rate_select(s->up_select,
-	    s->up_replicas > 0, s->up_replicas, s->up_percent > 0, share);
+	int64_t limit = start +
+	    rate_select(s->up_select, s->up_replicas > 0, s->up_replicas, s->up_percent > 0, share);
 
 	if (g->input->emulate == SCALE_EMULATE_HPA_WITHOUT_BEHAVIOR)
 		limit = MAX(limit, HPA_SCALE_UP_LIMIT_MIN);
 	limit = s->up_select == SCALE_SELECT_DISABLED ? desired : MAX(limit, desired);
-	if (g->n <= limit || (s->up_select != SCALE_SELECT_DISABLED &&
-	    s->up_replicas == 0 && s->up_percent == 0))
+	if (g->n <= limit ||
+	    (s->up_select != SCALE_SELECT_DISABLED && s->up_replicas == 0 && s->up_percent == 0))
 		return;
 	g->n = (uint32_t)limit;
 	g->reason = s->up_select == SCALE_SELECT_DISABLED ?
-	    "scale-out is disabled" : arena_printf(g->arena,
-	    "at most %lld or %lld%% more in %lld s",
-	    (long long)s->up_replicas, (long long)s->up_percent,
-	    (long long)s->up_period_s);
+	    "scale-out is disabled" :
+	    arena_printf(g->arena, "at most %lld or %lld%% more in %lld s",
+		(long long)s->up_replicas, (long long)s->up_percent, (long long)s->up_period_s);
 }
 
 static void
@@ -187,19 +183,19 @@ limit_down(struct guard_ctx *g)
 	int64_t desired = g->input->desired;
 	int64_t start = period_start(g, s->down_period_s);
 	int64_t share = percent_step(g->input, start, -s->down_percent);
-	int64_t limit = start - rate_select(s->down_select,
-	    s->down_replicas > 0, s->down_replicas, s->down_percent > 0,
-	    share);
+	int64_t limit = start -
+	    rate_select(s->down_select, s->down_replicas > 0, s->down_replicas, s->down_percent > 0,
+		share);
 
 	limit = s->down_select == SCALE_SELECT_DISABLED ? desired : MAX(MIN(limit, desired), 0);
 	if (g->n >= limit)
 		return;
 	g->n = (uint32_t)limit;
 	g->reason = s->down_select == SCALE_SELECT_DISABLED ?
-	    "scale-in is disabled" : arena_printf(g->arena,
-	    "at most %lld or %lld%% fewer in %lld s",
-	    (long long)s->down_replicas, (long long)s->down_percent,
-	    (long long)s->down_period_s);
+	    "scale-in is disabled" :
+	    arena_printf(g->arena, "at most %lld or %lld%% fewer in %lld s",
+		(long long)s->down_replicas, (long long)s->down_percent,
+		(long long)s->down_period_s);
 }
 
 void
@@ -243,8 +239,9 @@ cool_down(struct guard_ctx *g, const char *event, int64_t event_ns, int64_t cool
 	    event_ns + S_TO_NS(cooldown_s) <= g->until_ns)
 		return;
 	g->until_ns = event_ns + S_TO_NS(cooldown_s);
-	guard_keep(g, arena_printf(g->arena, "%s %lld s ago, cooldown is %lld s", event,
-	    (long long)(age_ns / NS_PER_S), (long long)cooldown_s));
+	guard_keep(g,
+	    arena_printf(g->arena, "%s %lld s ago, cooldown is %lld s", event,
+		(long long)(age_ns / NS_PER_S), (long long)cooldown_s));
 }
 
 void
@@ -267,8 +264,8 @@ is_above(const struct scale_input *in, const char *metric, double threshold)
 {
 	double value;
 
-	return in->metric != NULL &&
-	    in->metric(in->ctx, str_from_c(metric), &value) && value > threshold;
+	return in->metric != NULL && in->metric(in->ctx, str_from_c(metric), &value) &&
+	    value > threshold;
 }
 
 static const struct scale_floor *current_floor(const struct scale_input *in);
@@ -289,7 +286,7 @@ is_idle(const struct scale_input *in)
 	if (in->woken || receives_requests(in) || (floor != NULL && floor->replicas != 0))
 		return false;
 	return in->proposal.outcome == POLICY_DEFINED ? in->proposal.replicas == 0 :
-	    !in->has_metric_source;
+							!in->has_metric_source;
 }
 
 static bool
@@ -311,8 +308,7 @@ why_not_zero(const struct guard_ctx *g)
 
 	if (!in->settings->scale_to_zero)
 		return "scale to zero is not allowed";
-	if (woken_ns != 0 &&
-	    in->tick_ns - woken_ns < S_TO_NS(in->settings->window_s))
+	if (woken_ns != 0 && in->tick_ns - woken_ns < S_TO_NS(in->settings->window_s))
 		return "a request arrived at zero replicas";
 	if (receives_requests(in))
 		return "the target receives requests";
@@ -367,10 +363,8 @@ floor_applies(const struct scale_floor *floor, int64_t at_s)
 	bool started = (floor->days >> (today + WEEK - 1) % WEEK & 1) != 0;
 
 	if (floor->from_min < floor->to_min)
-		return begins && minute >= floor->from_min &&
-		    minute < floor->to_min;
-	return (begins && minute >= floor->from_min) ||
-	    (started && minute < floor->to_min);
+		return begins && minute >= floor->from_min && minute < floor->to_min;
+	return (begins && minute >= floor->from_min) || (started && minute < floor->to_min);
 }
 
 /* Returns the highest floor that applies now, or NULL. */
@@ -426,10 +420,9 @@ guard_schedule(struct guard_ctx *g)
 		return;
 	g->n = floor->replicas;
 	g->reason = arena_printf(g->arena,
-	    "at least %u from %02u:%02u to %02u:%02u " STR_FMT "%s%s",
-	    floor->replicas, floor->from_min / 60, floor->from_min % 60,
-	    floor->to_min / 60, floor->to_min % 60, STR_ARG(floor->zone),
-	    floor->version == NULL ? "" : ", tz ",
+	    "at least %u from %02u:%02u to %02u:%02u " STR_FMT "%s%s", floor->replicas,
+	    floor->from_min / 60, floor->from_min % 60, floor->to_min / 60, floor->to_min % 60,
+	    STR_ARG(floor->zone), floor->version == NULL ? "" : ", tz ",
 	    floor->version == NULL ? "" : floor->version);
 }
 
@@ -499,7 +492,7 @@ guard_override(struct guard_ctx *g)
 	if (in->override == NULL)
 		return;
 	g->n = in->override_unbounded ? in->override_replicas :
-	    MAX(MIN(in->override_replicas, in->max), in->min);
+					MAX(MIN(in->override_replicas, in->max), in->min);
 	g->reason = in->override;
 	g->always_trace = true;
 }

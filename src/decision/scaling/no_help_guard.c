@@ -72,8 +72,9 @@ justified_count(const struct scale_input *in, uint32_t n)
 	uint32_t most = 0;
 
 	for (int i = 0; i < 4 && most < n; i++) {
-		struct scale_variant variant = { .observed = current_replicas(in),
-			.load = 1, .short_window = i >= 2 };
+		struct scale_variant variant = {
+			.observed = current_replicas(in), .load = 1, .short_window = i >= 2
+		};
 		uint32_t count;
 
 		if (i % 2 == 0) {
@@ -96,9 +97,10 @@ find_signal(const struct scale_input *in, uint32_t justified)
 	struct str name;
 
 	for (size_t i = 0; i < SIGNALS_MAX && in->signal(in->ctx, i, &name); i++)
-		if (count_or_zero(in, &(struct scale_variant){
-		    .observed = current_replicas(in), .load = 1,
-		    .n_zeroed = i + 1 }) <= MAX(justified, current_replicas(in)))
+		if (count_or_zero(in,
+			&(struct scale_variant){
+			    .observed = current_replicas(in), .load = 1, .n_zeroed = i + 1 }) <=
+		    MAX(justified, current_replicas(in)))
 			return name;
 	return STR("");
 }
@@ -106,8 +108,7 @@ find_signal(const struct scale_input *in, uint32_t justified)
 /* The trial */
 
 static void
-trial_begin(const struct scale_input *in, struct scale_trial *t,
-    uint32_t justified)
+trial_begin(const struct scale_input *in, struct scale_trial *t, uint32_t justified)
 {
 	struct str name = find_signal(in, justified);
 
@@ -143,12 +144,11 @@ trial_update(const struct scale_input *in, struct scale_trial *t)
 static bool
 is_trial_complete(const struct scale_input *in, const struct scale_trial *t)
 {
-	double growth = MAX(
-	    offered_rate(in) * 1000 / (double)MAX(t->offered, 1),
+	double growth = MAX(offered_rate(in) * 1000 / (double)MAX(t->offered, 1),
 	    goodput(in) * 1000 / (double)MAX(t->goodput, 1));
 
-	return serving_replicas(in) >= MAX(2 * t->replicas, t->replicas + 2) *
-	    (growth < 1 + NOISE ? 1 : growth);
+	return serving_replicas(in) >=
+	    MAX(2 * t->replicas, t->replicas + 2) * (growth < 1 + NOISE ? 1 : growth);
 }
 
 /* Returns true if the signal improved. Long after the last step, only a large
@@ -175,11 +175,10 @@ find_idle_evidence(const struct guard_ctx *g, struct scale_trial *t)
 
 	if (cpu >= 0)
 		return cpu >= BUSY_CPU ? NULL :
-		    arena_printf(g->arena, "CPU is at %.0f%%", cpu * 100);
+					 arena_printf(g->arena, "CPU is at %.0f%%", cpu * 100);
 	if (t->offered == 0)
 		return NULL;
-	if (t->stopped_ns != 0 &&
-	    in->tick_ns - t->stopped_ns >= S_TO_NS((int64_t)RETRY_S)) {
+	if (t->stopped_ns != 0 && in->tick_ns - t->stopped_ns >= S_TO_NS((int64_t)RETRY_S)) {
 		t->stopped_ns = 0;
 		return NULL;
 	}
@@ -220,7 +219,7 @@ guard_no_help(struct guard_ctx *g)
 	if (t->stopped_ns == 0)
 		t->stopped_ns = in->tick_ns;
 	g->n = MAX(justified, in->desired);
-	g->reason = arena_printf(g->arena, "growing from %u to %u replicas did "
-	    "not improve %s, and %s", t->replicas, serving_replicas(in),
-	    t->signal, idle);
+	g->reason = arena_printf(g->arena,
+	    "growing from %u to %u replicas did not improve %s, and %s", t->replicas,
+	    serving_replicas(in), t->signal, idle);
 }

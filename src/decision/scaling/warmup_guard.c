@@ -53,8 +53,7 @@ is_starting(const struct scale_input *in, struct scale_memory *m)
 		m->start_ns = in->tick_ns;
 		m->ready = in->ready;
 	}
-	if (in->tick_ns - MAX(m->start_ns, m->scaled_ns) <
-	    S_TO_NS(in->settings->ready_s))
+	if (in->tick_ns - MAX(m->start_ns, m->scaled_ns) < S_TO_NS(in->settings->ready_s))
 		return true;
 	m->n_abandoned = unready;
 	return false;
@@ -80,8 +79,8 @@ record_ready(const struct scale_input *in, struct scale_memory *m)
 	if (!in->ready_known)
 		return;
 	if (m->last_ready != 0 && in->ready > m->last_ready)
-		events_add(m->readied, &m->n_readied, in->ready - m->last_ready,
-		    in->tick_ns, S_TO_NS(in->settings->window_s));
+		events_add(m->readied, &m->n_readied, in->ready - m->last_ready, in->tick_ns,
+		    S_TO_NS(in->settings->window_s));
 	m->last_ready = in->ready;
 }
 
@@ -89,8 +88,8 @@ record_ready(const struct scale_input *in, struct scale_memory *m)
 static uint32_t
 newly_ready(const struct guard_ctx *g, int64_t seconds)
 {
-	uint64_t n = events_sum(g->memory->readied, g->memory->n_readied,
-	    g->input->tick_ns, S_TO_NS(seconds));
+	uint64_t n = events_sum(g->memory->readied, g->memory->n_readied, g->input->tick_ns,
+	    S_TO_NS(seconds));
 
 	return (uint32_t)MIN(n, (uint64_t)MAX(g->input->ready, 1) - 1);
 }
@@ -107,8 +106,9 @@ propose_from_settled(const struct guard_ctx *g, struct scale_variant variant, bo
 	struct scale_proposal all, ready;
 
 	variant.short_window = short_window;
-	variant.fewer_ready = newly_ready(g, short_window && !in->evidence.queried ?
-	    in->settings->short_window_s : in->settings->window_s);
+	variant.fewer_ready = newly_ready(g,
+	    short_window && !in->evidence.queried ? in->settings->short_window_s :
+						    in->settings->window_s);
 	all = in->propose(in->ctx, &variant);
 	if (all.outcome != POLICY_DEFINED || all.replicas <= in->desired)
 		return 0;
@@ -121,7 +121,8 @@ void
 guard_warmup(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
-	struct scale_variant variant = { .observed = current_replicas(in), .load = 1,
+	struct scale_variant variant = { .observed = current_replicas(in),
+		.load = 1,
 		.omit_utilization = is_starting(in, g->memory),
 		.omit_queries = has_stale_queries(in, g->memory) };
 	uint32_t n_new, n;
@@ -147,6 +148,6 @@ guard_warmup(struct guard_ctx *g)
 	else if (variant.omit_queries)
 		g->reason = "query results may predate the last step";
 	else
-		g->reason = arena_printf(g->arena, "%u of %u became ready after the "
-		    "metric window began", n_new, in->ready);
+		g->reason = arena_printf(g->arena,
+		    "%u of %u became ready after the metric window began", n_new, in->ready);
 }

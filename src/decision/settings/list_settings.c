@@ -4,8 +4,7 @@
 
 #include "decision/internal.h"
 
-static const char *const day_names[] = { "sun", "mon", "tue", "wed", "thu",
-	"fri", "sat" };
+static const char *const day_names[] = { "sun", "mon", "tue", "wed", "thu", "fri", "sat" };
 enum { ALL_DAYS = (1 << ARRAY_LEN(day_names)) - 1, DAY_MIN = 24 * 60 };
 
 enum {
@@ -14,7 +13,7 @@ enum {
 	CANARY_LABELS_MAX = 16,
 };
 static_assert(SETTING_LIST_MAX == 32 && SETTING_NAME_MAX == 128 && SCALE_REPLICAS_MAX == 100000 &&
-    CANARY_MAX == 64 && CANARY_NAME_MAX == 200 && CANARY_LABELS_MAX == 16,
+	CANARY_MAX == 64 && CANARY_NAME_MAX == 200 && CANARY_LABELS_MAX == 16,
     "the schemas state these limits");
 
 /* The valid keys of one entry. */
@@ -31,8 +30,7 @@ keys_check(struct value row, const struct keys *keys, struct diag *diag)
 		    value_type_name(row));
 	for (uint32_t k = 0; k < row.len; k++) {
 		struct value key = row.pairs[k].key;
-		struct str name = key.tag == VALUE_STRING ? value_str(key) :
-		    STR("");
+		struct str name = key.tag == VALUE_STRING ? value_str(key) : STR("");
 		struct nearest nearest;
 		struct diag cause = { 0 };
 		size_t i;
@@ -59,26 +57,24 @@ get(struct value row, const char *name)
 /* Copies a name into the layer. Returns ERR_INVAL unless it is a short,
  * non-empty string. */
 static enum err
-name_read(struct setting_layer *layer, struct value v, struct str *ret,
-    struct diag *diag)
+name_read(struct setting_layer *layer, struct value v, struct str *ret, struct diag *diag)
 {
 	if (v.tag != VALUE_STRING || v.len == 0 || v.len > SETTING_NAME_MAX)
-		return err_set(diag, ERR_INVAL,
-		    ": expected a name of at most %d bytes", SETTING_NAME_MAX);
+		return err_set(diag, ERR_INVAL, ": expected a name of at most %d bytes",
+		    SETTING_NAME_MAX);
 	*ret = str_from(arena_strndup(layer->arena, v.text, v.len), v.len);
 	return OK;
 }
 
 static enum err
-size_check(struct value v, enum value_tag tag, const char *expected,
-    struct diag *diag)
+size_check(struct value v, enum value_tag tag, const char *expected, struct diag *diag)
 {
 	if (v.tag != tag)
 		return err_set(diag, ERR_INVAL, ": expected %s, got %s", expected,
 		    value_type_name(v));
 	if (v.len > SETTING_LIST_MAX)
-		return err_set(diag, ERR_INVAL, ": has %u entries; the limit is %d",
-		    v.len, SETTING_LIST_MAX);
+		return err_set(diag, ERR_INVAL, ": has %u entries; the limit is %d", v.len,
+		    SETTING_LIST_MAX);
 	return OK;
 }
 
@@ -86,8 +82,7 @@ size_check(struct value v, enum value_tag tag, const char *expected,
 
 /* Parses a time of day such as "08:30" into minutes. "24:00" is the end of the day. */
 static enum err
-minute_read(struct value row, const char *name, unsigned fallback,
-    unsigned *ret, struct diag *diag)
+minute_read(struct value row, const char *name, unsigned fallback, unsigned *ret, struct diag *diag)
 {
 	struct value v = get(row, name);
 	unsigned digits[4], n = 0;
@@ -99,13 +94,11 @@ minute_read(struct value row, const char *name, unsigned fallback,
 		if (i != 2 && v.text[i] >= '0' && v.text[i] <= '9')
 			digits[n++] = (unsigned)(v.text[i] - '0');
 	if (n == 4 && v.text[2] == ':' && digits[2] < 6) {
-		*ret = (digits[0] * 10 + digits[1]) * 60 + digits[2] * 10 +
-		    digits[3];
+		*ret = (digits[0] * 10 + digits[1]) * 60 + digits[2] * 10 + digits[3];
 		if (*ret <= DAY_MIN)
 			return OK;
 	}
-	return err_set(diag, ERR_INVAL,
-	    ".%s: expected a time of day such as \"08:30\"", name);
+	return err_set(diag, ERR_INVAL, ".%s: expected a time of day such as \"08:30\"", name);
 }
 
 static enum err
@@ -120,20 +113,19 @@ days_read(struct value row, unsigned *ret, struct diag *diag)
 		struct value day = v.items[i];
 		size_t d = 0;
 
-		while (d < ARRAY_LEN(day_names) && (day.tag != VALUE_STRING ||
-		    !str_eq_c(value_str(day), day_names[d])))
+		while (d < ARRAY_LEN(day_names) &&
+		    (day.tag != VALUE_STRING || !str_eq_c(value_str(day), day_names[d])))
 			d++;
 		if (d == ARRAY_LEN(day_names))
-			return err_set(diag, ERR_INVAL, ".days: valid days are "
-			    "sun, mon, tue, wed, thu, fri, sat");
+			return err_set(diag, ERR_INVAL,
+			    ".days: valid days are sun, mon, tue, wed, thu, fri, sat");
 		*ret |= 1u << d;
 	}
 	return OK;
 }
 
 static enum err
-zone_read(struct setting_layer *layer, struct value row,
-    struct scale_floor *ret, struct diag *diag)
+zone_read(struct setting_layer *layer, struct value row, struct scale_floor *ret, struct diag *diag)
 {
 	struct value v = get(row, "time_zone");
 	char version[TZ_VERSION_MAX];
@@ -155,11 +147,10 @@ zone_read(struct setting_layer *layer, struct value row,
 }
 
 static enum err
-floor_read(struct setting_layer *layer, struct value row,
-    struct scale_floor *ret, struct diag *diag)
+floor_read(struct setting_layer *layer, struct value row, struct scale_floor *ret,
+    struct diag *diag)
 {
-	static const char *const names[] = { "time_zone", "days", "from", "to",
-		"min" };
+	static const char *const names[] = { "time_zone", "days", "from", "to", "min" };
 	const struct keys keys = { names, ARRAY_LEN(names) };
 	int64_t n = 0;
 	enum err e = keys_check(row, &keys, diag);
@@ -172,10 +163,8 @@ floor_read(struct setting_layer *layer, struct value row,
 		e = err_set(diag, ERR_INVAL, ": \"from\" and \"to\" must differ");
 	if (e == OK)
 		e = days_read(row, &ret->days, diag);
-	if (e == OK && (!value_to_int64(get(row, "min"), &n) || n < 0 ||
-	    n > SCALE_REPLICAS_MAX))
-		e = err_set(diag, ERR_INVAL,
-		    ".min: expected an integer from 0 to %d",
+	if (e == OK && (!value_to_int64(get(row, "min"), &n) || n < 0 || n > SCALE_REPLICAS_MAX))
+		e = err_set(diag, ERR_INVAL, ".min: expected an integer from 0 to %d",
 		    SCALE_REPLICAS_MAX);
 	ret->replicas = (uint32_t)n;
 	return e == OK ? zone_read(layer, row, ret, diag) : e;
@@ -256,8 +245,11 @@ canary_objects_check(struct setting_layer *layer, struct value names, struct dia
 		valid = names.items[i].tag == VALUE_STRING &&
 		    names.items[i].len <= CANARY_NAME_MAX &&
 		    str_find(value_str(names.items[i]), STR("/"), 0) > 0;
-	return valid ? OK : err_set(diag, ERR_INVAL, ": expected a list of at most %d entries, "
-	    "each NAMESPACE/KIND/NAME or NAMESPACE/", CANARY_MAX);
+	return valid ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		": expected a list of at most %d entries, each NAMESPACE/KIND/NAME or NAMESPACE/",
+		CANARY_MAX);
 }
 
 const struct setting_list setting_list_canary_objects = { canary_objects_check,
@@ -273,8 +265,10 @@ canary_labels_check(struct setting_layer *layer, struct value labels, struct dia
 	for (uint32_t i = 0; valid && i < labels.len; i++)
 		valid = labels.pairs[i].key.tag == VALUE_STRING &&
 		    labels.pairs[i].val.tag == VALUE_STRING;
-	return valid ? OK : err_set(diag, ERR_INVAL, ": expected an object of at most %d strings, "
-	    "such as {zone: a}", CANARY_LABELS_MAX);
+	return valid ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		": expected an object of at most %d strings, such as {zone: a}", CANARY_LABELS_MAX);
 }
 
 const struct setting_list setting_list_canary_labels = { canary_labels_check,

@@ -28,13 +28,16 @@ type_schema(struct arena *arena, const struct setting_info *s)
 
 	switch (s->type) {
 	case SETTING_INTEGER:
-		return parse(arena, arena_printf(arena,
-		    "{\"type\": \"integer\", \"minimum\": %lld, \"maximum\": %lld}",
-		    (long long)s->min, (long long)s->max));
+		return parse(arena,
+		    arena_printf(arena,
+			"{\"type\": \"integer\", \"minimum\": %lld, \"maximum\": %lld}",
+			(long long)s->min, (long long)s->max));
 	case SETTING_DURATION: /* The only valid integer is 0. */
-		return parse(arena, arena_printf(arena, "{\"type\": [\"string\", \"integer\"], "
-		    "\"minimum\": 0, \"maximum\": 0, \"pattern\": \"%s" DURATION_PATTERN "\"}",
-		    setting_allows_auto(s) ? "^auto$|" : ""));
+		return parse(arena,
+		    arena_printf(arena,
+			"{\"type\": [\"string\", \"integer\"], \"minimum\": 0, \"maximum\": 0, "
+			"\"pattern\": \"%s" DURATION_PATTERN "\"}",
+			setting_allows_auto(s) ? "^auto$|" : ""));
 	case SETTING_BOOLEAN:
 		return parse(arena, "{\"type\": \"boolean\"}");
 	case SETTING_CHOICE:
@@ -50,13 +53,15 @@ type_schema(struct arena *arena, const struct setting_info *s)
 struct value
 setting_schema(struct arena *arena, const struct setting_info *s)
 {
-	const char *help = s->type != SETTING_DURATION ? s->help :
+	const char *help = s->type != SETTING_DURATION ?
+	    s->help :
 	    arena_printf(arena, "%s (%s to %s)", s->help, DURATION_TEXT(s->min * s->unit_ns),
 		DURATION_TEXT(s->max * s->unit_ns));
 	struct value schema = with_member(arena, type_schema(arena, s), "description",
 	    value_string_c(help));
 
-	return s->type == SETTING_LIST ? schema :
+	return s->type == SETTING_LIST ?
+	    schema :
 	    with_member(arena, schema, "default", setting_value(arena, s, s->initial));
 }
 
@@ -71,8 +76,10 @@ settings_schema(struct arena *arena, const struct setting_table *table)
 
 		if (group.len != 0) {
 			path = arena_printf(arena, "properties/" STR_FMT, STR_ARG(group));
-			schema = with_member(arena, schema, path, parse(arena, "{" CLOSED_MAP
-			    ", \"description\": \"limits for this direction, as in an HPA\"}"));
+			schema = with_member(arena, schema, path,
+			    parse(arena,
+				"{" CLOSED_MAP
+				", \"description\": \"limits for this direction, as in an HPA\"}"));
 			path = arena_printf(arena, "%s/properties/%s", path,
 			    s->name + group.len + 1);
 		}
@@ -85,16 +92,14 @@ struct value
 bundle_settings_schema(struct arena *arena)
 {
 	static const char outline[] =
-	    "{\"$schema\": \"http://json-schema.org/draft-07/schema#\", "
-	    "\"title\": \"data.regent of a bundle\", " CLOSED_MAP ", \"properties\": {"
-	    "\"targets\": {\"type\": \"object\", "
-	    "\"description\": \"target settings, by * or [REGION/]NAMESPACE/KIND/NAME\", "
-	    "\"propertyNames\": {\"pattern\": \"^([*]|([^/*]+/){2,3}[^/*]+)$\", "
-	    "\"not\": {\"pattern\": \"/circuit/[^/]+$\"}}}, "
-	    "\"circuits\": {\"type\": \"object\", "
-	    "\"description\": \"circuit settings, by * or [REGION/]NAMESPACE/circuit/NAME\", "
-	    "\"propertyNames\": {\"pattern\": \"^([*]|([^/*]+/){1,2}circuit/[^/*]+)$\"}}, "
-	    "\"rollout\": {"
+	    "{\"$schema\": \"http://json-schema.org/draft-07/schema#\", \"title\": \"data.regent "
+	    "of a bundle\", " CLOSED_MAP ", \"properties\": {"
+	    "\"targets\": {\"type\": \"object\", \"description\": \"target settings, by * or "
+	    "[REGION/]NAMESPACE/KIND/NAME\", \"propertyNames\": {\"pattern\": "
+	    "\"^([*]|([^/*]+/){2,3}[^/*]+)$\", \"not\": {\"pattern\": \"/circuit/[^/]+$\"}}}, "
+	    "\"circuits\": {\"type\": \"object\", \"description\": \"circuit settings, by * or "
+	    "[REGION/]NAMESPACE/circuit/NAME\", \"propertyNames\": {\"pattern\": "
+	    "\"^([*]|([^/*]+/){1,2}circuit/[^/*]+)$\"}}, \"rollout\": {"
 	    "\"description\": \"rollout rules; without them, bundles are activated at once\"}}}";
 	struct value schema = parse(arena, outline);
 

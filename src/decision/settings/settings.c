@@ -98,8 +98,10 @@ unknown(const struct setting_table *table, struct arena *arena, struct str group
 	struct nearest nearest;
 	int best = INT32_MAX, best_dotted = INT32_MAX;
 
-	nearest_init(&nearest, group.len == 0 ? key : str_from_c(arena_printf(arena,
-	    STR_FMT "." STR_FMT, STR_ARG(group), STR_ARG(key))));
+	nearest_init(&nearest,
+	    group.len == 0 ?
+		key :
+		str_from_c(arena_printf(arena, STR_FMT "." STR_FMT, STR_ARG(group), STR_ARG(key))));
 	for (size_t i = 0; i < 2 * table->n; i++) {
 		const struct setting_info *s = &table->rows[i / 2];
 		bool is_group = i % 2 != 0;
@@ -115,8 +117,9 @@ unknown(const struct setting_table *table, struct arena *arena, struct str group
 		nearest.best = name;
 	}
 	if (str_eq(nearest.name, nearest.best))
-		return err_set(diag, ERR_INVAL, STR_FMT ": write a group as a map, as in "
-		    "scale_down: {stabilization: 5m}", STR_ARG(nearest.name));
+		return err_set(diag, ERR_INVAL,
+		    STR_FMT ": write a group as a map, as in scale_down: {stabilization: 5m}",
+		    STR_ARG(nearest.name));
 	return nearest_fail(&nearest, table->what, diag);
 }
 
@@ -242,7 +245,8 @@ layer_read(struct setting_layer *layer, const struct setting_table *table, struc
 		    STR_ARG(group.len != 0 ? group : STR("settings")));
 	for (uint32_t k = 0; e == OK && k < map.len; k++) {
 		struct str key = map.pairs[k].key.tag == VALUE_STRING ?
-		    value_str(map.pairs[k].key) : STR("?");
+		    value_str(map.pairs[k].key) :
+		    STR("?");
 		const struct setting_info *s = table->rows;
 
 		for (; s < end; s++) {
@@ -324,8 +328,10 @@ setting_layer_new(enum row_object kind, struct value map, struct setting_layer *
 
 		if (key.tag == VALUE_STRING &&
 		    spec_field_find(spec_root(kind), value_str(key)) != NULL)
-			return err_set(diag, e, "\"" STR_FMT "\" is not a setting: move it to "
-			    "the top level of the spec", STR_ARG(value_str(key)));
+			return err_set(diag, e,
+			    "\"" STR_FMT
+			    "\" is not a setting: move it to the top level of the spec",
+			    STR_ARG(value_str(key)));
 	}
 	return e;
 }
@@ -365,8 +371,7 @@ static void
 settings_apply(void *settings, const struct setting_layer *layer)
 {
 	for (size_t i = 0; i < layer->sets.n; i++)
-		*setting_at(settings,
-		    layer->sets.items[i].info->offset) = layer->sets.items[i].n;
+		*setting_at(settings, layer->sets.items[i].info->offset) = layer->sets.items[i].n;
 }
 
 /* Defaults and layering */
@@ -393,8 +398,7 @@ breaker_settings_init(struct breaker_settings *settings)
 }
 
 void
-scale_settings_apply(struct scale_settings *settings,
-    const struct setting_layer *layer)
+scale_settings_apply(struct scale_settings *settings, const struct setting_layer *layer)
 {
 	if (layer == NULL)
 		return;
@@ -406,8 +410,7 @@ scale_settings_apply(struct scale_settings *settings,
 }
 
 void
-breaker_settings_apply(struct breaker_settings *settings,
-    const struct setting_layer *layer)
+breaker_settings_apply(struct breaker_settings *settings, const struct setting_layer *layer)
 {
 	if (layer != NULL)
 		settings_apply(settings, layer);

@@ -29,8 +29,7 @@ on_event(void *arg, struct str key, bool is_circuit)
 }
 
 struct reporter *
-reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row,
-    size_t n_instances)
+reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row, size_t n_instances)
 {
 	size_t n_agents = (size_t)sim->scenario->agents;
 	struct reporter *r = mem_zalloc(sizeof(*r) + n_agents * sizeof(r->agents[0]));
@@ -55,10 +54,9 @@ reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row,
 	window_store_watch_end(r->windows);
 	r->keys = arena_array(sim->arena, n_instances + 1, sizeof(*r->keys));
 	for (size_t i = 0; i < n_instances; i++)
-		r->keys[i] = str_from_c(arena_printf(sim->arena, STR_FMT "@%s",
-		    STR_ARG(watch.key), instance_name(name, i)));
-	r->keys[n_instances] = str_from_c(arena_strndup(sim->arena, watch.key.p,
-	    watch.key.len));
+		r->keys[i] = str_from_c(arena_printf(sim->arena, STR_FMT "@%s", STR_ARG(watch.key),
+		    instance_name(name, i)));
+	r->keys[n_instances] = str_from_c(arena_strndup(sim->arena, watch.key.p, watch.key.len));
 	return r;
 }
 
@@ -82,8 +80,7 @@ struct report_series
 reporter_series(const struct reporter *r, size_t agent, size_t instance)
 {
 	return (struct report_series){ r->agents[agent].buckets,
-		r->keys[MIN(instance, r->n_instances)],
-		SIM_BEGIN_S + r->sim->now_ms / 1000 };
+		r->keys[MIN(instance, r->n_instances)], SIM_BEGIN_S + r->sim->now_ms / 1000 };
 }
 
 void
@@ -92,8 +89,8 @@ reporter_load(struct reporter *r, double cpu, int64_t start_s)
 	/* Every agent reports the value, because a single one would be capped
 	 * as an outlier. */
 	for (size_t i = 0; i < r->n_agents; i++)
-		IGNORE_RESULT(buckets_set_utilization(r->agents[i].buckets,
-		    r->keys[r->n_instances], cpu, -1, start_s));
+		IGNORE_RESULT(buckets_set_utilization(r->agents[i].buckets, r->keys[r->n_instances],
+		    cpu, -1, start_s));
 }
 
 void
@@ -127,7 +124,10 @@ void
 reporter_announce(struct reporter *r, size_t agent, const struct metric_bucket *bucket)
 {
 	const struct metric_report report = { .agent = str_from_c(r->agents[agent].name),
-		.epoch = 1, .seq = ++r->seq, .buckets = bucket, .n_buckets = 1 };
+		.epoch = 1,
+		.seq = ++r->seq,
+		.buckets = bucket,
+		.n_buckets = 1 };
 
 	IGNORE_RESULT(window_store_add(r->windows, &report, bucket->start_s));
 }

@@ -85,18 +85,15 @@ verdict_read(const struct regent *r, struct arena *arena, struct value row)
 	char name[SIM_NAME_SIZE];
 
 	row_breaker_state_read(row, &state);
-	ret = (struct verdict){ .generation = state.generation,
-		.state = state.state };
+	ret = (struct verdict){ .generation = state.generation, .state = state.state };
 	if (ret.state == ROW_HALF_OPEN)
-		ret.share =
-		    circuit_share(value_to_double(state.permits.share));
+		ret.share = circuit_share(value_to_double(state.permits.share));
 	agents = state.permits.agents;
 	if (agents.tag != VALUE_OBJECT || agents.len == 0)
 		return ret;
 	ret.permits = each = arena_zalloc(arena, n * sizeof(*each));
 	for (size_t i = 0; i < n; i++) {
-		struct value v = value_get(agents,
-		    value_string_c(agent_name(name, i)));
+		struct value v = value_get(agents, value_string_c(agent_name(name, i)));
 
 		each[i] = v.tag == VALUE_INT ? (uint32_t)v.i : 0;
 	}
@@ -121,14 +118,15 @@ push_update(struct regent *r, int64_t at_ms)
 	row_circuit_read(r->object.driver.row, &row);
 	memmove(update + 1, update, (UPDATES_MAX - 1) * sizeof(*update));
 	arena_reset(arena);
-	*update = (struct update){ .arena = arena, .at_ms = at_ms,
-		.all = verdict_read(r, arena, row.raw) };
+	*update = (struct update){
+		.arena = arena, .at_ms = at_ms, .all = verdict_read(r, arena, row.raw)
+	};
 	if (r->n_instances == 0 || update->all.state != ROW_CLOSED)
 		return;
 	update->each = each = arena_array(arena, r->n_instances, sizeof(*each));
 	for (size_t i = 0; i < r->n_instances; i++) {
-		each[i] = verdict_read(r, arena, value_get(row.instances,
-		    value_string_c(instance_name(name, i))));
+		each[i] = verdict_read(r, arena,
+		    value_get(row.instances, value_string_c(instance_name(name, i))));
 		each[i].generation += METRIC_INSTANCE_GEN_MIN;
 	}
 }
@@ -141,9 +139,9 @@ count_instances(const struct sim_ctx *loop)
 
 	row_circuit_spec_read(loop->options->circuit, &first);
 	row_circuit_spec_read(loop->scenario->circuit, &second);
-	return str_eq_c(first.each.len != 0 ? first.each : second.each,
-	    "instance") ? (size_t)MIN(loop->scenario->instances,
-	    METRIC_ZONES_MAX) : 0;
+	return str_eq_c(first.each.len != 0 ? first.each : second.each, "instance") ?
+	    (size_t)MIN(loop->scenario->instances, METRIC_ZONES_MAX) :
+	    0;
 }
 
 /* A simulation of scaling alone must not be affected by the built-in circuit policy. */
@@ -163,8 +161,7 @@ apply_settings(struct regent *r)
 
 	row_circuit_read(r->object.driver.row, &row);
 	r->is_observed = row.spec.mode == ROW_OBSERVE || !has_circuit(r->loop);
-	pipeline_breaker_settings(r->loop->options->policy, row.key, row.spec.raw,
-	    &settings);
+	pipeline_breaker_settings(r->loop->options->policy, row.key, row.spec.raw, &settings);
 	r->settings = settings;
 	if (settings.slow_ms != 0)
 		r->loop->slow_ms = settings.slow_ms;
@@ -175,8 +172,7 @@ regent_begin(struct sim_ctx *loop)
 {
 	size_t n = (size_t)loop->scenario->agents;
 	size_t n_instances = count_instances(loop);
-	struct regent *r = mem_zalloc(sizeof(*r) +
-	    n * (n_instances + 1) * sizeof(r->agents[0]));
+	struct regent *r = mem_zalloc(sizeof(*r) + n * (n_instances + 1) * sizeof(r->agents[0]));
 
 	r->loop = loop;
 	r->trips = mem_calloc(n, sizeof(*r->trips));
@@ -228,18 +224,16 @@ get_verdict(const struct regent *r, const struct call *call)
 	const struct update *update = received_update(r, call);
 
 	return update->each != NULL && call->instance < r->n_instances ?
-	    &update->each[call->instance] : &update->all;
+	    &update->each[call->instance] :
+	    &update->all;
 }
 
 static struct agent_breaker *
-get_agent_breaker(struct regent *r, const struct verdict *verdict,
-    const struct call *call)
+get_agent_breaker(struct regent *r, const struct verdict *verdict, const struct call *call)
 {
-	size_t part = verdict->generation >= METRIC_INSTANCE_GEN_MIN ?
-	    call->instance :
-	    r->n_instances;
-	struct agent_breaker *agent =
-	    &r->agents[call->agent * (r->n_instances + 1) + part];
+	size_t part = verdict->generation >= METRIC_INSTANCE_GEN_MIN ? call->instance :
+								       r->n_instances;
+	struct agent_breaker *agent = &r->agents[call->agent * (r->n_instances + 1) + part];
 
 	if (agent->generation != verdict->generation)
 		*agent = (struct agent_breaker){ .calls = agent->calls,
@@ -281,8 +275,7 @@ passes_trip(struct agent_trip *agent)
 }
 
 static void
-record_trip(struct regent *r, const struct verdict *verdict, const struct call *call,
-    bool ok)
+record_trip(struct regent *r, const struct verdict *verdict, const struct call *call, bool ok)
 {
 	struct agent_trip *agent = &r->trips[call->agent];
 	bool enabled = advance_trip(r, verdict, call->agent);
@@ -296,9 +289,10 @@ record_trip(struct regent *r, const struct verdict *verdict, const struct call *
 		return;
 	arena = arena_new();
 	row_circuit_read(r->object.driver.row, &row);
-	if (pipeline_local_allows_trip(r->loop->options->policy, &(struct pipeline_local){
-	    .key = row.key, .spec = row.spec.raw, .errors = agent->trip.run },
-	    &r->settings, now_ns, arena))
+	if (pipeline_local_allows_trip(r->loop->options->policy,
+		&(struct pipeline_local){
+		    .key = row.key, .spec = row.spec.raw, .errors = agent->trip.run },
+		&r->settings, now_ns, arena))
 		trip_open(&agent->trip, &r->settings, now_ns);
 	else
 		agent->evaluate_ms = r->loop->now_ms + TRIP_POLICY_PAUSE_MS;
@@ -309,8 +303,7 @@ static bool
 passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 {
 	struct agent_breaker *agent = get_agent_breaker(r, verdict, call);
-	struct str caller = { (const char *)&call->session,
-		sizeof(call->session) };
+	struct str caller = { (const char *)&call->session, sizeof(call->session) };
 
 	if (advance_trip(r, verdict, call->agent))
 		return passes_trip(&r->trips[call->agent]);
@@ -318,10 +311,10 @@ passes(struct regent *r, const struct verdict *verdict, const struct call *call)
 		return true;
 	if (verdict->share != 0)
 		return (r->loop->scenario->anonymous != 0 ?
-		    circuit_sample_by_sequence(agent->calls++) :
-		    circuit_sample_by_caller(r->seed, caller)) < verdict->share;
-	if (verdict->permits == NULL || agent->probes >= MIN(PROBES_MAX,
-	    verdict->permits[call->agent]))
+			       circuit_sample_by_sequence(agent->calls++) :
+			       circuit_sample_by_caller(r->seed, caller)) < verdict->share;
+	if (verdict->permits == NULL ||
+	    agent->probes >= MIN(PROBES_MAX, verdict->permits[call->agent]))
 		return false;
 	agent->probes++;
 	return true;
@@ -334,8 +327,9 @@ policy_allows_limit(void *ctx)
 	struct row_circuit row;
 
 	row_circuit_read(r->object.driver.row, &row);
-	return !r->is_observed && pipeline_local_allows_limit(r->loop->options->policy, &row,
-	    &r->settings, wall_ns(r->loop->now_ms));
+	return !r->is_observed &&
+	    pipeline_local_allows_limit(r->loop->options->policy, &row, &r->settings,
+		wall_ns(r->loop->now_ms));
 }
 
 /* Passes the client's calls to the agent's limiter if a report is due. */
@@ -383,8 +377,9 @@ regent_admits(void *rule, struct call *call)
 {
 	struct regent *r = rule;
 	const struct verdict *verdict = get_verdict(r, call);
-	const struct outcome rejection = { .rejected = true, .count = 1,
-		.duration_ms = -1, .generation = verdict->generation };
+	const struct outcome rejection = {
+		.rejected = true, .count = 1, .duration_ms = -1, .generation = verdict->generation
+	};
 	struct report_series to = get_series(r, call);
 	struct agent_limit *limit = advance_limit(r, call);
 	bool fits = limit->enforced == 0 || limit->in_flight < limit->enforced;
@@ -398,8 +393,7 @@ regent_admits(void *rule, struct call *call)
 	if (admitted)
 		buckets_add_admitted(to.buckets, to.key, call->generation, 1, to.now_s);
 	else
-		IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &rejection,
-		    to.now_s));
+		IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &rejection, to.now_s));
 	if (!admitted)
 		announce_trip(r, call->agent, to.key);
 	return admitted;
@@ -418,7 +412,9 @@ regent_ended(void *rule, const struct call *call, bool ok)
 {
 	struct regent *r = rule;
 	const struct verdict *verdict = get_verdict(r, call);
-	const struct outcome outcome = { .error = !ok, .slow = call->late, .count = 1,
+	const struct outcome outcome = { .error = !ok,
+		.slow = call->late,
+		.count = 1,
 		.duration_ms = (double)(r->loop->now_ms - call->admitted_ms),
 		.generation = call->generation,
 		.stale = call->generation != verdict->generation,
@@ -454,8 +450,7 @@ send_reports(struct regent *r, int64_t start_s)
 
 	for (size_t i = 0; i < (size_t)r->loop->scenario->agents * each; i++) {
 		struct agent_breaker *agent = &r->agents[i];
-		struct report_series to = reporter_series(r->object.reporter,
-		    i / each, i % each);
+		struct report_series to = reporter_series(r->object.reporter, i / each, i % each);
 		const struct trip *trip = &r->trips[i / each].trip;
 		uint64_t ok, failed;
 
@@ -463,8 +458,8 @@ send_reports(struct regent *r, int64_t start_s)
 			buckets_add_probes(to.buckets, to.key, TRIP_GENERATION, 0, trip->run,
 			    start_s);
 		if (probe_tally_take(&agent->tally, agent->results_max, &ok, &failed))
-			buckets_add_probes(to.buckets, to.key, agent->generation, ok,
-			    failed, start_s);
+			buckets_add_probes(to.buckets, to.key, agent->generation, ok, failed,
+			    start_s);
 	}
 	reporter_send(r->object.reporter, start_s);
 }
@@ -489,9 +484,8 @@ describe_state(const struct regent *r)
 	if (r->limits[0].enforced != 0)
 		detail = arena_printf(arena, "%s, limit %u (base latency %.0f ms)", detail,
 		    r->limits[0].enforced, r->limits[0].limiter.base_ms);
-	return arena_printf(arena, "%s%s: " STR_FMT,
-	    row_enum_name(ROW_ENUM_state, (int)all->state), detail,
-	    STR_ARG(row.reason));
+	return arena_printf(arena, "%s%s: " STR_FMT, row_enum_name(ROW_ENUM_state, (int)all->state),
+	    detail, STR_ARG(row.reason));
 }
 
 static struct value
@@ -514,10 +508,9 @@ report_transitions(const struct regent *r, int64_t at_s)
 	    state_value(&current->all));
 	for (size_t i = 0; current->each != NULL && i < r->n_instances; i++)
 		sim_object_notify(&r->object, at_s,
-		    arena_printf(r->object.tick_arena, "circuit of %s",
-			instance_name(name, i)),
+		    arena_printf(r->object.tick_arena, "circuit of %s", instance_name(name, i)),
 		    previous->each == NULL ? value_string_c("closed") :
-					state_value(&previous->each[i]),
+					     state_value(&previous->each[i]),
 		    state_value(&current->each[i]));
 }
 
@@ -533,15 +526,14 @@ publish(struct regent *r, const struct pipeline_result *result, int64_t at_ms)
 }
 
 static enum err
-regent_second(void *rule, int64_t at_s, const char **ret_note,
-    struct diag *diag)
+regent_second(void *rule, int64_t at_s, const char **ret_note, struct diag *diag)
 {
 	struct regent *r = rule;
 	struct pipeline_result result;
 
 	if ((size_t)r->loop->scenario->agents * r->n_instances > SERIES_MAX)
-		return err_set(diag, ERR_LIMIT, "with `each: instance`, agents times "
-		    "instances must be at most %d", SERIES_MAX);
+		return err_set(diag, ERR_LIMIT,
+		    "with `each: instance`, agents times instances must be at most %d", SERIES_MAX);
 	if (at_s > 0)
 		send_reports(r, SIM_BEGIN_S + at_s - 1);
 	if (at_s <= PIPELINE_LATE_S || !has_circuit(r->loop))
@@ -562,6 +554,5 @@ regent_opened(void *rule)
 	return ((struct regent *)rule)->opened;
 }
 
-const struct sim_breaker rule_regent = { "regent", regent_begin, regent_end,
-	regent_admits, regent_late, regent_ended, regent_second,
-	regent_opened };
+const struct sim_breaker rule_regent = { "regent", regent_begin, regent_end, regent_admits,
+	regent_late, regent_ended, regent_second, regent_opened };

@@ -64,12 +64,10 @@ is_measured(const struct sim_scenario *s, int64_t at_s)
 /* The timing wheel */
 
 static void
-schedule(struct run *r, int64_t after_ms, const struct call *call,
-    enum event_kind kind)
+schedule(struct run *r, int64_t after_ms, const struct call *call, enum event_kind kind)
 {
 	int64_t slots = MIN(MAX(after_ms / SIM_SLOT_MS, 1), SLOTS - 1);
-	struct slot *slot =
-	    &r->wheel[(r->loop.now_ms / SIM_SLOT_MS + slots) % SLOTS];
+	struct slot *slot = &r->wheel[(r->loop.now_ms / SIM_SLOT_MS + slots) % SLOTS];
 
 	vec_push(slot, ((struct event){ *call, kind }));
 }
@@ -77,12 +75,14 @@ schedule(struct run *r, int64_t after_ms, const struct call *call,
 static void
 schedule_retry(struct run *r, const struct call *call)
 {
-	struct call next = { .session = call->session, .first_s = call->first_s,
-		.agent = call->agent, .tries = (uint8_t)(call->tries + 1) };
+	struct call next = { .session = call->session,
+		.first_s = call->first_s,
+		.agent = call->agent,
+		.tries = (uint8_t)(call->tries + 1) };
 
 	if (next.tries < r->loop.scenario->tries)
-		schedule(r, RETRY_DELAY_MS + (int64_t)rng_below(&r->retry_rng,
-		    RETRY_JITTER_MS), &next, TRY);
+		schedule(r, RETRY_DELAY_MS + (int64_t)rng_below(&r->retry_rng, RETRY_JITTER_MS),
+		    &next, TRY);
 }
 
 static void
@@ -91,9 +91,9 @@ report_step(const struct run *r, const struct call *call, enum sim_step_kind kin
 	const struct sim_run_options *o = r->loop.options;
 
 	if (o->step != NULL)
-		o->step(o->ctx, &(struct sim_step){ r->loop.now_ms,
-		    call->agent, call->id, kind, kind < SIM_SUCCEEDED ? 0 :
-		    r->loop.now_ms - call->admitted_ms });
+		o->step(o->ctx,
+		    &(struct sim_step){ r->loop.now_ms, call->agent, call->id, kind,
+			kind < SIM_SUCCEEDED ? 0 : r->loop.now_ms - call->admitted_ms });
 }
 
 /* Calls */
@@ -223,8 +223,9 @@ scenario_load_at(const struct sim_scenario *s, double at_s)
 
 		if (at_s < e->from_s || at_s >= e->to_s)
 			continue;
-		load *= at_s < e->from_s + e->over_s ? 1 + (e->load - 1) *
-		    (at_s - e->from_s) / e->over_s : e->load;
+		load *= at_s < e->from_s + e->over_s ?
+		    1 + (e->load - 1) * (at_s - e->from_s) / e->over_s :
+		    e->load;
 	}
 	return load;
 }
@@ -260,7 +261,7 @@ run_slot(struct run *r)
 	now->load = MIN(scenario_load_at(r->loop.scenario, (double)r->loop.now_ms / 1000),
 	    CALL_MODEL_LOAD_MAX);
 	for (r->next -= now->load * SIM_SLOT_MS / 1000; r->next < 0;
-	    r->next += draw_exponential(&r->arrival_rng))
+	     r->next += draw_exponential(&r->arrival_rng))
 		call_once(r);
 }
 
@@ -360,8 +361,8 @@ compute_result(const struct run *r, struct sim_run_result *ret)
 	*ret = r->result;
 	if (rule != NULL && rule->opened != NULL)
 		ret->opened = rule->opened(r->rule);
-	ret->good = t->good / MAX(s->max_goodput > 0 ? s->max_goodput *
-	    (s->to_s - s->from_s) : t->attempted, 1);
+	ret->good = t->good /
+	    MAX(s->max_goodput > 0 ? s->max_goodput * (s->to_s - s->from_s) : t->attempted, 1);
 	ret->sent = t->sent / MAX(t->attempted, 1);
 	ret->settled = t->settled / MAX(t->attempted_settled, 1);
 	ret->p50_latency_ms = round(hist_quantile(&t->latency, 0.5) / 1000);
@@ -427,11 +428,10 @@ run_calls(const struct sim_scenario *scenario, const struct sim_run_options *opt
 		r->loop.now_ms = at_s * SECOND_MS;
 		e = second_begin(r, at_s, diag);
 		for (; e == OK && r->loop.now_ms < (at_s + 1) * SECOND_MS;
-		    r->loop.now_ms += SIM_SLOT_MS)
+		     r->loop.now_ms += SIM_SLOT_MS)
 			run_slot(r);
 		if (e == OK && options->check_limits != NULL)
-			e = options->check_limits(options->ctx, second_at(r, at_s),
-			    diag);
+			e = options->check_limits(options->ctx, second_at(r, at_s), diag);
 	}
 	for (at_s = MAX(length_s - SECONDS, 0); e == OK && at_s < length_s; at_s++)
 		second_end(r, at_s);

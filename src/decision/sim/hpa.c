@@ -27,8 +27,7 @@ sim_hpa_new(unsigned replicas, unsigned max, int64_t scale_down_stabilization_s)
 
 	hpa->scale_down_stabilization_s = scale_down_stabilization_s;
 	hpa->max = max;
-	hpa->recommendations[hpa->n_recommendations++] = (struct sample){ 0,
-		replicas };
+	hpa->recommendations[hpa->n_recommendations++] = (struct sample){ 0, replicas };
 	return hpa;
 }
 
@@ -46,15 +45,14 @@ oldest(size_t n)
 
 /* Applies the stabilization window and the rate limit to a recommendation. */
 static unsigned
-apply_behavior(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
-    unsigned recommended)
+apply_behavior(struct sim_hpa *hpa, int64_t now_s, unsigned replicas, unsigned recommended)
 {
 	unsigned highest = recommended, wanted = replicas, start, max;
 	int64_t added = 0;
 	size_t i;
 
-	hpa->recommendations[hpa->n_recommendations++ % SLOTS] =
-	    (struct sample){ now_s, recommended };
+	hpa->recommendations[hpa->n_recommendations++ % SLOTS] = (struct sample){ now_s,
+		recommended };
 	for (i = hpa->n_recommendations; i-- > oldest(hpa->n_recommendations);) {
 		const struct sample *sample = &hpa->recommendations[i % SLOTS];
 
@@ -83,13 +81,11 @@ apply_behavior(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
 }
 
 unsigned
-sim_hpa_decide(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
-    double rate, double target)
+sim_hpa_decide(struct sim_hpa *hpa, int64_t now_s, unsigned replicas, double rate, double target)
 {
 	double ratio = rate / (target * replicas);
 	unsigned recommended = fabs(ratio - 1) <= TOLERANCE ? replicas :
-	    (unsigned)ceil(rate / target - 1e-9);
+							      (unsigned)ceil(rate / target - 1e-9);
 
-	return apply_behavior(hpa, now_s, replicas,
-	    MIN(MAX(recommended, 1), hpa->max));
+	return apply_behavior(hpa, now_s, replicas, MIN(MAX(recommended, 1), hpa->max));
 }

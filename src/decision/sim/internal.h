@@ -57,12 +57,10 @@ void service_free(struct service *service);
 void service_advance(struct service *service, int64_t now_ms);
 /* Chooses the call's instance by round robin, skipping `n_skipped` instances
  * that rejected it. */
-void service_pick(const struct service *service, struct call *call,
-    unsigned n_skipped);
+void service_pick(const struct service *service, struct call *call, unsigned n_skipped);
 /* Returns whether the call succeeds, and its duration in *ret_ms without any
  * timeout. */
-bool service_serve(struct service *service, struct call *call, struct rng *rng,
-    int64_t *ret_ms);
+bool service_serve(struct service *service, struct call *call, struct rng *rng, int64_t *ret_ms);
 /* Sets the desired number of instances. */
 void service_set_desired(struct service *service, unsigned replicas);
 /* Returns the instances, which the service owns. */
@@ -150,8 +148,8 @@ struct fluid_service trace_service_init(const struct sim_trace_options *options,
 /* An autoscaler in a trace run. */
 struct trace_scaler {
 	/* Sets *ret_desired at the end of `step`. */
-	enum err (*decide)(void *state, const struct fluid_step *step,
-	    unsigned *ret_desired, struct diag *diag);
+	enum err (*decide)(void *state, const struct fluid_step *step, unsigned *ret_desired,
+	    struct diag *diag);
 	void *state;
 };
 
@@ -160,13 +158,12 @@ struct trace_scaler {
 struct trace_agent;
 
 /* Creates an agent and a target with `replicas`. It borrows `options`. */
-struct trace_agent *trace_agent_new(const struct sim_trace_options *options,
-    unsigned replicas);
+struct trace_agent *trace_agent_new(const struct sim_trace_options *options, unsigned replicas);
 /* Frees an agent. */
 void trace_agent_free(struct trace_agent *agent);
 /* Reports a step and runs the ticks in it. It implements trace_scaler.decide. */
-MUST_CHECK enum err trace_agent_decide(void *agent,
-    const struct fluid_step *step, unsigned *ret_desired, struct diag *diag);
+MUST_CHECK enum err trace_agent_decide(void *agent, const struct fluid_step *step,
+    unsigned *ret_desired, struct diag *diag);
 
 /* Breakers and autoscalers */
 
@@ -182,8 +179,7 @@ struct sim_breaker {
 	void (*ended)(void *rule, const struct call *call, bool ok);
 	/* Called at the start of second `at_s`. It may set *ret_note to a
 	 * description of its state, which is valid until the next call. */
-	enum err (*second)(void *rule, int64_t at_s, const char **ret_note,
-	    struct diag *diag);
+	enum err (*second)(void *rule, int64_t at_s, const char **ret_note, struct diag *diag);
 	unsigned (*opened)(void *rule);
 };
 
@@ -195,8 +191,8 @@ struct sim_scaler {
 	void (*denied)(void *scaler, const struct call *call); /* May be NULL. */
 	void (*ended)(void *scaler, const struct call *call, bool ok);
 	/* Updates *desired, given the current and the ready replicas. */
-	enum err (*second)(void *scaler, int64_t at_s, unsigned replicas,
-	    unsigned ready, unsigned *desired, struct diag *diag);
+	enum err (*second)(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
+	    unsigned *desired, struct diag *diag);
 };
 
 enum { SIM_REPLICAS_MAX = 100 }; /* The maximum size under every autoscaler. */
@@ -221,8 +217,8 @@ struct sim_object {
 	struct arena *tick_arena; /* Reset for each tick. */
 };
 /* Initializes an object. Calls are reported separately for `n_instances` instances. */
-void sim_object_init(struct sim_object *sim_object, struct sim_ctx *sim,
-    enum row_object kind, size_t n_instances);
+void sim_object_init(struct sim_object *sim_object, struct sim_ctx *sim, enum row_object kind,
+    size_t n_instances);
 
 /* Frees the object's reporter and arenas. */
 void sim_object_fini(struct sim_object *sim_object);
@@ -240,16 +236,16 @@ bool sim_object_event(struct sim_object *sim_object, int64_t at_ms,
 MUST_CHECK enum err sim_object_tick(struct sim_object *sim_object,
     const struct pipeline_observed *observed, struct pipeline_result *ret, struct diag *diag);
 /* Passes a change to the `decided` callback, if there is one. */
-void sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
-    const char *object, struct value previous, struct value current);
+void sim_object_notify(const struct sim_object *sim_object, int64_t at_s, const char *object,
+    struct value previous, struct value current);
 
 /* Simulated agent reports (agent_reports.c) */
 
 /* Creates the scenario's agents, and a window store that subscribes to the
  * metrics of the object `row`. Calls are reported separately for `n_instances`
  * instances, which may be 0. The reporter borrows `sim`. */
-struct reporter *reporter_new(struct sim_ctx *sim, enum row_object kind,
-    struct value row, size_t n_instances);
+struct reporter *reporter_new(struct sim_ctx *sim, enum row_object kind, struct value row,
+    size_t n_instances);
 
 /* Frees a reporter and its window store. */
 void reporter_free(struct reporter *reporter);
@@ -264,8 +260,8 @@ struct report_series { /* The arguments of the buckets_add functions. */
 };
 /* Returns the series in which `agent` now counts its calls to `instance`. Any
  * instance that is not reported separately selects the object's own series. */
-struct report_series reporter_series(const struct reporter *reporter,
-    size_t agent, size_t instance);
+struct report_series reporter_series(const struct reporter *reporter, size_t agent,
+    size_t instance);
 /* Records the CPU utilization of the second that began at `start_s`. */
 void reporter_load(struct reporter *reporter, double cpu, int64_t start_s);
 /* Sends every agent's report for the second that began at `start_s`. */

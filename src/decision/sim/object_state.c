@@ -29,8 +29,7 @@ build_key(const struct sim_ctx *loop, enum row_object kind)
 	if (kind == ROW_TARGET)
 		return key;
 	at = strchr(strchr(key, '/') + 1, '/'); /* The slash after the namespace. */
-	return arena_printf(loop->arena, "%.*s/circuit%s", (int)(at - key), key,
-	    strrchr(key, '/'));
+	return arena_printf(loop->arena, "%.*s/circuit%s", (int)(at - key), key, strrchr(key, '/'));
 }
 
 bool
@@ -47,23 +46,21 @@ sim_same_service(const struct sim_ctx *loop)
 }
 
 void
-sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop,
-    enum row_object kind, size_t n_instances)
+sim_object_init(struct sim_object *sim_object, struct sim_ctx *loop, enum row_object kind,
+    size_t n_instances)
 {
-	const struct pipeline_active active = {
-		.policy = loop->options->policy,
-		.version = kind == ROW_TARGET, .activation = kind == ROW_TARGET };
+	const struct pipeline_active active = { .policy = loop->options->policy,
+		.version = kind == ROW_TARGET,
+		.activation = kind == ROW_TARGET };
 
-	*sim_object = (struct sim_object){ .sim = loop, .key = build_key(loop, kind),
-		.tick_arena = arena_new() };
-	driver_init(&sim_object->driver, kind, str_from_c(sim_object->key),
-	    build_spec(loop, kind), (uint32_t)loop->scenario->instances);
+	*sim_object = (struct sim_object){
+		.sim = loop, .key = build_key(loop, kind), .tick_arena = arena_new()
+	};
+	driver_init(&sim_object->driver, kind, str_from_c(sim_object->key), build_spec(loop, kind),
+	    (uint32_t)loop->scenario->instances);
 	sim_object->reporter = reporter_new(loop, kind, sim_object->driver.row, n_instances);
-	sim_object->tick =
-	    pipeline_tick_init(reporter_windows(sim_object->reporter), 0,
-		(kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S) *
-		    NS_PER_S,
-		&active);
+	sim_object->tick = pipeline_tick_init(reporter_windows(sim_object->reporter), 0,
+	    (kind == ROW_CIRCUIT ? PIPELINE_CIRCUIT_S : PIPELINE_SCALE_S) * NS_PER_S, &active);
 	sim_object->tick.cancel = loop->options->cancel;
 	sim_object->tick.fuel_used = loop->options->fuel_used;
 }
@@ -80,8 +77,7 @@ static bool
 has_leader(const struct sim_scenario *s, int64_t at_s)
 {
 	for (size_t i = 0; i < s->n_events; i++)
-		if (s->events[i].leaderless != 0 &&
-		    (double)at_s >= s->events[i].from_s &&
+		if (s->events[i].leaderless != 0 && (double)at_s >= s->events[i].from_s &&
 		    (double)at_s < s->events[i].to_s)
 			return false;
 	return true;
@@ -91,8 +87,7 @@ bool
 sim_object_begin_tick(struct sim_object *sim_object, int64_t at_s)
 {
 	arena_reset(sim_object->tick_arena);
-	sim_object->tick.tick_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) *
-	    NS_PER_S;
+	sim_object->tick.tick_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S;
 	return has_leader(sim_object->sim->scenario, at_s);
 }
 
@@ -139,8 +134,8 @@ sim_object_tick(struct sim_object *sim_object, const struct pipeline_observed *o
 }
 
 void
-sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
-    const char *object, struct value previous, struct value current)
+sim_object_notify(const struct sim_object *sim_object, int64_t at_s, const char *object,
+    struct value previous, struct value current)
 {
 	const struct sim_run_options *o = sim_object->sim->options;
 	struct row_object_common row;
@@ -148,6 +143,5 @@ sim_object_notify(const struct sim_object *sim_object, int64_t at_s,
 	if (o->decided == NULL || value_eq(previous, current))
 		return;
 	row_object_common_read(sim_object->driver.row, &row);
-	o->decided(o->ctx,
-	    &(struct sim_decision){ at_s, object, previous, current, row.reason });
+	o->decided(o->ctx, &(struct sim_decision){ at_s, object, previous, current, row.reason });
 }

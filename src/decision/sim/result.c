@@ -34,16 +34,14 @@ decision_value(struct arena *arena, const struct sim_decision *d)
 		{ value_string_c("reason"), value_string(d->reason) },
 	};
 
-	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)),
-	    ARRAY_LEN(pairs));
+	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)), ARRAY_LEN(pairs));
 }
 
 static struct value
 decisions_value(const struct sim_report *report)
 {
 	struct arena *arena = report->arena;
-	struct value *list = arena_array(arena, report->decisions.n,
-	    sizeof(*list));
+	struct value *list = arena_array(arena, report->decisions.n, sizeof(*list));
 
 	for (size_t i = 0; i < report->decisions.n; i++)
 		list[i] = decision_value(arena, &report->decisions.items[i]);
@@ -62,6 +60,5 @@ sim_report_value(const struct sim_report *report, const struct sim_run_result *r
 		    { value_string_c("decisions"), decisions_value(report) },
 	};
 
-	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)),
-	    ARRAY_LEN(pairs));
+	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)), ARRAY_LEN(pairs));
 }

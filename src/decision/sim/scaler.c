@@ -62,7 +62,9 @@ regent_ended(void *scaler, const struct call *call, bool ok)
 {
 	struct target *t = scaler;
 	struct report_series to = reporter_series(t->object.reporter, call->agent, 0);
-	const struct outcome outcome = { .error = !ok, .slow = call->late, .count = 1,
+	const struct outcome outcome = { .error = !ok,
+		.slow = call->late,
+		.count = 1,
 		.duration_ms = (double)(t->loop->now_ms - call->admitted_ms) };
 
 	IGNORE_RESULT(buckets_add_outcome(to.buckets, to.key, &outcome, to.now_s));
@@ -93,13 +95,16 @@ begin_tick(struct target *t, int64_t at_s)
 }
 
 static enum err
-regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
-    unsigned *desired, struct diag *diag)
+regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready, unsigned *desired,
+    struct diag *diag)
 {
 	struct target *t = scaler;
 	struct pipeline_observed observed = { .known = true,
-		.replicas = replicas, .ready_known = true, .ready = ready,
-		.requested_known = true, .requested = t->decided,
+		.replicas = replicas,
+		.ready_known = true,
+		.ready = ready,
+		.requested_known = true,
+		.requested = t->decided,
 		.forecaster = t->forecaster,
 		.at_ns = (SIM_BEGIN_S + at_s - PIPELINE_LATE_S) * NS_PER_S };
 	struct pipeline_result result;
@@ -120,8 +125,7 @@ regent_second(void *scaler, int64_t at_s, unsigned replicas, unsigned ready,
 		return ERR_EVAL;
 	IGNORE_RESULT(sim_object_event(&t->object, at_s * 1000, &observed, &result));
 	t->decided = t->object.driver.desired;
-	sim_object_notify(&t->object, at_s, "target", value_int(previous),
-	    value_int(t->decided));
+	sim_object_notify(&t->object, at_s, "target", value_int(previous), value_int(t->decided));
 	return OK;
 }
 
@@ -131,5 +135,5 @@ scaler_regent_reporter(void *scaler)
 	return ((struct target *)scaler)->object.reporter;
 }
 
-const struct sim_scaler scaler_regent = { "regent", regent_begin, regent_end,
-	regent_denied, regent_ended, regent_second };
+const struct sim_scaler scaler_regent = { "regent", regent_begin, regent_end, regent_denied,
+	regent_ended, regent_second };

@@ -14,10 +14,12 @@ struct key {
 	bool integer; /* The value must be an integer. */
 	bool flag; /* A boolean is accepted. */
 };
+/* clang-format off */
 #define KEY(struct_, field, name, unit, initial, text, minimum, maximum, help) \
 	{ name, unit, offsetof(struct struct_, field), initial, minimum, maximum, \
 	    sizeof(unit) == 1 && maximum > 1, \
 	    sizeof(unit) == 1 && maximum == 1 && initial == 0 },
+/* clang-format on */
 
 static const struct key scenario_keys[] = {
 #define SCENARIO_KEY(...) KEY(sim_scenario, __VA_ARGS__)
@@ -58,28 +60,24 @@ find_line(const struct reader *r, const char *at)
 static enum err
 invalid(const struct reader *r, const char *at, const char *message)
 {
-	return err_at(r->diag, ERR_INVAL, r->file, find_line(r, at), 0, "%s: %s",
-	    at, message);
+	return err_at(r->diag, ERR_INVAL, r->file, find_line(r, at), 0, "%s: %s", at, message);
 }
 
 static const char *
 child_path(const struct reader *r, const char *at, struct str name)
 {
-	return arena_printf(r->arena, "%s.%.*s", at, (int)MIN(name.len, 100),
-	    name.p);
+	return arena_printf(r->arena, "%s.%.*s", at, (int)MIN(name.len, 100), name.p);
 }
 
 static void
 initial(void *into, const struct key *keys, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		memcpy((char *)into + keys[i].offset, &keys[i].initial,
-		    sizeof(keys[i].initial));
+		memcpy((char *)into + keys[i].offset, &keys[i].initial, sizeof(keys[i].initial));
 }
 
 static enum err
-unknown(const struct reader *r, const char *at, struct str name,
-    const struct key *keys, size_t n)
+unknown(const struct reader *r, const char *at, struct str name, const struct key *keys, size_t n)
 {
 	const struct key *nearest = &keys[0];
 	unsigned minimum = UINT_MAX;
@@ -92,8 +90,8 @@ unknown(const struct reader *r, const char *at, struct str name,
 			nearest = &keys[i];
 		}
 	}
-	return invalid(r, child_path(r, at, name), arena_printf(r->arena,
-	    "unknown key; did you mean %s?", nearest->name));
+	return invalid(r, child_path(r, at, name),
+	    arena_printf(r->arena, "unknown key; did you mean %s?", nearest->name));
 }
 
 static enum err
@@ -106,7 +104,7 @@ seconds_read(const struct reader *r, const char *at, const struct key *key, stru
 	int64_t ns;
 
 	if (duration_read_ns(v, path, NS_PER_S, llround(key->min * NS_PER_S),
-	    llround(key->max * NS_PER_S), &ns, &cause) != OK)
+		llround(key->max * NS_PER_S), &ns, &cause) != OK)
 		return err_at(r->diag, ERR_INVAL, r->file, find_line(r, path), 0, "%s", cause.text);
 	seconds = (double)ns / NS_PER_S;
 	memcpy((char *)into + key->offset, &seconds, sizeof(seconds));
@@ -114,30 +112,28 @@ seconds_read(const struct reader *r, const char *at, const struct key *key, stru
 }
 
 static enum err
-number_read(const struct reader *r, const char *at, const struct key *key,
-    struct value v, void *into)
+number_read(const struct reader *r, const char *at, const struct key *key, struct value v,
+    void *into)
 {
 	double number = value_to_double(v);
 
 	if (value_is_bool(v) && key->flag)
 		number = v.tag == VALUE_TRUE;
 	else if (!value_is_number(v))
-		return invalid(r, child_path(r, at, str_from_c(key->name)),
-		    "must be a number");
+		return invalid(r, child_path(r, at, str_from_c(key->name)), "must be a number");
 	if (!(number >= key->min && number <= key->max) ||
 	    (key->integer && number != (double)(int64_t)number))
 		return invalid(r, child_path(r, at, str_from_c(key->name)),
 		    arena_printf(r->arena, "must be %sfrom %.10g to %.10g",
-		    key->integer ? "an integer " : "", key->min,
-		    key->max));
+			key->integer ? "an integer " : "", key->min, key->max));
 	memcpy((char *)into + key->offset, &number, sizeof(number));
 	return OK;
 }
 
 /* Parses one member whose name must be in `keys`. */
 static enum err
-member_read(const struct reader *r, const char *at,
-    const struct value_pair *pair, const struct key *keys, size_t n, void *into)
+member_read(const struct reader *r, const char *at, const struct value_pair *pair,
+    const struct key *keys, size_t n, void *into)
 {
 	for (size_t i = 0; i < n; i++)
 		if (str_eq_c(value_str(pair->key), keys[i].name))
@@ -148,8 +144,7 @@ member_read(const struct reader *r, const char *at,
 }
 
 static enum err
-event_read(const struct reader *r, const char *at, struct value v,
-    struct sim_event *ret)
+event_read(const struct reader *r, const char *at, struct value v, struct sim_event *ret)
 {
 	enum err e = OK;
 
@@ -157,36 +152,31 @@ event_read(const struct reader *r, const char *at, struct value v,
 	if (v.tag != VALUE_OBJECT)
 		return invalid(r, at, "must be an object");
 	for (uint32_t i = 0; e == OK && i < v.len; i++)
-		e = member_read(r, at, &v.pairs[i], event_keys,
-		    ARRAY_LEN(event_keys), ret);
+		e = member_read(r, at, &v.pairs[i], event_keys, ARRAY_LEN(event_keys), ret);
 	if (e == OK && ret->to_s <= ret->from_s)
 		e = invalid(r, at, "`to` must be after `from`");
 	return e;
 }
 
 static enum err
-events_read(const struct reader *r, const char *at, struct value v,
-    struct sim_scenario *ret)
+events_read(const struct reader *r, const char *at, struct value v, struct sim_scenario *ret)
 {
 	enum err e = OK;
 
 	if (v.tag != VALUE_ARRAY || v.len > SIM_SCENARIO_EVENTS_MAX)
 		return invalid(r, at,
-		    arena_printf(r->arena,
-			"must be an array of at most %d events",
+		    arena_printf(r->arena, "must be an array of at most %d events",
 			SIM_SCENARIO_EVENTS_MAX));
-	for (ret->n_events = 0; e == OK && ret->n_events < v.len;
-	     ret->n_events++)
-		e = event_read(r,
-		    arena_printf(r->arena, "%s[%zu]", at, ret->n_events),
+	for (ret->n_events = 0; e == OK && ret->n_events < v.len; ret->n_events++)
+		e = event_read(r, arena_printf(r->arena, "%s[%zu]", at, ret->n_events),
 		    v.items[ret->n_events], &ret->events[ret->n_events]);
 	return e;
 }
 
 /* Validates the spec of the circuit or the target. */
 static enum err
-spec_read(const struct reader *r, const char *at, enum row_object kind,
-    struct value v, struct value *ret)
+spec_read(const struct reader *r, const char *at, enum row_object kind, struct value v,
+    struct value *ret)
 {
 	struct diag cause = { 0 };
 
@@ -199,8 +189,7 @@ spec_read(const struct reader *r, const char *at, enum row_object kind,
 }
 
 static enum err
-text_read(const struct reader *r, const char *at, struct value v,
-    struct str *ret)
+text_read(const struct reader *r, const char *at, struct value v, struct str *ret)
 {
 	if (v.tag != VALUE_STRING)
 		return invalid(r, at, "must be a string");
@@ -209,8 +198,7 @@ text_read(const struct reader *r, const char *at, struct value v,
 }
 
 static enum err
-scenario_read(const struct reader *r, const char *at, struct value v,
-    struct sim_scenario *ret)
+scenario_read(const struct reader *r, const char *at, struct value v, struct sim_scenario *ret)
 {
 	enum err e = OK;
 
@@ -230,20 +218,19 @@ scenario_read(const struct reader *r, const char *at, struct value v,
 		else if (str_eq_c(key, "target"))
 			e = spec_read(r, name, ROW_TARGET, pair->val, &ret->target);
 		else
-			e = member_read(r, at, pair, scenario_keys,
-			    ARRAY_LEN(scenario_keys), ret);
+			e = member_read(r, at, pair, scenario_keys, ARRAY_LEN(scenario_keys), ret);
 	}
 	return e;
 }
 
 static enum err
-check_time_range(const struct reader *r, const char *at,
-    const struct sim_scenario *s)
+check_time_range(const struct reader *r, const char *at, const struct sim_scenario *s)
 {
 	if (s->to_s > s->length_s || s->from_s >= s->to_s)
-		return invalid(r, at, arena_printf(r->arena, "expected from < "
-		    "to <= duration, got %.10gs, %.10gs and %.10gs",
-		    s->from_s, s->to_s, s->length_s));
+		return invalid(r, at,
+		    arena_printf(r->arena,
+			"expected from < to <= duration, got %.10gs, %.10gs and %.10gs", s->from_s,
+			s->to_s, s->length_s));
 	return OK;
 }
 
@@ -253,34 +240,35 @@ check_model(const struct reader *r, const char *at, const struct sim_scenario *s
 {
 	bool is_too_slow = s->timeout_s > CALL_MODEL_TIME_MAX_S;
 
-	if (s->workers != 0 && (value_defined(s->circuit) || s->timeout_s < 1 ||
-	    s->tries > WORKER_MODEL_TRIES_MAX))
-		return invalid(r, at, arena_printf(r->arena, "with workers, timeout must be at "
-		    "least 1s and tries at most %d, and there is no circuit",
-		    WORKER_MODEL_TRIES_MAX));
+	if (s->workers != 0 &&
+	    (value_defined(s->circuit) || s->timeout_s < 1 || s->tries > WORKER_MODEL_TRIES_MAX))
+		return invalid(r, at,
+		    arena_printf(r->arena,
+			"with workers, timeout must be at least 1s and tries at most %d, and there "
+			"is no circuit",
+			WORKER_MODEL_TRIES_MAX));
 	for (size_t i = 0; i < s->n_events; i++)
 		is_too_slow |= s->events[i].slower_s > CALL_MODEL_TIME_MAX_S;
 	if (s->workers == 0 && (is_too_slow || s->load > CALL_MODEL_LOAD_MAX))
-		return invalid(r, at, arena_printf(r->arena, "a load above %d, or a timeout or "
-		    "added_latency above %ds, needs the key workers", CALL_MODEL_LOAD_MAX,
-		    CALL_MODEL_TIME_MAX_S));
+		return invalid(r, at,
+		    arena_printf(r->arena,
+			"a load above %d, or a timeout or added_latency above %ds, needs the key "
+			"workers",
+			CALL_MODEL_LOAD_MAX, CALL_MODEL_TIME_MAX_S));
 	return check_time_range(r, at, s);
 }
 
 static struct sim_scenario
 scenario_initial(void)
 {
-	struct sim_scenario s = {
-		.about = STR(""), .circuit = VALUE_UNDEF, .target = VALUE_UNDEF
-	};
+	struct sim_scenario s = { .about = STR(""), .circuit = VALUE_UNDEF, .target = VALUE_UNDEF };
 
 	initial(&s, scenario_keys, ARRAY_LEN(scenario_keys));
 	return s;
 }
 
 enum err
-sim_scenario_read(struct arena *arena, struct value v,
-    struct sim_scenario *ret, struct diag *diag)
+sim_scenario_read(struct arena *arena, struct value v, struct sim_scenario *ret, struct diag *diag)
 {
 	const struct reader r = { arena, STR(""), "", diag };
 	struct sim_scenario s = scenario_initial();
@@ -304,14 +292,13 @@ sim_scenarios_read(struct arena *arena, struct str text, const char *file,
 	struct sim_scenario all = scenario_initial(), *items;
 	const struct value *named = NULL;
 	struct value root;
-	enum err e = text.len > SIM_FILE_MAX ? err_at(diag, ERR_LIMIT, file, 0,
-	    0, "the file is larger than %d bytes", SIM_FILE_MAX) :
+	enum err e = text.len > SIM_FILE_MAX ?
+	    err_at(diag, ERR_LIMIT, file, 0, 0, "the file is larger than %d bytes", SIM_FILE_MAX) :
 	    yaml_to_value(arena, text, file, &root, diag);
 
 	if (e != OK)
 		return e;
-	for (uint32_t i = 0; e == OK && root.tag == VALUE_OBJECT &&
-	    i < root.len; i++) {
+	for (uint32_t i = 0; e == OK && root.tag == VALUE_OBJECT && i < root.len; i++) {
 		struct str key = value_str(root.pairs[i].key);
 
 		if (str_eq_c(key, "all"))
@@ -319,19 +306,20 @@ sim_scenarios_read(struct arena *arena, struct str text, const char *file,
 		else if (str_eq_c(key, "scenarios"))
 			named = &root.pairs[i].val;
 		else
-			e = invalid(&r, child_path(&r, "", key) + 1, "unknown key; "
-			    "expected all or scenarios");
+			e = invalid(&r, child_path(&r, "", key) + 1,
+			    "unknown key; expected all or scenarios");
 	}
-	if (e == OK && (named == NULL || named->tag != VALUE_OBJECT ||
-	    named->len == 0 || named->len > SIM_SCENARIOS_MAX))
-		e = invalid(&r, "scenarios", arena_printf(arena, "must be an "
-		    "object of 1 to %d scenarios", SIM_SCENARIOS_MAX));
+	if (e == OK &&
+	    (named == NULL || named->tag != VALUE_OBJECT || named->len == 0 ||
+		named->len > SIM_SCENARIOS_MAX))
+		e = invalid(&r, "scenarios",
+		    arena_printf(arena, "must be an object of 1 to %d scenarios",
+			SIM_SCENARIOS_MAX));
 	if (e != OK)
 		return e;
 	items = arena_array(arena, named->len, sizeof(*items));
 	for (uint32_t i = 0; e == OK && i < named->len; i++) {
-		const char *at = child_path(&r, "scenarios",
-		    value_str(named->pairs[i].key));
+		const char *at = child_path(&r, "scenarios", value_str(named->pairs[i].key));
 
 		items[i] = all;
 		items[i].name = value_str(named->pairs[i].key);

@@ -50,8 +50,8 @@ service_free(struct service *service)
 }
 
 static void
-apply_event(struct service *s, const struct sim_event *e, double at_s,
-    double *capacity, double *surge)
+apply_event(struct service *s, const struct sim_event *e, double at_s, double *capacity,
+    double *surge)
 {
 	double since_s = at_s - e->to_s;
 
@@ -90,8 +90,7 @@ service_advance(struct service *s, int64_t now_ms)
 	s->bad_instance = s->bad_agent = 0;
 	s->refuses = s->hangs = false;
 	for (size_t i = 0; i < scenario->n_events; i++)
-		apply_event(s, &scenario->events[i], (double)now_ms / 1000,
-		    &capacity, &surge);
+		apply_event(s, &scenario->events[i], (double)now_ms / 1000, &capacity, &surge);
 	s->rate = MAX(capacity, 0.001) / 1000;
 	/* Round the surge up, as a Deployment does. */
 	n = MIN(s->desired + (unsigned)(s->desired * surge + 0.999999),
@@ -112,8 +111,7 @@ fails(const struct service *s, const struct call *call, struct rng *rng)
 {
 	if (call->session < s->tenants * SIM_SESSIONS)
 		return true;
-	if (s->fails <= 0 ||
-	    (s->bad_instance != 0 && s->bad_instance != call->instance + 1U) ||
+	if (s->fails <= 0 || (s->bad_instance != 0 && s->bad_instance != call->instance + 1U) ||
 	    (s->bad_agent != 0 && s->bad_agent != call->agent + 1U))
 		return false;
 	return rng_double(rng) < s->fails;
@@ -126,8 +124,7 @@ service_pick(const struct service *s, struct call *call, unsigned n_skipped)
 }
 
 bool
-service_serve(struct service *s, struct call *call, struct rng *rng,
-    int64_t *ret_ms)
+service_serve(struct service *s, struct call *call, struct rng *rng, int64_t *ret_ms)
 {
 	double now = (double)s->now_ms, work = 1 / s->rate, wait;
 	struct instance *at;
@@ -186,5 +183,5 @@ double
 service_capacity(const struct service *service)
 {
 	return service->refuses || service->hangs ? 0 :
-	    service->replicas.ready * service->rate * 1000;
+						    service->replicas.ready * service->rate * 1000;
 }

@@ -69,12 +69,12 @@ struct sim_scenarios {
  * scenario.def, `about` (a string), `events` (an array), and the specs
  * `circuit` and `target`. Returns ERR_INVAL with the offending key and line, or
  * ERR_LIMIT above SIM_FILE_MAX. */
-MUST_CHECK enum err sim_scenarios_read(struct arena *arena, struct str text,
-    const char *file, struct sim_scenarios *ret, struct diag *diag);
+MUST_CHECK enum err sim_scenarios_read(struct arena *arena, struct str text, const char *file,
+    struct sim_scenarios *ret, struct diag *diag);
 /* Parses one scenario, named "test", from an object with those keys. Returns
  * ERR_INVAL with the offending key. */
-MUST_CHECK enum err sim_scenario_read(struct arena *arena, struct value v,
-    struct sim_scenario *ret, struct diag *diag);
+MUST_CHECK enum err sim_scenario_read(struct arena *arena, struct value v, struct sim_scenario *ret,
+    struct diag *diag);
 
 /* Breakers and autoscalers */
 
@@ -98,15 +98,14 @@ enum {
 
 /* Creates a model with the initial and maximum replicas and the scale-down
  * stabilization window. The caller frees it. */
-struct sim_hpa *sim_hpa_new(unsigned replicas, unsigned max,
-    int64_t scale_down_stabilization_s);
+struct sim_hpa *sim_hpa_new(unsigned replicas, unsigned max, int64_t scale_down_stabilization_s);
 
 /* Frees a model; `hpa` may be NULL. */
 void sim_hpa_free(struct sim_hpa *hpa);
 /* Returns the desired replicas for `rate` calls per second, with `target` calls
  * per second per replica. */
-unsigned sim_hpa_decide(struct sim_hpa *hpa, int64_t now_s, unsigned replicas,
-    double rate, double target);
+unsigned sim_hpa_decide(struct sim_hpa *hpa, int64_t now_s, unsigned replicas, double rate,
+    double target);
 
 /* Running a scenario */
 
@@ -126,12 +125,7 @@ struct sim_second { /* Counters of one second. */
 struct sim_step {
 	int64_t at_ms;
 	unsigned agent, id; /* `id` identifies the attempt. */
-	enum sim_step_kind {
-		SIM_ADMITTED,
-		SIM_REJECTED,
-		SIM_SUCCEEDED,
-		SIM_FAILED
-	} kind;
+	enum sim_step_kind { SIM_ADMITTED, SIM_REJECTED, SIM_SUCCEEDED, SIM_FAILED } kind;
 	int64_t duration_ms;
 };
 
@@ -164,8 +158,7 @@ struct sim_run_options {
 	struct value circuit, target;
 	/* Optional. Called for each second, in order, after its calls have ended
 	 * and its decisions were passed on. `note` is the breaker's, or "". */
-	void (*second)(void *ctx, int64_t at_s,
-	    const struct sim_second *second, const char *note);
+	void (*second)(void *ctx, int64_t at_s, const struct sim_second *second, const char *note);
 	/* Optional. Scales the worker model if there is no `scaler`: returns the desired
 	 * replicas at the start of each second. */
 	unsigned (*baseline)(void *ctx, int64_t at_s, const struct sim_signals *signals,
@@ -176,8 +169,7 @@ struct sim_run_options {
 	 * during the call. */
 	void (*decided)(void *ctx, const struct sim_decision *decision);
 	/* Optional. Called after each second; an error ends the run. */
-	enum err (*check_limits)(void *ctx, const struct sim_second *second,
-	    struct diag *diag);
+	enum err (*check_limits)(void *ctx, const struct sim_second *second, struct diag *diag);
 	void *ctx;
 	/* Passed to struct pipeline_tick. */
 	const atomic_bool *cancel;
@@ -206,8 +198,7 @@ struct sim_run_result {
 /* Runs the scenario. Returns ERR_EVAL if the policy fails, or the error of the
  * `check_limits` callback. */
 MUST_CHECK enum err sim_run_scenario(const struct sim_scenario *scenario,
-    const struct sim_run_options *options, struct sim_run_result *ret,
-    struct diag *diag);
+    const struct sim_run_options *options, struct sim_run_result *ret, struct diag *diag);
 
 /* Running a load trace
  *
@@ -238,8 +229,8 @@ struct sim_trace {
 
 /* Parses CSV with a header and rows "minute,load" into `arena`. Returns
  * ERR_INVAL or ERR_LIMIT with the offending line. */
-MUST_CHECK enum err sim_trace_read(struct arena *arena, struct str text,
-    const char *file, struct sim_trace *ret, struct diag *diag);
+MUST_CHECK enum err sim_trace_read(struct arena *arena, struct str text, const char *file,
+    struct sim_trace *ret, struct diag *diag);
 
 enum sim_trace_scaler {
 	SIM_TRACE_REGENT,
@@ -275,9 +266,8 @@ struct sim_trace_result { /* Statistics of the scored period. */
 
 /* Runs the trace under one autoscaler. Returns ERR_INVAL for an option that is
  * out of range, and ERR_EVAL if the policy fails. */
-MUST_CHECK enum err sim_trace_run(const struct sim_trace *trace,
-    enum sim_trace_scaler scaler, const struct sim_trace_options *options,
-    struct sim_trace_result *ret, struct diag *diag);
+MUST_CHECK enum err sim_trace_run(const struct sim_trace *trace, enum sim_trace_scaler scaler,
+    const struct sim_trace_options *options, struct sim_trace_result *ret, struct diag *diag);
 
 /* Reporting a run */
 
@@ -290,8 +280,7 @@ MUST_CHECK enum err sim_trace_run(const struct sim_trace *trace,
 	X("p50_latency_ms", "median latency", 0, " ms", 1, r->p50_latency_ms) \
 	X("p99_latency_ms", "p99 latency", 0, " ms", 1, r->p99_latency_ms) \
 	X("opened", "circuits opened", 0, "", 1, r->opened) \
-	X("short_minutes", "minutes under capacity", 1, "", 1, \
-	    r->overloaded_s / 60) \
+	X("short_minutes", "minutes under capacity", 1, "", 1, r->overloaded_s / 60) \
 	X("replica_hours", "replica-hours", 2, "", 1, r->replica_hours) \
 	X("changes", "scaling changes", 0, "", 1, r->changes) \
 	X("reversals", "direction reversals", 0, "", 1, r->reversals)
@@ -301,12 +290,10 @@ struct sim_report {
 	VEC(struct sim_decision) decisions;
 };
 /* Appends a copy of `decision`, allocated in the report's arena. */
-void sim_report_add(struct sim_report *report,
-    const struct sim_decision *decision);
+void sim_report_add(struct sim_report *report, const struct sim_decision *decision);
 /* Returns {statistics..., "decisions": [{at_s, object, was, is, reason}]} in
  * the report's arena. */
-struct value sim_report_value(const struct sim_report *report,
-    const struct sim_run_result *result);
+struct value sim_report_value(const struct sim_report *report, const struct sim_run_result *result);
 
 /* Returns pipeline_tester_host() extended with the regent.simulate(scenario)
  * builtin.

@@ -25,8 +25,7 @@ on_decision(void *ctx, const struct sim_decision *decision)
 }
 
 static void
-on_second(void *ctx, int64_t at_s, const struct sim_second *second,
-    const char *note)
+on_second(void *ctx, int64_t at_s, const struct sim_second *second, const char *note)
 {
 	struct simulation *s = ctx;
 	struct sim_second sum = *second, *last;
@@ -55,8 +54,7 @@ check_limits(void *ctx, const struct sim_second *second, struct diag *diag)
 	s->fuel = 0;
 	if (s->tries > TEST_TRIES_MAX)
 		return err_set(diag, ERR_LIMIT,
-		    "the simulation exceeds %d calls; lower load or duration",
-		    TEST_TRIES_MAX);
+		    "the simulation exceeds %d calls; lower load or duration", TEST_TRIES_MAX);
 	return s->call->spend(s->call, fuel) ?
 	    OK :
 	    err_set(diag, ERR_LIMIT, "the test exceeded its evaluation limits");
@@ -67,8 +65,7 @@ check_limits(void *ctx, const struct sim_second *second, struct diag *diag)
 static struct value
 share(struct arena *arena, unsigned n, unsigned all, double none)
 {
-	return value_number_from_double(arena,
-	    all == 0 ? none : (double)n / all);
+	return value_number_from_double(arena, all == 0 ? none : (double)n / all);
 }
 
 static struct value
@@ -77,15 +74,13 @@ minute_value(struct arena *arena, const struct sim_second *m)
 	const struct value_pair pairs[] = {
 		{ value_string_c("calls"), value_int(m->calls) },
 		{ value_string_c("good"), share(arena, m->good, m->calls, 1) },
-		{ value_string_c("denied"),
-		    share(arena, m->denied, m->calls, 0) },
+		{ value_string_c("denied"), share(arena, m->denied, m->calls, 0) },
 		{ value_string_c("desired"), value_int(m->desired) },
 		{ value_string_c("replicas"), value_int(m->replicas) },
 		{ value_string_c("ready"), value_int(m->ready) },
 	};
 
-	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)),
-	    ARRAY_LEN(pairs));
+	return value_object_from(arena_memdup(arena, pairs, sizeof(pairs)), ARRAY_LEN(pairs));
 }
 
 static struct value
@@ -105,8 +100,8 @@ build_result(const struct simulation *s, const struct sim_run_result *result)
 /* Parses the target's key, on which settings depend. Sets *ret to NULL if there
  * is none. */
 static enum err
-key_read(struct arena *arena, const struct pipeline_policy *policy,
-    struct value target, const char **ret, struct diag *diag)
+key_read(struct arena *arena, const struct pipeline_policy *policy, struct value target,
+    const char **ret, struct diag *diag)
 {
 	struct row_test_scenario spec;
 	struct window_watch watch;
@@ -116,15 +111,13 @@ key_read(struct arena *arena, const struct pipeline_policy *policy,
 	if (spec.key.len == 0)
 		return OK;
 	if (!pipeline_subscription(policy, ROW_TARGET, target, arena, &watch))
-		return err_set(diag, ERR_INVAL,
-		    "target.key: expected REGION/NAMESPACE/KIND/NAME");
+		return err_set(diag, ERR_INVAL, "target.key: expected REGION/NAMESPACE/KIND/NAME");
 	*ret = arena_strndup(arena, spec.key.p, spec.key.len);
 	return OK;
 }
 
 static enum err
-simulate(void *tester, const struct rego_host_call *call, struct value *ret,
-    struct diag *diag)
+simulate(void *tester, const struct rego_host_call *call, struct value *ret, struct diag *diag)
 {
 	struct simulation s = { .call = call, .report.arena = call->arena };
 	struct sim_run_options options = { .breaker = &rule_regent,
@@ -141,16 +134,14 @@ simulate(void *tester, const struct rego_host_call *call, struct value *ret,
 	struct pipeline_policy *policy = NULL;
 	struct sim_scenario scenario;
 	struct sim_run_result result;
-	enum err e = sim_scenario_read(call->arena, call->args[0], &scenario,
-	    diag);
+	enum err e = sim_scenario_read(call->arena, call->args[0], &scenario, diag);
 
 	if (e == OK)
-		e = pipeline_tester_policy(tester, call, scenario.target,
-		    scenario.circuit, &policy, diag);
+		e = pipeline_tester_policy(tester, call, scenario.target, scenario.circuit, &policy,
+		    diag);
 	options.policy = policy;
 	if (e == OK)
-		e = key_read(call->arena, policy, scenario.target, &options.key,
-		    diag);
+		e = key_read(call->arena, policy, scenario.target, &options.key, diag);
 	if (e == OK)
 		e = sim_run_scenario(&scenario, &options, &result, diag);
 	if (e == OK)

@@ -36,13 +36,10 @@ trim(struct str s)
 static struct str
 take_until(struct str *rest, char separator)
 {
-	const char *end = rest->len == 0 ? NULL :
-	    memchr(rest->p, separator, rest->len);
-	struct str taken = str_from(rest->p,
-	    end == NULL ? rest->len : (size_t)(end - rest->p));
+	const char *end = rest->len == 0 ? NULL : memchr(rest->p, separator, rest->len);
+	struct str taken = str_from(rest->p, end == NULL ? rest->len : (size_t)(end - rest->p));
 
-	*rest = end == NULL ? STR("") :
-	    str_from(end + 1, rest->len - taken.len - 1);
+	*rest = end == NULL ? STR("") : str_from(end + 1, rest->len - taken.len - 1);
 	return trim(taken);
 }
 
@@ -72,7 +69,9 @@ parse_row(struct parser *p, struct str line)
 
 	if (!parse_number(take_until(&line, ','), &row.minute))
 		return p->line == 1 ? OK : /* The first line is the header. */
-		    invalid(p, "expected minute,load: the minute is not a number");
+				      invalid(p,
+					  "expected minute,load: the minute is not a "
+							    "number");
 	if (!parse_number(trim(line), &row.load))
 		return invalid(p, "expected minute,load: the load is not a number");
 	if (!(row.minute >= 0 && row.minute <= NUMBER_MAX))
@@ -93,15 +92,15 @@ parse_row(struct parser *p, struct str line)
 }
 
 enum err
-sim_trace_read(struct arena *arena, struct str text, const char *file,
-    struct sim_trace *ret, struct diag *diag)
+sim_trace_read(struct arena *arena, struct str text, const char *file, struct sim_trace *ret,
+    struct diag *diag)
 {
 	struct parser p = { .arena = arena, .file = file, .diag = diag };
 	double mean = 0;
 
 	if (text.len > SIM_TRACE_FILE_MAX)
-		return err_at(diag, ERR_LIMIT, file, 0, 0,
-		    "the file is larger than %d bytes", SIM_TRACE_FILE_MAX);
+		return err_at(diag, ERR_LIMIT, file, 0, 0, "the file is larger than %d bytes",
+		    SIM_TRACE_FILE_MAX);
 	while (text.len != 0) {
 		struct str line = take_until(&text, '\n');
 		enum err e;
@@ -112,8 +111,7 @@ sim_trace_read(struct arena *arena, struct str text, const char *file,
 			return e;
 	}
 	if (p.rows.n < 2 || p.rows.items[p.rows.n - 1].minute < 1)
-		return invalid(&p, "expected rows minute,load that span at least "
-		    "one minute");
+		return invalid(&p, "expected rows minute,load that span at least one minute");
 	for (size_t i = 0; i < p.rows.n; i++)
 		mean += p.rows.items[i].load / (double)p.rows.n;
 	if (mean < MEAN_MIN)

@@ -25,14 +25,14 @@ struct trace_agent {
 static struct value
 target_spec(struct arena *arena, const struct sim_trace_options *options)
 {
-	const char *text = arena_printf(arena, "{\"min\": 1, \"max\": %d, \"slo\": "
-	    "{\"p99_latency\": \"%" PRId64 "ms\", \"budget\": \"%.10g%%\"}}",
+	const char *text = arena_printf(arena,
+	    "{\"min\": 1, \"max\": %d, \"slo\": {\"p99_latency\": \"%" PRId64
+	    "ms\", \"budget\": \"%.10g%%\"}}",
 	    FLUID_REPLICAS_MAX, options->latency_ms, options->budget * 100);
 	struct diag diag = { 0 };
 	struct value spec = VALUE_UNDEF;
 
-	IGNORE_RESULT(value_from_json(arena, str_from_c(text),
-	    &json_limits_default, &spec, &diag));
+	IGNORE_RESULT(value_from_json(arena, str_from_c(text), &json_limits_default, &spec, &diag));
 	return spec;
 }
 
@@ -84,20 +84,19 @@ measure_latency(struct trace_agent *a, const struct fluid_step *step,
 		uint64_t slower = 0;
 
 		if (i + 1 < HIST_BUCKETS)
-			slower = (uint64_t)(all * exp((step->backlog_s -
-			    a->bounds_s[i]) * rate) + dither);
+			slower = (uint64_t)(all * exp((step->backlog_s - a->bounds_s[i]) * rate) +
+			    dither);
 		if (slower >= a->unmeasured)
 			continue;
-		pairs[n++] = (struct hist_pair){ (uint16_t)i,
-			(uint32_t)(a->unmeasured - slower) };
+		pairs[n++] = (struct hist_pair){ (uint16_t)i, (uint32_t)(a->unmeasured - slower) };
 		a->unmeasured = slower;
 	}
 	return n;
 }
 
 enum err
-trace_agent_decide(void *agent, const struct fluid_step *step,
-    unsigned *ret_desired, struct diag *diag)
+trace_agent_decide(void *agent, const struct fluid_step *step, unsigned *ret_desired,
+    struct diag *diag)
 {
 	struct trace_agent *a = agent;
 	int64_t start_s = step->at_s + OFFSET_S, end_s = start_s + SIM_TRACE_STEP_S;
@@ -120,11 +119,10 @@ trace_agent_decide(void *agent, const struct fluid_step *step,
 		to = reporter_series(scaler_regent_reporter(a->scaler), 0, 0);
 		buckets_mark_counted(to.buckets, to.key, false, to.now_s);
 		IGNORE_RESULT(buckets_add_sums(to.buckets, to.key,
-		    &(struct metric_sums){ .requests = served + dropped,
-			.errors = dropped },
+		    &(struct metric_sums){ .requests = served + dropped, .errors = dropped },
 		    latency, n, to.now_s));
-		e = scaler_regent.second(a->scaler, at_s, step->replicas,
-		    step->ready, ret_desired, diag);
+		e = scaler_regent.second(a->scaler, at_s, step->replicas, step->ready, ret_desired,
+		    diag);
 	}
 	return e;
 }

@@ -18,8 +18,7 @@
 static double
 draw_uniform(struct trace_load *load)
 {
-	load->random = load->random * UINT64_C(6364136223846793005) +
-	    UINT64_C(1442695040888963407);
+	load->random = load->random * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
 	return (double)(load->random >> 11) * 0x1p-53;
 }
 
@@ -43,8 +42,9 @@ interpolate(struct trace_load *load)
 	while (load->trace->rows[load->row + 1].minute <= minute)
 		load->row++;
 	row = &load->trace->rows[load->row];
-	return row[0].load + (row[1].load - row[0].load) *
-	    (minute - row[0].minute) / (row[1].minute - row[0].minute);
+	return row[0].load +
+	    (row[1].load - row[0].load) * (minute - row[0].minute) /
+	    (row[1].minute - row[0].minute);
 }
 
 void
@@ -67,12 +67,11 @@ trace_load_next(struct trace_load *load)
 }
 
 struct trace_load
-trace_load_init(const struct sim_trace *trace,
-    const struct sim_trace_options *options)
+trace_load_init(const struct sim_trace *trace, const struct sim_trace_options *options)
 {
-	struct trace_load load = { .trace = trace, .random = options->seed,
-		.scale = (double)options->mean_replicas * SIM_TRACE_CAPACITY /
-		    trace->mean };
+	struct trace_load load = { .trace = trace,
+		.random = options->seed,
+		.scale = (double)options->mean_replicas * SIM_TRACE_CAPACITY / trace->mean };
 
 	trace_load_next(&load);
 	return load;
@@ -84,8 +83,12 @@ trace_service_init(const struct sim_trace_options *options, double offered)
 	uint32_t n = (uint32_t)MIN(ceil(offered / SIM_TRACE_CAPACITY / INITIAL_UTILIZATION) + 1,
 	    FLUID_REPLICAS_MAX);
 
-	return (struct fluid_service){ .step_s = SIM_TRACE_STEP_S, .capacity = SIM_TRACE_CAPACITY,
+	return (struct fluid_service){ .step_s = SIM_TRACE_STEP_S,
+		.capacity = SIM_TRACE_CAPACITY,
 		.startup_s = options->startup_s - options->startup_s % SIM_TRACE_STEP_S,
-		.backlog_max_s = 3, .idle_cpu = 0.05, .idle_min = 0.02,
-		.slow_s = (double)options->latency_ms / 1000, .replicas = { n, n } };
+		.backlog_max_s = 3,
+		.idle_cpu = 0.05,
+		.idle_min = 0.02,
+		.slow_s = (double)options->latency_ms / 1000,
+		.replicas = { n, n } };
 }

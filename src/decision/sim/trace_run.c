@@ -45,8 +45,7 @@ static void
 score_latency(struct score *s, const struct fluid_step *step)
 {
 	for (int64_t i = 0; i < s->samples; i++) {
-		double slower = ((double)i + (1 - rng_double(&s->rng))) /
-		    (double)s->samples;
+		double slower = ((double)i + (1 - rng_double(&s->rng))) / (double)s->samples;
 		double latency_s = step->backlog_s - step->response_s * log(slower);
 
 		hist_add(&s->latency, hist_index(latency_s * 1e6),
@@ -100,8 +99,7 @@ struct run {
 };
 
 static void
-run_init(struct run *r, const struct sim_trace *trace,
-    const struct sim_trace_options *options)
+run_init(struct run *r, const struct sim_trace *trace, const struct sim_trace_options *options)
 {
 	r->options = options;
 	r->load = trace_load_init(trace, options);
@@ -109,13 +107,13 @@ run_init(struct run *r, const struct sim_trace *trace,
 }
 
 static enum err
-run_to_end(struct run *r, struct trace_scaler scaler,
-    struct sim_trace_result *ret, struct diag *diag)
+run_to_end(struct run *r, struct trace_scaler scaler, struct sim_trace_result *ret,
+    struct diag *diag)
 {
 	const struct sim_trace_options *o = r->options;
 	int64_t scored_s = r->load.trace->length_s - o->warm_up_s;
-	struct score score = {
-		.samples = 1 + LATENCY_SAMPLES_MIN * SIM_TRACE_STEP_S / MAX(scored_s, 60) };
+	struct score score = { .samples = 1 +
+		    LATENCY_SAMPLES_MIN * SIM_TRACE_STEP_S / MAX(scored_s, 60) };
 	enum err e = OK;
 
 	rng_seed(&score.rng, o->seed);
@@ -143,10 +141,8 @@ run_to_end(struct run *r, struct trace_scaler scaler,
 static enum err
 run_regent(struct run *r, struct sim_trace_result *ret, struct diag *diag)
 {
-	struct trace_agent *agent = trace_agent_new(r->options,
-	    r->service.replicas.size);
-	enum err e = run_to_end(r,
-	    (struct trace_scaler){ trace_agent_decide, agent }, ret, diag);
+	struct trace_agent *agent = trace_agent_new(r->options, r->service.replicas.size);
+	enum err e = run_to_end(r, (struct trace_scaler){ trace_agent_decide, agent }, ret, diag);
 
 	trace_agent_free(agent);
 	return e;
@@ -162,15 +158,13 @@ struct optimal {
 };
 
 static enum err
-optimal_decide(void *state, const struct fluid_step *step,
-    unsigned *ret_desired, struct diag *diag)
+optimal_decide(void *state, const struct fluid_step *step, unsigned *ret_desired, struct diag *diag)
 {
 	struct optimal *o = state;
 
 	UNUSED(diag);
-	o->needed[(size_t)(step->at_s / SIM_TRACE_STEP_S) % o->lead] =
-	    (unsigned)MIN(ceil(o->future.offered / o->per_replica),
-		FLUID_REPLICAS_MAX);
+	o->needed[(size_t)(step->at_s / SIM_TRACE_STEP_S) % o->lead] = (unsigned)
+	    MIN(ceil(o->future.offered / o->per_replica), FLUID_REPLICAS_MAX);
 	trace_load_next(&o->future);
 	*ret_desired = 0;
 	for (size_t i = 0; i < o->lead; i++)
@@ -183,13 +177,12 @@ run_optimal(struct run *r, struct sim_trace_result *ret, struct diag *diag)
 {
 	struct optimal o = { .future = r->load,
 		.lead = (size_t)(r->options->startup_s / SIM_TRACE_STEP_S) + 1,
-		.per_replica = OPTIMAL_OVERCOMMIT * (SIM_TRACE_CAPACITY +
-		    log(SLOW_MAX) * 1000 / (double)r->options->latency_ms) };
+		.per_replica = OPTIMAL_OVERCOMMIT *
+		    (SIM_TRACE_CAPACITY + log(SLOW_MAX) * 1000 / (double)r->options->latency_ms) };
 
 	for (size_t i = 0; i < o.lead; i++)
 		trace_load_next(&o.future);
-	return run_to_end(r, (struct trace_scaler){ optimal_decide, &o }, ret,
-	    diag);
+	return run_to_end(r, (struct trace_scaler){ optimal_decide, &o }, ret, diag);
 }
 
 /* The HPA */
@@ -201,8 +194,7 @@ struct hpa {
 };
 
 static enum err
-hpa_decide(void *state, const struct fluid_step *step,
-    unsigned *ret_desired, struct diag *diag)
+hpa_decide(void *state, const struct fluid_step *step, unsigned *ret_desired, struct diag *diag)
 {
 	struct hpa *h = state;
 	int64_t now_s = step->at_s + SIM_TRACE_STEP_S;
@@ -221,18 +213,15 @@ hpa_decide(void *state, const struct fluid_step *step,
 }
 
 static struct sim_trace_result
-run_hpa(const struct sim_trace *trace, const struct sim_trace_options *options,
-    double utilization)
+run_hpa(const struct sim_trace *trace, const struct sim_trace_options *options, double utilization)
 {
 	struct hpa h = { .utilization = utilization };
 	struct sim_trace_result result = { 0 };
 	struct run r;
 
 	run_init(&r, trace, options);
-	h.model = sim_hpa_new(r.service.replicas.size, FLUID_REPLICAS_MAX,
-	    HPA_STABILIZATION_S);
-	IGNORE_RESULT(run_to_end(&r, (struct trace_scaler){ hpa_decide, &h },
-	    &result, NULL));
+	h.model = sim_hpa_new(r.service.replicas.size, FLUID_REPLICAS_MAX, HPA_STABILIZATION_S);
+	IGNORE_RESULT(run_to_end(&r, (struct trace_scaler){ hpa_decide, &h }, &result, NULL));
 	sim_hpa_free(h.model);
 	result.utilization = utilization;
 	return result;
@@ -242,18 +231,16 @@ run_hpa(const struct sim_trace *trace, const struct sim_trace_options *options,
  * that exceeds it and one that does not. Violations fall about exponentially
  * with the cost. */
 static double
-interpolate_cost(const struct sim_trace_result *over,
-    const struct sim_trace_result *within, double budget)
+interpolate_cost(const struct sim_trace_result *over, const struct sim_trace_result *within,
+    double budget)
 {
 	double share;
 
-	if (over->violating <= budget ||
-	    over->replica_hours >= within->replica_hours)
+	if (over->violating <= budget || over->replica_hours >= within->replica_hours)
 		return within->replica_hours;
 	share = log(over->violating / budget) /
 	    log(over->violating / MAX(within->violating, VIOLATING_MIN));
-	return over->replica_hours +
-	    (within->replica_hours - over->replica_hours) * share;
+	return over->replica_hours + (within->replica_hours - over->replica_hours) * share;
 }
 
 /* Returns the cheapest run within the budget. If there is none, it returns the
@@ -272,10 +259,10 @@ tune_hpa(const struct sim_trace *trace, const struct sim_trace_options *options)
 		struct sim_trace_result tuned = run;
 
 		if (run.violating <= budget)
-			tuned.replica_hours = interpolate_cost(&previous, &run,
-			    budget);
-		if (best.violating > budget ? run.violating < best.violating :
-		    run.violating <= budget && tuned.replica_hours < best.replica_hours)
+			tuned.replica_hours = interpolate_cost(&previous, &run, budget);
+		if (best.violating > budget ?
+			run.violating < best.violating :
+			run.violating <= budget && tuned.replica_hours < best.replica_hours)
 			best = tuned;
 		if (run.violating <= MIN(budget, HPA_VIOLATING_ENOUGH))
 			break;
@@ -289,36 +276,31 @@ tune_hpa(const struct sim_trace *trace, const struct sim_trace_options *options)
 /* Running a trace */
 
 static enum err
-check_options(const struct sim_trace *trace, const struct sim_trace_options *o,
-    struct diag *diag)
+check_options(const struct sim_trace *trace, const struct sim_trace_options *o, struct diag *diag)
 {
 	if (o->startup_s < 0 || o->startup_s > SIM_TRACE_STARTUP_MAX_S)
-		return err_set(diag, ERR_INVAL,
-		    "the startup time must be from 0 to %d s",
+		return err_set(diag, ERR_INVAL, "the startup time must be from 0 to %d s",
 		    SIM_TRACE_STARTUP_MAX_S);
 	if (o->latency_ms < LATENCY_MIN_MS || o->latency_ms > LATENCY_MAX_MS)
-		return err_set(diag, ERR_INVAL,
-		    "the SLO latency must be from %d to %d ms", LATENCY_MIN_MS,
-		    LATENCY_MAX_MS);
+		return err_set(diag, ERR_INVAL, "the SLO latency must be from %d to %d ms",
+		    LATENCY_MIN_MS, LATENCY_MAX_MS);
 	if (!(o->budget >= SPEC_BUDGET_MIN && o->budget <= SPEC_BUDGET_MAX))
-		return err_set(diag, ERR_INVAL,
-		    "the SLO budget must be from %g%% to %g%%",
+		return err_set(diag, ERR_INVAL, "the SLO budget must be from %g%% to %g%%",
 		    SPEC_BUDGET_MIN * 100, SPEC_BUDGET_MAX * 100);
 	if (o->mean_replicas < 1 || o->mean_replicas > MEAN_REPLICAS_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "the mean replicas must be from 1 to %d", MEAN_REPLICAS_MAX);
+		return err_set(diag, ERR_INVAL, "the mean replicas must be from 1 to %d",
+		    MEAN_REPLICAS_MAX);
 	if (o->warm_up_s < 0 || o->warm_up_s >= trace->length_s)
-		return err_set(diag, ERR_INVAL, "the trace lasts %" PRId64
-		    " minutes, so the warm-up of %" PRId64 " minutes leaves "
-		    "nothing to score; use a shorter warm-up",
+		return err_set(diag, ERR_INVAL,
+		    "the trace lasts %" PRId64 " minutes, so the warm-up of %" PRId64
+		    " minutes leaves nothing to score; use a shorter warm-up",
 		    trace->length_s / 60, o->warm_up_s / 60);
 	return OK;
 }
 
 enum err
 sim_trace_run(const struct sim_trace *trace, enum sim_trace_scaler scaler,
-    const struct sim_trace_options *options, struct sim_trace_result *ret,
-    struct diag *diag)
+    const struct sim_trace_options *options, struct sim_trace_result *ret, struct diag *diag)
 {
 	enum err e = check_options(trace, options, diag);
 	struct run r;
@@ -330,6 +312,5 @@ sim_trace_run(const struct sim_trace *trace, enum sim_trace_scaler scaler,
 		return OK;
 	}
 	run_init(&r, trace, options);
-	return scaler == SIM_TRACE_REGENT ? run_regent(&r, ret, diag) :
-	    run_optimal(&r, ret, diag);
+	return scaler == SIM_TRACE_REGENT ? run_regent(&r, ret, diag) : run_optimal(&r, ret, diag);
 }

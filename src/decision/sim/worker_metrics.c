@@ -75,7 +75,9 @@ scrape(struct worker_metrics *m, const struct worker_second *second)
 {
 	double timeout_s = (double)MIN(m->interval_s, (int64_t)SCRAPE_TIMEOUT_S);
 	double wait_s = m->sim->scenario->queued_scrapes != 0 && m->sim->scenario->scrape_s != 0 &&
-	    !second->no_metrics ? second->wait_s : 0;
+		!second->no_metrics ?
+	    second->wait_s :
+	    0;
 
 	m->is_up = !second->no_metrics && wait_s < timeout_s;
 	m->scrape_duration_s = MIN(SCRAPE_DURATION_S + wait_s, timeout_s);
@@ -201,8 +203,10 @@ histogram_range_s(struct value target)
 
 	row_target_spec_read(target, &spec);
 	return spec.histogram.len != 0 &&
-	    request_histogram_parse(spec.histogram, &histogram, NULL) == OK &&
-	    clock_parse_duration_in(histogram.range, "s", &range_s) ? range_s : RANGE_DEFAULT_S;
+		request_histogram_parse(spec.histogram, &histogram, NULL) == OK &&
+		clock_parse_duration_in(histogram.range, "s", &range_s) ?
+	    range_s :
+	    RANGE_DEFAULT_S;
 }
 
 struct worker_metrics *

@@ -115,7 +115,8 @@ arrive(struct worker_model *m)
 
 	m->wander = kept * m->wander + sqrt(1 - kept * kept) * draw_normal(&m->arrival_rng);
 	m->second.load = MIN(scenario_load_at(m->scenario, scenario_time_s(m)) *
-	    MAX(1 + m->scenario->noise * m->wander, 0), (double)METRIC_COUNT_MAX / TRIES_MAX);
+		MAX(1 + m->scenario->noise * m->wander, 0),
+	    (double)METRIC_COUNT_MAX / TRIES_MAX);
 	m->second.calls = m->retrying[0] = draw_poisson(&m->arrival_rng, m->second.load);
 	for (size_t i = 0; i < TRIES_MAX; i++)
 		calls.n += m->retrying[i];
@@ -202,11 +203,13 @@ schedule_results(struct worker_model *m, struct calls calls, double wait_s, doub
 	double left_s = s->timeout_s - (s->cancels != 0 ? 0 : wait_s);
 
 	if (s->server_metrics != 0)
-		schedule(m, (int64_t)service_s, (struct ending){ calls, SERVER_ENDS, failed,
-		    service_s + (s->hidden_queue != 0 ? 0 : wait_s) });
+		schedule(m, (int64_t)service_s,
+		    (struct ending){ calls, SERVER_ENDS, failed,
+			service_s + (s->hidden_queue != 0 ? 0 : wait_s) });
 	if (has_client)
-		schedule(m, (int64_t)MIN(service_s, left_s), (struct ending){ calls, CLIENT_ENDS,
-		    failed || service_s > left_s, wait_s + MIN(service_s, left_s) });
+		schedule(m, (int64_t)MIN(service_s, left_s),
+		    (struct ending){ calls, CLIENT_ENDS, failed || service_s > left_s,
+			wait_s + MIN(service_s, left_s) });
 }
 
 /* Serving */
@@ -226,7 +229,8 @@ compute_formula(struct worker_model *m)
 	double servers = s->round_robin != 0 ? s->workers : total_workers(m);
 	double busy = MIN(m->second.load / m->second.capacity, FORMULA_UTILIZATION_MAX);
 
-	m->formula.share = s->round_robin == 0 && m->conditions.hold_s > SHORT_CALL_S ? 0 :
+	m->formula.share = s->round_robin == 0 && m->conditions.hold_s > SHORT_CALL_S ?
+	    0 :
 	    pow(busy, sqrt(2 * (servers + 1)) - 1);
 	m->formula.mean_s = VARIABILITY * m->conditions.hold_s / (servers * (1 - busy));
 }
@@ -296,9 +300,13 @@ serve(struct worker_model *m)
 
 		/* Calls arrive and start evenly over their seconds. */
 		if (n > 0)
-			start_calls(m, part_of(cohort->calls, n), MAX((double)(m->now_s -
-			    m->oldest_s) + (hold_s > SHORT_CALL_S ? 0 : (started + n / 2) / room -
-			    1 + (cohort->calls.n - n / 2) / cohort->arrived), 0), true);
+			start_calls(m, part_of(cohort->calls, n),
+			    MAX((double)(m->now_s - m->oldest_s) +
+				    (hold_s > SHORT_CALL_S ? 0 :
+							     (started + n / 2) / room - 1 +
+						(cohort->calls.n - n / 2) / cohort->arrived),
+				0),
+			    true);
 		started += n;
 		m->waiting = MAX(m->waiting - n, 0);
 		cohort->calls.n -= n;
@@ -372,7 +380,8 @@ cpu_utilization(struct worker_model *m)
 	double busy = m->busy + (c->hold_s > SHORT_CALL_S ? 0 : m->throughput * c->hold_s);
 	double share = MIN(busy / total_workers(m), 1) * c->work_s / c->hold_s;
 
-	return m->scenario->cpu == 0 ? -1 :
+	return m->scenario->cpu == 0 ?
+	    -1 :
 	    MIN(CPU_IDLE + MAX(m->scenario->cpu - CPU_IDLE, 0) * share, 1);
 }
 

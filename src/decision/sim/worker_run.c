@@ -36,8 +36,11 @@ count_second(struct run *r, const struct worker_second *s)
 		.good = take_whole(&r->good, s->good),
 		.failed = take_whole(&r->failed, s->failed),
 		.lost = take_whole(&r->lost, s->lost),
-		.ready = s->ready, .replicas = s->replicas, .desired = r->desired,
-		.load = s->load, .capacity = s->capacity };
+		.ready = s->ready,
+		.replicas = s->replicas,
+		.desired = r->desired,
+		.load = s->load,
+		.capacity = s->capacity };
 
 	second.sent = second.calls + second.retries;
 	for (size_t i = 0; i < s->n_measured; i++)
@@ -114,8 +117,11 @@ worker_run(const struct sim_scenario *scenario, const struct sim_run_options *op
 	enum err e = OK;
 
 	one_agent.agents = 1;
-	r->sim = (struct sim_ctx){ .scenario = &one_agent, .options = options,
-		.arena = arena_new(), .circuit = VALUE_UNDEF, .queried = VALUE_UNDEF };
+	r->sim = (struct sim_ctx){ .scenario = &one_agent,
+		.options = options,
+		.arena = arena_new(),
+		.circuit = VALUE_UNDEF,
+		.queried = VALUE_UNDEF };
 	r->desired = r->last.replicas = r->last.ready = (unsigned)scenario->instances;
 	r->model = worker_model_new(scenario, options->seed);
 	r->metrics = worker_metrics_new(&r->sim);

@@ -10,9 +10,7 @@ enum { HOUR_S = 3600 };
 static int64_t
 baseline_hour(const struct object *object)
 {
-	return (object_tick_s(object) +
-		   (int64_t)(pipeline_seed(object->key, 0) % HOUR_S)) /
-	    HOUR_S;
+	return (object_tick_s(object) + (int64_t)(pipeline_seed(object->key, 0) % HOUR_S)) / HOUR_S;
 }
 
 static const char *
@@ -21,32 +19,28 @@ describe_baseline(const struct target_ctx *d, const struct baseline_band *band)
 	struct arena *arena = d->object.arena;
 
 	return band->low == band->high ?
-	    arena_printf(arena, "about %u at this hour of the last %u days",
-		band->low, band->days) :
-	    arena_printf(arena,
-		"about %u to %u at this hour of the last %u days", band->low,
+	    arena_printf(arena, "about %u at this hour of the last %u days", band->low,
+		band->days) :
+	    arena_printf(arena, "about %u to %u at this hour of the last %u days", band->low,
 		band->high, band->days);
 }
 
 /* Describes the candidate version's decision if it is far from `desired`;
  * otherwise returns NULL. */
 static const char *
-describe_divergence(const struct target_ctx *d, uint32_t desired,
-    bool was_divergent)
+describe_divergence(const struct target_ctx *d, uint32_t desired, bool was_divergent)
 {
 	const struct pipeline_shadow *shadow = d->object.tick->shadow;
 	struct baseline_band candidate;
 
-	if (shadow == NULL || !shadow->evaluated ||
-	    shadow->candidate_result.failure != PIPELINE_OK)
+	if (shadow == NULL || !shadow->evaluated || shadow->candidate_result.failure != PIPELINE_OK)
 		return NULL;
 	candidate.low = candidate.high = shadow->candidate_result.desired;
-	return !baseline_is_anomalous(&candidate, desired,
-		   d->settings.anomaly_threshold_percent, was_divergent) ?
+	return !baseline_is_anomalous(&candidate, desired, d->settings.anomaly_threshold_percent,
+		   was_divergent) ?
 	    NULL :
 	    arena_printf(d->object.arena, "version %llu would decide %u",
-		(unsigned long long)shadow->active.version,
-		shadow->candidate_result.desired);
+		(unsigned long long)shadow->active.version, shadow->candidate_result.desired);
 }
 
 void
@@ -62,8 +56,7 @@ target_detect_anomaly(struct target_ctx *d, uint32_t desired)
 	if (object->override != NULL)
 		return;
 	if (band.days >= BASELINE_MIN_DAYS &&
-	    baseline_is_anomalous(&band, desired,
-		d->settings.anomaly_threshold_percent,
+	    baseline_is_anomalous(&band, desired, d->settings.anomaly_threshold_percent,
 		d->before.anomaly.len != 0))
 		d->anomaly = describe_baseline(d, &band);
 	d->candidate_divergence = describe_divergence(d, desired,

@@ -26,10 +26,11 @@ static double
 get_load(const struct target_ctx *d, struct value metrics, struct str name)
 {
 	const struct window_stats *window = &d->windows->short_window;
-	bool is_partial = window->known && (!window_is_complete(window) ||
-	    window->coverage * 100 < COVERAGE_MIN_PERCENT);
+	bool is_partial = window->known &&
+	    (!window_is_complete(window) || window->coverage * 100 < COVERAGE_MIN_PERCENT);
 
-	return is_partial && !value_defined(value_get(d->queried, value_string(name))) ? -1 :
+	return is_partial && !value_defined(value_get(d->queried, value_string(name))) ?
+	    -1 :
 	    get_named(metrics, name);
 }
 
@@ -96,8 +97,8 @@ read_sample(struct target_ctx *d)
 {
 	const struct window_stats *window = &d->windows->short_window;
 	const struct scale_input *in = &d->in;
-	struct value metrics = value_get(value_get(value_get(d->input,
-	    value_string_c("window")), value_string_c("short")),
+	struct value metrics = value_get(value_get(value_get(d->input, value_string_c("window")),
+					     value_string_c("short")),
 	    value_string_c("metrics"));
 	double rejected_share = get_metric(metrics, "rejected_rate");
 	struct forecast_sample s = { .time_s = object_tick_s(&d->object),
@@ -105,16 +106,18 @@ read_sample(struct target_ctx *d)
 		.error_share = MIN(get_metric(metrics, "error_rate"), 1),
 		.cpu = get_load(d, metrics, STR("cpu_avg")),
 		.range_s = (unsigned)query_timing(value_get(d->object.queries,
-		    value_string_c(PIPELINE_RATE))).range_s,
+						      value_string_c(PIPELINE_RATE)))
+			       .range_s,
 		.ready = in->ready_known ? in->ready : in->observed,
 		.scrape_s = get_metric(metrics, "scrape_duration_ms") / 1000,
 		.has_proxy_latency = request_histogram_is_proxy(d->object.target->spec.histogram),
 		.desired = in->desired,
 		.is_passive = in->override != NULL || in->observe,
 		.external = !in->observe || !in->ready_known ? 0 :
-		    in->requested_known ? in->requested : in->observed,
-		.constrained = in->override != NULL || in->observe ||
-		    in->desired >= in->max || in->freeze_out != NULL };
+		    in->requested_known			     ? in->requested :
+							       in->observed,
+		.constrained = in->override != NULL || in->observe || in->desired >= in->max ||
+		    in->freeze_out != NULL };
 	double slo_ms;
 
 	if (scaling_spec_slo(&d->object.target->spec, &slo_ms, &s.budget))
@@ -209,8 +212,10 @@ summarize(struct arena *arena, const struct forecast *f)
 	if (f->load >= 0)
 		add_terms(&text, f);
 	else
-		buf_add_c(&text, f->activity == FORECAST_RESTORES ? "the load is unknown" :
-		    "the load is unknown, and its metrics stopped under overload");
+		buf_add_c(&text,
+		    f->activity == FORECAST_RESTORES ?
+			"the load is unknown" :
+			"the load is unknown, and its metrics stopped under overload");
 	if (f->cpu_decides)
 		buf_add_c(&text, ", but the current CPU usage needs more");
 	if (f->budget_unmet)
@@ -225,7 +230,8 @@ static struct value
 forecast_value(struct arena *arena, const struct forecast *f)
 {
 	static const char *const signals[] = { [FORECAST_REQUEST_RATE] = PIPELINE_RATE,
-		[FORECAST_CPU] = "cpu", [FORECAST_METRIC] = "metric" };
+		[FORECAST_CPU] = "cpu",
+		[FORECAST_METRIC] = "metric" };
 	const char *activity = activities[f->activity].name;
 	bool known = f->load >= 0;
 
@@ -235,8 +241,8 @@ forecast_value(struct arena *arena, const struct forecast *f)
 	    { "expected", known ? metric_round(arena, f->expected) : VALUE_UNDEF },
 	    { "horizon_s", value_int(f->horizon_s) },
 	    { "load", known ? metric_round(arena, f->load) : VALUE_UNDEF },
-	    { "per_replica", f->basis != FORECAST_NO_BASIS ? metric_round(arena, f->per_replica) :
-		VALUE_UNDEF },
+	    { "per_replica",
+		f->basis != FORECAST_NO_BASIS ? metric_round(arena, f->per_replica) : VALUE_UNDEF },
 	    { "provisioned", known ? metric_round(arena, f->provide) : VALUE_UNDEF },
 	    { "replicas", f->is_sized ? value_int(f->replicas) : VALUE_UNDEF },
 	    { "signal", value_string_c(signals[f->signal]) },
@@ -259,6 +265,5 @@ target_add_forecast(struct target_ctx *d, struct forecaster *forecaster)
 			value = forecast_value(arena, &forecast);
 	}
 	if (value.tag == VALUE_OBJECT)
-		d->input = value_object_with(arena, d->input,
-		    value_string_c("forecast"), value);
+		d->input = value_object_with(arena, d->input, value_string_c("forecast"), value);
 }

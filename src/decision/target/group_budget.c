@@ -12,7 +12,8 @@ struct group_claim
 target_group_claim(const struct target_ctx *d, uint32_t wanted)
 {
 	const struct scale_input *in = &d->in;
-	uint32_t observed = !in->observed_known ? 0 :
+	uint32_t observed = !in->observed_known ?
+	    0 :
 	    MAX(in->existing, in->requested_known ? in->requested : 0);
 	uint32_t floor = MIN(in->desired, 1U);
 
@@ -23,16 +24,14 @@ target_group_claim(const struct target_ctx *d, uint32_t wanted)
 	/* A reduction would publish a size that no observation supports. */
 	if (in->override != NULL || !row_size_is_usable(d->size))
 		floor = wanted;
-	return (struct group_claim){ true, floor, wanted,
-		MAX(in->desired, observed) };
+	return (struct group_claim){ true, floor, wanted, MAX(in->desired, observed) };
 }
 
 /* Returns the claim of a target that was not evaluated. */
 static struct group_claim
 stored_claim(const struct row_target *target)
 {
-	uint32_t size = target->spec.mode == ROW_OBSERVE ? 0 :
-	    clamp_replicas(target->desired);
+	uint32_t size = target->spec.mode == ROW_OBSERVE ? 0 : clamp_replicas(target->desired);
 	struct row_status status;
 
 	row_status_read(target->status, &status);
@@ -41,8 +40,8 @@ stored_claim(const struct row_target *target)
 }
 
 void
-group_budgets_add(struct group_budgets *budgets, struct arena *arena,
-    struct value row, const struct pipeline_result *result, size_t index)
+group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct value row,
+    const struct pipeline_result *result, size_t index)
 {
 	bool evaluated = result != NULL && result->claim.known;
 	const struct row_group *group;
@@ -56,14 +55,13 @@ group_budgets_add(struct group_budgets *budgets, struct arena *arena,
 	group = &target.spec.group;
 	if (!group->known)
 		return;
-	key = str_from(arena_strndup(arena, target.key.p, target.key.len),
-	    target.key.len);
-	member = (struct group_member){ .key = key, .index = index,
+	key = str_from(arena_strndup(arena, target.key.p, target.key.len), target.key.len);
+	member = (struct group_member){ .key = key,
+		.index = index,
 		/* This qualifies the name with the region and the namespace. */
 		.name = pipeline_metric_key(arena, key, group->name),
 		.max = MIN(group->max, (uint64_t)UINT32_MAX),
-		.weight = MIN(MAX(group->weight, UINT64_C(1)),
-		    (uint64_t)SPEC_WEIGHT_MAX),
+		.weight = MIN(MAX(group->weight, UINT64_C(1)), (uint64_t)SPEC_WEIGHT_MAX),
 		.priority = group->priority,
 		.claim = evaluated ? result->claim : stored_claim(&target) };
 	avec_push(arena, &budgets->members, member);
@@ -75,8 +73,7 @@ group_budgets_add(struct group_budgets *budgets, struct arena *arena,
 static uint32_t
 share_at(const struct group_member *m, uint64_t level)
 {
-	return (uint32_t)MAX(MIN(level / m->weight, (uint64_t)m->limit),
-	    (uint64_t)m->share);
+	return (uint32_t)MAX(MIN(level / m->weight, (uint64_t)m->limit), (uint64_t)m->share);
 }
 
 static int64_t
@@ -115,10 +112,8 @@ fill(struct group_member *members, size_t n, int64_t spare)
 	 * raise, and then to any member whose replicas still fit. */
 	for (size_t i = 0; i < 2 * n; i++) {
 		struct group_member *m = &members[i % n];
-		uint32_t goal = i < n ? share_at(m, low + 1) :
-		    MAX(m->limit, m->share);
-		int64_t more = MIN((int64_t)(goal - m->share),
-		    spare / (int64_t)m->weight);
+		uint32_t goal = i < n ? share_at(m, low + 1) : MAX(m->limit, m->share);
+		int64_t more = MIN((int64_t)(goal - m->share), spare / (int64_t)m->weight);
 
 		m->share += (uint32_t)more;
 		spare -= more * (int64_t)m->weight;
@@ -197,7 +192,8 @@ divide(struct group_member *members, size_t n)
 	for (struct group_member *m = members; m < members + n; m++)
 		if (m->share < m->claim.wanted)
 			m->allowance = (struct row_allowance){ .known = true,
-				.replicas = m->share, .max = max,
+				.replicas = m->share,
+				.max = max,
 				.others = taken - units_taken(m) };
 }
 
@@ -243,19 +239,22 @@ target_apply_allowance(struct target_ctx *d)
 	if (!allowance->known || !group->known)
 		return;
 	d->in.allowance = clamp_replicas(allowance->replicas);
-	d->in.group = arena_printf(arena, "group " STR_FMT " has a maximum of "
-	    "%llu, and its other targets use or need %llu%s", STR_ARG(group->name),
-	    (unsigned long long)allowance->max,
-	    (unsigned long long)allowance->others, group->weight == 1 ? "" :
-	    arena_printf(arena, "; a replica uses %llu",
-	    (unsigned long long)group->weight));
+	d->in.group = arena_printf(arena,
+	    "group " STR_FMT " has a maximum of %llu, and its other targets use or need %llu%s",
+	    STR_ARG(group->name), (unsigned long long)allowance->max,
+	    (unsigned long long)allowance->others,
+	    group->weight == 1 ?
+		"" :
+		arena_printf(arena, "; a replica uses %llu", (unsigned long long)group->weight));
 }
 
 struct value
 allowance_value(struct arena *arena, const struct row_allowance *allowance)
 {
-	return !allowance->known ? VALUE_UNDEF : ROW_WRITE(arena, allowance,
-	    .replicas = value_number_from_u64(arena, allowance->replicas),
-	    .max = value_number_from_u64(arena, allowance->max),
-	    .others = value_number_from_u64(arena, allowance->others));
+	return !allowance->known ?
+	    VALUE_UNDEF :
+	    ROW_WRITE(arena, allowance,
+		.replicas = value_number_from_u64(arena, allowance->replicas),
+		.max = value_number_from_u64(arena, allowance->max),
+		.others = value_number_from_u64(arena, allowance->others));
 }

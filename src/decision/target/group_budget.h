@@ -37,8 +37,8 @@ struct group_budgets { /* The grouped targets of one tick; zero-initialize. */
 /* Adds the target `row` if it belongs to a group, allocating in `arena`.
  * `result` is its unlimited result, or NULL if it was not evaluated at this
  * tick, in which case it keeps its size. */
-void group_budgets_add(struct group_budgets *budgets, struct arena *arena,
-    struct value row, const struct pipeline_result *result, size_t index);
+void group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct value row,
+    const struct pipeline_result *result, size_t index);
 
 /* Sorts the members and sets their allowances, in O(n log n) time. If the
  * members of a group disagree on its maximum, the lowest applies. */

@@ -19,7 +19,8 @@ target_emulation(const struct target_ctx *d)
 		return SCALE_EMULATE_OFF;
 	policy = pipeline_scaling_policy(&d->object.tick->active);
 	return policy != NULL && policy->has_self_tuning ?
-	    (enum scale_emulation)d->settings.emulate : SCALE_EMULATE_OFF;
+	    (enum scale_emulation)d->settings.emulate :
+	    SCALE_EMULATE_OFF;
 }
 
 /* KEDA serves the result of a query or scaler to the HPA as an external metric, in whole

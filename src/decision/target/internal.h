@@ -57,9 +57,8 @@ const struct row_input *target_parsed_input(struct target_ctx *target);
 void target_note_missing_agents(struct target_ctx *target);
 /* Evaluates the shadow version on the same input. `previous` is the guard state
  * before the decision. */
-void target_evaluate_shadow(const struct target_ctx *target,
-    const struct scale_memory *previous, const struct scale_decision *decision,
-    struct pipeline_shadow *shadow);
+void target_evaluate_shadow(const struct target_ctx *target, const struct scale_memory *previous,
+    const struct scale_decision *decision, struct pipeline_shadow *shadow);
 /* Compares `desired` with the baseline and the shadow version, and updates the
  * baseline. */
 void target_detect_anomaly(struct target_ctx *target, uint32_t desired);
@@ -70,8 +69,7 @@ struct observe_sample target_observe_sample(struct target_ctx *target,
 /* Implements scale_input.signal; `ctx` is a struct target_ctx. */
 bool target_signal(void *ctx, size_t i, struct str *ret_name);
 /* Returns `input` with the target's first `n` signals at zero in both windows. */
-struct value target_zero_signals(struct target_ctx *target, struct value input,
-    size_t n);
+struct value target_zero_signals(struct target_ctx *target, struct value input, size_t n);
 
 /* Emulation of the HPA (hpa_emulation.c) */
 
@@ -86,27 +84,23 @@ void target_emulate_hpa(struct target_ctx *target);
 /* Groups (group_budget.c) */
 
 /* Returns the claim of a target whose guards arrived at `wanted` replicas. */
-struct group_claim target_group_claim(const struct target_ctx *target,
-    uint32_t wanted);
+struct group_claim target_group_claim(const struct target_ctx *target, uint32_t wanted);
 /* Passes the tick's allowance, if there is one, to the guards. */
 void target_apply_allowance(struct target_ctx *target);
 /* Encodes `allowance`. Returns undefined if it is not known. */
-struct value allowance_value(struct arena *arena,
-    const struct row_allowance *allowance);
+struct value allowance_value(struct arena *arena, const struct row_allowance *allowance);
 
 /* Establishing a target's size (target_size.c) */
 
 /* Fills the guards' replica counts from the report, if it is fresh. */
-void target_read_observation(struct target_ctx *target,
-    const struct pipeline_observed *observed);
+void target_read_observation(struct target_ctx *target, const struct pipeline_observed *observed);
 /* Determines the basis of the stored count, and replaces an unconfirmed count
  * with the observed one, which was reported at `reported_ns`. */
 void target_size_begin(struct target_ctx *target, int64_t reported_ns);
 /* Starts the guards from the proposal if the target has no usable count. */
 void target_size_propose(struct target_ctx *target);
 /* Makes the count usable if the decision gave it a basis. */
-void target_size_end(struct target_ctx *target,
-    const struct scale_decision *decision);
+void target_size_end(struct target_ctx *target, const struct scale_decision *decision);
 /* Returns true if a target has an unexpired override besides any emergency stop. */
 bool target_has_own_override(const struct object *object);
 /* Returns the `activation` of the request rate, or 0. */
@@ -133,8 +127,7 @@ void target_add_metric_status(struct target_ctx *target);
 /* Records the target's size, and converts late CPU utilization to that size: in
  * the windows, or in the returned copy of the query results `queried`. Call it
  * before the input is built. */
-struct value target_compensate_delay(struct target_ctx *target,
-    struct value queried);
+struct value target_compensate_delay(struct target_ctx *target, struct value queried);
 
 struct query_timing {
 	int64_t offset_s; /* The query looks back by this time. */
@@ -148,9 +141,8 @@ struct query_timing query_timing(struct value query);
 
 /* Describes the circuit that blocks scale-in of the target, and the open circuit
  * of a dependency. Each result is NULL if there is none. */
-void freeze_find(const struct object *object,
-    const struct scale_settings *settings, const char **ret_in,
-    const char **ret_out);
+void freeze_find(const struct object *object, const struct scale_settings *settings,
+    const char **ret_in, const char **ret_out);
 
 /* Returns the relevant fields of the circuits that affect the target, as an
  * array for pipeline_tick_circuits(). */

@@ -40,7 +40,8 @@ duration_at(struct str text, size_t at)
 	for (end = at; end < text.len && isalnum((unsigned char)text.p[end]); end++)
 		;
 	return clock_parse_duration_in(str_from(text.p + at, end - at), "s", &s) ?
-	    MIN(MAX(s, (int64_t)0), (int64_t)DURATION_MAX_S) : 0;
+	    MIN(MAX(s, (int64_t)0), (int64_t)DURATION_MAX_S) :
+	    0;
 }
 
 /* Returns the longest duration that follows `marker` in a query. */
@@ -64,10 +65,11 @@ query_timing(struct value query)
 	struct str text = query.tag == VALUE_STRING ? value_str(query) : STR("");
 	int64_t offset_s = longest_after(text, STR("offset "));
 	int64_t range_s = longest_after(text, STR("["));
-	bool is_rate = range_s != 0 && (str_find(text, STR("rate("), 0) >= 0 ||
-	    str_find(text, STR("increase("), 0) >= 0);
+	bool is_rate = range_s != 0 &&
+	    (str_find(text, STR("rate("), 0) >= 0 || str_find(text, STR("increase("), 0) >= 0);
 
-	return (struct query_timing){ .offset_s = offset_s, .range_s = is_rate ? range_s : 0,
+	return (struct query_timing){ .offset_s = offset_s,
+		.range_s = is_rate ? range_s : 0,
 		.delay_s = offset_s + range_s + (is_rate ? 0 : UNKNOWN_DELAY_S) };
 }
 
@@ -77,10 +79,12 @@ static int64_t
 delay_bound_s(const struct target_ctx *d, struct value queries)
 {
 	int64_t longest = scaling_spec_has_reader(&d->object.target->spec, METRIC_READER_ACTUATOR) ?
-	    UNKNOWN_DELAY_S : 0;
+	    UNKNOWN_DELAY_S :
+	    0;
 
 	if (d->settings.metric_delay_s >= 0)
-		return d->settings.metric_delay_s == 0 ? 0 :
+		return d->settings.metric_delay_s == 0 ?
+		    0 :
 		    d->settings.metric_delay_s + d->settings.window_s;
 	for (uint32_t i = 0; queries.tag == VALUE_OBJECT && i < queries.len; i++) {
 		int64_t delay_s = query_timing(queries.pairs[i].val).delay_s;
@@ -133,11 +137,12 @@ late_cpu(const struct target_ctx *d, struct value queried)
 	struct value result = value_get(queried, value_string_c("cpu_avg"));
 
 	if (value_defined(result))
-		return value_is_number(result) &&
-		    value_to_double(result) <= METRIC_GAUGE_MAX ?
-		    value_to_double(result) : -1;
+		return value_is_number(result) && value_to_double(result) <= METRIC_GAUGE_MAX ?
+		    value_to_double(result) :
+		    -1;
 	return d->settings.metric_delay_s > 0 && sums->cpu_n != 0 ?
-	    sums->cpu_sum / (double)sums->cpu_n : -1;
+	    sums->cpu_sum / (double)sums->cpu_n :
+	    -1;
 }
 
 /* Returns the load in replicas' worth of CPU. */
@@ -148,8 +153,7 @@ estimate_load(const struct scale_delay *delay, double cpu)
 
 	if (delay->load == 0)
 		return cpu * delay->size;
-	return MIN(MAX((double)delay->load / LOAD_STEPS, cpu * sizes.low),
-	    cpu * sizes.high);
+	return MIN(MAX((double)delay->load / LOAD_STEPS, cpu * sizes.low), cpu * sizes.high);
 }
 
 /* Returns true if the utilization has moved in the direction that the change from
@@ -160,9 +164,9 @@ has_responded(const struct scale_delay *delay, double cpu)
 	double load = (double)delay->load / LOAD_STEPS, first = delay->past[0].n;
 	double half = sqrt(first / delay->size), noise = 1 - SCALE_RESPONSE_PERCENT / 100.0;
 
-	return load != 0 && first != delay->size && (first < delay->size ?
-	    cpu * first < load * MAX(half, noise) :
-	    cpu * first > load * MIN(half, 1 / noise));
+	return load != 0 && first != delay->size &&
+	    (first < delay->size ? cpu * first < load * MAX(half, noise) :
+				   cpu * first > load * MIN(half, 1 / noise));
 }
 
 /* Converts the utilization to the current size. */
@@ -206,8 +210,8 @@ target_compensate_delay(struct target_ctx *d, struct value queried)
 	if (delay->size != 0 && delay->size != size) {
 		if (cpu >= 0)
 			delay->load = llrint(estimate_load(delay, cpu) * LOAD_STEPS);
-		sizes_add(delay, MIN(MAX(in->observed_since_ns,
-		    in->tick_ns - in->period_ns), in->tick_ns));
+		sizes_add(delay,
+		    MIN(MAX(in->observed_since_ns, in->tick_ns - in->period_ns), in->tick_ns));
 	}
 	delay->size = size;
 	return cpu < 0 || delay->n_past == 0 ? queried : correct_cpu(d, queried, cpu);

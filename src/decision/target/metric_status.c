@@ -66,7 +66,8 @@ sources_value(struct arena *arena, unsigned sources)
 
 	for (unsigned i = 0; sources >> i != 0; i++)
 		if ((sources >> i & 1) != 0)
-			text = text == NULL ? metric_source_name(i) :
+			text = text == NULL ?
+			    metric_source_name(i) :
 			    arena_printf(arena, "%s,%s", text, metric_source_name(i));
 	return text == NULL ? VALUE_UNDEF : value_string_c(text);
 }
@@ -76,23 +77,21 @@ add_status(struct survey *s, struct str name, struct status status, bool expecte
 {
 	struct arena *arena = s->d->object.arena;
 	struct value source = status.api != NULL ? value_string_c(status.api) :
-	    sources_value(arena, status.sources);
+						   sources_value(arena, status.sources);
 
 	if ((status.state == STATE_MISSING && !expected && status.api == NULL) ||
 	    s->n == STATUS_MAX)
 		return;
-	s->pairs[s->n++] = (struct value_pair){ value_string(name), OBJECT(arena,
-	    { "age_s", status.age_s < 0 ? VALUE_UNDEF : value_int(status.age_s) },
-	    { "error", row_text(status.error) },
-	    { "measured", str_eq_c(name, "cpu_avg") ? s->d->measured_cpu : VALUE_UNDEF },
-	    { "source", source },
-	    { "state", value_string_c(state_names[status.state]) }) };
+	s->pairs[s->n++] = (struct value_pair){ value_string(name),
+		OBJECT(arena, { "age_s", status.age_s < 0 ? VALUE_UNDEF : value_int(status.age_s) },
+		    { "error", row_text(status.error) },
+		    { "measured", str_eq_c(name, "cpu_avg") ? s->d->measured_cpu : VALUE_UNDEF },
+		    { "source", source }, { "state", value_string_c(state_names[status.state]) }) };
 	s->has_fresh |= status.state == STATE_FRESH;
 	if (status.state == STATE_FRESH || !expected)
 		return;
 	/* The text has no age, so that it stays the same during an outage. */
-	buf_printf(&s->unusable, "%s" STR_FMT, s->unusable.len == 0 ? "" : ", ",
-	    STR_ARG(name));
+	buf_printf(&s->unusable, "%s" STR_FMT, s->unusable.len == 0 ? "" : ", ", STR_ARG(name));
 	if (value_defined(source))
 		buf_printf(&s->unusable, " from " STR_FMT, STR_ARG(value_str(source)));
 	buf_printf(&s->unusable, " is %s", state_names[status.state]);
@@ -105,15 +104,14 @@ add_status(struct survey *s, struct str name, struct status status, bool expecte
 static bool
 has_member(struct value object, struct str name)
 {
-	return object.tag == VALUE_OBJECT &&
-	    value_object_get(object, value_string(name)) != NULL;
+	return object.tag == VALUE_OBJECT && value_object_get(object, value_string(name)) != NULL;
 }
 
 /* Returns the status of a metric that agents report. It is stale once two of its
  * sampling intervals and `min_valid_s` have passed without a sample. */
 static struct status
-reported_status(const struct survey *s, struct str name,
-    const struct metric_freshness *sample, int64_t min_valid_s)
+reported_status(const struct survey *s, struct str name, const struct metric_freshness *sample,
+    int64_t min_valid_s)
 {
 	struct status status = { .age_s = -1, .sources = sample->sources };
 
@@ -141,8 +139,8 @@ find_builtin(struct str name)
 static bool
 is_excused(const struct survey *s, const struct builtin *builtin)
 {
-	return builtin != NULL && (builtin->optional || s->at_zero ||
-	    (builtin->needs_calls && s->idle));
+	return builtin != NULL &&
+	    (builtin->optional || s->at_zero || (builtin->needs_calls && s->idle));
 }
 
 static bool
@@ -224,9 +222,11 @@ add_queries(struct survey *s)
 
 	for (uint32_t i = 0; s->queries.tag == VALUE_OBJECT && i < s->queries.len; i++) {
 		struct str name = value_str(s->queries.pairs[i].key);
-		struct status status = { .state = STATE_MISSING, .age_s = -1,
-			.sources = 1u << METRIC_SOURCE_PROMQL };
-		struct value result = results.tag == VALUE_STRING ? results :
+		struct status status = {
+			.state = STATE_MISSING, .age_s = -1, .sources = 1u << METRIC_SOURCE_PROMQL
+		};
+		struct value result = results.tag == VALUE_STRING ?
+		    results :
 		    value_get(results, value_string(name));
 		bool expected = !is_excused(s, find_builtin(name));
 
@@ -256,8 +256,9 @@ add_samples(struct survey *s)
 		const struct target_sample *sample = &s->d->samples.items[i];
 		const struct builtin *builtin = find_builtin(sample->name);
 		bool present = value_is_number(sample->value), expected = sample->expected;
-		struct status status = { !present ? STATE_MISSING :
-			sample->age_s > SAMPLE_STALE_S ? STATE_STALE : STATE_FRESH,
+		struct status status = { !present	   ? STATE_MISSING :
+			    sample->age_s > SAMPLE_STALE_S ? STATE_STALE :
+							     STATE_FRESH,
 			present ? sample->age_s : -1, .api = metric_traits[sample->source].label,
 			.error = str_from_c(sample->error == NULL ? "" : sample->error) };
 
@@ -287,8 +288,7 @@ add_gauges(struct survey *s)
 		for (size_t k = 0; k < s->freshness.n_gauges; k++)
 			if (str_eq(name, s->freshness.gauge_names[k]))
 				sample = s->freshness.measures[MEASURE_GAUGE + k];
-		add_status(s, name, reported_status(s, name, &sample, LEVEL_VALID_S),
-		    true);
+		add_status(s, name, reported_status(s, name, &sample, LEVEL_VALID_S), true);
 	}
 }
 
@@ -321,8 +321,8 @@ target_add_metric_status(struct target_ctx *d)
 		.pairs = arena_array(arena, STATUS_MAX, sizeof(*s.pairs)) };
 
 	window_store_freshness(object->tick->windows,
-	    pipeline_metric_key(arena, object->key, object->service),
-	    object_tick_s(object), &s.freshness);
+	    pipeline_metric_key(arena, object->key, object->service), object_tick_s(object),
+	    &s.freshness);
 	s.idle = is_idle(&s);
 	add_queries(&s);
 	add_gauges(&s);
@@ -332,6 +332,6 @@ target_add_metric_status(struct target_ctx *d)
 	if (s.unusable.len != 0)
 		d->in.evidence.missing_metrics = one_line(arena, buf_str(&s.unusable));
 	buf_fini(&s.unusable);
-	d->input = value_object_with(arena, d->input,
-	    value_string_c("metric_status"), value_object_from(s.pairs, s.n));
+	d->input = value_object_with(arena, d->input, value_string_c("metric_status"),
+	    value_object_from(s.pairs, s.n));
 }

@@ -29,8 +29,9 @@ read_metric(struct target_ctx *d, struct str name, struct observe_sample *s)
 	row_input_read(input->window.recent, &recent);
 	value = get_number(recent.metrics, name);
 	/* A query may be late, but CPU from Kubernetes is converted to the current size. */
-	if (value >= 0 && (get_number(d->queried, name) < 0 ||
-	    (str_eq_c(name, "cpu_avg") && get_number(d->sampled, name) >= 0)))
+	if (value >= 0 &&
+	    (get_number(d->queried, name) < 0 ||
+		(str_eq_c(name, "cpu_avg") && get_number(d->sampled, name) >= 0)))
 		return value;
 	s->window_s = d->settings.window_s;
 	return get_number(input->metrics, name);
@@ -59,8 +60,7 @@ add_entry(struct target_ctx *d, struct value item, struct observe_sample *s)
 	need = is_total ? &s->need : &s->need_per_ready;
 	if (value > value_to_double(entry.activation))
 		*need = MAX(*need, value / (goal * GOAL_TOLERANCE));
-	return get_number(target_parsed_input(d)->metrics, name) / goal *
-	    (is_total ? 1 : s->ready);
+	return get_number(target_parsed_input(d)->metrics, name) / goal * (is_total ? 1 : s->ready);
 }
 
 /* The forecaster learns a replica's capacity from the real workload. Its load is
@@ -101,10 +101,10 @@ find_gap(const struct target_ctx *d)
 		return evidence->missing_metrics;
 	if (in->proposal.outcome == POLICY_UNDEFINED)
 		return d->settings.schedule.n != 0 && !in->has_metric_source &&
-		    !d->memory->measured ? NULL :
+			!d->memory->measured ?
+		    NULL :
 		    "the policy made no recommendation; check the target's metrics";
-	if (d->windows->long_window.known &&
-	    evidence->coverage * 100 < COVERAGE_MIN_PERCENT)
+	if (d->windows->long_window.known && evidence->coverage * 100 < COVERAGE_MIN_PERCENT)
 		return "too few agents report metrics";
 	return NULL;
 }

@@ -67,8 +67,9 @@ utilization_is_measured(const struct target_ctx *d, const char *name)
 	struct wire_sample sample;
 
 	wire_sample_read(raw, &sample);
-	return spec_names_source(d, name) || ((value_is_number(raw) || sample.requests != 0) &&
-	    !spec_names_reports(d, str_from_c(name)));
+	return spec_names_source(d, name) ||
+	    ((value_is_number(raw) || sample.requests != 0) &&
+		!spec_names_reports(d, str_from_c(name)));
 }
 
 /* Returns true if the window has none of the metrics that are left to reports. */
@@ -95,7 +96,8 @@ target_select_sources(struct target_ctx *d, const struct pipeline_observed *obse
 	d->raw_samples = samples_decode(object->arena, observed->samples);
 	if (!value_defined(d->raw_samples))
 		d->raw_samples = wire_get(value_get(object->tick->queried,
-		    value_string(object->key)), PIPELINE_SAMPLED);
+					      value_string(object->key)),
+		    PIPELINE_SAMPLED);
 	if (!windows[0]->known || (!value_defined(d->raw_samples) && !polls))
 		return;
 	cpu = utilization_is_measured(d, "cpu_avg");
@@ -164,7 +166,9 @@ sample_read(struct target_ctx *d, const struct metric_entry *entry, struct value
 	else if (sample.error.len != 0)
 		ret->error = one_line(d->object.arena, sample.error);
 	divisor = entry->from == METRIC_FROM_RESOURCE && !value_defined(entry->average) ?
-	    (double)sample.requests : ret->is_mean ? (double)sample.pods * 1000 : 1000;
+	    (double)sample.requests :
+	    ret->is_mean ? (double)sample.pods * 1000 :
+			   1000;
 	if (ret->error != NULL || divisor == 0)
 		return;
 	value = (double)sample.sum / divisor;
@@ -194,7 +198,9 @@ sample_add(struct target_ctx *d, const struct pipeline_observed *observed, struc
 {
 	struct arena *arena = d->object.arena;
 	struct target_sample sample = { .name = metric_entry_name(arena, entry),
-		.source = entry->from, .age_s = -1, .is_mean = metric_entry_is_mean(entry),
+		.source = entry->from,
+		.age_s = -1,
+		.is_mean = metric_entry_is_mean(entry),
 		.value = VALUE_NIL };
 	struct value name = value_string(sample.name), raw = value_get(all, name);
 	bool needs_pods = metric_traits[entry->from].shape == METRIC_SHAPE_PER_POD;
@@ -242,7 +248,8 @@ samples_decode(struct arena *arena, struct str bytes)
 	struct value samples;
 
 	return bytes.len != 0 && value_from_msgpack(arena, bytes, NULL, &samples, NULL) == OK ?
-	    value_copy(arena, samples) : VALUE_UNDEF;
+	    value_copy(arena, samples) :
+	    VALUE_UNDEF;
 }
 
 void

@@ -14,8 +14,7 @@ closed_since(const struct row_circuit *row)
 {
 	int64_t since = row->opens == 0 ? INT64_MIN : row->since;
 
-	for (uint32_t i = 0; row->zones.tag == VALUE_OBJECT &&
-	    i < row->zones.len; i++) {
+	for (uint32_t i = 0; row->zones.tag == VALUE_OBJECT && i < row->zones.len; i++) {
 		struct row_breaker_state zone;
 
 		row_breaker_state_read(row->zones.pairs[i].val, &zone);
@@ -35,8 +34,8 @@ frozen_until(const struct row_circuit *row, int64_t freeze_ns)
 	if (circuit_effective_state(row) != ROW_CLOSED)
 		return INT64_MAX;
 	since = closed_since(row);
-	return since == INT64_MIN || circuit_mode(row) != BREAKER_AUTO ?
-	    INT64_MIN : since + freeze_ns;
+	return since == INT64_MIN || circuit_mode(row) != BREAKER_AUTO ? INT64_MIN :
+									 since + freeze_ns;
 }
 
 /* Index by protected service */
@@ -61,8 +60,7 @@ by_until(const void *a, const void *b)
 
 /* Builds REGION/NAMESPACE/SERVICE from the circuit's service, or from its name. */
 static bool
-service_key(struct arena *arena, const struct row_circuit *row,
-    struct value *ret)
+service_key(struct arena *arena, const struct row_circuit *row, struct value *ret)
 {
 	struct str key = row->key, name = key, service = row->spec.service;
 	ptrdiff_t slash = str_find(key, STR("/"), 0), last;
@@ -73,8 +71,8 @@ service_key(struct arena *arena, const struct row_circuit *row,
 		return false;
 	while ((last = str_find(name, STR("/"), 0)) >= 0)
 		name = str_from(name.p + last + 1, name.len - (size_t)last - 1);
-	*ret = value_string_c(arena_printf(arena, STR_FMT "/" STR_FMT,
-	    (int)slash, key.p, STR_ARG(service.len != 0 ? service : name)));
+	*ret = value_string_c(arena_printf(arena, STR_FMT "/" STR_FMT, (int)slash, key.p,
+	    STR_ARG(service.len != 0 ? service : name)));
 	return true;
 }
 
@@ -83,8 +81,7 @@ service_key(struct arena *arena, const struct row_circuit *row,
 static struct value
 index_by_service(struct arena *arena, struct value rows, int64_t tick_ns)
 {
-	struct index_entry *entries = arena_array(arena, rows.len,
-	    sizeof(*entries));
+	struct index_entry *entries = arena_array(arena, rows.len, sizeof(*entries));
 	struct value_pair *pairs;
 	uint32_t i, n = 0;
 
@@ -106,14 +103,12 @@ index_by_service(struct arena *arena, struct value rows, int64_t tick_ns)
 	qsort(entries, n, sizeof(*entries), by_until);
 	pairs = arena_array(arena, n, sizeof(*pairs));
 	for (i = 0; i < n; i++)
-		pairs[i] = (struct value_pair){ entries[i].key,
-			entries[i].row };
+		pairs[i] = (struct value_pair){ entries[i].key, entries[i].row };
 	return value_object_from(pairs, n);
 }
 
 void
-pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
-    struct value rows)
+pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena, struct value rows)
 {
 	struct value_pair *pairs = arena_array(arena, rows.len, sizeof(*pairs));
 
@@ -121,8 +116,7 @@ pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
 		struct row_object_ref row;
 
 		row_object_ref_read(rows.items[i], &row);
-		pairs[i] = (struct value_pair){ value_string(row.key),
-			rows.items[i] };
+		pairs[i] = (struct value_pair){ value_string(row.key), rows.items[i] };
 	}
 	tick->circuits = value_object_from(pairs, rows.len);
 	tick->by_service = index_by_service(arena, rows, tick->tick_ns);
@@ -167,24 +161,21 @@ find_protecting_circuit(const struct object *object, struct str name)
 
 	if (entries.tag != VALUE_OBJECT || name.len == 0)
 		return NULL;
-	key = value_string_c(arena_printf(object->arena,
-	    STR_FMT "/" STR_FMT "/" STR_FMT, STR_ARG(object->region),
-	    STR_ARG(object->namespace), STR_ARG(name)));
+	key = value_string_c(arena_printf(object->arena, STR_FMT "/" STR_FMT "/" STR_FMT,
+	    STR_ARG(object->region), STR_ARG(object->namespace), STR_ARG(name)));
 	return value_object_get(entries, key);
 }
 
 void
-freeze_find(const struct object *object, const struct scale_settings *settings,
-    const char **ret_in, const char **ret_out)
+freeze_find(const struct object *object, const struct scale_settings *settings, const char **ret_in,
+    const char **ret_out)
 {
-	struct freeze f = { .object = object,
-		.freeze_ns = settings->freeze_s * NS_PER_S };
+	struct freeze f = { .object = object, .freeze_ns = settings->freeze_s * NS_PER_S };
 	struct value keys = object->target->spec.depends_on;
 	struct value all = object->tick->circuits;
 	uint32_t i;
 
-	for (i = 0; keys.tag == VALUE_ARRAY && all.tag == VALUE_OBJECT &&
-	    i < keys.len; i++)
+	for (i = 0; keys.tag == VALUE_ARRAY && all.tag == VALUE_OBJECT && i < keys.len; i++)
 		check_circuit(&f, value_object_get(all, keys.items[i]), true);
 	check_circuit(&f, find_protecting_circuit(object, object->name), false);
 	check_circuit(&f, find_protecting_circuit(object, object->service), false);
@@ -203,10 +194,8 @@ project_circuit(struct arena *arena, struct value value)
 	row_circuit_read(value, &row);
 	return ROW_WRITE(arena, circuit, .key = value_string(row.key),
 	    .mode = row_enum_value(ROW_ENUM_mode, (int)row.mode),
-	    .state = row_enum_value(ROW_ENUM_state, (int)row.state),
-	    .since = value_int(row.since),
-	    .opens = value_number_from_u64(arena, row.opens),
-	    .zones = row.zones,
+	    .state = row_enum_value(ROW_ENUM_state, (int)row.state), .since = value_int(row.since),
+	    .opens = value_number_from_u64(arena, row.opens), .zones = row.zones,
 	    .spec = ROW_WRITE(arena, circuit_spec,
 		.mode = row_enum_value(ROW_ENUM_enforcement, (int)row.spec.mode),
 		.service = row_text(row.spec.service)));
@@ -217,8 +206,7 @@ related_circuits(const struct object *object)
 {
 	struct value keys = object->target->spec.depends_on;
 	uint32_t n_keys = keys.tag == VALUE_ARRAY ? keys.len : 0, n = 0;
-	struct value *rows = arena_array(object->arena, (size_t)n_keys + 2,
-	    sizeof(*rows));
+	struct value *rows = arena_array(object->arena, (size_t)n_keys + 2, sizeof(*rows));
 	const struct value *found;
 
 	for (uint32_t i = 0; i < n_keys; i++) {

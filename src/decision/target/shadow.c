@@ -74,7 +74,7 @@ follow_steps(const struct target_ctx *d, uint32_t n)
 		if (n < size ? next >= n : next <= n)
 			break;
 		if (n < size ? ahead < next && next_step(d, size, ahead) < ahead :
-		    ahead > next && next_step(d, size, ahead) > ahead)
+			       ahead > next && next_step(d, size, ahead) > ahead)
 			next = ahead;
 		n = MIN(next, limit);
 	}
@@ -85,14 +85,14 @@ static struct pipeline_version_result
 get_result(const struct target_ctx *d, const struct scale_decision *decision)
 {
 	return (struct pipeline_version_result){ .failure = d->object.failure,
-		.text = d->object.text, .desired = decision->desired,
+		.text = d->object.text,
+		.desired = decision->desired,
 		.settled = scale_settle(d->object.arena, &d->in, d->memory) };
 }
 
 void
-target_evaluate_shadow(const struct target_ctx *first,
-    const struct scale_memory *previous, const struct scale_decision *decision,
-    struct pipeline_shadow *shadow)
+target_evaluate_shadow(const struct target_ctx *first, const struct scale_memory *previous,
+    const struct scale_decision *decision, struct pipeline_shadow *shadow)
 {
 	struct pipeline_version_result *a = &shadow->active_result, *b = &shadow->candidate_result;
 	struct pipeline_tick tick = *first->object.tick;

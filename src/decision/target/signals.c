@@ -42,9 +42,9 @@ zero_rejections(struct arena *arena, struct value metrics)
 
 	if (number_or(metrics, "cpu_avg", 1) >= IDLE_CPU)
 		return metrics;
-	return metrics_with(arena, metrics, OBJECT(arena,
-	    { "rejected_rate", value_int(0) },
-	    { "request_rate", metric_round(arena, MIN(offered, 1e15)) }));
+	return metrics_with(arena, metrics,
+	    OBJECT(arena, { "rejected_rate", value_int(0) },
+		{ "request_rate", metric_round(arena, MIN(offered, 1e15)) }));
 }
 
 static struct value
@@ -53,12 +53,10 @@ zero_signals(struct target_ctx *d, struct value metrics, size_t n)
 	struct arena *arena = d->object.arena;
 	struct str name;
 
-	for (size_t i = 0; metrics.tag == VALUE_OBJECT && i < n &&
-	    target_signal(d, i, &name); i++)
+	for (size_t i = 0; metrics.tag == VALUE_OBJECT && i < n && target_signal(d, i, &name); i++)
 		metrics = str_eq_c(name, "rejected_rate") ?
 		    zero_rejections(arena, metrics) :
-		    value_object_with(arena, metrics, value_string(name),
-			value_int(0));
+		    value_object_with(arena, metrics, value_string(name), value_int(0));
 	return metrics;
 }
 
@@ -70,13 +68,11 @@ target_zero_signals(struct target_ctx *d, struct value input, size_t n)
 
 	row_input_read(input, &parsed);
 	row_input_read(parsed.window.recent, &recent);
-	input = ROW_REWRITE(arena, input, input,
-	    .metrics = zero_signals(d, parsed.metrics, n));
+	input = ROW_REWRITE(arena, input, input, .metrics = zero_signals(d, parsed.metrics, n));
 	if (!recent.known)
 		return input;
 	recent.raw = ROW_REWRITE(arena, recent.raw, input,
 	    .metrics = zero_signals(d, recent.metrics, n));
 	return ROW_REWRITE(arena, input, input,
-	    .window = ROW_REWRITE(arena, parsed.window.raw, window,
-		.recent = recent.raw));
+	    .window = ROW_REWRITE(arena, parsed.window.raw, window, .recent = recent.raw));
 }

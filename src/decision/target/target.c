@@ -15,8 +15,7 @@ static struct value
 get_query_results(const struct object *object)
 {
 	struct value queries = object->queries;
-	struct value all = value_get(object->tick->queried,
-	    value_string(object->key));
+	struct value all = value_get(object->tick->queried, value_string(object->key));
 	struct value_pair *pairs;
 
 	if (queries.tag != VALUE_OBJECT)
@@ -26,8 +25,7 @@ get_query_results(const struct object *object)
 		struct value name = queries.pairs[i].key;
 		struct value v = value_get(all, name);
 
-		pairs[i] = (struct value_pair){ name,
-			value_is_number(v) ? v : VALUE_NIL };
+		pairs[i] = (struct value_pair){ name, value_is_number(v) ? v : VALUE_NIL };
 	}
 	return value_object_from(pairs, queries.len);
 }
@@ -47,9 +45,9 @@ add_query_evidence(struct target_ctx *d)
 	for (uint32_t i = 0; i < queried.len; i++)
 		n += value_is_number(queried.pairs[i].val);
 	if (!d->windows->long_window.known)
-		*evidence = (struct decision_evidence){ .warm = true,
-			.samples = UINT32_MAX, .coverage = 1,
-			.agents_now = 1 };
+		*evidence = (struct decision_evidence){
+			.warm = true, .samples = UINT32_MAX, .coverage = 1, .agents_now = 1
+		};
 	evidence->failed_queries = queried.len - n;
 	evidence->queried = n != 0;
 }
@@ -61,11 +59,9 @@ static bool
 rates_are_queried(struct target_ctx *d)
 {
 	struct decision_evidence *evidence = &d->in.evidence;
-	struct value all = value_get(d->object.tick->queried,
-	    value_string(d->object.key));
+	struct value all = value_get(d->object.tick->queried, value_string(d->object.key));
 	struct value now = value_get(all, value_string_c(PIPELINE_RATE));
-	struct value before = value_get(all,
-	    value_string_c(PIPELINE_RATE_BEFORE));
+	struct value before = value_get(all, value_string_c(PIPELINE_RATE_BEFORE));
 
 	if (value_is_number(now) && value_is_number(before)) {
 		evidence->rate = value_to_double(now);
@@ -86,10 +82,8 @@ rates_read(struct target_ctx *d, struct str key)
 	struct window_rates rates;
 
 	evidence->rate = evidence->rate_before = 0;
-	if (rates_are_queried(d) || !d->windows->long_window.known ||
-	    d->settings.drop_s == 0 ||
-	    !window_store_rates(d->object.tick->windows, key,
-		object_tick_s(&d->object), &rates))
+	if (rates_are_queried(d) || !d->windows->long_window.known || d->settings.drop_s == 0 ||
+	    !window_store_rates(d->object.tick->windows, key, object_tick_s(&d->object), &rates))
 		return;
 	evidence->rate = rates.now;
 	evidence->rate_before = rates.before;
@@ -100,26 +94,23 @@ windows_read(struct target_ctx *d, const struct pipeline_observed *observed)
 {
 	struct object *object = &d->object;
 	const struct pipeline_tick *tick = object->tick;
-	struct str key = pipeline_metric_key(object->arena, object->key,
-	    object->service);
+	struct str key = pipeline_metric_key(object->arena, object->key, object->service);
 	const struct window_stats *long_window = &d->windows->long_window;
 	struct decision_evidence *evidence = &d->in.evidence;
 
-	window_store_read(tick->windows, key, (unsigned)d->settings.window_s,
-	    object_tick_s(object), &d->windows->long_window);
+	window_store_read(tick->windows, key, (unsigned)d->settings.window_s, object_tick_s(object),
+	    &d->windows->long_window);
 	window_store_read(tick->windows, key, (unsigned)d->settings.short_window_s,
 	    object_tick_s(object), &d->windows->short_window);
 	/* Latency histograms span ten seconds and may predate the short window.
 	 * Discard them if it has no calls. */
-	if (d->windows->short_window.sums.requests == 0 &&
-	    long_window->sums.requests != 0)
+	if (d->windows->short_window.sums.requests == 0 && long_window->sums.requests != 0)
 		d->windows->short_window.latency.total = 0;
 	target_select_sources(d, observed);
 	evidence->warm = window_is_complete(long_window);
 	evidence->samples = long_window->sums.requests != 0 ?
 	    long_window->sums.requests :
-	    long_window->sums.cpu_n + long_window->sums.memory_n +
-		long_window->gauge_samples;
+	    long_window->sums.cpu_n + long_window->sums.memory_n + long_window->gauge_samples;
 	evidence->coverage = long_window->coverage;
 	evidence->agents_now = long_window->agents_active;
 	d->queried = get_query_results(object);
@@ -148,8 +139,9 @@ allows_surge(const struct target_ctx *d)
 	    row_size_is_usable(row_target_size(target)) && s->emulate == SCALE_EMULATE_OFF &&
 	    (s->windows == SCALE_WINDOWS_BOTH || s->windows == SCALE_WINDOWS_PANIC) &&
 	    s->scale_up_stabilization_s == 0 && s->scale_down_stabilization_s >= s->window_s &&
-	    (d->memory->direction >= 0 || d->object.tick->tick_ns - d->memory->scaled_ns >=
-		PAUSE_AFTER_SCALE_IN_S * NS_PER_S);
+	    (d->memory->direction >= 0 ||
+		d->object.tick->tick_ns - d->memory->scaled_ns >=
+		    PAUSE_AFTER_SCALE_IN_S * NS_PER_S);
 }
 
 /* Returns true if the window has one of the surge's metrics. */
@@ -163,7 +155,7 @@ raise_to_surge(struct window_stats *stats, const struct window_surge *surge)
 		stats->gap_calls += (surge->request_rate - rate) * window_rate_seconds(stats);
 	for (size_t i = 0; i < stats->n_gauges; i++)
 		for (const struct metric_gauge *gauge = surge->gauges;
-		    gauge < surge->gauges + surge->n_gauges; gauge++)
+		     gauge < surge->gauges + surge->n_gauges; gauge++)
 			if (str_eq_c(gauge->name, stats->gauges[i].name)) {
 				stats->gauges[i].value = stats->gauges[i].filled = gauge->value;
 				raised = true;
@@ -179,9 +171,10 @@ apply_surge(struct target_ctx *d)
 	const struct object *object = &d->object;
 	struct window_surge surge;
 
-	if (!allows_surge(d) || !window_store_surge(object->tick->windows,
-	    pipeline_metric_key(object->arena, object->key, object->service),
-	    object_tick_s(object), &surge))
+	if (!allows_surge(d) ||
+	    !window_store_surge(object->tick->windows,
+		pipeline_metric_key(object->arena, object->key, object->service),
+		object_tick_s(object), &surge))
 		return false;
 	IGNORE_RESULT(raise_to_surge(&d->windows->short_window, &surge));
 	d->in.is_surge = raise_to_surge(&d->windows->long_window, &surge);
@@ -211,8 +204,8 @@ scale_by_load(struct target_ctx *d, struct value metrics, double load)
 			continue;
 		value = value_to_double(*v) * load;
 		if (isfinite(value))
-			metrics = value_object_with(d->object.arena, metrics,
-			    name, metric_round(d->object.arena, value));
+			metrics = value_object_with(d->object.arena, metrics, name,
+			    metric_round(d->object.arena, value));
 	}
 	return metrics;
 }
@@ -221,9 +214,8 @@ scale_by_load(struct target_ctx *d, struct value metrics, double load)
 static struct value
 with_load(struct target_ctx *d, struct value metrics)
 {
-	return d->load == 0 || metrics.tag != VALUE_OBJECT ?
-	    metrics :
-	    scale_by_load(d, metrics, d->load);
+	return d->load == 0 || metrics.tag != VALUE_OBJECT ? metrics :
+							     scale_by_load(d, metrics, d->load);
 }
 
 /* Returns the metrics as if the worst `calls` calls had succeeded. A test's
@@ -237,12 +229,11 @@ without_bad_calls(struct target_ctx *d, struct value metrics, uint64_t calls)
 	double samples = (double)MAX(d->in.evidence.samples, 1);
 
 	if (d->windows != NULL) {
-		struct window_stats *stats = arena_memdup(arena,
-		    &d->windows->long_window, sizeof(*stats));
+		struct window_stats *stats = arena_memdup(arena, &d->windows->long_window,
+		    sizeof(*stats));
 
 		window_discount_worst(stats, calls);
-		return metrics_with(arena, window_stats_to_value(arena, stats),
-		    d->queried);
+		return metrics_with(arena, window_stats_to_value(arena, stats), d->queried);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(shares); i++) {
 		struct value name = value_string_c(shares[i]);
@@ -250,20 +241,20 @@ without_bad_calls(struct target_ctx *d, struct value metrics, uint64_t calls)
 
 		if (value_is_number(share))
 			metrics = value_object_with(arena, metrics, name,
-			    metric_round(arena, MAX(value_to_double(share) -
-			    (double)calls / samples, 0)));
+			    metric_round(arena,
+				MAX(value_to_double(share) - (double)calls / samples, 0)));
 	}
 	return (double)calls < samples / 100 || metrics.tag != VALUE_OBJECT ?
-	    metrics : metrics_with(arena, metrics, OBJECT(arena,
-	    { "p99_latency_ms", VALUE_NIL }));
+	    metrics :
+	    metrics_with(arena, metrics, OBJECT(arena, { "p99_latency_ms", VALUE_NIL }));
 }
 
 /* Returns the metrics without CPU and memory utilization. */
 static struct value
 without_utilization(struct arena *arena, struct value metrics)
 {
-	return metrics_with(arena, metrics, OBJECT(arena,
-	    { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
+	return metrics_with(arena, metrics,
+	    OBJECT(arena, { "cpu_avg", VALUE_NIL }, { "memory_avg", VALUE_NIL }));
 }
 
 /* Returns the metrics without those from Prometheus and plugins, which may be late. */
@@ -272,18 +263,15 @@ without_queries(const struct target_ctx *d, struct value metrics)
 {
 	const struct object *object = &d->object;
 	struct value queries = object->queries;
-	struct value_pair *pairs = arena_array(object->arena, queries.len,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(object->arena, queries.len, sizeof(*pairs));
 
 	for (uint32_t i = 0; i < queries.len; i++)
-		pairs[i] = (struct value_pair){ queries.pairs[i].key,
-			VALUE_NIL };
+		pairs[i] = (struct value_pair){ queries.pairs[i].key, VALUE_NIL };
 	for (size_t i = 0; i < d->samples.n; i++)
 		if (metric_traits[d->samples.items[i].source].reader == METRIC_READER_ACTUATOR)
 			metrics = value_object_without(object->arena, metrics,
 			    value_string(d->samples.items[i].name));
-	return metrics_with(object->arena, metrics,
-	    value_object_from(pairs, queries.len));
+	return metrics_with(object->arena, metrics, value_object_from(pairs, queries.len));
 }
 
 const struct row_input *
@@ -308,8 +296,7 @@ with_imputed(struct target_ctx *d, struct value metrics)
 		metrics = metrics_with(arena, metrics,
 		    OBJECT(arena, { "request_rate", window->imputed }));
 	metrics = metrics_with(arena, metrics, window->gauges);
-	return d->windows == NULL ? metrics :
-	    metrics_with(arena, metrics, d->queried);
+	return d->windows == NULL ? metrics : metrics_with(arena, metrics, d->queried);
 }
 
 void
@@ -325,12 +312,12 @@ target_note_missing_agents(struct target_ctx *d)
 	if (!fewer && !value_defined(gauges))
 		return;
 	if (fewer)
-		buf_printf(&text, "%.6g calls/s reported, %.6g including "
-		    "missing agents", value_to_double(known),
-		    value_to_double(all));
+		buf_printf(&text, "%.6g calls/s reported, %.6g including missing agents",
+		    value_to_double(known), value_to_double(all));
 	if (value_defined(gauges)) {
-		buf_add_c(&text, fewer ? "; with their last gauges " :
-		    "with the last gauges of missing agents ");
+		buf_add_c(&text,
+		    fewer ? "; with their last gauges " :
+			    "with the last gauges of missing agents ");
 		value_to_json(gauges, JSON_COMPACT, &text);
 	}
 	d->in.evidence.missing_agents = one_line(d->object.arena, buf_str(&text));
@@ -353,21 +340,17 @@ propose(void *ctx, const struct scale_variant *variant)
 		if (short_input.known)
 			metrics = short_input.metrics;
 		if (metrics.tag != VALUE_OBJECT)
-			return (struct scale_proposal){
-				.outcome = POLICY_UNDEFINED };
+			return (struct scale_proposal){ .outcome = POLICY_UNDEFINED };
 	}
 	if (d->in.observed_known || !variant->short_window)
-		input = value_object_with(arena, input,
-		    value_string_c("current_replicas"),
+		input = value_object_with(arena, input, value_string_c("current_replicas"),
 		    value_int(variant->observed));
 	if (variant->fewer_ready != 0 || variant->all_ready)
-		input = value_object_with(arena, input,
-		    value_string_c("ready_replicas"),
+		input = value_object_with(arena, input, value_string_c("ready_replicas"),
 		    value_int(variant->all_ready ? variant->observed :
-			d->in.ready - variant->fewer_ready));
+						   d->in.ready - variant->fewer_ready));
 	if (variant->ignored_bad_calls != 0)
-		metrics = with_load(d,
-		    without_bad_calls(d, metrics, variant->ignored_bad_calls));
+		metrics = with_load(d, without_bad_calls(d, metrics, variant->ignored_bad_calls));
 	if (variant->load != 1 && metrics.tag == VALUE_OBJECT)
 		metrics = scale_by_load(d, metrics, variant->load);
 	if (variant->impute && metrics.tag == VALUE_OBJECT)
@@ -377,8 +360,7 @@ propose(void *ctx, const struct scale_variant *variant)
 	if (variant->omit_queries && metrics.tag == VALUE_OBJECT)
 		metrics = without_queries(d, metrics);
 	if (value_defined(metrics))
-		input = value_object_with(arena, input,
-		    value_string_c("metrics"), metrics);
+		input = value_object_with(arena, input, value_string_c("metrics"), metrics);
 	if (variant->fewer_ready != 0 || variant->all_ready || variant->n_zeroed != 0)
 		input = target_with_hpa_replicas(d, input, true);
 	if (variant->n_zeroed != 0)
@@ -391,7 +373,8 @@ metric(void *ctx, struct str name, double *ret)
 {
 	struct value metrics = target_parsed_input(ctx)->metrics;
 	const struct value *v = metrics.tag == VALUE_OBJECT ?
-	    value_object_get(metrics, value_string(name)) : NULL;
+	    value_object_get(metrics, value_string(name)) :
+	    NULL;
 
 	if (v == NULL || !value_is_number(*v))
 		return false;
@@ -441,10 +424,9 @@ target_decide(struct target_ctx *d, struct scale_decision *ret)
 	if (in->emulate != SCALE_EMULATE_OFF)
 		target_emulate_hpa(d);
 	in->proposal = object->failure == PIPELINE_BAD_SPEC ?
-	    (struct scale_proposal){ .outcome = POLICY_FAILED,
-	    .reason = object->text } :
-	    evaluate_scaling(object, d->input, &d->settings, in->observed_known ?
-	    in->observed : in->desired);
+	    (struct scale_proposal){ .outcome = POLICY_FAILED, .reason = object->text } :
+	    evaluate_scaling(object, d->input, &d->settings,
+		in->observed_known ? in->observed : in->desired);
 	target_size_propose(d);
 	scale_decide(object->arena, in, d->memory, ret);
 	if ((d->rolling && in->requested == in->desired) ||
@@ -472,10 +454,8 @@ rescale_input(struct target_ctx *d, uint32_t measured)
 	row_input_read(parsed.window.recent, &short_input);
 	short_input.raw = ROW_REWRITE(arena, short_input.raw, input,
 	    .metrics = with_load(d, short_input.metrics));
-	d->input = ROW_REWRITE(arena, d->input, input,
-	    .metrics = with_load(d, parsed.metrics),
-	    .window = ROW_REWRITE(arena, parsed.window.raw, window,
-		.recent = short_input.raw));
+	d->input = ROW_REWRITE(arena, d->input, input, .metrics = with_load(d, parsed.metrics),
+	    .window = ROW_REWRITE(arena, parsed.window.raw, window, .recent = short_input.raw));
 }
 
 /* Returns true if calls or gauges of a missing agent were imputed. */
@@ -485,8 +465,7 @@ has_imputed(const struct window_stats *stats)
 	for (size_t i = 0; i < stats->n_gauges; i++)
 		if (stats->gauges[i].filled != stats->gauges[i].value)
 			return true;
-	return window_request_rate(stats, true) !=
-	    window_request_rate(stats, false);
+	return window_request_rate(stats, true) != window_request_rate(stats, false);
 }
 
 static void
@@ -501,7 +480,8 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 	if (object->override != NULL) {
 		in->override = object_override_text(object);
 		in->override_unbounded = object->override->unbounded || object->stop->known;
-		in->override_replicas = object->stop->known ? in->desired :
+		in->override_replicas = object->stop->known ?
+		    in->desired :
 		    clamp_replicas(object->override->replicas);
 	}
 	freeze_find(object, &d->settings, &in->freeze_in, &in->freeze_out);
@@ -524,7 +504,8 @@ build_input(struct target_ctx *d, const struct pipeline_observed *observed)
 static struct value
 failure_value(const struct object *object)
 {
-	return object->failure == PIPELINE_OK ? VALUE_UNDEF :
+	return object->failure == PIPELINE_OK ?
+	    VALUE_UNDEF :
 	    value_string_c(pipeline_failure_name(object->failure));
 }
 
@@ -542,29 +523,24 @@ override_time(const struct object *object)
 	if (object->override == NULL)
 		return 0;
 	return target_has_own_override(object) ? object->target->override.time :
-	    object->override->time;
+						 object->override->time;
 }
 
 static struct value
 status_value(const struct target_ctx *d, const struct scale_decision *decision)
 {
 	return ROW_WRITE(d->object.arena, status,
-	    .agrees = decision->compared ? value_bool(decision->agrees) :
-					   VALUE_UNDEF,
-	    .failure = failure_value(&d->object),
-	    .size = row_size_value(d->size),
+	    .agrees = decision->compared ? value_bool(decision->agrees) : VALUE_UNDEF,
+	    .failure = failure_value(&d->object), .size = row_size_value(d->size),
 	    .takeover = d->takeover != 0 ? value_int((int64_t)d->takeover) : VALUE_UNDEF,
 	    .query_error = d->has_query_error ? value_bool(true) : VALUE_UNDEF,
 	    .yielded = d->yielded ? value_bool(true) : VALUE_UNDEF,
-	    .override_time = d->object.override != NULL ?
-		value_int(override_time(&d->object)) : VALUE_UNDEF,
-	    .requested = d->in.requested_known ? value_int(d->in.requested) :
-						 VALUE_UNDEF,
-	    .observed = d->in.observed_known ? value_int(d->in.existing) :
-					       VALUE_UNDEF,
+	    .override_time = d->object.override != NULL ? value_int(override_time(&d->object)) :
+							  VALUE_UNDEF,
+	    .requested = d->in.requested_known ? value_int(d->in.requested) : VALUE_UNDEF,
+	    .observed = d->in.observed_known ? value_int(d->in.existing) : VALUE_UNDEF,
 	    .ready = d->in.ready_known ? value_int(d->in.ready) : VALUE_UNDEF,
-	    .allowance = allowance_value(d->object.arena,
-		&d->object.tick->allowance),
+	    .allowance = allowance_value(d->object.arena, &d->object.tick->allowance),
 	    .anomaly = optional_text(d->anomaly),
 	    .candidate_divergence = optional_text(d->candidate_divergence),
 	    .stuck = decision->stuck ? value_bool(true) : VALUE_UNDEF);
@@ -593,8 +569,8 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 	if (d->in.is_surge)
 		buf_add_c(&text, "surge in the last 2 s: ");
 	if (d->adopted)
-		buf_printf(&text, "found %u running, starting from %u; ",
-		    d->in.existing, d->in.desired);
+		buf_printf(&text, "found %u running, starting from %u; ", d->in.existing,
+		    d->in.desired);
 	if (d->in.proposal.outcome != POLICY_DEFINED) {
 		buf_add_c(&text, object->text);
 	} else {
@@ -602,8 +578,7 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 		if (reasons[0] != '\0')
 			buf_add_c(&text, reasons);
 		else
-			buf_printf(&text, "the policy proposes %u",
-			    decision->raw);
+			buf_printf(&text, "the policy proposes %u", decision->raw);
 	}
 	if (line != NULL)
 		buf_printf(&text, "; %s", line);
@@ -614,8 +589,7 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 	if (!row_size_is_usable(d->size) && !object->stop->known)
 		buf_printf(&text, "; %s", pipeline_size_text(d->size));
 	if (decision->stuck)
-		buf_printf(&text, "; stuck at %u of %u", d->in.observed,
-		    d->in.desired);
+		buf_printf(&text, "; stuck at %u of %u", d->in.observed, d->in.desired);
 	if (d->anomaly != NULL)
 		buf_printf(&text, "; anomaly: the baseline is %s", d->anomaly);
 	one = one_line(object->arena, buf_str(&text));
@@ -639,8 +613,8 @@ size_changed(const struct target_ctx *d, const struct scale_decision *decision)
 {
 	const struct object *object = &d->object;
 
-	return decision->desired != clamp_replicas(object->target->desired) ||
-	    d->adopted || d->size != row_target_size(object->target) ||
+	return decision->desired != clamp_replicas(object->target->desired) || d->adopted ||
+	    d->size != row_target_size(object->target) ||
 	    (object->decided->known && d->size != d->before.size) ||
 	    d->takeover != d->before.takeover ||
 	    object->decided->revision < object->target->fence ||
@@ -657,44 +631,36 @@ build_row(struct target_ctx *d, const struct scale_decision *decision,
 {
 	struct object *object = &d->object;
 	struct value status = status_value(d, decision), memory;
-	bool same = value_eq(status, d->object.status) &&
-	    !value_defined(d->baseline);
+	bool same = value_eq(status, d->object.status) && !value_defined(d->baseline);
 
-	*ret_memory_only = awaits_first_report(d) ||
-	    (d->in.woken && decision->desired == 0) ||
+	*ret_memory_only = awaits_first_report(d) || (d->in.woken && decision->desired == 0) ||
 	    (d->in.is_surge && !surge_scales_out(d, decision));
 	if (*ret_memory_only)
 		return VALUE_UNDEF;
-	*ret_memory_only = !size_changed(d, decision) &&
-	    object->override_ended == NULL && !object_has_new_override(object) &&
-	    strcmp(previous->cause, decision->cause) == 0 &&
-	    decision->stuck == d->before.stuck &&
-	    d->has_query_error == d->before.query_error &&
+	*ret_memory_only = !size_changed(d, decision) && object->override_ended == NULL &&
+	    !object_has_new_override(object) && strcmp(previous->cause, decision->cause) == 0 &&
+	    decision->stuck == d->before.stuck && d->has_query_error == d->before.query_error &&
 	    (d->anomaly == NULL || d->before.anomaly.len != 0) &&
 	    value_eq(failure_value(object), d->before.failure) &&
 	    object->version == object->tick->active.version;
-	if (*ret_memory_only && same &&
-	    memcmp(previous, d->memory, sizeof(*previous)) == 0)
+	if (*ret_memory_only && same && memcmp(previous, d->memory, sizeof(*previous)) == 0)
 		return VALUE_UNDEF;
 	memory = scale_memory_value(object->arena, d->memory);
 	if (*ret_memory_only && same && value_eq(memory, object->target->memory))
 		return VALUE_UNDEF;
 	if (*ret_memory_only)
 		return object_row(object, true,
-		    &(const struct row_proposed_decision_values){ .status = status,
-			.memory = memory,
-			.baseline = d->baseline });
+		    &(const struct row_proposed_decision_values){
+			.status = status, .memory = memory, .baseline = d->baseline });
 	return object_row(object, false,
 	    &(const struct row_proposed_decision_values){
-		.proposed = d->in.proposal.outcome == POLICY_DEFINED ?
-		    value_int(decision->raw) :
-		    VALUE_UNDEF,
+		.proposed = d->in.proposal.outcome == POLICY_DEFINED ? value_int(decision->raw) :
+								       VALUE_UNDEF,
 		.desired = value_int(decision->desired),
 		.reason = value_string_c(build_reason(d, decision)),
-		.trace = texts_value(object->arena, decision->trace,
-		    decision->n_trace),
-		.input = decision->desired != (d->adopted ? d->in.desired :
-		    clamp_replicas(object->target->desired)) ?
+		.trace = texts_value(object->arena, decision->trace, decision->n_trace),
+		.input = decision->desired !=
+			(d->adopted ? d->in.desired : clamp_replicas(object->target->desired)) ?
 		    recordable_input(d->input) :
 		    VALUE_UNDEF,
 		.status = status,
@@ -707,11 +673,13 @@ static struct value
 build_explanation(struct target_ctx *d, const struct scale_decision *decision)
 {
 	return OBJECT(d->object.arena,
-	    { "reason", value_string_c(d->in.proposal.outcome == POLICY_DEFINED ?
-		evaluate_reasons(&d->object, d->input) : d->object.text) },
+	    { "reason",
+		value_string_c(d->in.proposal.outcome == POLICY_DEFINED ?
+			evaluate_reasons(&d->object, d->input) :
+			d->object.text) },
 	    { "limit", optional_text(guard_line(decision)) },
-	    { "limit_until", decision->until_ns == 0 ? VALUE_UNDEF :
-		value_int(decision->until_ns) });
+	    { "limit_until",
+		decision->until_ns == 0 ? VALUE_UNDEF : value_int(decision->until_ns) });
 }
 
 static void
@@ -735,11 +703,12 @@ summarize(const struct target_ctx *d, struct pipeline_result *ret)
 	ret->actuator = agent.len != 0 ? value_string(agent) : actuator->labels;
 	ret->spec = (struct target_summary){ .min = d->in.min,
 		.max = d->in.max,
-		.changed_s = target->changed.time / NS_PER_S, .enforcing = !d->in.observe,
+		.changed_s = target->changed.time / NS_PER_S,
+		.enforcing = !d->in.observe,
 		.namespace_assigned = target->namespace_assigned,
 		.self_tuning = object_is_self_tuning(&d->object),
-		.needs_metrics = d->in.has_metric_source || (d->settings.schedule.n == 0 &&
-		    d->object.failure == PIPELINE_UNDEFINED),
+		.needs_metrics = d->in.has_metric_source ||
+		    (d->settings.schedule.n == 0 && d->object.failure == PIPELINE_UNDEFINED),
 		.overridden = d->in.override != NULL || scaling_spec_is_paused(&target->spec) };
 	if (!scaling_spec_slo(&target->spec, &ret->spec.slo_ms, &budget))
 		ret->spec.slo_ms = 0;
@@ -747,20 +716,16 @@ summarize(const struct target_ctx *d, struct pipeline_result *ret)
 
 void
 pipeline_target(const struct pipeline_tick *tick, struct value row,
-    const struct pipeline_observed *observed, struct arena *arena,
-    struct pipeline_result *ret)
+    const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret)
 {
 	struct target_windows windows;
 	struct scale_memory memory, previous;
-	struct target_ctx d = {
-		.memory = &memory, .windows = &windows, .input = VALUE_UNDEF
-	};
+	struct target_ctx d = { .memory = &memory, .windows = &windows, .input = VALUE_UNDEF };
 	struct scale_decision decision;
 	struct row_target target;
 	struct diag cause = { 0 };
 
-	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "",
-		.input = VALUE_UNDEF };
+	*ret = (struct pipeline_result){ .row = VALUE_UNDEF, .text = "", .input = VALUE_UNDEF };
 	row_target_read(row, &target);
 	if (!object_init_target(&d.object, tick, &target, arena))
 		return;
@@ -793,8 +758,8 @@ pipeline_target(const struct pipeline_tick *tick, struct value row,
 	ret->before = clamp_replicas(target.desired);
 	ret->size = d.size;
 	ret->stuck = decision.stuck;
-	ret->budget_unmet = value_defined(value_get(value_get(d.input,
-	    value_string_c("forecast")), value_string_c("budget_unmet")));
+	ret->budget_unmet = value_defined(value_get(value_get(d.input, value_string_c("forecast")),
+	    value_string_c("budget_unmet")));
 	ret->guard = decision.cause;
 	ret->grouped = target.spec.group.known;
 	ret->claim = target_group_claim(&d, decision.desired);

@@ -66,14 +66,12 @@ struct pipeline_shadow {
 };
 
 /* Makes the circuit `rows` available to targets. The array must outlive the tick. */
-void pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena,
-    struct value rows);
+void pipeline_tick_circuits(struct pipeline_tick *tick, struct arena *arena, struct value rows);
 
 /* Decides one target from its stored row. The result is allocated in `arena`.
  * It is empty unless the row's last tick is earlier than this one. */
 void pipeline_target(const struct pipeline_tick *tick, struct value row,
-    const struct pipeline_observed *observed, struct arena *arena,
-    struct pipeline_result *ret);
+    const struct pipeline_observed *observed, struct arena *arena, struct pipeline_result *ret);
 
 /* Returns true if a request should start a replica of the target: it is at zero,
  * and no operator holds it there. */

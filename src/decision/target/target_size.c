@@ -27,15 +27,13 @@ start_from(struct target_ctx *d, uint64_t n)
 }
 
 void
-target_read_observation(struct target_ctx *d,
-    const struct pipeline_observed *observed)
+target_read_observation(struct target_ctx *d, const struct pipeline_observed *observed)
 {
 	struct scale_input *in = &d->in;
 
 	in->woken = observed->woken;
 	in->observed_since_ns = observed->since_ns;
-	in->observed_known = observed->known &&
-	    observed->replicas <= SCALE_REPLICAS_MAX &&
+	in->observed_known = observed->known && observed->replicas <= SCALE_REPLICAS_MAX &&
 	    observed->at_ns >= in->tick_ns - d->settings.observed_s * NS_PER_S;
 	row_status_read(d->object.status, &d->before);
 	d->takeover = in->observed_known ? observed->takeover : d->before.takeover;
@@ -129,8 +127,7 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 		start_from(d, in->requested_known ? in->requested : in->observed);
 		d->adopted = in->desired != stored;
 		d->size = ROW_SIZE_CONFIRMED;
-	} else if (d->size == ROW_SIZE_UNKNOWN &&
-	    object->target->spec.replicas != UINT64_MAX) {
+	} else if (d->size == ROW_SIZE_UNKNOWN && object->target->spec.replicas != UINT64_MAX) {
 		start_from(d, object->target->spec.replicas);
 		d->size = ROW_SIZE_PROVISIONAL;
 	}
@@ -178,8 +175,7 @@ bool
 pipeline_can_wake(const struct row_target *target)
 {
 	return target->known && target->desired == 0 && target->spec.max != 0 &&
-	    !target->override.known && !target->stop.known &&
-	    rate_activation(&target->spec) == 0;
+	    !target->override.known && !target->stop.known && rate_activation(&target->spec) == 0;
 }
 
 const char *
@@ -189,8 +185,8 @@ pipeline_size_text(enum row_size size)
 	case ROW_SIZE_UNKNOWN:
 		return "no size has been observed, so none is applied";
 	case ROW_SIZE_OUTDATED:
-		return "no size has been observed since a restore, a takeover or an "
-		    "override, so none is applied";
+		return "no size has been observed since a restore, a takeover or an override, so "
+		       "none is applied";
 	case ROW_SIZE_CONFIRMED:
 	case ROW_SIZE_PROVISIONAL:
 		break;

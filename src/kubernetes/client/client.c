@@ -25,7 +25,9 @@ enum {
 };
 
 static const char *const queue_names[QUEUES] = { [K8S_NORMAL] = "normal",
-	[K8S_URGENT] = "urgent", [K8S_BACKGROUND] = "background", [QUEUE_WATCH] = "watch" };
+	[K8S_URGENT] = "urgent",
+	[K8S_BACKGROUND] = "background",
+	[QUEUE_WATCH] = "watch" };
 
 struct call_list {
 	struct k8s_call *first, *last;
@@ -130,11 +132,11 @@ k8s_call_cancel(struct k8s_call *call)
 
 /* Ends a call that is in use, and reports its result. */
 static void
-call_finish(struct k8s_call *call, unsigned status, struct value object,
-    const struct diag *diag)
+call_finish(struct k8s_call *call, unsigned status, struct value object, const struct diag *diag)
 {
-	struct k8s_response response = { .e = diag->code, .status = status,
-		.error = diag->text, .object = object };
+	struct k8s_response response = {
+		.e = diag->code, .status = status, .error = diag->text, .object = object
+	};
 
 	assert(call->in_use);
 	k8s_call_cancel(call);
@@ -147,8 +149,8 @@ call_fail(struct k8s_call *call, unsigned status, enum err e, const char *cause)
 {
 	struct diag diag = { 0 };
 
-	err_set(&diag, e, "request to the API server at %s failed: %s: %s",
-	    call->client->url, call->description, cause);
+	err_set(&diag, e, "request to the API server at %s failed: %s: %s", call->client->url,
+	    call->description, cause);
 	call_finish(call, status, VALUE_UNDEF, &diag);
 }
 
@@ -164,8 +166,7 @@ call_count(const struct k8s_call *call, unsigned status)
 	IGNORE_RESULT(snprintf(code, sizeof(code), "%u", status));
 	metric_add(metrics, METRIC_K8S_REQUESTS, verb, code, 1);
 	if (call->verb != K8S_WATCH)
-		metric_time(metrics, METRIC_K8S_TIME, verb, NULL,
-		    clock_mono_ns() - call->sent_ns);
+		metric_time(metrics, METRIC_K8S_TIME, verb, NULL, clock_mono_ns() - call->sent_ns);
 }
 
 /* -- Responses ------------------------------------------------------------- */
@@ -177,8 +178,9 @@ static void
 call_throttle(struct k8s_call *call, unsigned retry_after_s, struct value status)
 {
 	struct k8s_client *client = call->client;
-	uint64_t ms = UINT64_C(1000) * MIN(retry_after_s > 0 ? retry_after_s :
-	    1u << call->retries, (unsigned)RETRY_AFTER_MAX_S);
+	uint64_t ms = UINT64_C(1000) *
+	    MIN(retry_after_s > 0 ? retry_after_s : 1u << call->retries,
+		(unsigned)RETRY_AFTER_MAX_S);
 	uint64_t until_ms = uv_now(client->loop) + backoff_jitter(ms, ms + ms / 4);
 	bool local = strstr(buf_cstr(&call->url), "metrics.k8s.io/") != NULL ||
 	    str_find(k8s_string(status, "message"), STR("initializing"), 0) >= 0;
@@ -302,8 +304,10 @@ handle_response(struct k8s_call *call, const struct http_reply *reply)
 	enum err e;
 
 	arena_use_small_blocks(arena);
-	e = k8s_object_parse(arena, call->verb == K8S_LIST && reply->status / 100 == 2 ?
-	    buf_str(&call->filter->out) : reply->body, &object, &diag);
+	e = k8s_object_parse(arena,
+	    call->verb == K8S_LIST && reply->status / 100 == 2 ? buf_str(&call->filter->out) :
+								 reply->body,
+	    &object, &diag);
 	if (reply->status == 429)
 		call_throttle(call, reply->retry_after_s, object);
 	else if (call->queue->penalty > 0)
@@ -395,7 +399,7 @@ static void
 queue_dispatch(struct queue *queue, size_t window)
 {
 	for (size_t left = queue->waiting.n;
-	    left > 0 && queue->waiting.n > 0 && queue->running.n < window; left--) {
+	     left > 0 && queue->waiting.n > 0 && queue->running.n < window; left--) {
 		struct k8s_call *call = queue->waiting.first;
 		char cause[DIAG_TEXT_MAX];
 		struct diag diag = { 0 };
@@ -423,21 +427,23 @@ client_dispatch(void *owner)
 		struct queue *queue = &client->queues[order[i]];
 
 		if (queue->paused_until_ms <= now_ms)
-			queue_dispatch(queue, order[i] == QUEUE_WATCH ? K8S_WATCHES_MAX :
-			    K8S_IN_FLIGHT_MAX - queue->penalty / WINDOW_STEP);
+			queue_dispatch(queue,
+			    order[i] == QUEUE_WATCH ?
+				K8S_WATCHES_MAX :
+				K8S_IN_FLIGHT_MAX - queue->penalty / WINDOW_STEP);
 		else if (queue->waiting.n > 0)
 			wait_ms = MIN(wait_ms, queue->paused_until_ms - now_ms);
 		if (client->metrics != NULL)
-			metric_set(client->metrics, METRIC_K8S_QUEUED, queue_names[order[i]],
-			    NULL, (double)queue->waiting.n);
+			metric_set(client->metrics, METRIC_K8S_QUEUED, queue_names[order[i]], NULL,
+			    (double)queue->waiting.n);
 	}
 	if (!client->awake && wait_ms != UINT64_MAX)
 		net_timer_start(client->timer, wait_ms, 0);
 }
 
 enum err
-k8s_call(struct k8s_client *client, const struct k8s_request *request,
-    struct k8s_call **ret, struct diag *diag)
+k8s_call(struct k8s_client *client, const struct k8s_request *request, struct k8s_call **ret,
+    struct diag *diag)
 {
 	bool watch = request->verb == K8S_WATCH;
 	struct queue *queue = &client->queues[watch ? QUEUE_WATCH : (int)request->priority];
@@ -446,16 +452,22 @@ k8s_call(struct k8s_client *client, const struct k8s_request *request,
 
 	assert(request->item != NULL || (!watch && request->verb != K8S_LIST));
 	if (watch && queue->waiting.n + queue->running.n >= K8S_WATCHES_MAX)
-		return err_set(diag, ERR_LIMIT, "cannot open more than %d watches: name "
-		    "fewer kubernetes-namespaces, or none", K8S_WATCHES_MAX);
+		return err_set(diag, ERR_LIMIT,
+		    "cannot open more than %d watches: name fewer kubernetes-namespaces, or none",
+		    K8S_WATCHES_MAX);
 	if (queue->waiting.n >= K8S_QUEUE_MAX)
-		return err_set(diag, ERR_BUSY, "%d requests are already waiting for "
-		    "the API server", K8S_QUEUE_MAX);
+		return err_set(diag, ERR_BUSY, "%d requests are already waiting for the API server",
+		    K8S_QUEUE_MAX);
 	call = mem_alloc(sizeof(*call));
-	*call = (struct k8s_call){ .client = client, .queue = queue, .verb = request->verb,
-		.until_ns = request->until_ns, .timeout_ms = request->timeout_ms,
+	*call = (struct k8s_call){ .client = client,
+		.queue = queue,
+		.verb = request->verb,
+		.until_ns = request->until_ns,
+		.timeout_ms = request->timeout_ms,
 		.page_items = K8S_PAGE_ITEMS,
-		.item = request->item, .fn = request->fn, .owner = request->owner };
+		.item = request->item,
+		.fn = request->fn,
+		.owner = request->owner };
 	buf_add_c(&call->url, client->url);
 	e = k8s_url_build(request, client->program, &call->url, diag);
 	if (e != OK) {
@@ -491,17 +503,16 @@ find_url(const char *configured, struct buf *url, struct diag *diag)
 		while (url->len > 0 && url->data[url->len - 1] == '/')
 			url->len--;
 	} else if (host == NULL || port == NULL) {
-		return err_set(diag, ERR_INVAL, "kubernetes: "
-		    "KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are "
-		    "not set; outside a pod, set kubernetes-url");
+		return err_set(diag, ERR_INVAL,
+		    "kubernetes: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set; "
+		    "outside a pod, set kubernetes-url");
 	} else {
-		buf_printf(url, strchr(host, ':') != NULL ? "https://[%s]:%s" :
-		    "https://%s:%s", host, port);
+		buf_printf(url, strchr(host, ':') != NULL ? "https://[%s]:%s" : "https://%s:%s",
+		    host, port);
 	}
-	if (!str_starts_with(buf_str(url), STR("https://")) &&
-	    !http_url_is_local(buf_cstr(url)))
-		return err_set(diag, ERR_INVAL, "kubernetes-url: %s: a remote "
-		    "URL must begin with https://", buf_cstr(url));
+	if (!str_starts_with(buf_str(url), STR("https://")) && !http_url_is_local(buf_cstr(url)))
+		return err_set(diag, ERR_INVAL,
+		    "kubernetes-url: %s: a remote URL must begin with https://", buf_cstr(url));
 	return OK;
 }
 
@@ -516,8 +527,8 @@ k8s_client_check_url(const char *configured, struct diag *diag)
 }
 
 enum err
-k8s_client_new(uv_loop_t *loop, const struct k8s_client_config *config,
-    struct k8s_client **ret, struct diag *diag)
+k8s_client_new(uv_loop_t *loop, const struct k8s_client_config *config, struct k8s_client **ret,
+    struct diag *diag)
 {
 	struct buf url = { 0 };
 	enum err e = find_url(k8s_text(config->url), &url, diag);
@@ -535,7 +546,8 @@ k8s_client_new(uv_loop_t *loop, const struct k8s_client_config *config,
 		client->token_file = arena_strdup(arena, k8s_text(config->token_file));
 		client->ca_file = arena_strdup(arena, k8s_text(config->ca_file));
 		client->program = k8s_text(config->program)[0] != '\0' ?
-		    arena_strdup(arena, config->program) : "regent-agent";
+		    arena_strdup(arena, config->program) :
+		    "regent-agent";
 		client->user_agent = arena_printf(arena, "User-Agent: %s/" REGENT_VERSION,
 		    client->program);
 		*ret = client;

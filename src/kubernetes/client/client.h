@@ -46,9 +46,8 @@ struct k8s_client_config { /* Strings are copied. NULL and "" mean unset. */
 
 /* Creates a client without contacting the server. Returns ERR_INVAL if there is
  * no address, or if a remote one does not use HTTPS. */
-MUST_CHECK enum err k8s_client_new(uv_loop_t *loop,
-    const struct k8s_client_config *config, struct k8s_client **ret,
-    struct diag *diag);
+MUST_CHECK enum err k8s_client_new(uv_loop_t *loop, const struct k8s_client_config *config,
+    struct k8s_client **ret, struct diag *diag);
 /* Cancels all calls without their callbacks. Free informers and discovery
  * first. Accepts NULL. */
 void k8s_client_free(struct k8s_client *client);
@@ -133,8 +132,8 @@ struct k8s_request { /* Everything is copied and escaped. NULL and "" mean unset
 /* Queues a request. Returns ERR_BUSY at K8S_QUEUE_MAX, ERR_LIMIT at
  * K8S_WATCHES_MAX, and ERR_INVAL for a name that is not a path segment; `fn` is
  * then not called. `ret` may be NULL, and `*ret` is valid until `fn` is called. */
-MUST_CHECK enum err k8s_call(struct k8s_client *client,
-    const struct k8s_request *request, struct k8s_call **ret, struct diag *diag);
+MUST_CHECK enum err k8s_call(struct k8s_client *client, const struct k8s_request *request,
+    struct k8s_call **ret, struct diag *diag);
 /* Cancels a call without further callbacks. Accepts NULL. */
 void k8s_call_cancel(struct k8s_call *call);
 

@@ -86,8 +86,8 @@ version_add(struct k8s_discovery *discovery, struct str group, struct str name)
 	version = arena_zalloc(catalog->arena, sizeof(*version));
 	version->discovery = discovery;
 	version->group = arena_strndup(catalog->arena, group.p, group.len);
-	version->api_version = arena_printf(catalog->arena, "%s%s" STR_FMT,
-	    version->group, group.len > 0 ? "/" : "", STR_ARG(name));
+	version->api_version = arena_printf(catalog->arena, "%s%s" STR_FMT, version->group,
+	    group.len > 0 ? "/" : "", STR_ARG(name));
 	if (map_has(&catalog->versions, str_from_c(version->api_version)))
 		return NULL;
 	map_put(&catalog->versions, str_from_c(version->api_version), version);
@@ -103,13 +103,14 @@ lowercase(char *text)
 }
 
 static void
-resource_add(struct group_version *version, struct str kind, struct str plural,
-    bool namespaced, bool scalable)
+resource_add(struct group_version *version, struct str kind, struct str plural, bool namespaced,
+    bool scalable)
 {
 	struct catalog *catalog = &version->discovery->next;
 	struct catalog_entry entry = { .resource = { .group = version->group,
-		.api_version = version->api_version, .namespaced = namespaced,
-		.scalable = scalable } };
+					   .api_version = version->api_version,
+					   .namespaced = namespaced,
+					   .scalable = scalable } };
 
 	/* The metrics APIs list every metric as a resource. */
 	if (kind.len == 0 || plural.len == 0 || str_ends_with(kind, STR("MetricValueList")))
@@ -133,8 +134,8 @@ version_fail(struct group_version *version, const char *error)
 	for (size_t i = 0; old != NULL && i < old->entries.n; i++) {
 		const struct k8s_resource *r = &old->entries.items[i].resource;
 
-		resource_add(version, str_from_c(r->kind), str_from_c(r->plural),
-		    r->namespaced, r->scalable);
+		resource_add(version, str_from_c(r->kind), str_from_c(r->plural), r->namespaced,
+		    r->scalable);
 	}
 }
 
@@ -174,12 +175,13 @@ catalog_index(struct catalog *catalog, struct group_version *version)
 static void
 refresh_end(struct k8s_discovery *discovery, enum err e, const char *error)
 {
-	uint64_t max_ms = e != OK ? REFRESH_FAILED_MAX_MS :
+	uint64_t max_ms = e != OK ?
+	    REFRESH_FAILED_MAX_MS :
 	    MAX((size_t)REFRESH_MAX_MS, discovery->n_requests * REFRESH_PER_REQUEST_MS);
 
 	/* Lookups give other meanings to most codes. */
-	err_set(&discovery->status, e == OK || e == ERR_DENIED || e == ERR_LIMIT ? e : ERR_IO,
-	    "%s", error);
+	err_set(&discovery->status, e == OK || e == ERR_DENIED || e == ERR_LIMIT ? e : ERR_IO, "%s",
+	    error);
 	catalog_fini(&discovery->next);
 	discovery->refreshing = false;
 	discovery->refreshed_ms = uv_now(k8s_client_loop(discovery->client));
@@ -200,8 +202,8 @@ refresh_commit(struct k8s_discovery *discovery)
 	if (discovery->n_pending > 0)
 		return;
 	if (discovery->next.too_large) {
-		refresh_end(discovery, ERR_LIMIT, "the API server has too many groups "
-		    "or resources for discovery");
+		refresh_end(discovery, ERR_LIMIT,
+		    "the API server has too many groups or resources for discovery");
 		return;
 	}
 	for (size_t i = 0; (entry = map_next(&discovery->next.versions, &i)) != NULL;)
@@ -246,8 +248,9 @@ static void
 version_fetch(struct k8s_discovery *discovery, struct str group, struct str name)
 {
 	struct group_version *version = version_add(discovery, group, name);
-	struct k8s_request request = { .timeout_ms = VERSION_TIMEOUT_MS,
-		.fn = on_version, .owner = version };
+	struct k8s_request request = {
+		.timeout_ms = VERSION_TIMEOUT_MS, .fn = on_version, .owner = version
+	};
 	struct diag diag = { 0 };
 
 	if (version == NULL)
@@ -271,8 +274,10 @@ version_read(struct k8s_discovery *discovery, struct str group, struct value doc
 	if (version == NULL)
 		return;
 	if (resources.len == 0 && str_eq_c(k8s_string(document, "freshness"), "Stale"))
-		version_fail(version, arena_printf(discovery->next.arena, "the API %s is "
-		    "unavailable: see `kubectl get apiservices`", version->api_version));
+		version_fail(version,
+		    arena_printf(discovery->next.arena,
+			"the API %s is unavailable: see `kubectl get apiservices`",
+			version->api_version));
 	for (uint32_t i = 0; i < resources.len; i++) {
 		struct value item = resources.items[i], parts = k8s_array(item, "subresources");
 		bool scalable = false;
@@ -280,8 +285,8 @@ version_read(struct k8s_discovery *discovery, struct str group, struct value doc
 		for (uint32_t j = 0; j < parts.len; j++)
 			scalable |= str_eq_c(k8s_string(parts.items[j], "subresource"), "scale");
 		resource_add(version, k8s_string(item, "responseKind.kind"),
-		    k8s_string(item, "resource"),
-		    str_eq_c(k8s_string(item, "scope"), "Namespaced"), scalable);
+		    k8s_string(item, "resource"), str_eq_c(k8s_string(item, "scope"), "Namespaced"),
+		    scalable);
 	}
 }
 
@@ -320,8 +325,9 @@ static void
 refresh_start(void *owner)
 {
 	struct k8s_discovery *discovery = owner;
-	struct k8s_request request = { .accept = ACCEPT_AGGREGATED, .fn = on_groups,
-		.owner = discovery };
+	struct k8s_request request = {
+		.accept = ACCEPT_AGGREGATED, .fn = on_groups, .owner = discovery
+	};
 	struct diag diag = { 0 };
 
 	discovery->n_requests = 1;
@@ -372,8 +378,8 @@ k8s_discovery_free(struct k8s_discovery *discovery)
 
 /* Explains a miss. `version`, which may be NULL, is where the name could be. */
 static enum err
-lookup_miss(struct k8s_discovery *discovery, const struct group_version *version,
-    const char *noun, struct str name, struct diag *diag)
+lookup_miss(struct k8s_discovery *discovery, const struct group_version *version, const char *noun,
+    struct str name, struct diag *diag)
 {
 	k8s_discovery_refresh(discovery);
 	if (discovery->status.code != OK)
@@ -381,8 +387,9 @@ lookup_miss(struct k8s_discovery *discovery, const struct group_version *version
 	if (version != NULL && version->error != NULL)
 		return err_set(diag, ERR_IO, "cannot find the %s " STR_FMT ": %s", noun,
 		    STR_ARG(name), version->error);
-	return err_set(diag, ERR_NOTFOUND, "the API server has no %s " STR_FMT ": check "
-	    "the name, and that it is installed", noun, STR_ARG(name));
+	return err_set(diag, ERR_NOTFOUND,
+	    "the API server has no %s " STR_FMT ": check the name, and that it is installed", noun,
+	    STR_ARG(name));
 }
 
 /* Ranks the resources of one kind. The group of a CRD always contains a dot. */
@@ -403,10 +410,10 @@ k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
 	ptrdiff_t dot = str_find(kind, STR("."), 0);
 	struct str singular = dot < 0 ? kind : str_from(kind.p, (size_t)dot);
 	struct str group = dot < 0 ? STR("") :
-	    str_from(kind.p + dot + 1, kind.len - singular.len - 1);
+				     str_from(kind.p + dot + 1, kind.len - singular.len - 1);
 
-	for (const struct catalog_entry *entry = map_get(&catalog->kinds, singular);
-	    entry != NULL; entry = entry->homonym) {
+	for (const struct catalog_entry *entry = map_get(&catalog->kinds, singular); entry != NULL;
+	     entry = entry->homonym) {
 		if (dot >= 0 && !str_eq_c(group, entry->resource.group))
 			continue;
 		if (best == NULL || resource_rank(&entry->resource) > resource_rank(best)) {
@@ -417,8 +424,9 @@ k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
 		}
 	}
 	if (best == NULL)
-		return lookup_miss(discovery, dot < 0 ? catalog->failed :
-		    map_get(&catalog->groups, group), "kind", kind, diag);
+		return lookup_miss(discovery,
+		    dot < 0 ? catalog->failed : map_get(&catalog->groups, group), "kind", kind,
+		    diag);
 	if (resource_rank(best) > 0 && rival == NULL) {
 		*ret = best;
 		return OK;
@@ -426,26 +434,26 @@ k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
 	k8s_discovery_refresh(discovery);
 	if (resource_rank(best) == 0)
 		return err_set(diag, ERR_INVAL, "cannot scale the kind " STR_FMT ": it %s",
-		    STR_ARG(kind), best->scalable ? "is not namespaced" :
-		    "has no scale subresource");
-	return err_set(diag, ERR_CONFLICT, "the kind %s is ambiguous: write %s.%s or "
-	    "%s.%s in the target's key", best->singular, best->singular, rival->group,
-	    best->singular, best->group);
+		    STR_ARG(kind),
+		    best->scalable ? "is not namespaced" : "has no scale subresource");
+	return err_set(diag, ERR_CONFLICT,
+	    "the kind %s is ambiguous: write %s.%s or %s.%s in the target's key", best->singular,
+	    best->singular, rival->group, best->singular, best->group);
 }
 
 enum err
-k8s_discovery_find_kind(struct k8s_discovery *discovery, struct str api_version,
-    struct str kind, const struct k8s_resource **ret, struct diag *diag)
+k8s_discovery_find_kind(struct k8s_discovery *discovery, struct str api_version, struct str kind,
+    const struct k8s_resource **ret, struct diag *diag)
 {
 	struct str group = k8s_api_group(api_version);
 	char *singular = lowercase(mem_memdup0(kind.p, kind.len));
-	const struct k8s_resource *found = catalog_find(&discovery->current,
-	    str_from_c(singular), group);
+	const struct k8s_resource *found = catalog_find(&discovery->current, str_from_c(singular),
+	    group);
 
 	mem_free(singular);
 	if (found == NULL)
-		return lookup_miss(discovery, map_get(&discovery->current.groups, group),
-		    "kind", kind, diag);
+		return lookup_miss(discovery, map_get(&discovery->current.groups, group), "kind",
+		    kind, diag);
 	*ret = found;
 	return OK;
 }

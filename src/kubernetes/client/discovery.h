@@ -26,8 +26,8 @@ struct k8s_resource { /* Valid until control returns to the event loop. */
 
 /* Creates an empty cache. `refreshed`, which may be NULL, is called after each
  * attempt to load it, and must not free it. */
-struct k8s_discovery *k8s_discovery_new(struct k8s_client *client,
-    void (*refreshed)(void *owner), void *owner);
+struct k8s_discovery *k8s_discovery_new(struct k8s_client *client, void (*refreshed)(void *owner),
+    void *owner);
 /* Cancels its requests and frees the cache. Accepts NULL. */
 void k8s_discovery_free(struct k8s_discovery *discovery);
 
@@ -36,17 +36,16 @@ void k8s_discovery_free(struct k8s_discovery *discovery);
  * custom ones. Returns ERR_BUSY while the cache is first loading, ERR_NOTFOUND,
  * ERR_CONFLICT if several groups have the kind, ERR_INVAL if it cannot be
  * scaled, or the error that made discovery fail. `diag` may be NULL. */
-MUST_CHECK enum err k8s_discovery_find_scalable(struct k8s_discovery *discovery,
-    struct str kind, const struct k8s_resource **ret, struct diag *diag);
+MUST_CHECK enum err k8s_discovery_find_scalable(struct k8s_discovery *discovery, struct str kind,
+    const struct k8s_resource **ret, struct diag *diag);
 /* Finds any resource by an object reference, such as "apps/v1" and "Deployment".
  * Only the group of `api_version` counts. Fails like the function above. */
-MUST_CHECK enum err k8s_discovery_find_kind(struct k8s_discovery *discovery,
-    struct str api_version, struct str kind, const struct k8s_resource **ret,
-    struct diag *diag);
+MUST_CHECK enum err k8s_discovery_find_kind(struct k8s_discovery *discovery, struct str api_version,
+    struct str kind, const struct k8s_resource **ret, struct diag *diag);
 /* Finds a group's preferred version, such as "custom.metrics.k8s.io/v1beta2".
  * Fails like the functions above, and the result is valid as long as theirs. */
-MUST_CHECK enum err k8s_discovery_find_group(struct k8s_discovery *discovery,
-    struct str group, const char **ret_api_version, struct diag *diag);
+MUST_CHECK enum err k8s_discovery_find_group(struct k8s_discovery *discovery, struct str group,
+    const char **ret_api_version, struct diag *diag);
 
 /* Requests a refresh, with backoff. Call it after a 404 for a whole resource. */
 void k8s_discovery_refresh(struct k8s_discovery *discovery);

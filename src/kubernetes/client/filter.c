@@ -36,8 +36,9 @@ envelope_count(const struct k8s_filter *f)
 static uint64_t
 kept_paths(const struct k8s_filter *f)
 {
-	return UINT64_MAX >> (K8S_FILTER_PATHS_MAX -
-	    (f->too_large ? envelope_count(f) + ARRAY_LEN(identity) : f->n_paths));
+	return UINT64_MAX >>
+	    (K8S_FILTER_PATHS_MAX -
+		(f->too_large ? envelope_count(f) + ARRAY_LEN(identity) : f->n_paths));
 }
 
 void
@@ -90,14 +91,15 @@ end_key(struct k8s_filter *f, struct k8s_filter_level *level)
 	size_t at = level->member_at, len = f->out.len - at;
 	size_t start = len > 0 && f->out.data[at] == ',' ? 2 : 1;
 	struct str key = len > start ? str_from(f->out.data + at + start, len - start - 1) :
-	    STR("");
+				       STR("");
 	uint64_t candidates = level->paths & kept_paths(f);
 	bool whole = false;
 
 	level->in_key = false;
 	level->member_paths = 0;
 	for (size_t i = 0; i < f->n_paths; i++) {
-		struct str rest = (candidates >> i & 1) == 0 ? STR("") :
+		struct str rest = (candidates >> i & 1) == 0 ?
+		    STR("") :
 		    str_from_c(f->paths[i] + level->offset);
 
 		if (key.len == 0 || !str_starts_with(rest, key) ||
@@ -117,7 +119,7 @@ static void
 open_level(struct k8s_filter *f, bool is_object)
 {
 	const struct k8s_filter_level *parent = f->n_levels == 0 ? NULL :
-	    &f->levels[f->n_levels - 1];
+								   &f->levels[f->n_levels - 1];
 	uint64_t paths = parent == NULL ? UINT64_MAX : parent->member_paths;
 	size_t offset = parent == NULL ? 0 : parent->member_offset;
 
@@ -148,8 +150,9 @@ scan_level(struct k8s_filter *f, char c)
 	if (c == '}' || c == ']') {
 		f->dropping = false;
 		f->n_levels--;
-		f->complete = f->watch ? f->n_levels == 0 : f->n_levels == ITEM_DEPTH &&
-		    !f->levels[ITEM_DEPTH - 1].is_object;
+		f->complete = f->watch ?
+		    f->n_levels == 0 :
+		    f->n_levels == ITEM_DEPTH && !f->levels[ITEM_DEPTH - 1].is_object;
 	}
 	return !f->dropping;
 }
@@ -192,7 +195,8 @@ check_size(struct k8s_filter *f, struct diag *diag)
 	    f->out.len - f->levels[f->n_levels - 1].member_at > KEY_BYTES_MAX)
 		drop_member(f, f->n_levels - 1);
 	if (f->out.len <= f->bytes_max || f->too_large)
-		return f->out.len <= f->bytes_max + IDENTITY_BYTES_MAX ? OK :
+		return f->out.len <= f->bytes_max + IDENTITY_BYTES_MAX ?
+		    OK :
 		    err_set(diag, ERR_LIMIT, "an object's name or a list's metadata is too large");
 	f->too_large = true;
 	for (size_t i = 0; i < f->n_levels; i++)
@@ -227,6 +231,6 @@ k8s_filter_next(struct k8s_filter *f, struct str *data, struct str *ret, struct 
 	}
 	if (e == OK)
 		*ret = !f->complete ? STR("") :
-		    str_from(f->out.data + f->item_at, f->out.len - f->item_at);
+				      str_from(f->out.data + f->item_at, f->out.len - f->item_at);
 	return e;
 }

@@ -98,8 +98,8 @@ reflector_fail(struct reflector *r, enum err e, const char *message)
 	/* ERR_BUSY is reserved for the time before the first result. */
 	err_set(&r->status, e == ERR_BUSY ? ERR_IO : e, "%s", message);
 	buf_clear(&r->version);
-	reflector_retry(r, e == ERR_IO || e == ERR_TIMEOUT ? BACKOFF_MAX_MS :
-	    BACKOFF_REFUSED_MAX_MS);
+	reflector_retry(r,
+	    e == ERR_IO || e == ERR_TIMEOUT ? BACKOFF_MAX_MS : BACKOFF_REFUSED_MAX_MS);
 	if (config->error != NULL && !r->informer->freed)
 		config->error(config->owner, r->namespace, r->status.code, message);
 }
@@ -131,9 +131,12 @@ usage_free(struct namespace_usage *usage)
 static enum err
 describe_too_large(const struct k8s_informer_config *config, struct str key, struct diag *diag)
 {
-	return err_set(diag, ERR_LIMIT, "%s " STR_FMT " is skipped, because the fields that "
-	    "Regent reads exceed %zu KiB: make it smaller, or delete it", config->resource,
-	    STR_ARG(key), (config->fields_max != 0 ? config->fields_max : K8S_FIELDS_MAX) >> 10);
+	return err_set(diag, ERR_LIMIT,
+	    "%s " STR_FMT
+	    " is skipped, because the fields that Regent reads exceed %zu KiB: make it smaller, or "
+	    "delete it",
+	    config->resource, STR_ARG(key),
+	    (config->fields_max != 0 ? config->fields_max : K8S_FIELDS_MAX) >> 10);
 }
 
 static enum err
@@ -142,10 +145,12 @@ usage_status(const struct reflector *r, const struct namespace_usage *usage, str
 	size_t i = 0;
 
 	if (usage != NULL && usage->overflow != NULL)
-		return err_set(diag, ERR_LIMIT, "%s %s and others are skipped, because those of "
-		    "its namespace need more than %d MiB: delete some, or use more namespaces",
+		return err_set(diag, ERR_LIMIT,
+		    "%s %s and others are skipped, because those of its namespace need more than "
+		    "%d MiB: delete some, or use more namespaces",
 		    r->informer->config.resource, usage->overflow, K8S_NAMESPACE_BYTES_MAX >> 20);
-	return usage == NULL || usage->too_large.n == 0 ? OK :
+	return usage == NULL || usage->too_large.n == 0 ?
+	    OK :
 	    describe_too_large(&r->informer->config, map_next(&usage->too_large, &i)->key, diag);
 }
 
@@ -198,8 +203,8 @@ reflector_delete(struct reflector *r, struct str key)
 
 /* Charges an object's current size to its namespace. Returns false if there is no room. */
 static bool
-reflector_charge(struct reflector *r, struct namespace_usage *usage, struct str key,
-    size_t before, size_t now)
+reflector_charge(struct reflector *r, struct namespace_usage *usage, struct str key, size_t before,
+    size_t now)
 {
 	if (usage->bytes - before + now <= K8S_NAMESPACE_BYTES_MAX) {
 		usage->bytes += now - before;
@@ -242,8 +247,9 @@ reflector_upsert(struct reflector *r, struct str key, const struct k8s_item *ite
 	uint64_t uid = hash_field(item->object, "metadata.uid");
 	uint64_t version = hash_field(item->object, "metadata.resourceVersion");
 	struct value labels = k8s_field(item->object, "metadata.labels");
-	size_t bytes = MAX(item->bytes + (labels.tag == VALUE_OBJECT ? labels.len : 0) *
-	    (size_t)LABEL_BYTES, (size_t)OBJECT_BYTES_MIN);
+	size_t bytes = MAX(item->bytes +
+		(labels.tag == VALUE_OBJECT ? labels.len : 0) * (size_t)LABEL_BYTES,
+	    (size_t)OBJECT_BYTES_MIN);
 	struct namespace_usage *usage;
 
 	if (known != NULL && known->uid != uid) {
@@ -253,9 +259,8 @@ reflector_upsert(struct reflector *r, struct str key, const struct k8s_item *ite
 	if (known == NULL && r->objects.n >= K8S_INFORMER_OBJECTS_MAX) {
 		struct diag diag = { 0 };
 
-		err_set(&diag, ERR_LIMIT, "cannot watch more than %d %s: set "
-		    "kubernetes-namespaces", K8S_INFORMER_OBJECTS_MAX,
-		    r->informer->config.resource);
+		err_set(&diag, ERR_LIMIT, "cannot watch more than %d %s: set kubernetes-namespaces",
+		    K8S_INFORMER_OBJECTS_MAX, r->informer->config.resource);
 		reflector_fail(r, diag.code, diag.text);
 		return;
 	}
@@ -303,8 +308,8 @@ reflector_apply(struct reflector *r, const struct k8s_item *item, bool deleted)
 	struct str name = k8s_string(item->object, "metadata.name");
 	struct buf key = { 0 };
 
-	buf_printf(&key, STR_FMT "%s" STR_FMT, STR_ARG(namespace),
-	    namespace.len > 0 ? "/" : "", STR_ARG(name));
+	buf_printf(&key, STR_FMT "%s" STR_FMT, STR_ARG(namespace), namespace.len > 0 ? "/" : "",
+	    STR_ARG(name));
 	r->informer->in_use = true;
 	if (name.len == 0 || name.p[0] == '\0') {
 		reflector_fail(r, ERR_SYNTAX, "the API server sent an object without a name");
@@ -370,8 +375,9 @@ on_list_end(void *owner, const struct k8s_response *response)
 	if (response->e != OK)
 		reflector_fail(r, response->e, response->error);
 	else if (r->version.len == 0)
-		reflector_fail(r, ERR_SYNTAX, "the API server sent a list without a "
-		    "resourceVersion, so the resource cannot be watched");
+		reflector_fail(r, ERR_SYNTAX,
+		    "the API server sent a list without a resourceVersion, so the resource cannot "
+		    "be watched");
 	else
 		reflector_synced(r);
 	informer_release(r->informer);
@@ -434,15 +440,19 @@ reflector_start(void *owner)
 	struct k8s_informer *informer = r->informer;
 	unsigned timeout_s = WATCH_MIN_S + (unsigned)(rng_os_u64() % WATCH_MIN_S);
 	char timeout[16];
-	const char *query[] = { "resourceVersion", buf_cstr(&r->version),
-		"allowWatchBookmarks", "true", "timeoutSeconds", timeout, NULL };
+	const char *query[] = { "resourceVersion", buf_cstr(&r->version), "allowWatchBookmarks",
+		"true", "timeoutSeconds", timeout, NULL };
 	struct k8s_request request = { .verb = K8S_LIST,
 		.api_version = informer->config.api_version,
-		.namespace = r->namespace, .resource = informer->config.resource,
+		.namespace = r->namespace,
+		.resource = informer->config.resource,
 		.label_selector = informer->config.label_selector,
 		.field_selector = informer->config.field_selector,
-		.fields = informer->config.fields, .fields_max = informer->config.fields_max,
-		.item = on_list_item, .fn = on_list_end, .owner = r };
+		.fields = informer->config.fields,
+		.fields_max = informer->config.fields_max,
+		.item = on_list_item,
+		.fn = on_list_end,
+		.owner = r };
 	struct diag diag = { 0 };
 
 	k8s_call_cancel(r->call);
@@ -489,8 +499,8 @@ k8s_informer_new(struct k8s_client *client, const struct k8s_informer_config *co
 	struct arena *arena = arena_new();
 	struct k8s_informer *informer = arena_zalloc(arena, sizeof(*informer));
 	struct k8s_informer_config *copy = &informer->config;
-	const char **strings[] = { &copy->api_version, &copy->resource,
-		&copy->namespaces, &copy->label_selector, &copy->field_selector };
+	const char **strings[] = { &copy->api_version, &copy->resource, &copy->namespaces,
+		&copy->label_selector, &copy->field_selector };
 
 	informer->client = client;
 	informer->arena = arena;
@@ -553,8 +563,7 @@ reflector_status(const struct reflector *r, struct str namespace, struct diag *d
 }
 
 enum err
-k8s_informer_status(const struct k8s_informer *informer, struct str namespace,
-    struct diag *diag)
+k8s_informer_status(const struct k8s_informer *informer, struct str namespace, struct diag *diag)
 {
 	struct map_entry *entry;
 	enum err e = OK;
@@ -562,9 +571,11 @@ k8s_informer_status(const struct k8s_informer *informer, struct str namespace,
 	if (namespace.len > 0 && !map_has(&informer->reflectors, STR(""))) {
 		const struct reflector *r = map_get(&informer->reflectors, namespace);
 
-		return r != NULL ? reflector_status(r, namespace, diag) : err_set(diag, ERR_INVAL,
-		    "the agent does not watch the namespace " STR_FMT ": add it to "
-		    "kubernetes-namespaces", STR_ARG(namespace));
+		return r != NULL ? reflector_status(r, namespace, diag) :
+				   err_set(diag, ERR_INVAL,
+				       "the agent does not watch the namespace " STR_FMT
+				       ": add it to kubernetes-namespaces",
+				       STR_ARG(namespace));
 	}
 	for (size_t i = 0; e == OK && (entry = map_next(&informer->reflectors, &i)) != NULL;)
 		e = reflector_status(entry->data, namespace, diag);

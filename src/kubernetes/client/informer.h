@@ -35,8 +35,7 @@ struct k8s_informer_config { /* Strings are copied. NULL and "" mean unset. */
 	/* Optional. Takes the place of `upsert` for an object whose fields are too large,
 	 * with its identity and a message for users. Without this callback, such an object
 	 * makes its namespace incomplete. */
-	void (*too_large)(void *owner, struct str key, struct value identity,
-	    const char *message);
+	void (*too_large)(void *owner, struct str key, struct value identity, const char *message);
 	/* Reports a deletion. A new uid under the same key is a deletion that is
 	 * followed by an upsert. */
 	void (*deleted)(void *owner, struct str key);
@@ -46,8 +45,7 @@ struct k8s_informer_config { /* Strings are copied. NULL and "" mean unset. */
 	/* Optional. Reports each failed attempt, and a namespace that has become incomplete.
 	 * ERR_NOTFOUND means that the
 	 * resource is not served, as when its CRD is not installed. */
-	void (*error)(void *owner, const char *namespace, enum err e,
-	    const char *message);
+	void (*error)(void *owner, const char *namespace, enum err e, const char *message);
 	void *owner;
 };
 
@@ -62,7 +60,7 @@ void k8s_informer_free(struct k8s_informer *informer);
  * ERR_BUSY before the first list ends, ERR_INVAL for a namespace that is not
  * watched, the last failure, or ERR_LIMIT with the name of an object of that namespace
  * that was skipped. `diag` may be NULL. */
-enum err k8s_informer_status(const struct k8s_informer *informer,
-    struct str namespace, struct diag *diag);
+enum err k8s_informer_status(const struct k8s_informer *informer, struct str namespace,
+    struct diag *diag);
 /* Lists again soon, and reports every object, even an unchanged one. */
 void k8s_informer_resync(struct k8s_informer *informer);

@@ -1,7 +1,6 @@
 /* Builds the URLs of Kubernetes API requests, and reads objects and errors. */
 #include "kubernetes/client/protocol.h"
 
-
 enum { STATUS_MESSAGE_MAX = 500 }; /* bytes kept of the server's message */
 
 const struct k8s_verb_info k8s_verbs[] = {
@@ -94,22 +93,20 @@ prune_deep_collections(struct arena *arena, struct str text)
 }
 
 enum err
-k8s_object_parse(struct arena *arena, struct str text, struct value *ret,
-    struct diag *diag)
+k8s_object_parse(struct arena *arena, struct str text, struct value *ret, struct diag *diag)
 {
-	static const struct json_limits limits = { .bytes = K8S_PAGE_MAX,
-		.depth = K8S_DEPTH_MAX, .any_number = true };
+	static const struct json_limits limits = {
+		.bytes = K8S_PAGE_MAX, .depth = K8S_DEPTH_MAX, .any_number = true
+	};
 	struct value v;
 	enum err e = value_from_json(arena, text, &limits, &v, diag);
 
 	/* The server accepts 10,000 levels, and one object must not fail a whole list.
 	 * A pruned spec is still too deep to be valid, so its status has an error. */
 	if (e == ERR_LIMIT && text.len <= K8S_PAGE_MAX)
-		e = value_from_json(arena, prune_deep_collections(arena, text), &limits,
-		    &v, diag);
+		e = value_from_json(arena, prune_deep_collections(arena, text), &limits, &v, diag);
 	if (e == OK && v.tag != VALUE_OBJECT)
-		e = err_set(diag, ERR_SYNTAX, "expected an object, got %s",
-		    value_type_name(v));
+		e = err_set(diag, ERR_SYNTAX, "expected an object, got %s", value_type_name(v));
 	if (e == OK)
 		*ret = v;
 	return e;
@@ -167,8 +164,9 @@ add_path(const struct k8s_request *request, struct buf *url, struct diag *diag)
 		if (str_eq_c(segments[i], ".") || str_eq_c(segments[i], "..") ||
 		    str_find(segments[i], STR("/"), 0) >= 0 ||
 		    str_find(segments[i], STR("%"), 0) >= 0)
-			return err_set(diag, ERR_INVAL, "\"" STR_FMT "\" is not a "
-			    "valid name in the Kubernetes API", STR_ARG(segments[i]));
+			return err_set(diag, ERR_INVAL,
+			    "\"" STR_FMT "\" is not a valid name in the Kubernetes API",
+			    STR_ARG(segments[i]));
 		if (segments[i].len > 0)
 			buf_add_byte(url, '/');
 		add_escaped(url, segments[i]);
@@ -177,8 +175,8 @@ add_path(const struct k8s_request *request, struct buf *url, struct diag *diag)
 }
 
 enum err
-k8s_url_build(const struct k8s_request *request, const char *field_manager,
-    struct buf *url, struct diag *diag)
+k8s_url_build(const struct k8s_request *request, const char *field_manager, struct buf *url,
+    struct diag *diag)
 {
 	enum err e = add_path(request, url, diag);
 
@@ -238,19 +236,23 @@ k8s_request_rbac_advice(const struct k8s_request *request)
 	struct buf out = { 0 };
 
 	if (slice(request->resource).len == 0)
-		return mem_strdup("bind the ClusterRole system:discovery to the "
-		    "agent's service account");
+		return mem_strdup(
+		    "bind the ClusterRole system:discovery to the agent's service account");
 	if (group.len == 0)
 		group = STR("\"\"");
 	add_optional(&out, "in namespace ", request->namespace);
 	if (out.len == 0)
 		buf_add_c(&out, "in a ClusterRole");
-	buf_printf(&out, ", grant the agent's service account the RBAC rule "
-	    "{apiGroups: [" STR_FMT "], resources: [%s", STR_ARG(group), request->resource);
+	buf_printf(&out,
+	    ", grant the agent's service account the RBAC rule {apiGroups: [" STR_FMT
+	    "], resources: [%s",
+	    STR_ARG(group), request->resource);
 	add_optional(&out, "/", request->subresource);
 	/* The server authorizes any GET without a name as a list. */
-	buf_printf(&out, "], verbs: [%s]}", request->verb == K8S_GET &&
-	    slice(request->name).len == 0 ? "list" : k8s_verbs[request->verb].name);
+	buf_printf(&out, "], verbs: [%s]}",
+	    request->verb == K8S_GET && slice(request->name).len == 0 ?
+		"list" :
+		k8s_verbs[request->verb].name);
 	return buf_take(&out);
 }
 

@@ -86,8 +86,9 @@ fields_rename(struct arena *arena, struct value v, unsigned depth, enum directio
 	for (uint32_t i = 0; i < v.len; i++) {
 		struct str name = field_rename(arena, value_str(v.pairs[i].key), to);
 
-		pairs[i] = (struct value_pair){ value_string(name), is_verbatim(name) ?
-			v.pairs[i].val : fields_rename(arena, v.pairs[i].val, depth + 1, to) };
+		pairs[i] = (struct value_pair){ value_string(name),
+			is_verbatim(name) ? v.pairs[i].val :
+					    fields_rename(arena, v.pairs[i].val, depth + 1, to) };
 	}
 	return value_object_from(pairs, v.len);
 }
@@ -131,8 +132,7 @@ workload_kind(struct arena *arena, struct value ref)
 
 /* Replaces the circuit names in `depends_on` with keys below `prefix`. */
 static enum err
-dependencies_qualify(struct arena *arena, const char *prefix, struct value *spec,
-    struct diag *diag)
+dependencies_qualify(struct arena *arena, const char *prefix, struct value *spec, struct diag *diag)
 {
 	struct value names = wire_get(*spec, "depends_on"), *keys;
 
@@ -145,8 +145,10 @@ dependencies_qualify(struct arena *arena, const char *prefix, struct value *spec
 		struct str name = text_or(names.items[i], "");
 
 		if (!is_key_part(name))
-			return err_set(diag, ERR_INVAL, "spec.dependsOn[%u]: expected the "
-			    "name of a Circuit in the same namespace", (unsigned)i);
+			return err_set(diag, ERR_INVAL,
+			    "spec.dependsOn[%u]: expected the name of a Circuit in the same "
+			    "namespace",
+			    (unsigned)i);
 		keys[i] = value_string_c(arena_printf(arena, "%s/circuit/" STR_FMT, prefix,
 		    STR_ARG(name)));
 	}
@@ -156,9 +158,9 @@ dependencies_qualify(struct arena *arena, const char *prefix, struct value *spec
 }
 
 enum err
-custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
-    struct value resource, struct str region, struct value actuator, struct str *ret_key,
-    struct value *ret_spec, struct diag *diag)
+custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind, struct value resource,
+    struct str region, struct value actuator, struct str *ret_key, struct value *ret_spec,
+    struct diag *diag)
 {
 	bool target = kind == CUSTOM_RESOURCE_TARGET;
 	struct value metadata = wire_get(resource, "metadata");
@@ -179,10 +181,11 @@ custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
 		return err_set(diag, ERR_INVAL, "%s.name: expected a name",
 		    target ? "spec.scaleTargetRef" : "metadata");
 	if (target && (!is_key_part(key_kind) || str_eq_c(key_kind, "circuit")))
-		return err_set(diag, ERR_INVAL, "spec.scaleTargetRef.kind: expected the "
-		    "kind of a workload, such as Deployment");
-	spec = fields_rename(arena, value_object_without(arena, spec,
-	    value_string_c("scaleTargetRef")), 0, TO_SPEC);
+		return err_set(diag, ERR_INVAL,
+		    "spec.scaleTargetRef.kind: expected the kind of a workload, such as "
+		    "Deployment");
+	spec = fields_rename(arena,
+	    value_object_without(arena, spec, value_string_c("scaleTargetRef")), 0, TO_SPEC);
 	e = dependencies_qualify(arena, prefix, &spec, diag);
 	if (e != OK)
 		return e;
@@ -199,8 +202,8 @@ custom_resource_from_spec(struct arena *arena, struct value spec)
 {
 	struct value keys = wire_get(spec, "depends_on"), *names;
 
-	spec = fields_rename(arena, value_object_without(arena, spec,
-	    value_string_c("actuator")), 0, TO_RESOURCE);
+	spec = fields_rename(arena, value_object_without(arena, spec, value_string_c("actuator")),
+	    0, TO_RESOURCE);
 	if (keys.tag != VALUE_ARRAY)
 		return spec;
 	names = arena_array(arena, keys.len, sizeof(*names));

@@ -17,9 +17,9 @@ enum custom_resource_kind { CUSTOM_RESOURCE_TARGET, CUSTOM_RESOURCE_CIRCUIT };
  * and its spec. The key and `depends_on` always have the resource's own namespace.
  * A target gets `actuator`, unless that is undefined. Returns ERR_INVAL if no
  * key can be formed. The controllers validate the spec and the key's length. */
-MUST_CHECK enum err custom_resource_to_spec(struct arena *arena,
-    enum custom_resource_kind kind, struct value resource, struct str region,
-    struct value actuator, struct str *ret_key, struct value *ret_spec, struct diag *diag);
+MUST_CHECK enum err custom_resource_to_spec(struct arena *arena, enum custom_resource_kind kind,
+    struct value resource, struct str region, struct value actuator, struct str *ret_key,
+    struct value *ret_spec, struct diag *diag);
 
 /* Converts a valid spec to the `spec` of a custom resource. The caller adds a
  * target's `scaleTargetRef`. */

@@ -10,6 +10,7 @@
 
 enum { QUANTITY_BYTES_MAX = 64, EXPONENT_MAX = 100 };
 
+/* clang-format off */
 static const struct suffix {
 	const char *text;
 	int decimal, binary; /* exponents */
@@ -19,6 +20,7 @@ static const struct suffix {
 	{ "P", 15, 0 }, { "E", 18, 0 }, { "Ki", 0, 10 }, { "Mi", 0, 20 },
 	{ "Gi", 0, 30 }, { "Ti", 0, 40 }, { "Pi", 0, 50 }, { "Ei", 0, 60 },
 };
+/* clang-format on */
 
 /* Removes a leading sign from `text`, and returns 1 or -1. */
 static int

@@ -6,8 +6,8 @@
 static bool
 is_word_byte(char c)
 {
-	return ascii_is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-	    c == '-' || c == '_' || c == '.' || c == '/';
+	return ascii_is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' ||
+	    c == '_' || c == '.' || c == '/';
 }
 
 /* Removes `n` bytes, and the spaces after them, from `rest`. Returns the bytes. */
@@ -79,8 +79,8 @@ kube_selector_parse(struct arena *arena, struct str text, struct kube_selector *
 		if ((selector.requirements.n > 0 && !take_token(&rest, ",")) ||
 		    !requirement_parse(arena, &rest, &term))
 			return err_set(diag, ERR_SYNTAX,
-			    "invalid label selector at column %zu: "
-			    "expected a form such as app=web,tier in (a,b),!canary",
+			    "invalid label selector at column %zu: expected a form such as "
+			    "app=web,tier in (a,b),!canary",
 			    text.len - rest.len + 1);
 		avec_push(arena, &selector.requirements, term);
 	}

@@ -19,7 +19,7 @@ enum {
 
 #define SAME_BIT(name) ((int)REGENT_RESULT_##name == (int)RETRY_ON_##name)
 static_assert(SAME_BIT(CONNECT_FAILURE) && SAME_BIT(ERROR) && SAME_BIT(TIMEOUT) &&
-    SAME_BIT(GATEWAY_ERROR) && SAME_BIT(5XX) && SAME_BIT(OVERLOAD),
+	SAME_BIT(GATEWAY_ERROR) && SAME_BIT(5XX) && SAME_BIT(OVERLOAD),
     "a failure is the bit of its retry condition");
 
 /* -- Locking -- */
@@ -147,8 +147,10 @@ regent_circuit_on_state_change(struct regent_circuit *circuit, regent_state_fn *
 {
 	struct client_calls *calls = calls_lock(circuit);
 
-	calls->events = (struct client_events){ .fn = fn, .arg = arg,
-		.is_delivering = calls->events.is_delivering, .states = { calls->metrics.state } };
+	calls->events = (struct client_events){ .fn = fn,
+		.arg = arg,
+		.is_delivering = calls->events.is_delivering,
+		.states = { calls->metrics.state } };
 	calls_unlock(circuit);
 }
 
@@ -193,8 +195,8 @@ static void
 settings_update(struct regent_circuit *circuit, int64_t now_ns)
 {
 	struct client_calls *calls = &circuit->calls;
-	uint64_t word = atomic_load(
-	    &circuit->table->slots[atomic_load(&circuit->location) >> 16].word);
+	uint64_t word =
+	    atomic_load(&circuit->table->slots[atomic_load(&circuit->location) >> 16].word);
 	bool is_first = calls->settings_until_ns == 0;
 	struct regent_circuit_status status;
 
@@ -262,8 +264,8 @@ retry_budget_withdraw(struct retry_budget *budget, const struct regent_call_sett
 		requests += budget->seconds[i].requests;
 		retries += budget->seconds[i].retries;
 	}
-	if (retries + 1 > MAX(s->budget_ratio * requests,
-	    s->budget_min_per_second * BUDGET_WINDOW_S))
+	if (retries + 1 >
+	    MAX(s->budget_ratio * requests, s->budget_min_per_second * BUDGET_WINDOW_S))
 		return false;
 	current->retries++;
 	return true;
@@ -290,7 +292,7 @@ static int64_t
 breaker_now_ms(const struct regent_circuit *circuit)
 {
 	return circuit->clock != NULL ? circuit->clock(circuit->clock_arg) :
-	    clock_mono_ns() / NS_PER_MS;
+					clock_mono_ns() / NS_PER_MS;
 }
 
 static int64_t
@@ -348,9 +350,11 @@ call_begin(struct guarded_call *call, struct regent_circuit_decision *decision)
 		decision->state = client_breaker_state(&calls->breaker);
 		decision->mode = calls->breaker.mode;
 		decision->retry_after_ms = calls->breaker.is_open ?
-		    calls->breaker.until_ms - now_ms : 0;
-		client_deny(decision, calls->breaker.is_open ? "the local breaker is open" :
-		    "forced open by the application");
+		    calls->breaker.until_ms - now_ms :
+		    0;
+		client_deny(decision,
+		    calls->breaker.is_open ? "the local breaker is open" :
+					     "forced open by the application");
 	} else if (decision->allow && call->settings.max_concurrency != 0 &&
 	    calls->metrics.in_flight >= call->settings.max_concurrency) {
 		client_deny(decision, "the concurrency limit is reached");
@@ -401,8 +405,9 @@ classify(enum regent_result result)
 	if (result == REGENT_RESULT_CANCELED || result == REGENT_RESULT_OPEN ||
 	    result == REGENT_RESULT_LIMIT)
 		return REGENT_CALL_NEUTRAL;
-	return result == REGENT_RESULT_OK ? REGENT_CALL_OK :
-	    result == REGENT_RESULT_OVERLOAD ? REGENT_CALL_OVERLOAD : REGENT_CALL_FAILED;
+	return result == REGENT_RESULT_OK    ? REGENT_CALL_OK :
+	    result == REGENT_RESULT_OVERLOAD ? REGENT_CALL_OVERLOAD :
+					       REGENT_CALL_FAILED;
 }
 
 static bool
@@ -471,8 +476,9 @@ call_record(const struct guarded_call *call, unsigned outcome, bool is_nested)
 	}
 	/* An agent judges failures itself, but does not see Retry-After. */
 	if (is_evidence && !is_nested)
-		feed_breaker(&calls->breaker, call, failed &&
-		    (!calls->view.from_agent || call->attempt.retry_after_ms != 0), now_ms);
+		feed_breaker(&calls->breaker, call,
+		    failed && (!calls->view.from_agent || call->attempt.retry_after_ms != 0),
+		    now_ms);
 	calls_unlock(call->circuit);
 }
 
@@ -482,8 +488,9 @@ call_attempt(struct guarded_call *call, const struct regent_circuit_decision *de
 {
 	int64_t begin_ns = clock_mono_ns();
 	unsigned outcome;
-	enum regent_result result = call_run(call, fn, arg, MIN(call->deadline_ns,
-	    deadline_after(begin_ns, call->settings.per_try_timeout_ms)), &outcome);
+	enum regent_result result = call_run(call, fn, arg,
+	    MIN(call->deadline_ns, deadline_after(begin_ns, call->settings.per_try_timeout_ms)),
+	    &outcome);
 
 	IGNORE_RESULT(regent_circuit_report(call->circuit, decision,
 	    outcome | (call->attempt.number > 1 ? REGENT_CALL_RETRY : 0),
@@ -494,8 +501,7 @@ call_attempt(struct guarded_call *call, const struct regent_circuit_decision *de
 
 /* Makes a call under the permit and the deadline of `outer`'s running attempt. */
 static enum regent_result
-call_nested(struct guarded_call *call, struct guarded_call *outer, regent_attempt_fn *fn,
-    void *arg)
+call_nested(struct guarded_call *call, struct guarded_call *outer, regent_attempt_fn *fn, void *arg)
 {
 	enum regent_result result;
 	unsigned outcome;
@@ -525,9 +531,9 @@ is_retryable(const struct guarded_call *call, enum regent_result result)
 static bool
 is_healthy(const struct client_calls *calls)
 {
-	return calls->breaker.mode == REGENT_CIRCUIT_FORCED_CLOSED || (calls->view.admits_all &&
-	    calls->view.limit == 0 &&
-	    client_breaker_state(&calls->breaker) == REGENT_CIRCUIT_CLOSED);
+	return calls->breaker.mode == REGENT_CIRCUIT_FORCED_CLOSED ||
+	    (calls->view.admits_all && calls->view.limit == 0 &&
+		client_breaker_state(&calls->breaker) == REGENT_CIRCUIT_CLOSED);
 }
 
 /* Waits for the next attempt. Returns false if there must be none. */
@@ -585,13 +591,14 @@ regent_circuit_call(struct regent_circuit *circuit, const struct regent_call_opt
 	result = call_begin(&call, decision);
 	if (result != REGENT_RESULT_OK) {
 		if (was_admitted) /* The check has counted its own denial. */
-			IGNORE_RESULT(regent_circuit_report(circuit, decision,
-			    REGENT_CALL_REJECTED, -1));
+			IGNORE_RESULT(regent_circuit_report(circuit, decision, REGENT_CALL_REJECTED,
+			    -1));
 		return result;
 	}
 	result = call_attempt(&call, decision, fn, arg);
 	for (unsigned n = 0; n < call.settings.max_retries && is_retryable(&call, result) &&
-	    call_back_off(&call, n) && call_check(&call, &retry); n++)
+	     call_back_off(&call, n) && call_check(&call, &retry);
+	     n++)
 		result = call_attempt(&call, &retry, fn, arg);
 	call_end(&call);
 	return result;

@@ -37,28 +37,24 @@ client_now_ns(void)
 /* -- Reading the table -- */
 
 bool
-client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
-    struct client_slot *ret, char *settings)
+client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot, struct client_slot *ret,
+    char *settings)
 {
-	uint64_t location = atomic_load_explicit(&circuit->location,
-	    memory_order_relaxed);
+	uint64_t location = atomic_load_explicit(&circuit->location, memory_order_relaxed);
 	const struct circuit_slot *slot = &circuit->table->slots[location >> 16];
-	uint64_t word = atomic_load_explicit(&slot->word,
-	    memory_order_acquire), again;
+	uint64_t word = atomic_load_explicit(&slot->word, memory_order_acquire), again;
 	unsigned tries;
 
 	for (tries = 0; tries < READ_TRIES; tries++) {
 		const struct circuit_copy *copy;
 
 		ret->mark = slot_status_unpack(word);
-		if (!ret->mark.used ||
-		    ret->mark.incarnation != (location & 0xffff))
+		if (!ret->mark.used || ret->mark.incarnation != (location & 0xffff))
 			return false;
 		copy = &slot->copies[ret->mark.copy];
 		words_load(copy->numbers, CIRCUIT__NUMBERS, ret->numbers);
 		if (settings != NULL)
-			words_load(copy->settings, CIRCUIT_SETTINGS_SIZE / 8,
-			    settings);
+			words_load(copy->settings, CIRCUIT_SETTINGS_SIZE / 8, settings);
 		again = atomic_load_explicit(&slot->word, memory_order_acquire);
 		if (again == word)
 			break;
@@ -72,15 +68,14 @@ client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
 bool
 client_agent_is_alive(const struct regent_circuit *circuit, int64_t now_ns)
 {
-	return now_ns <= (int64_t)atomic_load_explicit(&circuit->table->head.alive_ns,
-	    memory_order_relaxed);
+	return now_ns <=
+	    (int64_t)atomic_load_explicit(&circuit->table->head.alive_ns, memory_order_relaxed);
 }
 
 /* Returns true if the agent's heartbeat and the state have both expired. The
  * circuit then fails open. */
 static bool
-has_expired(const struct regent_circuit *circuit, const struct client_slot *slot,
-    int64_t now_ns)
+has_expired(const struct regent_circuit *circuit, const struct client_slot *slot, int64_t now_ns)
 {
 	return !client_agent_is_alive(circuit, now_ns) &&
 	    now_ns > (int64_t)slot->numbers[CIRCUIT_UNTIL_NS];
@@ -118,8 +113,8 @@ lane_add(struct circuit_lane *lane, uint64_t key)
 		if (matches && (old & RING_COUNT_MAX) != RING_COUNT_MAX) {
 			/* A failed exchange reloads `old`. */
 			if (atomic_compare_exchange_strong_explicit(word, &old,
-			    (old == 0 ? key : old) + 1, memory_order_acq_rel,
-			    memory_order_relaxed))
+				(old == 0 ? key : old) + 1, memory_order_acq_rel,
+				memory_order_relaxed))
 				return true;
 			continue;
 		}
@@ -133,8 +128,7 @@ lane_add(struct circuit_lane *lane, uint64_t key)
 bool
 client_push(struct regent_circuit *circuit, uint64_t key)
 {
-	unsigned lanes = atomic_load_explicit(&circuit->lanes,
-	    memory_order_relaxed);
+	unsigned lanes = atomic_load_explicit(&circuit->lanes, memory_order_relaxed);
 	struct circuit_lane *lane;
 
 	if (lanes != 0) {
@@ -142,8 +136,7 @@ client_push(struct regent_circuit *circuit, uint64_t key)
 		lane = &circuit->ring->lanes[current_cpu() % lanes];
 		if (lane_add(lane, key))
 			return true;
-		atomic_fetch_add_explicit(&lane->dropped, 1,
-		    memory_order_relaxed);
+		atomic_fetch_add_explicit(&lane->dropped, 1, memory_order_relaxed);
 	}
 	atomic_fetch_add_explicit(&circuit->dropped, 1, memory_order_relaxed);
 	return false;
@@ -180,8 +173,7 @@ own_claim(struct regent_circuit *circuit, unsigned lane, uint64_t key)
 	for (tries = 0; tries < RING_PROBES_MAX; tries++) {
 		uint64_t none = 0;
 
-		if (atomic_compare_exchange_strong(&circuit->ring->lanes[lane]
-							.private_words[at],
+		if (atomic_compare_exchange_strong(&circuit->ring->lanes[lane].private_words[at],
 			&none, key | 1)) {
 			own.circuit = circuit;
 			own.value = key | 1;
@@ -197,8 +189,7 @@ own_claim(struct regent_circuit *circuit, unsigned lane, uint64_t key)
 /* Counts an admission in the shared lane. If that fails, only the call's end is
  * reported. */
 static __attribute__((noinline)) void
-count_admitted_slow(struct regent_circuit *circuit,
-    const struct regent_circuit_decision *decision)
+count_admitted_slow(struct regent_circuit *circuit, const struct regent_circuit_decision *decision)
 {
 	unsigned lanes = atomic_load(&circuit->lanes), lane;
 
@@ -208,31 +199,30 @@ count_admitted_slow(struct regent_circuit *circuit,
 		own.n = 0;
 	own.tick = decision->began;
 	lane = current_cpu() % lanes;
-	if (++own.n == OWN_AFTER && own_claim(circuit, lane, report_key(
-	    decision->ticket, decision->began, RING_BEGAN, 0)))
+	if (++own.n == OWN_AFTER &&
+	    own_claim(circuit, lane, report_key(decision->ticket, decision->began, RING_BEGAN, 0)))
 		return;
 	IGNORE_RESULT(lane_add(&circuit->ring->lanes[lane],
 	    report_key(decision->ticket, decision->began, RING_BEGAN, 0)));
 }
 
 static inline void
-count_admitted(struct regent_circuit *circuit,
-    struct regent_circuit_decision *decision)
+count_admitted(struct regent_circuit *circuit, struct regent_circuit_decision *decision)
 {
 	uint64_t key;
 
-	decision->began = (uint16_t)(atomic_load_explicit(
-	    &circuit->table->head.alive_ns, memory_order_relaxed) >>
-	    CIRCUIT_TICK_SHIFT & (CIRCUIT_TICKS - 1));
+	decision->began = (uint16_t)(atomic_load_explicit(&circuit->table->head.alive_ns,
+					 memory_order_relaxed) >>
+		CIRCUIT_TICK_SHIFT &
+	    (CIRCUIT_TICKS - 1));
 	key = report_key(decision->ticket, decision->began, RING_BEGAN, 0);
 	if (own.circuit != circuit || (own.value ^ key) >= RING_COUNT_MAX) {
 		count_admitted_slow(circuit, decision);
 		return;
 	}
 	own.value++;
-	atomic_store_explicit(&circuit->ring->lanes[own.lane]
-				   .private_words[own.word],
-	    own.value, memory_order_release);
+	atomic_store_explicit(&circuit->ring->lanes[own.lane].private_words[own.word], own.value,
+	    memory_order_release);
 }
 
 /* -- Checking -- */
@@ -254,8 +244,7 @@ claim_permit(struct regent_circuit *circuit, unsigned at, unsigned stamp)
 		if (permit.stamp != stamp || permit.taken >= permit.granted)
 			return false;
 		permit.taken++;
-		if (atomic_compare_exchange_weak(word, &old,
-		    permit_pack(permit)))
+		if (atomic_compare_exchange_weak(word, &old, permit_pack(permit)))
 			return true;
 	}
 	return false;
@@ -263,13 +252,14 @@ claim_permit(struct regent_circuit *circuit, unsigned at, unsigned stamp)
 
 /* Returns true if the call is in the admitted fraction. */
 static bool
-is_in_share(struct regent_circuit *circuit, unsigned at,
-    const struct client_slot *slot, struct str caller)
+is_in_share(struct regent_circuit *circuit, unsigned at, const struct client_slot *slot,
+    struct str caller)
 {
 	uint64_t position = caller.len != 0 ?
 	    circuit_sample_by_caller(slot->numbers[CIRCUIT_SEED], caller) :
-	    circuit_sample_by_sequence(atomic_fetch_add_explicit(
-	    &circuit->ring->sample_counters[at], 1, memory_order_relaxed));
+	    circuit_sample_by_sequence(atomic_fetch_add_explicit(&circuit->ring
+								      ->sample_counters[at],
+		1, memory_order_relaxed));
 
 	return position < slot->numbers[CIRCUIT_SHARE];
 }
@@ -291,15 +281,13 @@ void
 client_deny(struct regent_circuit_decision *decision, const char *reason)
 {
 	decision->allow = false;
-	IGNORE_RESULT(snprintf(decision->reason, sizeof(decision->reason), "%s",
-	    reason));
+	IGNORE_RESULT(snprintf(decision->reason, sizeof(decision->reason), "%s", reason));
 }
 
 /* Decides a call for a circuit that is open or half-open. */
 static void
-check_not_closed(struct regent_circuit *circuit, unsigned at,
-    const struct client_slot *slot, struct str caller,
-    struct regent_circuit_decision *decision)
+check_not_closed(struct regent_circuit *circuit, unsigned at, const struct client_slot *slot,
+    struct str caller, struct regent_circuit_decision *decision)
 {
 	if (decision->mode == REGENT_CIRCUIT_FORCED_OPEN) {
 		client_deny(decision, "forced open");
@@ -311,8 +299,9 @@ check_not_closed(struct regent_circuit *circuit, unsigned at,
 		decision->probe = true;
 		decision->ticket |= TICKET_PROBE;
 	} else {
-		client_deny(decision, decision->state == REGENT_CIRCUIT_OPEN ?
-		    "the circuit is open" : "only probes are let through");
+		client_deny(decision,
+		    decision->state == REGENT_CIRCUIT_OPEN ? "the circuit is open" :
+							     "only probes are let through");
 	}
 }
 
@@ -367,8 +356,7 @@ client_read_view(struct regent_circuit *circuit)
 }
 
 void
-client_count_decision(struct regent_circuit *circuit,
-    struct regent_circuit_decision *decision)
+client_count_decision(struct regent_circuit *circuit, struct regent_circuit_decision *decision)
 {
 	if ((decision->ticket & TICKET_VALID) == 0)
 		return; /* The circuit is unknown. */
@@ -389,16 +377,15 @@ check_slow(struct regent_circuit *circuit, struct str caller,
 }
 
 static inline bool
-check(struct regent_circuit *circuit, struct str caller,
-    struct regent_circuit_decision *decision)
+check(struct regent_circuit *circuit, struct str caller, struct regent_circuit_decision *decision)
 {
-	uint64_t location = atomic_load_explicit(&circuit->location,
+	uint64_t location = atomic_load_explicit(&circuit->location, memory_order_relaxed);
+	uint64_t word = atomic_load_explicit(&circuit->table->slots[location >> 16].word,
 	    memory_order_relaxed);
-	uint64_t word = atomic_load_explicit(
-	    &circuit->table->slots[location >> 16].word, memory_order_relaxed);
 
-	if (__builtin_expect((word & SLOT_CLOSED_MASK) !=
-	    SLOT_CLOSED_WORD(location & 0xffff) || checks_left == 0, 0))
+	if (__builtin_expect((word & SLOT_CLOSED_MASK) != SLOT_CLOSED_WORD(location & 0xffff) ||
+		    checks_left == 0,
+		0))
 		return check_slow(circuit, caller, decision);
 	checks_left--;
 	decision->allow = true;
@@ -406,23 +393,21 @@ check(struct regent_circuit *circuit, struct str caller,
 	decision->state = REGENT_CIRCUIT_CLOSED;
 	decision->mode = (enum regent_circuit_mode)SLOT_MODE(word);
 	decision->retry_after_ms = 0;
-	decision->ticket = ticket_pack((unsigned)(location >> 16), SLOT_STAMP(word),
-	    false);
+	decision->ticket = ticket_pack((unsigned)(location >> 16), SLOT_STAMP(word), false);
 	decision->reason[0] = '\0';
 	count_admitted(circuit, decision);
 	return true;
 }
 
 CLIENT_EXPORT bool
-regent_circuit_check(struct regent_circuit *circuit,
-    struct regent_circuit_decision *decision)
+regent_circuit_check(struct regent_circuit *circuit, struct regent_circuit_decision *decision)
 {
 	return check(circuit, str_from("", 0), decision);
 }
 
 CLIENT_EXPORT bool
-regent_circuit_check_for(struct regent_circuit *circuit, const char *caller,
-    size_t len, struct regent_circuit_decision *decision)
+regent_circuit_check_for(struct regent_circuit *circuit, const char *caller, size_t len,
+    struct regent_circuit_decision *decision)
 {
 	return check(circuit, str_from(caller, len), decision);
 }
@@ -446,24 +431,20 @@ outcome_kind(unsigned call)
 
 CLIENT_EXPORT bool
 regent_circuit_report(struct regent_circuit *circuit,
-    const struct regent_circuit_decision *decision, unsigned call,
-    int64_t latency_ns)
+    const struct regent_circuit_decision *decision, unsigned call, int64_t latency_ns)
 {
-	unsigned latency = latency_ns < 0 ? 0 :
-	    latency_bucket((uint64_t)latency_ns) + 1;
+	unsigned latency = latency_ns < 0 ? 0 : latency_bucket((uint64_t)latency_ns) + 1;
 
 	if ((decision->ticket & TICKET_VALID) == 0)
 		return false; /* The circuit is unknown. */
 	return client_push(circuit,
-	    report_key(decision->ticket, decision->began, outcome_kind(call),
-		latency));
+	    report_key(decision->ticket, decision->began, outcome_kind(call), latency));
 }
 
 /* -- Status and lifecycle -- */
 
 CLIENT_EXPORT void
-regent_circuit_get_status(struct regent_circuit *circuit,
-    struct regent_circuit_status *ret)
+regent_circuit_get_status(struct regent_circuit *circuit, struct regent_circuit_status *ret)
 {
 	struct regent_circuit_status status = { 0 };
 	int64_t now_ns = client_now_ns();
@@ -478,10 +459,8 @@ regent_circuit_get_status(struct regent_circuit *circuit,
 		status.generation = slot.numbers[CIRCUIT_GENERATION];
 		status.permits = (uint32_t)slot.numbers[CIRCUIT_PERMITS];
 		status.retry_after_ms = retry_ms(&slot, now_ns);
-		words_load(circuit->table->slots[at].name,
-		    CIRCUIT_NAME_SIZE / 8, status.name);
-		if (status.state != REGENT_CIRCUIT_CLOSED &&
-		    has_expired(circuit, &slot, now_ns))
+		words_load(circuit->table->slots[at].name, CIRCUIT_NAME_SIZE / 8, status.name);
+		if (status.state != REGENT_CIRCUIT_CLOSED && has_expired(circuit, &slot, now_ns))
 			status.state = REGENT_CIRCUIT_CLOSED;
 	}
 	status.name[REGENT_CIRCUIT_NAME_MAX] = '\0';
@@ -513,8 +492,7 @@ regent_circuit_open_local(regent_clock_fn *clock, void *arg, struct regent_circu
 }
 
 CLIENT_EXPORT int
-regent_circuit_open(const char *dir, const char *name,
-    struct regent_circuit **ret)
+regent_circuit_open(const char *dir, const char *name, struct regent_circuit **ret)
 {
 	struct regent_circuit *circuit;
 	size_t len = strlen(name);

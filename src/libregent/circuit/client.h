@@ -35,8 +35,8 @@ struct retry_budget {
 void retry_budget_deposit(struct retry_budget *budget, int64_t now_ns);
 
 /* Counts a retry and returns true if the budget allows one. */
-bool retry_budget_withdraw(struct retry_budget *budget,
-    const struct regent_call_settings *settings, int64_t now_ns);
+bool retry_budget_withdraw(struct retry_budget *budget, const struct regent_call_settings *settings,
+    int64_t now_ns);
 
 struct client_view { /* What the table says about the circuit. */
 	enum regent_circuit_state state; /* Closed if it is unknown or has expired. */
@@ -112,8 +112,8 @@ struct client_slot {
 };
 /* Reads the circuit's slot with a seqlock-style retry. Returns false if it is
  * not in the table. `settings` may be NULL. */
-bool client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot,
-    struct client_slot *ret, char *settings);
+bool client_read_slot(struct regent_circuit *circuit, unsigned *ret_slot, struct client_slot *ret,
+    char *settings);
 
 /* Counts one outcome in the ring. Returns false if it was dropped. */
 bool client_push(struct regent_circuit *circuit, uint64_t key);

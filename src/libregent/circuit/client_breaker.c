@@ -20,7 +20,8 @@ client_breaker_state(const struct client_breaker *b)
 	if (b->mode == REGENT_CIRCUIT_FORCED_OPEN)
 		return REGENT_CIRCUIT_OPEN;
 	return !b->is_open ? REGENT_CIRCUIT_CLOSED :
-	    b->is_probing ? REGENT_CIRCUIT_HALF_OPEN : REGENT_CIRCUIT_OPEN;
+	    b->is_probing  ? REGENT_CIRCUIT_HALF_OPEN :
+			     REGENT_CIRCUIT_OPEN;
 }
 
 bool
@@ -115,8 +116,9 @@ client_instance_choose(struct client_instances *instances, const char *const *na
 			struct client_breaker *b = client_instance_breaker(instances,
 			    names[(first + skipped) % n]);
 
-			if (!b->is_open || (now_ms >= b->until_ms + EJECTION_MS &&
-			    client_breaker_admit(b, now_ms)))
+			if (!b->is_open ||
+			    (now_ms >= b->until_ms + EJECTION_MS &&
+				client_breaker_admit(b, now_ms)))
 				break;
 		}
 	}

@@ -46,5 +46,5 @@ bool client_instance_is_isolated(struct client_instances *instances, const char 
     const char *const *names, size_t n);
 
 /* Returns the next of `n` > 0 names in rotation. With `eject`, skips those that are down. */
-const char *client_instance_choose(struct client_instances *instances,
-    const char *const *names, size_t n, bool eject, int64_t now_ms);
+const char *client_instance_choose(struct client_instances *instances, const char *const *names,
+    size_t n, bool eject, int64_t now_ms);

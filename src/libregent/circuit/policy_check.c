@@ -50,8 +50,7 @@ pool_acquire(struct regent_circuit *circuit)
 
 	/* Connections inherited across fork() belong to the parent. The first
 	 * thread to notice closes them. */
-	if (owner != self &&
-	    atomic_compare_exchange_strong(&circuit->idle_owner, &owner, self))
+	if (owner != self && atomic_compare_exchange_strong(&circuit->idle_owner, &owner, self))
 		for (i = 0; i < CLIENT_IDLE_MAX; i++) {
 			int fd = atomic_exchange(&circuit->idle[i], 0) - 1;
 
@@ -75,8 +74,7 @@ pool_release(struct regent_circuit *circuit, int fd)
 	for (i = 0; i < CLIENT_IDLE_MAX; i++) {
 		int none = 0;
 
-		if (atomic_compare_exchange_strong(&circuit->idle[i], &none,
-		    fd + 1))
+		if (atomic_compare_exchange_strong(&circuit->idle[i], &none, fd + 1))
 			return;
 	}
 	IGNORE_RESULT(close(fd));
@@ -94,8 +92,7 @@ open_socket(const struct regent_circuit *circuit)
 		return -1;
 	memcpy(address.sun_path, path, len);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	if (fd >= 0 &&
-	    connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
+	if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
 		IGNORE_RESULT(close(fd));
 		fd = -1;
 	}
@@ -189,12 +186,10 @@ response_is_complete(struct raw_response *response)
 	end[2] = '\0'; /* Terminate the headers temporarily. */
 	length = header(response->text, "Content-Length");
 	connection = header(response->text, "Connection");
-	response->keep = connection == NULL ||
-	    strncasecmp(connection, "close", 5) != 0;
+	response->keep = connection == NULL || strncasecmp(connection, "close", 5) != 0;
 	len = length == NULL ? RESPONSE_MAX : strtoul(length, NULL, 10);
 	end[2] = '\r';
-	response->body = str_from(end + 4,
-	    response->len - (size_t)(end + 4 - response->text));
+	response->body = str_from(end + 4, response->len - (size_t)(end + 4 - response->text));
 	if (len >= RESPONSE_MAX || response->body.len > len ||
 	    strncmp(response->text, "HTTP/1.1 ", 9) != 0)
 		return -1;
@@ -204,8 +199,7 @@ response_is_complete(struct raw_response *response)
 /* Sends the request and reads the response. On failure, `*ret_retry` is true if
  * the connection failed before any response bytes arrived. */
 static bool
-exchange(int fd, const struct policy_request *query, struct raw_response *response,
-    bool *ret_retry)
+exchange(int fd, const struct policy_request *query, struct raw_response *response, bool *ret_retry)
 {
 	struct iovec chunks[] = { chunk(query->head, query->head_len),
 		chunk(query->body.p, query->body.len), chunk("}", 1) };
@@ -222,8 +216,7 @@ exchange(int fd, const struct policy_request *query, struct raw_response *respon
 			*ret_retry = false;
 			return false;
 		}
-		n = recv(fd, response->text + response->len,
-		    RESPONSE_MAX - response->len, 0);
+		n = recv(fd, response->text + response->len, RESPONSE_MAX - response->len, 0);
 		if (n == 0 || (n < 0 && errno != EINTR && errno != EAGAIN))
 			return false;
 		if (n < 0)
@@ -237,8 +230,8 @@ exchange(int fd, const struct policy_request *query, struct raw_response *respon
 }
 
 static bool
-send_once(struct regent_circuit *circuit, const struct policy_request *query,
-    bool fresh, struct raw_response *response, bool *ret_retry)
+send_once(struct regent_circuit *circuit, const struct policy_request *query, bool fresh,
+    struct raw_response *response, bool *ret_retry)
 {
 	int fd = fresh ? -1 : pool_acquire(circuit);
 	bool old = fd >= 0, ok;
@@ -264,7 +257,7 @@ static size_t
 path_add(char *out, size_t size, const char *key)
 {
 	static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-	    "abcdefghijklmnopqrstuvwxyz0123456789-_.~/";
+				    "abcdefghijklmnopqrstuvwxyz0123456789-_.~/";
 	size_t len = 0;
 
 	for (; *key != '\0' && len + 4 < size; key++) {
@@ -288,15 +281,14 @@ client_announce(struct regent_circuit *circuit)
 	if (fd < 0)
 		return;
 	IGNORE_RESULT(path_add(path, sizeof(path), circuit->name));
-	len = (size_t)snprintf(head, HEAD_MAX, "GET /v1/circuits/%s?peek "
-	    "HTTP/1.1\r\nHost: regent\r\nConnection: close\r\n\r\n", path);
+	len = (size_t)snprintf(head, HEAD_MAX,
+	    "GET /v1/circuits/%s?peek HTTP/1.1\r\nHost: regent\r\nConnection: close\r\n\r\n", path);
 	IGNORE_RESULT(send(fd, head, len, MSG_NOSIGNAL));
 	IGNORE_RESULT(close(fd));
 }
 
 static void
-request_init(struct policy_request *query, const char *key, struct str request,
-    uint32_t timeout_us)
+request_init(struct policy_request *query, const char *key, struct str request, uint32_t timeout_us)
 {
 	/* "counted" indicates that the outcome is reported through the ring. */
 	static const char start[] = "{\"counted\":true,\"request\":";
@@ -314,8 +306,7 @@ request_init(struct policy_request *query, const char *key, struct str request,
 /* Applies a response of the form {"allow": BOOL, "reason": TEXT,
  * "retry_after_ms": N}. */
 static void
-apply_response(const struct raw_response *bytes,
-    struct regent_circuit_decision *decision)
+apply_response(const struct raw_response *bytes, struct regent_circuit_decision *decision)
 {
 	struct check_response parsed;
 
@@ -323,8 +314,8 @@ apply_response(const struct raw_response *bytes,
 	    !check_response_parse(bytes->body, &parsed))
 		return;
 	if (!parsed.allow) {
-		IGNORE_RESULT(snprintf(decision->reason,
-		    sizeof(decision->reason), "%s", parsed.reason));
+		IGNORE_RESULT(snprintf(decision->reason, sizeof(decision->reason), "%s",
+		    parsed.reason));
 		if (parsed.retry_after_ms > 0)
 			decision->retry_after_ms = parsed.retry_after_ms;
 		return;
@@ -341,8 +332,8 @@ apply_response(const struct raw_response *bytes,
 }
 
 CLIENT_EXPORT bool
-regent_circuit_check_request(struct regent_circuit *circuit, const char *request,
-    size_t len, uint32_t timeout_us, struct regent_circuit_decision *decision)
+regent_circuit_check_request(struct regent_circuit *circuit, const char *request, size_t len,
+    uint32_t timeout_us, struct regent_circuit_decision *decision)
 {
 	struct regent_circuit_status status;
 	struct raw_response bytes;
@@ -356,11 +347,10 @@ regent_circuit_check_request(struct regent_circuit *circuit, const char *request
 	}
 	if (len <= REGENT_CIRCUIT_REQUEST_MAX) {
 		regent_circuit_get_status(circuit, &status);
-		request_init(&query, status.name, str_from(request, len),
-		    timeout_us);
+		request_init(&query, status.name, str_from(request, len), timeout_us);
 		if (send_once(circuit, &query, false, &bytes, &retry) ||
 		    (retry && now_ns() < query.deadline_ns &&
-		    send_once(circuit, &query, true, &bytes, &retry)))
+			send_once(circuit, &query, true, &bytes, &retry)))
 			apply_response(&bytes, decision);
 	}
 	errno = saved;

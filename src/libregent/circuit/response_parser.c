@@ -12,8 +12,7 @@ enum { SCAN_NUMBER_MAX = 32 }; /* Bytes. */
 static char
 peek(struct scan *s)
 {
-	while (s->p < s->end &&
-	    (*s->p == ' ' || *s->p == '\t' || *s->p == '\n' || *s->p == '\r'))
+	while (s->p < s->end && (*s->p == ' ' || *s->p == '\t' || *s->p == '\n' || *s->p == '\r'))
 		s->p++;
 	return s->p < s->end ? *s->p : '\0';
 }
@@ -95,15 +94,13 @@ parse_escape(struct scan *s, struct out *out)
 		out_add(out, &to[at - from], 1);
 	} else if (c == 'u') {
 		rune = parse_hex(s);
-		if (rune >= 0xd800 && rune < 0xdc00 &&
-		    accept_literal(s, STR("\\u"))) {
+		if (rune >= 0xd800 && rune < 0xdc00 && accept_literal(s, STR("\\u"))) {
 			low = parse_hex(s);
 			rune = low < 0xdc00 || low > 0xdfff ?
 			    UTF8_REPLACEMENT :
 			    0x10000 + ((rune - 0xd800) << 10) + (low - 0xdc00);
 		}
-		out_add(out, utf8,
-		    utf8_encode(rune == 0 ? UTF8_REPLACEMENT : rune, utf8));
+		out_add(out, utf8, utf8_encode(rune == 0 ? UTF8_REPLACEMENT : rune, utf8));
 	} else {
 		s->bad = true;
 	}
@@ -126,11 +123,9 @@ parse_string(struct scan *s, char *p, size_t size)
 			parse_escape(s, &out);
 		} else {
 			uint32_t rune;
-			unsigned len = utf8_decode(s->p,
-			    (size_t)(s->end - s->p), &rune);
+			unsigned len = utf8_decode(s->p, (size_t)(s->end - s->p), &rune);
 
-			out_add(&out, rune == UTF8_REPLACEMENT && len == 1 ?
-			    "?" : s->p, len);
+			out_add(&out, rune == UTF8_REPLACEMENT && len == 1 ? "?" : s->p, len);
 			s->p += len;
 		}
 	}
@@ -150,7 +145,8 @@ parse_number(struct scan *s)
 	unsigned n = 0;
 
 	for (; s->p < s->end && n < SCAN_NUMBER_MAX && *s->p != '\0' &&
-	    strchr("0123456789.eE+-", *s->p) != NULL; s->p++, n++) {
+	     strchr("0123456789.eE+-", *s->p) != NULL;
+	     s->p++, n++) {
 		point |= *s->p < '0' || *s->p > '9';
 		if (!point)
 			number = number * 10 + (*s->p - '0');
@@ -181,8 +177,7 @@ skip_value(struct scan *s, unsigned depth)
 				skip_value(s, depth + 1);
 		} while (!s->bad && accept_char(s, ','));
 		s->bad |= !accept_char(s, close);
-	} else if (!accept_literal(s, STR("true")) &&
-	    !accept_literal(s, STR("false")) &&
+	} else if (!accept_literal(s, STR("true")) && !accept_literal(s, STR("false")) &&
 	    !accept_literal(s, STR("null"))) {
 		IGNORE_RESULT(parse_number(s));
 	}
@@ -225,8 +220,7 @@ check_response_parse(struct str text, struct check_response *ret)
 	do {
 		parse_member(&s, &response, &allow);
 	} while (!s.bad && accept_char(&s, ','));
-	if (s.bad || !accept_char(&s, '}') || peek(&s) != '\0' || s.p != s.end ||
-	    !allow)
+	if (s.bad || !accept_char(&s, '}') || peek(&s) != '\0' || s.p != s.end || !allow)
 		return false;
 	*ret = response;
 	return true;

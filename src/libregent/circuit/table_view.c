@@ -19,9 +19,8 @@
 static void *
 map_zeros(void *at, size_t size)
 {
-	return mmap(at, size, PROT_READ | PROT_WRITE, MAP_PRIVATE |
-	    MAP_ANONYMOUS | MAP_NORESERVE | (at == NULL ? 0 : MAP_FIXED), -1,
-	    0);
+	return mmap(at, size, PROT_READ | PROT_WRITE,
+	    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | (at == NULL ? 0 : MAP_FIXED), -1, 0);
 }
 
 int
@@ -45,8 +44,7 @@ client_map(struct regent_circuit *circuit)
 void
 client_unmap(struct regent_circuit *circuit)
 {
-	IGNORE_RESULT(munmap((void *)(uintptr_t)circuit->table,
-	    sizeof(*circuit->table)));
+	IGNORE_RESULT(munmap((void *)(uintptr_t)circuit->table, sizeof(*circuit->table)));
 	IGNORE_RESULT(munmap(circuit->ring, sizeof(*circuit->ring)));
 }
 
@@ -58,8 +56,7 @@ is_mapped(const struct client_file *file, const struct stat *st)
 
 /* Maps the start of a file over the existing mapping. */
 static bool
-map_over(void *at, size_t size, int fd, int prot, const struct stat *st,
-    struct client_file *file)
+map_over(void *at, size_t size, int fd, int prot, const struct stat *st, struct client_file *file)
 {
 	if (mmap(at, size, prot, MAP_SHARED | MAP_FIXED, fd, 0) == MAP_FAILED)
 		return false;
@@ -78,11 +75,9 @@ is_table(int fd, const struct stat *st)
 		uint32_t version, lanes;
 	} head;
 
-	return S_ISREG(st->st_mode) &&
-	    st->st_size == (off_t)sizeof(struct circuit_table_map) &&
+	return S_ISREG(st->st_mode) && st->st_size == (off_t)sizeof(struct circuit_table_map) &&
 	    pread(fd, &head, sizeof(head), 0) == (ssize_t)sizeof(head) &&
-	    head.magic == CIRCUIT_TABLE_MAGIC &&
-	    head.version == REGENT_FORMAT_CIRCUIT;
+	    head.magic == CIRCUIT_TABLE_MAGIC && head.version == REGENT_FORMAT_CIRCUIT;
 }
 
 /* Maps the table if the file changed. A running agent recreates a deleted
@@ -94,13 +89,12 @@ find_table(struct regent_circuit *circuit)
 	struct stat st;
 	int fd;
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_TABLE_FILE,
-	    circuit->dir));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_TABLE_FILE, circuit->dir));
 	if (stat(path, &st) != 0) {
 		if (errno == ENOENT && circuit->table_file.ino != 0 &&
 		    !client_agent_is_alive(circuit, client_now_ns()) &&
 		    map_zeros((void *)(uintptr_t)circuit->table, sizeof(*circuit->table)) !=
-		    MAP_FAILED)
+			MAP_FAILED)
 			circuit->table_file = (struct client_file){ 0 };
 		return;
 	}
@@ -110,9 +104,8 @@ find_table(struct regent_circuit *circuit)
 	if (fd < 0)
 		return;
 	if (fstat(fd, &st) == 0 && is_table(fd, &st))
-		IGNORE_RESULT(map_over((void *)(uintptr_t)circuit->table,
-		    sizeof(*circuit->table), fd, PROT_READ, &st,
-		    &circuit->table_file));
+		IGNORE_RESULT(map_over((void *)(uintptr_t)circuit->table, sizeof(*circuit->table),
+		    fd, PROT_READ, &st, &circuit->table_file));
 	IGNORE_RESULT(close(fd));
 }
 
@@ -131,14 +124,14 @@ map_ring(struct regent_circuit *circuit)
 	struct stat st;
 	int fd;
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_RING_FILE,
-	    circuit->dir, (unsigned)geteuid()));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/" CIRCUIT_RING_FILE, circuit->dir,
+	    (unsigned)geteuid()));
 	if (stat(path, &st) != 0 || is_mapped(&circuit->ring_file, &st))
 		return circuit->ring_file.ino != 0;
 	fd = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
 	if (fd >= 0 && fstat(fd, &st) == 0 && is_ring(&st))
-		mapped = map_over(circuit->ring, sizeof(*circuit->ring), fd,
-		    PROT_READ | PROT_WRITE, &st, &circuit->ring_file);
+		mapped = map_over(circuit->ring, sizeof(*circuit->ring), fd, PROT_READ | PROT_WRITE,
+		    &st, &circuit->ring_file);
 	if (fd >= 0)
 		IGNORE_RESULT(close(fd));
 	return mapped || circuit->ring_file.ino != 0;
@@ -174,15 +167,15 @@ name_matches(const char *key, const char *name)
 static unsigned
 slot_name(const struct circuit_slot *slot, char name[CIRCUIT_NAME_SIZE])
 {
-	struct circuit_slot_status before =
-	    slot_status_unpack(atomic_load(&slot->word));
+	struct circuit_slot_status before = slot_status_unpack(atomic_load(&slot->word));
 	struct circuit_slot_status after;
 
 	words_load(slot->name, CIRCUIT_NAME_SIZE / 8, name);
 	name[CIRCUIT_NAME_SIZE - 1] = '\0';
 	after = slot_status_unpack(atomic_load(&slot->word));
-	return before.used && after.used &&
-	    before.incarnation == after.incarnation ? before.incarnation : 0;
+	return before.used && after.used && before.incarnation == after.incarnation ?
+	    before.incarnation :
+	    0;
 }
 
 /* Returns true if the cached slot still holds the circuit. */
@@ -191,12 +184,9 @@ location_is_valid(const struct regent_circuit *circuit)
 {
 	uint64_t location = atomic_load(&circuit->location);
 	struct circuit_slot_status mark =
-	    slot_status_unpack(atomic_load(&circuit->table
-						->slots[location >> 16]
-						.word));
+	    slot_status_unpack(atomic_load(&circuit->table->slots[location >> 16].word));
 
-	return location != 0 && mark.used &&
-	    mark.incarnation == (location & 0xffff);
+	return location != 0 && mark.used && mark.incarnation == (location & 0xffff);
 }
 
 static void
@@ -212,13 +202,12 @@ find_name(struct regent_circuit *circuit)
 	if (location_is_valid(circuit))
 		return;
 	for (i = 0; i < MIN(n, (uint64_t)CIRCUIT_SLOTS); i++) {
-		unsigned incarnation = slot_name(&circuit->table->slots[i],
-		    name);
-		int match = incarnation == 0 ? 0 :
-		    name_matches(name, circuit->name);
+		unsigned incarnation = slot_name(&circuit->table->slots[i], name);
+		int match = incarnation == 0 ? 0 : name_matches(name, circuit->name);
 
-		if (match == 0 || (is_short &&
-		    slot_status_unpack(atomic_load(&circuit->table->slots[i].word)).qualified))
+		if (match == 0 ||
+		    (is_short &&
+			slot_status_unpack(atomic_load(&circuit->table->slots[i].word)).qualified))
 			continue;
 		ambiguous = found != 0 && match == 1;
 		found = i << 16 | incarnation;
@@ -238,8 +227,7 @@ client_refresh(struct regent_circuit *circuit, int64_t now_ns)
 	pid_t self, refresher = atomic_load(&circuit->refresher);
 	int saved = errno, cancel;
 
-	if (now_ns <
-	    atomic_load_explicit(&circuit->refresh_ns, memory_order_relaxed))
+	if (now_ns < atomic_load_explicit(&circuit->refresh_ns, memory_order_relaxed))
 		return;
 	/* The lock holds a PID, because a forked child can inherit it without
 	 * the thread that held it. */

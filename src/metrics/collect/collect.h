@@ -62,11 +62,9 @@ struct collector_sink {
 	/* Consumes an update. Returns false if the target or circuit is unknown. */
 	bool (*update)(void *arg, const struct metric_update *update);
 	/* Counts `n` samples of a collector with this outcome. */
-	void (*count)(void *arg, const char *source, enum sample_outcome outcome,
-	    uint64_t n);
+	void (*count)(void *arg, const char *source, enum sample_outcome outcome, uint64_t n);
 	/* Sets a ratio that the collector measures besides its samples. */
-	void (*set_metric)(void *arg, const char *source, const char *name,
-	    double value);
+	void (*set_metric)(void *arg, const char *source, const char *name, double value);
 	void *arg;
 	/* Receives the result of each poll of a source. `error` is NULL after a success. */
 	void (*polled)(void *arg, const char *source, const char *error);
@@ -87,9 +85,8 @@ struct collector_set;
  * `sources` key. It may be null or undefined, and must outlive the collectors.
  * Returns ERR_INVAL for an invalid field, ERR_DENIED for a non-loopback address
  * without `insecure`, and ERR_IO if a socket cannot be bound. */
-MUST_CHECK enum err collector_set_open(uv_loop_t *loop, struct value config,
-    bool insecure, const struct collector_sink *owner, struct collector_set **ret,
-    struct diag *diag);
+MUST_CHECK enum err collector_set_open(uv_loop_t *loop, struct value config, bool insecure,
+    const struct collector_sink *owner, struct collector_set **ret, struct diag *diag);
 /* Validates `config` as collector_set_open() does, without binding a socket. */
 MUST_CHECK enum err collector_set_check(struct value config, bool insecure, struct diag *diag);
 /* Replaces `*sources` with the collectors in `config`, for the same sink. After an
@@ -103,14 +100,14 @@ void collector_set_close(struct collector_set *sources);
  * collector is not configured, and ERR_BUSY if the client should retry later.
  * After ERR_INVAL, ERR_SYNTAX or ERR_LIMIT, the samples before the error have
  * been ingested. `namespace` is as in struct push_body. */
-MUST_CHECK enum err collector_set_remote_write(struct collector_set *sources,
-    struct str body, struct str namespace, struct diag *diag);
+MUST_CHECK enum err collector_set_remote_write(struct collector_set *sources, struct str body,
+    struct str namespace, struct diag *diag);
 
 /* Ingests an OTLP metrics request, with the errors of
  * collector_set_remote_write(). Appends the response, which reports rejected
  * points, in the body's encoding. */
-MUST_CHECK enum err collector_set_otlp(struct collector_set *sources,
-    const struct push_body *body, struct buf *response, struct diag *diag);
+MUST_CHECK enum err collector_set_otlp(struct collector_set *sources, const struct push_body *body,
+    struct buf *response, struct diag *diag);
 /* Returns the statsd UDP port, or 0 if there is none. */
 unsigned collector_set_statsd_port(const struct collector_set *sources);
 /* A commented example of the `sources` key, for the sample configuration. */

@@ -96,15 +96,14 @@ collector_emit(const struct collector_sink *owner, const char *source,
 }
 
 enum err
-collector_config_number(uint64_t value, const char *name, uint64_t fallback,
-    uint64_t min, uint64_t max, uint64_t *ret, struct diag *diag)
+collector_config_number(uint64_t value, const char *name, uint64_t fallback, uint64_t min,
+    uint64_t max, uint64_t *ret, struct diag *diag)
 {
 	uint64_t n = value == UINT64_MAX ? fallback : value;
 
 	if (n != fallback && (n < min || n > max))
-		return err_set(diag, ERR_INVAL, "\"%s\" is not from %llu to "
-		    "%llu", name, (unsigned long long)min,
-		    (unsigned long long)max);
+		return err_set(diag, ERR_INVAL, "\"%s\" is not from %llu to %llu", name,
+		    (unsigned long long)min, (unsigned long long)max);
 	*ret = n;
 	return OK;
 }
@@ -113,8 +112,7 @@ collector_config_number(uint64_t value, const char *name, uint64_t fallback,
 static const struct collector_sink *
 sink_for(struct collector_set *sources, enum metric_source source)
 {
-	struct collector_sink *sink = arena_memdup(sources->arena, &sources->owner,
-	    sizeof(*sink));
+	struct collector_sink *sink = arena_memdup(sources->arena, &sources->owner, sizeof(*sink));
 
 	sink->source = source;
 	return sink;
@@ -143,25 +141,22 @@ open_statsd(struct collector_set *sources, struct value v, bool insecure, struct
 	address = parsed.address;
 	path = parsed.socket;
 	if (e == OK && address.len + path.len == 0)
-		e = err_set(diag, ERR_INVAL,
-		    "statsd: \"address\" or \"socket\" is required");
+		e = err_set(diag, ERR_INVAL, "statsd: \"address\" or \"socket\" is required");
 	if (e == OK)
-		e = mapping_rules_parse(sources->arena, parsed.rules, 1e3,
-		    &sources->rules, diag);
+		e = mapping_rules_parse(sources->arena, parsed.rules, 1e3, &sources->rules, diag);
 	if (e != OK)
 		return e;
-	sources->statsd = statsd_new(&sources->rules,
-	    sink_for(sources, METRIC_SOURCE_STATSD));
+	sources->statsd = statsd_new(&sources->rules, sink_for(sources, METRIC_SOURCE_STATSD));
 	if (address.len != 0)
-		sources->sockets[STATSD_UDP].address =
-		    arena_strndup(sources->arena, address.p, address.len);
+		sources->sockets[STATSD_UDP].address = arena_strndup(sources->arena, address.p,
+		    address.len);
 	if (path.len != 0)
-		sources->sockets[STATSD_UNIX].address =
-		    arena_printf(sources->arena, "unix:" STR_FMT, STR_ARG(path));
+		sources->sockets[STATSD_UNIX].address = arena_printf(sources->arena,
+		    "unix:" STR_FMT, STR_ARG(path));
 	for (size_t i = 0; e == OK && i < STATSD_SOCKETS; i++)
 		if (sources->sockets[i].address != NULL)
-			e = datagram_parse_address(sources->sockets[i].address, insecure,
-			    &unused, diag);
+			e = datagram_parse_address(sources->sockets[i].address, insecure, &unused,
+			    diag);
 	return e;
 }
 
@@ -209,13 +204,12 @@ sources_poll(void *data)
 WIRE_STRUCT(sources_config, COLLECTOR_KEYS_TOP)
 
 static enum err
-open_all(struct collector_set *sources, uv_loop_t *loop, struct value config,
-    bool insecure, struct diag *diag)
+open_all(struct collector_set *sources, uv_loop_t *loop, struct value config, bool insecure,
+    struct diag *diag)
 {
 	static const struct wire_spec fields[] = { COLLECTOR_KEYS_TOP(WIRE_SPEC) };
 	struct sources_config parsed;
-	enum err e = wire_check(config, fields, ARRAY_LEN(fields), "sources",
-	    diag);
+	enum err e = wire_check(config, fields, ARRAY_LEN(fields), "sources", diag);
 
 	sources_config_read(config, &parsed);
 	if (e == OK && parsed.statsd.tag == VALUE_OBJECT)
@@ -225,22 +219,19 @@ open_all(struct collector_set *sources, uv_loop_t *loop, struct value config,
 		    sink_for(sources, METRIC_SOURCE_SCRAPE), &sources->scrapes, diag);
 	if (e == OK && parsed.remote_write.tag == VALUE_OBJECT)
 		e = remote_write_open(sources->arena, parsed.remote_write,
-		    sink_for(sources, METRIC_SOURCE_REMOTE_WRITE),
-		    &sources->remote, diag);
+		    sink_for(sources, METRIC_SOURCE_REMOTE_WRITE), &sources->remote, diag);
 	if (e == OK && parsed.otlp.tag == VALUE_OBJECT)
-		e = otlp_open(sources->arena, parsed.otlp,
-		    sink_for(sources, METRIC_SOURCE_OTLP), &sources->otlp, diag);
+		e = otlp_open(sources->arena, parsed.otlp, sink_for(sources, METRIC_SOURCE_OTLP),
+		    &sources->otlp, diag);
 	if (e == OK)
-		e = groups_open(sources->arena, config, &sources->owner,
-		    &sources->groups, diag);
+		e = groups_open(sources->arena, config, &sources->owner, &sources->groups, diag);
 	return e;
 }
 
 /* Only validates `config` if `loop` is NULL. */
 static enum err
-create_set(uv_loop_t *loop, struct value config, bool insecure,
-    const struct collector_sink *owner, struct collector_set *previous,
-    struct collector_set **ret, struct diag *diag)
+create_set(uv_loop_t *loop, struct value config, bool insecure, const struct collector_sink *owner,
+    struct collector_set *previous, struct collector_set **ret, struct diag *diag)
 {
 	struct collector_set *sources = mem_zalloc(sizeof(*sources));
 	struct value none = value_object_from(NULL, 0);
@@ -248,8 +239,8 @@ create_set(uv_loop_t *loop, struct value config, bool insecure,
 
 	sources->owner = *owner;
 	sources->arena = arena_new();
-	e = open_all(sources, loop, config.tag == VALUE_NULL ||
-	    !value_defined(config) ? none : config, insecure, diag);
+	e = open_all(sources, loop,
+	    config.tag == VALUE_NULL || !value_defined(config) ? none : config, insecure, diag);
 	if (e == OK && loop != NULL)
 		e = bind_statsd(sources, previous, loop, insecure, diag);
 	if (e != OK || loop == NULL) {
@@ -265,8 +256,7 @@ create_set(uv_loop_t *loop, struct value config, bool insecure,
 
 enum err
 collector_set_open(uv_loop_t *loop, struct value config, bool insecure,
-    const struct collector_sink *owner, struct collector_set **ret,
-    struct diag *diag)
+    const struct collector_sink *owner, struct collector_set **ret, struct diag *diag)
 {
 	return create_set(loop, config, insecure, owner, NULL, ret, diag);
 }
@@ -304,18 +294,19 @@ collector_set_close(struct collector_set *sources)
 /* Admits a push request. Requests are decoded on the event loop, so a leaky
  * bucket limits their share of its time. A rejected sender retries later. */
 static enum err
-admit_push(struct collector_set *sources, bool is_configured, const char *name,
-    int64_t now_ns, struct diag *diag)
+admit_push(struct collector_set *sources, bool is_configured, const char *name, int64_t now_ns,
+    struct diag *diag)
 {
 	int64_t passed_ns = now_ns - sources->spent_at_ns;
 
 	if (!is_configured)
-		return err_set(diag, ERR_NOTFOUND, "receiver is not "
-		    "configured: add `%s` under `sources`", name);
-	sources->spent_ns = MAX(sources->spent_ns - passed_ns / 100 *
-	    PUSH_LOOP_PERCENT, (int64_t)0);
+		return err_set(diag, ERR_NOTFOUND,
+		    "receiver is not configured: add `%s` under `sources`", name);
+	sources->spent_ns = MAX(sources->spent_ns - passed_ns / 100 * PUSH_LOOP_PERCENT,
+	    (int64_t)0);
 	sources->spent_at_ns = now_ns;
-	return sources->spent_ns <= PUSH_BURST_MS * NS_PER_MS ? OK :
+	return sources->spent_ns <= PUSH_BURST_MS * NS_PER_MS ?
+	    OK :
 	    err_set(diag, ERR_BUSY, "too many pushed metrics: retry later");
 }
 
@@ -324,8 +315,7 @@ collector_set_otlp(struct collector_set *sources, const struct push_body *body,
     struct buf *response, struct diag *diag)
 {
 	int64_t now_ns = clock_mono_ns();
-	enum err e = admit_push(sources, sources->otlp != NULL, "otlp", now_ns,
-	    diag);
+	enum err e = admit_push(sources, sources->otlp != NULL, "otlp", now_ns, diag);
 
 	if (e != OK)
 		return e;
@@ -337,17 +327,16 @@ collector_set_otlp(struct collector_set *sources, const struct push_body *body,
 }
 
 enum err
-collector_set_remote_write(struct collector_set *sources, struct str body,
-    struct str namespace, struct diag *diag)
+collector_set_remote_write(struct collector_set *sources, struct str body, struct str namespace,
+    struct diag *diag)
 {
 	int64_t now_ns = clock_mono_ns();
-	enum err e = admit_push(sources, sources->remote != NULL,
-	    "remote_write", now_ns, diag);
+	enum err e = admit_push(sources, sources->remote != NULL, "remote_write", now_ns, diag);
 
 	if (e != OK)
 		return e;
-	e = remote_write_ingest(sources->remote, body, namespace,
-	    clock_wall_ns() / NS_PER_MS, diag);
+	e = remote_write_ingest(sources->remote, body, namespace, clock_wall_ns() / NS_PER_MS,
+	    diag);
 	sources->spent_ns += clock_mono_ns() - now_ns;
 	return e;
 }

@@ -16,8 +16,7 @@ struct counter_trend { /* Zero-initialize it. */
 /* Records an increase over `elapsed_s` seconds. Returns false if it is at or right
  * after a reset and far above the earlier rate. The sample is then only a baseline. */
 static inline bool
-counter_trend_accept(struct counter_trend *trend, double increase, double elapsed_s,
-    bool is_reset)
+counter_trend_accept(struct counter_trend *trend, double increase, double elapsed_s, bool is_reset)
 {
 	enum { GROWTH_MAX = 10, RATE_MIN = 100 };
 	double rate = increase / MAX(elapsed_s, 1.0);

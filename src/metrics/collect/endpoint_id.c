@@ -23,21 +23,21 @@ add_host_id(struct buf *buf)
 /* Appends the rules that can apply to this target or circuit, so that unrelated
  * rules do not change the ID. */
 static void
-add_rules(const struct scrape_endpoint *endpoint, enum row_object object,
-    struct str name, struct buf *buf)
+add_rules(const struct scrape_endpoint *endpoint, enum row_object object, struct str name,
+    struct buf *buf)
 {
 	for (size_t i = 0; i < endpoint->rules.n; i++) {
 		const struct mapping_rule *rule = &endpoint->rules.items[i];
 
-		if (rule->object == object && (str_eq(rule->to, name) ||
-		    str_find(rule->to, STR("$"), 0) >= 0))
+		if (rule->object == object &&
+		    (str_eq(rule->to, name) || str_find(rule->to, STR("$"), 0) >= 0))
 			value_to_msgpack(endpoint->list.items[i], buf);
 	}
 }
 
 void
-scrape_endpoint_id(const struct scrape_endpoint *endpoint, enum row_object object,
-    struct str name, struct buf *ret)
+scrape_endpoint_id(const struct scrape_endpoint *endpoint, enum row_object object, struct str name,
+    struct buf *ret)
 {
 	char hex[SHA256_HEX_SIZE];
 	struct buf plain = { 0 }, all = { 0 };
@@ -53,8 +53,8 @@ scrape_endpoint_id(const struct scrape_endpoint *endpoint, enum row_object objec
 	buf_clear(ret);
 	if (endpoint->started == 0 && !is_local)
 		buf_add_byte(ret, METRIC_ENDPOINT_AMBIGUOUS);
-	buf_printf(ret, "%.*s #%.16s", (int)MIN(plain.len, (size_t)PLAIN_MAX),
-	    buf_cstr(&plain), hex);
+	buf_printf(ret, "%.*s #%.16s", (int)MIN(plain.len, (size_t)PLAIN_MAX), buf_cstr(&plain),
+	    hex);
 	buf_fini(&plain);
 	buf_fini(&all);
 }

@@ -24,8 +24,8 @@ struct scan {
 static bool
 is_name_byte(char c)
 {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-	    (c >= '0' && c <= '9') || c == '_' || c == ':' || c == '.';
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+	    c == '_' || c == ':' || c == '.';
 }
 
 static void
@@ -147,7 +147,8 @@ scan_labels(struct exposition_parser *parser, struct scan *scan, size_t *ret_n)
 		n++;
 	}
 	for (i = 0; i < n; i++)
-		parser->labels[i].value.p = parser->values.data == NULL ? "" :
+		parser->labels[i].value.p = parser->values.data == NULL ?
+		    "" :
 		    parser->values.data + from[i];
 	*ret_n = n;
 	return true;
@@ -164,8 +165,7 @@ exposition_parse_number(struct str token, double *ret)
 	if (token.len == 0 || token.len > NUMBER_MAX)
 		return false;
 	for (i = 0; i < token.len; i++)
-		if (strchr("0123456789+-.eEinfINFatyTYA", token.p[i]) == NULL ||
-		    token.p[i] == '\0')
+		if (strchr("0123456789+-.eEinfINFatyTYA", token.p[i]) == NULL || token.p[i] == '\0')
 			return false;
 	memcpy(copy, token.p, token.len);
 	copy[token.len] = '\0';
@@ -173,8 +173,7 @@ exposition_parse_number(struct str token, double *ret)
 	return *end == '\0';
 }
 
-static const char *const suffixes[] = { "", "_total", "_bucket", "_count",
-	"_sum", "_created" };
+static const char *const suffixes[] = { "", "_total", "_bucket", "_count", "_sum", "_created" };
 
 /* Returns true if the sample name belongs to the family. */
 static bool
@@ -185,8 +184,7 @@ is_of_family(struct str name, struct str family)
 	if (family.len == 0 || !str_starts_with(name, family))
 		return false;
 	for (i = 0; i < ARRAY_LEN(suffixes); i++)
-		if (str_eq_c(str_from(name.p + family.len,
-		    name.len - family.len), suffixes[i]))
+		if (str_eq_c(str_from(name.p + family.len, name.len - family.len), suffixes[i]))
 			return true;
 	return false;
 }
@@ -204,15 +202,13 @@ parse_timestamp(struct str token)
 }
 
 static bool
-parse_sample(struct exposition_parser *parser, struct scan scan,
-    struct exposition_sample *ret)
+parse_sample(struct exposition_parser *parser, struct scan scan, struct exposition_sample *ret)
 {
 	const char *from = scan.p;
 	struct str name = scan_name(&scan);
 	size_t n_labels = 0;
 
-	if (name.len == 0 ||
-	    (scan_byte(&scan, '{') && !scan_labels(parser, &scan, &n_labels)))
+	if (name.len == 0 || (scan_byte(&scan, '{') && !scan_labels(parser, &scan, &n_labels)))
 		return false;
 	ret->series = str_from(from, (size_t)(scan.p - from));
 	if (!exposition_parse_number(scan_token(&scan), &ret->value))
@@ -236,8 +232,7 @@ exposition_next(struct exposition_parser *parser, struct exposition_sample *ret)
 	while (parser->rest.len != 0) {
 		const char *from = parser->rest.p;
 		const char *end = memchr(from, '\n', parser->rest.len);
-		size_t len = end == NULL ? parser->rest.len :
-		    (size_t)(end - from);
+		size_t len = end == NULL ? parser->rest.len : (size_t)(end - from);
 		struct scan scan = { from, from + len };
 
 		parser->rest.p += MIN(len + 1, parser->rest.len);
@@ -254,8 +249,7 @@ exposition_next(struct exposition_parser *parser, struct exposition_sample *ret)
 			parse_comment(parser, scan);
 			continue;
 		}
-		return parse_sample(parser, scan, ret) ? EXPOSE_SAMPLE :
-		    EXPOSE_BAD;
+		return parse_sample(parser, scan, ret) ? EXPOSE_SAMPLE : EXPOSE_BAD;
 	}
 	return EXPOSE_END;
 }
@@ -279,31 +273,25 @@ is_counter(const struct exposition_sample *s)
 }
 
 bool
-rule_accepts_type(const struct mapping_rule *rule,
-    const struct exposition_sample *s)
+rule_accepts_type(const struct mapping_rule *rule, const struct exposition_sample *s)
 {
 	if (rule->kind == METRIC_KIND_TIME || s->type == EXPOSE_FULL_HISTOGRAM)
-		return rule->kind == METRIC_KIND_TIME &&
-		    s->type == EXPOSE_FULL_HISTOGRAM;
+		return rule->kind == METRIC_KIND_TIME && s->type == EXPOSE_FULL_HISTOGRAM;
 	return rule->kind == METRIC_KIND_GAUGE || is_counter(s);
 }
 
 bool
-rule_uses_increase(const struct mapping_rule *rule,
-    const struct exposition_sample *s)
+rule_uses_increase(const struct mapping_rule *rule, const struct exposition_sample *s)
 {
-	return rule->kind == METRIC_KIND_COUNT || rule->counter ||
-	    s->type == EXPOSE_COUNTER;
+	return rule->kind == METRIC_KIND_COUNT || rule->counter || s->type == EXPOSE_COUNTER;
 }
 
 bool
 exposition_is_complete(struct str text)
 {
-	while (text.len != 0 &&
-	    (text.p[text.len - 1] == '\n' || text.p[text.len - 1] == '\r'))
+	while (text.len != 0 && (text.p[text.len - 1] == '\n' || text.p[text.len - 1] == '\r'))
 		text.len--;
-	return str_ends_with(text, STR("# EOF")) &&
-	    (text.len == 5 || text.p[text.len - 6] == '\n');
+	return str_ends_with(text, STR("# EOF")) && (text.len == 5 || text.p[text.len - 6] == '\n');
 }
 
 struct exposition_parser *

@@ -46,11 +46,9 @@ enum exposition_step exposition_next(struct exposition_parser *parser,
     struct exposition_sample *ret);
 
 /* Returns true if the rule's kind is compatible with the sample's type. */
-bool rule_accepts_type(const struct mapping_rule *rule,
-    const struct exposition_sample *s);
+bool rule_accepts_type(const struct mapping_rule *rule, const struct exposition_sample *s);
 /* Returns true if the rule uses the sample's increase instead of its value. */
-bool rule_uses_increase(const struct mapping_rule *rule,
-    const struct exposition_sample *s);
+bool rule_uses_increase(const struct mapping_rule *rule, const struct exposition_sample *s);
 
 /* Parses a value or bucket bound, including "+Inf" and "NaN". Returns false if
  * it is malformed. */

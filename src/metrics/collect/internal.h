@@ -10,8 +10,7 @@ void collector_emit(const struct collector_sink *owner, const char *source,
 
 /* Counts one sample with the given outcome. */
 static inline void
-collector_count(const struct collector_sink *owner, const char *source,
-    enum sample_outcome outcome)
+collector_count(const struct collector_sink *owner, const char *source, enum sample_outcome outcome)
 {
 	owner->count(owner->arg, source, outcome, 1);
 }
@@ -22,8 +21,7 @@ struct rule_match;
 struct smoother;
 
 /* Creates a smoother. It borrows both arguments. */
-struct smoother *smoother_new(const struct collector_sink *owner,
-    const char *source);
+struct smoother *smoother_new(const struct collector_sink *owner, const char *source);
 
 /* Frees the smoother, which may be NULL. */
 void smoother_free(struct smoother *smoother);
@@ -31,16 +29,14 @@ void smoother_free(struct smoother *smoother);
  * `seconds`. CPU and memory (averaged) and replicas (summed) are emitted once,
  * in the next second. Custom gauges are summed and repeated every second.
  * Latencies are emitted immediately. */
-void smoother_add(struct smoother *smoother, const struct metric_update *update,
-    unsigned seconds);
+void smoother_add(struct smoother *smoother, const struct metric_update *update, unsigned seconds);
 /* Like smoother_add(), but does not count a sample. Returns false if there are
  * too many targets and circuits. */
-bool smoother_put(struct smoother *smoother, const struct metric_update *update,
-    unsigned seconds);
+bool smoother_put(struct smoother *smoother, const struct metric_update *update, unsigned seconds);
 /* Reports a series as lost for `lost_s` seconds to the targets whose calls it counted,
  * given its `n` matches. Returns false if there are none. */
-bool smoother_put_lost(struct smoother *smoother, const struct rule_match *matches,
-    size_t n, unsigned lost_s);
+bool smoother_put_lost(struct smoother *smoother, const struct rule_match *matches, size_t n,
+    unsigned lost_s);
 /* Multiplies the update's counts by `factor`, which is from 0 to 1. */
 void update_scale_counts(struct metric_update *update, double factor);
 /* Emits this second's share of the queued updates. Call it every second. */
@@ -52,8 +48,7 @@ struct scrape_endpoint {
 	struct value list; /* The rules as configured. */
 };
 /* Attributes all later updates to `endpoint`, which is borrowed. */
-void smoother_set_endpoint(struct smoother *smoother,
-    const struct scrape_endpoint *endpoint);
+void smoother_set_endpoint(struct smoother *smoother, const struct scrape_endpoint *endpoint);
 
 /* -- Endpoint identity (endpoint_id.c) -- */
 
@@ -61,8 +56,8 @@ void smoother_set_endpoint(struct smoother *smoother,
  * endpoint with the same rules. A local endpoint is identified by boot ID and
  * network namespace, a remote one by its process start time. Without that, the
  * ID starts with METRIC_ENDPOINT_AMBIGUOUS. */
-void scrape_endpoint_id(const struct scrape_endpoint *endpoint,
-    enum row_object object, struct str name, struct buf *ret);
+void scrape_endpoint_id(const struct scrape_endpoint *endpoint, enum row_object object,
+    struct str name, struct buf *ret);
 
 /* -- Polling collectors -- */
 
@@ -71,9 +66,8 @@ struct scrapes;
 /* Creates a scraper for each entry of `list`. Returns ERR_INVAL or ERR_LIMIT
  * for invalid configuration, and ERR_DENIED for a non-local URL without
  * `insecure`. Without a `loop`, the result can only be closed. */
-MUST_CHECK enum err scrapes_open(uv_loop_t *loop, struct arena *arena,
-    struct value list, bool insecure, const struct collector_sink *owner,
-    struct scrapes **ret, struct diag *diag);
+MUST_CHECK enum err scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
+    bool insecure, const struct collector_sink *owner, struct scrapes **ret, struct diag *diag);
 
 /* Cancels running scrapes and frees the scrapers. Accepts NULL. */
 void scrapes_close(struct scrapes *scrapes);
@@ -99,6 +93,5 @@ void groups_poll(struct groups *groups);
 
 /* Checks that `value` is in [min, max], or returns ERR_INVAL. UINT64_MAX means
  * unset and selects `fallback`. */
-MUST_CHECK enum err collector_config_number(uint64_t value, const char *name,
-    uint64_t fallback, uint64_t min, uint64_t max, uint64_t *ret,
-    struct diag *diag);
+MUST_CHECK enum err collector_config_number(uint64_t value, const char *name, uint64_t fallback,
+    uint64_t min, uint64_t max, uint64_t *ret, struct diag *diag);

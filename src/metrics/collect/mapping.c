@@ -19,8 +19,7 @@ static const struct {
 	const char *name;
 	enum metric_kind kind;
 } signals[MAPPING_SIGNAL__COUNT] = {
-#define X(ident, name, kind, description) \
-	[MAPPING_SIGNAL_##ident] = { name, METRIC_KIND_##kind },
+#define X(ident, name, kind, description) [MAPPING_SIGNAL_##ident] = { name, METRIC_KIND_##kind },
 #include "metrics/collect/signal_types.def"
 #undef X
 };
@@ -29,7 +28,10 @@ static const struct {
 	const char *name;
 	double us;
 } units[] = {
-	{ "s", 1e6 }, { "ms", 1e3 }, { "us", 1 }, { "ns", 1e-3 },
+	{ "s", 1e6 },
+	{ "ms", 1e3 },
+	{ "us", 1 },
+	{ "ns", 1e-3 },
 };
 
 /* Units that sources declare, as UCUM codes and as Prometheus name suffixes. */
@@ -37,10 +39,16 @@ static const struct {
 	const char *code, *word;
 	double factor;
 } declared_units[] = {
-	{ "s", "seconds", 1 }, { "ms", "milliseconds", 1e-3 }, { "ms", "millis", 1e-3 },
-	{ "us", "microseconds", 1e-6 }, { "usec", "micros", 1e-6 },
-	{ "ns", "nanoseconds", 1e-9 }, { "ns", "nanos", 1e-9 },
-	{ "min", "minutes", 60 }, { "h", "hours", 3600 }, { "%", "percent", 0.01 },
+	{ "s", "seconds", 1 },
+	{ "ms", "milliseconds", 1e-3 },
+	{ "ms", "millis", 1e-3 },
+	{ "us", "microseconds", 1e-6 },
+	{ "usec", "micros", 1e-6 },
+	{ "ns", "nanoseconds", 1e-9 },
+	{ "ns", "nanos", 1e-9 },
+	{ "min", "minutes", 60 },
+	{ "h", "hours", 3600 },
+	{ "%", "percent", 0.01 },
 };
 
 /* -- Patterns -- */
@@ -101,8 +109,8 @@ label_find(const struct metric_sample *sample, struct str name)
 
 /* Resolves the reference after a '$'. Returns its length, or 0 if it is invalid. */
 static size_t
-expand_one(struct str rest, const struct metric_sample *sample,
-    const struct captures *c, struct str *ret)
+expand_one(struct str rest, const struct metric_sample *sample, const struct captures *c,
+    struct str *ret)
 {
 	const struct sample_label *label;
 	ptrdiff_t end;
@@ -132,8 +140,7 @@ expand_one(struct str rest, const struct metric_sample *sample,
 }
 
 static bool
-expand(struct str to, const struct metric_sample *sample,
-    const struct captures *c, struct buf *out)
+expand(struct str to, const struct metric_sample *sample, const struct captures *c, struct buf *out)
 {
 	struct str part;
 	size_t i, len;
@@ -144,8 +151,7 @@ expand(struct str to, const struct metric_sample *sample,
 			buf_add_byte(out, to.p[i]);
 			continue;
 		}
-		len = expand_one(str_from(to.p + i + 1, to.len - i - 1), sample,
-		    c, &part);
+		len = expand_one(str_from(to.p + i + 1, to.len - i - 1), sample, c, &part);
 		if (len == 0 || out->len + part.len > COLLECTOR_NAME_MAX)
 			return false;
 		buf_add_str(out, part);
@@ -155,8 +161,8 @@ expand(struct str to, const struct metric_sample *sample,
 }
 
 bool
-mapping_rule_matches(const struct mapping_rule *rule,
-    const struct metric_sample *sample, struct buf *to)
+mapping_rule_matches(const struct mapping_rule *rule, const struct metric_sample *sample,
+    struct buf *to)
 {
 	struct captures captures, ignored;
 	size_t i;
@@ -164,11 +170,9 @@ mapping_rule_matches(const struct mapping_rule *rule,
 	if (!glob(rule->match, sample->name, '.', &captures))
 		return false;
 	for (i = 0; i < rule->n_tags; i++) {
-		const struct sample_label *label = label_find(sample,
-		    rule->tags[i].name);
+		const struct sample_label *label = label_find(sample, rule->tags[i].name);
 
-		if (label == NULL ||
-		    !glob(rule->tags[i].value, label->value, '\0', &ignored))
+		if (label == NULL || !glob(rule->tags[i].value, label->value, '\0', &ignored))
 			return false;
 	}
 	return expand(rule->to, sample, &captures, to);
@@ -179,8 +183,7 @@ mapping_rule_matches(const struct mapping_rule *rule,
 bool
 mapping_rule_counts_calls(const struct mapping_rule *rule)
 {
-	return rule->signal == MAPPING_SIGNAL_REQUESTS ||
-	    rule->signal == MAPPING_SIGNAL_FAILURES ||
+	return rule->signal == MAPPING_SIGNAL_REQUESTS || rule->signal == MAPPING_SIGNAL_FAILURES ||
 	    rule->signal == MAPPING_SIGNAL_CALLS;
 }
 
@@ -192,8 +195,7 @@ name_suffix(struct str name)
 
 	if (str_ends_with(name, STR("_total")))
 		name.len -= strlen("_total");
-	for (at = name.len; at > 0 && name.p[at - 1] != '_' &&
-	    name.p[at - 1] != '.'; at--)
+	for (at = name.len; at > 0 && name.p[at - 1] != '_' && name.p[at - 1] != '.'; at--)
 		;
 	return at == 0 ? STR("") : str_from(name.p + at, name.len - at);
 }
@@ -203,8 +205,9 @@ mapping_unit_factor(const struct mapping_rule *rule, const struct metric_sample 
 {
 	struct str unit = sample->unit;
 
-	if (rule->has_scale || (rule->kind != METRIC_KIND_TIME &&
-	    rule->signal != MAPPING_SIGNAL_CPU && rule->signal != MAPPING_SIGNAL_MEMORY))
+	if (rule->has_scale ||
+	    (rule->kind != METRIC_KIND_TIME && rule->signal != MAPPING_SIGNAL_CPU &&
+		rule->signal != MAPPING_SIGNAL_MEMORY))
 		return 1;
 	if (unit.len == 0)
 		unit = name_suffix(sample->name);
@@ -218,11 +221,11 @@ mapping_unit_factor(const struct mapping_rule *rule, const struct metric_sample 
 }
 
 static void
-builder_start(const struct mapping_rule *rule, struct str to,
-    struct update_builder *builder)
+builder_start(const struct mapping_rule *rule, struct str to, struct update_builder *builder)
 {
 	builder->update = (struct metric_update){ .object = rule->object,
-		.name = to, .latency = builder->pairs,
+		.name = to,
+		.latency = builder->pairs,
 		.counts_calls = mapping_rule_counts_calls(rule) };
 }
 
@@ -286,14 +289,12 @@ builder_add(struct update_builder *builder, unsigned index, uint64_t n)
 	if (n == 0)
 		return;
 	if (update->n_latency != 0 && last->index == index) {
-		last->count = (uint32_t)MIN(last->count + n,
-		    (uint64_t)COUNT_MAX);
+		last->count = (uint32_t)MIN(last->count + n, (uint64_t)COUNT_MAX);
 		return;
 	}
 	assert(update->n_latency < MAPPING_PAIRS_MAX &&
 	    (update->n_latency == 0 || last->index < index));
-	builder->pairs[update->n_latency++] = (struct hist_pair){ (uint16_t)index,
-		(uint32_t)n };
+	builder->pairs[update->n_latency++] = (struct hist_pair){ (uint16_t)index, (uint32_t)n };
 }
 
 /* Returns the fraction of the range that is at most `us`. */
@@ -306,8 +307,8 @@ share_below(double low, double high, double us)
 }
 
 bool
-update_add_range(const struct mapping_rule *rule, double low, double high,
-    uint64_t n, struct update_builder *builder)
+update_add_range(const struct mapping_rule *rule, double low, double high, uint64_t n,
+    struct update_builder *builder)
 {
 	struct metric_sums *sums = &builder->update.sums;
 	unsigned i, first, last;
@@ -322,29 +323,29 @@ update_add_range(const struct mapping_rule *rule, double low, double high,
 	if (rule->signal == MAPPING_SIGNAL_CALLS) {
 		sums->requests += n;
 		if (rule->slow_us > 0)
-			sums->slow += n - (uint64_t)llround((double)n *
-			    share_below(low, high, rule->slow_us));
+			sums->slow += n -
+			    (uint64_t)llround((double)n * share_below(low, high, rule->slow_us));
 	}
 	first = hist_index(low);
 	last = hist_index(high);
 	for (i = first; i <= last; i++, before = upto) {
-		upto = i == last ? n : (uint64_t)llround((double)n *
-		    share_below(low, high, exp2((i + 1) / (double)(1 << HIST_SCALE))));
+		upto = i == last ?
+		    n :
+		    (uint64_t)llround((double)n *
+			share_below(low, high, exp2((i + 1) / (double)(1 << HIST_SCALE))));
 		builder_add(builder, i, upto - before);
 	}
 	return true;
 }
 
 bool
-update_from_duration(const struct mapping_rule *rule, double duration, double n,
-    struct str to, struct update_builder *builder)
+update_from_duration(const struct mapping_rule *rule, double duration, double n, struct str to,
+    struct update_builder *builder)
 {
 	update_begin_histogram(rule, to, builder);
-	if (!(duration >= 0) || !isfinite(duration) || !(n >= 1) ||
-	    n > COUNT_MAX)
+	if (!(duration >= 0) || !isfinite(duration) || !(n >= 1) || n > COUNT_MAX)
 		return false;
-	return update_add_range(rule, duration, duration,
-	    (uint64_t)llround(n), builder);
+	return update_add_range(rule, duration, duration, (uint64_t)llround(n), builder);
 }
 
 bool
@@ -389,8 +390,7 @@ static const struct wire_spec rule_fields[] = { COLLECTOR_KEYS_RULE(WIRE_SPEC) }
 
 /* Reads a positive number, or `fallback` if the field is absent. */
 static enum err
-get_positive(struct value field, const char *name, double fallback, double *ret,
-    struct diag *diag)
+get_positive(struct value field, const char *name, double fallback, double *ret, struct diag *diag)
 {
 	double d = value_to_double(field);
 
@@ -399,8 +399,7 @@ get_positive(struct value field, const char *name, double fallback, double *ret,
 		return OK;
 	}
 	if (!value_is_number(field) || !(d > 0) || d > 1e12)
-		return err_set(diag, ERR_INVAL,
-		    "\"%s\" is not a positive number", name);
+		return err_set(diag, ERR_INVAL, "\"%s\" is not a positive number", name);
 	*ret = d;
 	return OK;
 }
@@ -414,12 +413,12 @@ parse_signal(struct str name, struct mapping_rule *rule, struct diag *diag)
 		if (str_eq_c(name, signals[i].name))
 			break;
 	if (i == MAPPING_SIGNAL__COUNT)
-		return err_set(diag, ERR_INVAL, "\"signal\": " STR_FMT " is "
-		    "not one of "
+		return err_set(diag, ERR_INVAL, "\"signal\": " STR_FMT " is not one of "
 #define X(ident, text, kind, description) text " "
 #include "metrics/collect/signal_types.def"
 #undef X
-		    , STR_ARG(name));
+		    ,
+		    STR_ARG(name));
 	rule->signal = (enum mapping_signal)i;
 	rule->kind = signals[i].kind;
 	return OK;
@@ -429,8 +428,8 @@ parse_signal(struct str name, struct mapping_rule *rule, struct diag *diag)
 #define SLOW_CALL_MAX_NS (365 * 86400 * NS_PER_S)
 
 static enum err
-parse_unit(const struct rule_config *parsed, double unit_us,
-    struct mapping_rule *rule, struct diag *diag)
+parse_unit(const struct rule_config *parsed, double unit_us, struct mapping_rule *rule,
+    struct diag *diag)
 {
 	struct str unit = parsed->unit;
 	int64_t slow_ns = 0;
@@ -453,44 +452,40 @@ parse_unit(const struct rule_config *parsed, double unit_us,
 			rule->scale *= units[i].us / unit_us;
 			return OK;
 		}
-	return err_set(diag, ERR_INVAL, "\"unit\": " STR_FMT " is not one of "
-	    "s, ms, us, ns", STR_ARG(unit));
+	return err_set(diag, ERR_INVAL, "\"unit\": " STR_FMT " is not one of s, ms, us, ns",
+	    STR_ARG(unit));
 }
 
 static enum err
-parse_tags(struct arena *arena, struct value tags, struct mapping_rule *rule,
-    struct diag *diag)
+parse_tags(struct arena *arena, struct value tags, struct mapping_rule *rule, struct diag *diag)
 {
 	uint32_t i;
 
 	if (tags.tag != VALUE_OBJECT)
 		return OK;
 	if (tags.len > COLLECTOR_TAGS_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d tags",
-		    COLLECTOR_TAGS_MAX);
+		return err_set(diag, ERR_LIMIT, "more than %d tags", COLLECTOR_TAGS_MAX);
 	rule->tags = arena_array(arena, tags.len, sizeof(*rule->tags));
 	for (i = 0; i < tags.len; i++) {
 		struct value pattern = tags.pairs[i].val;
 		struct buf text = { 0 };
 
 		if (value_is_collection(pattern))
-			return err_set(diag, ERR_INVAL,
-			    "\"tags\": expected a map of strings");
+			return err_set(diag, ERR_INVAL, "\"tags\": expected a map of strings");
 		if (pattern.tag == VALUE_STRING)
 			buf_add_str(&text, value_str(pattern));
 		else
 			value_to_json(pattern, JSON_COMPACT, &text);
-		rule->tags[rule->n_tags++] = (struct sample_label){
-			value_str(tags.pairs[i].key), str_from(arena_strndup(
-			    arena, text.data, text.len), text.len) };
+		rule->tags[rule->n_tags++] = (struct sample_label){ value_str(tags.pairs[i].key),
+			str_from(arena_strndup(arena, text.data, text.len), text.len) };
 		buf_fini(&text);
 	}
 	return OK;
 }
 
 static enum err
-check_names(const struct mapping_rule *rule, struct str target,
-    struct str circuit, struct diag *diag)
+check_names(const struct mapping_rule *rule, struct str target, struct str circuit,
+    struct diag *diag)
 {
 	if (rule->match.len == 0 || rule->match.len > COLLECTOR_NAME_MAX)
 		return err_set(diag, ERR_INVAL, "\"match\": must be 1 to %d bytes",
@@ -500,31 +495,26 @@ check_names(const struct mapping_rule *rule, struct str target,
 		    "exactly one of \"target\" and \"circuit\" is required");
 	if (rule->to.len > COLLECTOR_NAME_MAX)
 		return err_set(diag, ERR_INVAL, "\"%s\": must be 1 to %d bytes",
-		    row_enum_name(ROW_ENUM_object, (int)rule->object),
-		    COLLECTOR_NAME_MAX);
+		    row_enum_name(ROW_ENUM_object, (int)rule->object), COLLECTOR_NAME_MAX);
 	if (rule->object == ROW_CIRCUIT && rule->kind == METRIC_KIND_GAUGE)
-		return err_set(diag, ERR_INVAL,
-		    "\"signal\": a circuit has no %s",
+		return err_set(diag, ERR_INVAL, "\"signal\": a circuit has no %s",
 		    signals[rule->signal].name);
 	if (rule->counter && rule->kind != METRIC_KIND_GAUGE)
-		return err_set(diag, ERR_INVAL, "\"counter\": allowed only for "
-		    "gauges");
+		return err_set(diag, ERR_INVAL, "\"counter\": allowed only for gauges");
 	if ((rule->signal == MAPPING_SIGNAL_GAUGE) != (rule->name.len != 0) ||
 	    rule->name.len > METRIC_GAUGE_NAME_MAX)
 		return err_set(diag, ERR_INVAL,
-		    "\"name\": must be 1 to %d "
-		    "bytes for signal gauge, and absent otherwise",
+		    "\"name\": must be 1 to %d bytes for signal gauge, and absent otherwise",
 		    METRIC_GAUGE_NAME_MAX);
 	return OK;
 }
 
 static enum err
-parse_rule(struct arena *arena, struct value v, double unit_us,
-    struct mapping_rule *ret, struct diag *diag)
+parse_rule(struct arena *arena, struct value v, double unit_us, struct mapping_rule *ret,
+    struct diag *diag)
 {
 	struct rule_config parsed;
-	enum err e = wire_check(v, rule_fields, ARRAY_LEN(rule_fields), "rule",
-	    diag);
+	enum err e = wire_check(v, rule_fields, ARRAY_LEN(rule_fields), "rule", diag);
 
 	rule_config_read(v, &parsed);
 	*ret = (struct mapping_rule){ 0 };
@@ -554,18 +544,14 @@ mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
 	enum err e;
 
 	if (list.tag != VALUE_ARRAY || list.len == 0)
-		return err_set(diag, ERR_INVAL,
-		    "rules: at least one rule is required");
+		return err_set(diag, ERR_INVAL, "rules: at least one rule is required");
 	if (list.len > COLLECTOR_RULES_MAX)
-		return err_set(diag, ERR_LIMIT, "rules: more than %d",
-		    COLLECTOR_RULES_MAX);
+		return err_set(diag, ERR_LIMIT, "rules: more than %d", COLLECTOR_RULES_MAX);
 	rules.items = arena_array(arena, list.len, sizeof(*rules.items));
 	for (i = 0; i < list.len; i++) {
-		e = parse_rule(arena, list.items[i], unit_us,
-		    &rules.items[rules.n++], &inner);
+		e = parse_rule(arena, list.items[i], unit_us, &rules.items[rules.n++], &inner);
 		if (e != OK)
-			return err_set(diag, e, "rules[%u]: %.900s", i,
-			    inner.text);
+			return err_set(diag, e, "rules[%u]: %.900s", i, inner.text);
 	}
 	*ret = rules;
 	return OK;

@@ -52,13 +52,13 @@ struct mapping_rules {
 
 /* Parses a list of rules. The result lives in `arena` and borrows from `list`.
  * `unit_us` is the default unit of durations. Returns ERR_INVAL or ERR_LIMIT. */
-MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list,
-    double unit_us, struct mapping_rules *ret, struct diag *diag);
+MUST_CHECK enum err mapping_rules_parse(struct arena *arena, struct value list, double unit_us,
+    struct mapping_rules *ret, struct diag *diag);
 
 /* Returns true if the rule matches the sample, and writes the expanded target
  * or circuit name to `to`. */
-bool mapping_rule_matches(const struct mapping_rule *rule,
-    const struct metric_sample *sample, struct buf *to);
+bool mapping_rule_matches(const struct mapping_rule *rule, const struct metric_sample *sample,
+    struct buf *to);
 
 /* Returns true if the rule's samples show that the source counts completed calls. */
 bool mapping_rule_counts_calls(const struct mapping_rule *rule);
@@ -66,8 +66,7 @@ bool mapping_rule_counts_calls(const struct mapping_rule *rule);
 /* Returns the factor that converts the sample's durations to seconds, or its
  * percentages to fractions. The unit is the declared one, or else the suffix of the
  * name. Returns 1 for other units, and if the rule has `unit` or `scale`. */
-double mapping_unit_factor(const struct mapping_rule *rule,
-    const struct metric_sample *sample);
+double mapping_unit_factor(const struct mapping_rule *rule, const struct metric_sample *sample);
 
 enum { MAPPING_PAIRS_MAX = HIST_BUCKETS };
 
@@ -85,13 +84,13 @@ bool update_from_count(struct mapping_rule *rule, double n, struct str to,
 
 /* Builds an update for `n` calls of the given duration, in the rule's unit.
  * Returns false for unusable numbers. */
-bool update_from_duration(const struct mapping_rule *rule, double duration,
-    double n, struct str to, struct update_builder *builder);
+bool update_from_duration(const struct mapping_rule *rule, double duration, double n, struct str to,
+    struct update_builder *builder);
 
 /* Builds an update that sets the rule's gauge. Returns false if the scaled
  * value is out of range. */
-bool update_from_gauge(const struct mapping_rule *rule, double value,
-    struct str to, struct update_builder *builder);
+bool update_from_gauge(const struct mapping_rule *rule, double value, struct str to,
+    struct update_builder *builder);
 /* Starts an empty histogram update, to be filled by update_add_range(). */
 void update_begin_histogram(const struct mapping_rule *rule, struct str to,
     struct update_builder *builder);
@@ -99,5 +98,5 @@ void update_begin_histogram(const struct mapping_rule *rule, struct str to,
 /* Adds `n` calls with durations in (low, high], distributed uniformly as in
  * Prometheus' histogram_quantile(). Add ranges in ascending order. Returns
  * false for an invalid range or count. */
-bool update_add_range(const struct mapping_rule *rule, double low, double high,
-    uint64_t n, struct update_builder *builder);
+bool update_add_range(const struct mapping_rule *rule, double low, double high, uint64_t n,
+    struct update_builder *builder);

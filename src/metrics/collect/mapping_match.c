@@ -8,9 +8,8 @@
 #define CUT_MAX 0.999 /* Of a bucket's range. Rounding must not swap its ends. */
 
 size_t
-rule_matches_find(const struct mapping_rules *rules,
-    const struct exposition_sample *s, struct buf *to,
-    struct rule_match ret[RULE_MATCHES_MAX])
+rule_matches_find(const struct mapping_rules *rules, const struct exposition_sample *s,
+    struct buf *to, struct rule_match ret[RULE_MATCHES_MAX])
 {
 	size_t i, n = 0;
 
@@ -23,9 +22,9 @@ rule_matches_find(const struct mapping_rules *rules,
 			limit_reached(LIMIT_ID_RULE_MATCHES);
 			break;
 		}
-		ret[n++] = (struct rule_match){ rule, str_from(
-		    mem_memdup0(to->data, to->len), to->len), NAN,
-		    mapping_unit_factor(rule, &s->sample) };
+		ret[n++] = (struct rule_match){ rule,
+			str_from(mem_memdup0(to->data, to->len), to->len), NAN,
+			mapping_unit_factor(rule, &s->sample) };
 	}
 	return n;
 }
@@ -54,8 +53,9 @@ buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,
 {
 	bool reset = buckets_were_reset(buckets, n);
 
-	return n == 0 || counter_trend_accept(trend, buckets[n - 1].now -
-	    (reset ? 0 : buckets[n - 1].last), elapsed_s, reset);
+	return n == 0 ||
+	    counter_trend_accept(trend, buckets[n - 1].now - (reset ? 0 : buckets[n - 1].last),
+		elapsed_s, reset);
 }
 
 double
@@ -124,7 +124,10 @@ buckets_increase(const struct bucket *buckets, size_t n, double sum)
 {
 	bool reset = buckets_were_reset(buckets, n);
 
-	return (struct bucket_increase){ .buckets = buckets, .n = n, .reset = reset, .sum = sum,
+	return (struct bucket_increase){ .buckets = buckets,
+		.n = n,
+		.reset = reset,
+		.sum = sum,
 		.cut = find_cut(buckets, n, reset, sum) };
 }
 
@@ -141,7 +144,8 @@ buckets_to_update(const struct bucket_increase *increase, const struct rule_matc
 	for (size_t i = 0; i < n; i++) {
 		const struct bucket *b = &buckets[i];
 		double upto = cumulative_increase(b, reset), high = b->le * match->unit_factor;
-		double removed = is_tail(below, cumulative_increase(&buckets[n - 1], reset)) ? 0 :
+		double removed = is_tail(below, cumulative_increase(&buckets[n - 1], reset)) ?
+		    0 :
 		    MIN(fabs(cut), CUT_MAX) * (high - low);
 		uint64_t count;
 
@@ -150,10 +154,9 @@ buckets_to_update(const struct bucket_increase *increase, const struct rule_matc
 			return false;
 		count = (uint64_t)(upto - below);
 		if (b->le == INFINITY)
-			return i + 1 == n &&
-			    add_overflow(match->rule, low, count, sum, builder);
+			return i + 1 == n && add_overflow(match->rule, low, count, sum, builder);
 		if (!update_add_range(match->rule, cut > 0 ? low + removed : low,
-		    cut < 0 ? high - removed : high, count, builder))
+			cut < 0 ? high - removed : high, count, builder))
 			return false;
 		sum -= (double)count * high;
 		below = upto;

@@ -16,9 +16,8 @@ struct rule_match {
 
 /* Finds the rules that match a sample and returns their number. `to` is scratch
  * space. Release the result with rule_matches_fini(). */
-size_t rule_matches_find(const struct mapping_rules *rules,
-    const struct exposition_sample *s, struct buf *to,
-    struct rule_match ret[RULE_MATCHES_MAX]);
+size_t rule_matches_find(const struct mapping_rules *rules, const struct exposition_sample *s,
+    struct buf *to, struct rule_match ret[RULE_MATCHES_MAX]);
 
 /* Frees the names owned by `n` matches. */
 void rule_matches_fini(struct rule_match *matches, size_t n);
@@ -50,7 +49,6 @@ bool buckets_to_update(const struct bucket_increase *increase, const struct rule
 bool buckets_accept(const struct bucket *buckets, size_t n, double elapsed_s,
     struct counter_trend *trend);
 /* Returns the increase of a histogram's sum, or NAN if either value is NAN. */
-double buckets_sum_increase(const struct bucket *buckets, size_t n, double last,
-    double now);
+double buckets_sum_increase(const struct bucket *buckets, size_t n, double last, double now);
 /* Makes the current counts the baseline for the next update. */
 void buckets_set_baseline(struct bucket *buckets, size_t n);

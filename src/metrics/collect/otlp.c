@@ -70,8 +70,7 @@ struct otlp {
 static enum err
 malformed(struct diag *diag)
 {
-	return err_set(diag, ERR_SYNTAX, "body is not a valid "
-	    "ExportMetricsServiceRequest");
+	return err_set(diag, ERR_SYNTAX, "body is not a valid ExportMetricsServiceRequest");
 }
 
 /* -- Series identity -- */
@@ -122,8 +121,7 @@ add_attribute(struct otlp *otlp, struct str message)
 	struct sample_label label;
 
 	add_to_key(otlp, message);
-	if (otlp->n_labels == EXPOSE_LABELS_MAX ||
-	    !proto_pair(message, &label.name, &label.value))
+	if (otlp->n_labels == EXPOSE_LABELS_MAX || !proto_pair(message, &label.name, &label.value))
 		return;
 	label.value = read_any(label.value, otlp->numbers[otlp->n_labels]);
 	if (label.value.p != NULL)
@@ -154,8 +152,9 @@ read_explicit(struct otlp *otlp, const struct point *point)
 	uint64_t n, bits;
 
 	while (proto_next_fixed64(&counts, &n))
-		if (!add_bucket(otlp, proto_next_fixed64(&bounds, &bits) ?
-		    proto_as_double(bits) : INFINITY, (double)n))
+		if (!add_bucket(otlp,
+			proto_next_fixed64(&bounds, &bits) ? proto_as_double(bits) : INFINITY,
+			(double)n))
 			return false;
 	return !counts.malformed && !bounds.malformed;
 }
@@ -205,12 +204,10 @@ read_exponential(struct otlp *otlp, const struct point *point)
 		if (n == 0)
 			continue;
 		low = exp2(ldexp((double)i, -(int)point->scale));
-		if ((otlp->n_buckets == 0 ||
-		    otlp->buckets[otlp->n_buckets - 1].le < low) &&
+		if ((otlp->n_buckets == 0 || otlp->buckets[otlp->n_buckets - 1].le < low) &&
 		    !add_bucket(otlp, low, 0))
 			return false;
-		if (!add_bucket(otlp, exp2(ldexp((double)i + 1,
-		    -(int)point->scale)), (double)n))
+		if (!add_bucket(otlp, exp2(ldexp((double)i + 1, -(int)point->scale)), (double)n))
 			return false;
 	}
 	return !counts.malformed;
@@ -223,8 +220,7 @@ read_value(enum points points, const struct proto_field *f, struct point *point)
 {
 	switch (f->tag) {
 	case PROTO_DOUBLE(4): /* A number, or a histogram's count. */
-		point->value = points == NUMBERS ? proto_double(f) :
-		    (double)f->n;
+		point->value = points == NUMBERS ? proto_double(f) : (double)f->n;
 		break;
 	case PROTO_DOUBLE(5):
 		point->sum = proto_double(f);
@@ -257,8 +253,7 @@ read_value(enum points points, const struct proto_field *f, struct point *point)
 }
 
 static bool
-read_point(struct otlp *otlp, const struct metric *metric, struct str message,
-    struct point *point)
+read_point(struct otlp *otlp, const struct metric *metric, struct str message, struct point *point)
 {
 	struct proto in = proto_from(message);
 	struct proto_field f;
@@ -276,26 +271,24 @@ read_point(struct otlp *otlp, const struct metric *metric, struct str message,
 		else
 			read_value(metric->points, &f, point);
 	if (!metric->is_gauge && !metric->is_delta)
-		buf_add(&otlp->key, &point->at.since_ms,
-		    sizeof(point->at.since_ms));
+		buf_add(&otlp->key, &point->at.since_ms, sizeof(point->at.since_ms));
 	return !in.malformed;
 }
 
 /* Ingests a histogram, and its count as NAME_count, like a scrape. */
 static void
-ingest_histogram(struct otlp *otlp, const struct metric *metric,
-    const struct point *point, struct exposition_sample *s)
+ingest_histogram(struct otlp *otlp, const struct metric *metric, const struct point *point,
+    struct exposition_sample *s)
 {
 	bool is_good;
 
 	otlp->n_buckets = 0;
 	is_good = metric->points == HISTOGRAMS ? read_explicit(otlp, point) :
-	    read_exponential(otlp, point);
+						 read_exponential(otlp, point);
 	push_charge_buckets(otlp->push, otlp->n_buckets);
 	s->value = point->sum;
 	if (is_good)
-		push_histogram(otlp->push, s, otlp->buckets, otlp->n_buckets,
-		    point->at);
+		push_histogram(otlp->push, s, otlp->buckets, otlp->n_buckets, point->at);
 	else
 		push_reject_sample(otlp->push);
 	s->type = EXPOSE_HISTOGRAM;
@@ -310,8 +303,7 @@ ingest_histogram(struct otlp *otlp, const struct metric *metric,
 }
 
 static enum err
-ingest_point(struct otlp *otlp, const struct metric *metric, struct str message,
-    struct diag *diag)
+ingest_point(struct otlp *otlp, const struct metric *metric, struct str message, struct diag *diag)
 {
 	struct exposition_sample s = { .family = metric->name };
 	struct point point;
@@ -325,12 +317,13 @@ ingest_point(struct otlp *otlp, const struct metric *metric, struct str message,
 		push_reject_sample(otlp->push);
 		return OK;
 	}
-	s.sample = (struct metric_sample){ metric->name, otlp->labels,
-		otlp->n_labels, metric->unit };
+	s.sample = (struct metric_sample){ metric->name, otlp->labels, otlp->n_labels,
+		metric->unit };
 	s.series = buf_str(&otlp->key);
 	s.value = point.value;
 	s.type = metric->points != NUMBERS ? EXPOSE_FULL_HISTOGRAM :
-	    metric->is_gauge ? EXPOSE_GAUGE : EXPOSE_COUNTER;
+	    metric->is_gauge		   ? EXPOSE_GAUGE :
+					     EXPOSE_COUNTER;
 	if (point.has_no_value)
 		push_mark_stale(otlp->push, s.series);
 	else if (metric->points == NUMBERS)
@@ -343,8 +336,7 @@ ingest_point(struct otlp *otlp, const struct metric *metric, struct str message,
 /* -- Metrics -- */
 
 static enum err
-ingest_points(struct otlp *otlp, struct metric *metric, struct str message,
-    struct diag *diag)
+ingest_points(struct otlp *otlp, struct metric *metric, struct str message, struct diag *diag)
 {
 	size_t key_len = otlp->key.len, n_labels = otlp->n_labels;
 	struct proto in = proto_from(message);
@@ -400,8 +392,7 @@ ingest_metric(struct otlp *otlp, struct str message, struct diag *diag)
 			break;
 		case PROTO_BYTES(9):
 		case PROTO_BYTES(10):
-			metric.points = f.tag == PROTO_BYTES(9) ? HISTOGRAMS :
-			    EXPONENTIALS;
+			metric.points = f.tag == PROTO_BYTES(9) ? HISTOGRAMS : EXPONENTIALS;
 			points = f.bytes;
 			break;
 		}
@@ -446,8 +437,7 @@ ingest_resource(struct otlp *otlp, struct str message, struct diag *diag)
 		struct proto resource = proto_from(f.bytes);
 		struct proto_field attribute;
 
-		while (f.tag == PROTO_BYTES(1) &&
-		    proto_next(&resource, &attribute))
+		while (f.tag == PROTO_BYTES(1) && proto_next(&resource, &attribute))
 			if (attribute.tag == PROTO_BYTES(1))
 				add_attribute(otlp, attribute.bytes);
 	}
@@ -476,8 +466,7 @@ ingest_request(struct otlp *otlp, struct str message, struct diag *diag)
 }
 
 enum err
-otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
-    struct diag *diag)
+otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms, struct diag *diag)
 {
 	struct buf plain = { 0 }, message = { 0 };
 	enum err e = decompress_body(body->bytes, body->encoding, &plain, diag);
@@ -486,8 +475,7 @@ otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
 	if (e == OK && body->is_json)
 		e = otlp_from_json(buf_str(&plain), &message, diag);
 	if (e == OK)
-		e = ingest_request(otlp,
-		    buf_str(body->is_json ? &message : &plain), diag);
+		e = ingest_request(otlp, buf_str(body->is_json ? &message : &plain), diag);
 	buf_fini(&plain);
 	buf_fini(&message);
 	return e;
@@ -498,16 +486,18 @@ otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
 void
 otlp_write_response(const struct otlp *otlp, bool is_json, struct buf *ret)
 {
-	static const char reason[] = "points were malformed or exceeded a series "
-	    "limit; see regent_agent_source_samples_total";
+	static const char reason[] = "points were malformed or exceeded a series limit; see "
+				     "regent_agent_source_samples_total";
 	size_t n = push_rejected(otlp->push), started;
 
 	if (is_json) {
 		buf_add_byte(ret, '{');
 		if (n != 0)
-			buf_printf(ret, "\"partialSuccess\":{"
+			buf_printf(ret,
+			    "\"partialSuccess\":{"
 			    "\"rejectedDataPoints\":\"%zu\","
-			    "\"errorMessage\":\"%s\"}", n, reason);
+			    "\"errorMessage\":\"%s\"}",
+			    n, reason);
 		buf_add_byte(ret, '}');
 	} else if (n != 0) {
 		started = proto_begin(ret, 1);
@@ -524,8 +514,8 @@ otlp_poll(struct otlp *otlp, int64_t now_ms)
 }
 
 enum err
-otlp_open(struct arena *arena, struct value config,
-    const struct collector_sink *owner, struct otlp **ret, struct diag *diag)
+otlp_open(struct arena *arena, struct value config, const struct collector_sink *owner,
+    struct otlp **ret, struct diag *diag)
 {
 	struct push *push = NULL;
 	enum err e = push_open(arena, config, owner, "otlp", &push, diag);

@@ -15,8 +15,8 @@ MUST_CHECK enum err otlp_open(struct arena *arena, struct value config,
 void otlp_close(struct otlp *otlp);
 /* Ingests an export request received at `now_ms`. After ERR_INVAL, ERR_SYNTAX
  * or ERR_LIMIT, the points before the error have been ingested. */
-MUST_CHECK enum err otlp_ingest(struct otlp *otlp, const struct push_body *body,
-    int64_t now_ms, struct diag *diag);
+MUST_CHECK enum err otlp_ingest(struct otlp *otlp, const struct push_body *body, int64_t now_ms,
+    struct diag *diag);
 /* Appends the response to the last request. */
 void otlp_write_response(const struct otlp *otlp, bool is_json, struct buf *ret);
 /* Emits smoothed counts and expires idle series. Call it every second. */
@@ -24,5 +24,4 @@ void otlp_poll(struct otlp *otlp, int64_t now_ms);
 
 /* Transcodes an OTLP/JSON request to Protocol Buffers, dropping the fields that
  * the receiver ignores. Returns an error for invalid JSON. */
-MUST_CHECK enum err otlp_from_json(struct str json, struct buf *ret,
-    struct diag *diag);
+MUST_CHECK enum err otlp_from_json(struct str json, struct buf *ret, struct diag *diag);

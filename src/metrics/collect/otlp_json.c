@@ -25,26 +25,40 @@ struct field {
 };
 
 static const struct field any[] = {
-	{ "stringValue", 1, TEXT }, { "boolValue", 2, NUMBER },
-	{ "intValue", 3, NUMBER }, { "doubleValue", 4, DOUBLE }, { 0 },
+	{ "stringValue", 1, TEXT },
+	{ "boolValue", 2, NUMBER },
+	{ "intValue", 3, NUMBER },
+	{ "doubleValue", 4, DOUBLE },
+	{ 0 },
 };
 static const struct field attribute[] = {
-	{ "key", 1, TEXT }, { "value", 2, MESSAGE, any }, { 0 },
+	{ "key", 1, TEXT },
+	{ "value", 2, MESSAGE, any },
+	{ 0 },
 };
 static const struct field number_point[] = {
-	{ "startTimeUnixNano", 2, FIXED }, { "timeUnixNano", 3, FIXED },
-	{ "asDouble", 4, DOUBLE }, { "asInt", 6, FIXED },
-	{ "attributes", 7, MESSAGE, attribute }, { "flags", 8, NUMBER }, { 0 },
+	{ "startTimeUnixNano", 2, FIXED },
+	{ "timeUnixNano", 3, FIXED },
+	{ "asDouble", 4, DOUBLE },
+	{ "asInt", 6, FIXED },
+	{ "attributes", 7, MESSAGE, attribute },
+	{ "flags", 8, NUMBER },
+	{ 0 },
 };
 static const struct field histogram_point[] = {
-	{ "startTimeUnixNano", 2, FIXED }, { "timeUnixNano", 3, FIXED },
-	{ "count", 4, FIXED }, { "sum", 5, DOUBLE },
+	{ "startTimeUnixNano", 2, FIXED },
+	{ "timeUnixNano", 3, FIXED },
+	{ "count", 4, FIXED },
+	{ "sum", 5, DOUBLE },
 	{ "bucketCounts", 6, FIXED, .is_packed = true },
 	{ "explicitBounds", 7, DOUBLE, .is_packed = true },
-	{ "attributes", 9, MESSAGE, attribute }, { "flags", 10, NUMBER }, { 0 },
+	{ "attributes", 9, MESSAGE, attribute },
+	{ "flags", 10, NUMBER },
+	{ 0 },
 };
 static const struct field exponential_buckets[] = {
-	{ "offset", 1, SIGNED }, { "bucketCounts", 2, NUMBER, .is_packed = true },
+	{ "offset", 1, SIGNED },
+	{ "bucketCounts", 2, NUMBER, .is_packed = true },
 	{ 0 },
 };
 static const struct field exponential_point[] = {
@@ -65,31 +79,43 @@ static const struct field exponential_point[] = {
 	static const struct field kind[] = { \
 		{ "dataPoints", 1, MESSAGE, kind##_point }, \
 		{ "aggregationTemporality", 2, NUMBER }, \
-		{ "isMonotonic", 3, NUMBER }, { 0 }, \
+		{ "isMonotonic", 3, NUMBER }, \
+		{ 0 }, \
 	}
 POINTS(number);
 POINTS(histogram);
 POINTS(exponential);
 static const struct field metric[] = {
-	{ "name", 1, TEXT }, { "unit", 3, TEXT }, { "gauge", 5, MESSAGE, number },
-	{ "sum", 7, MESSAGE, number }, { "histogram", 9, MESSAGE, histogram },
-	{ "exponentialHistogram", 10, MESSAGE, exponential }, { 0 },
+	{ "name", 1, TEXT },
+	{ "unit", 3, TEXT },
+	{ "gauge", 5, MESSAGE, number },
+	{ "sum", 7, MESSAGE, number },
+	{ "histogram", 9, MESSAGE, histogram },
+	{ "exponentialHistogram", 10, MESSAGE, exponential },
+	{ 0 },
 };
 static const struct field scope[] = {
-	{ "name", 1, TEXT }, { "version", 2, TEXT }, { 0 },
+	{ "name", 1, TEXT },
+	{ "version", 2, TEXT },
+	{ 0 },
 };
 static const struct field scope_metrics[] = {
-	{ "scope", 1, MESSAGE, scope }, { "metrics", 2, MESSAGE, metric }, { 0 },
+	{ "scope", 1, MESSAGE, scope },
+	{ "metrics", 2, MESSAGE, metric },
+	{ 0 },
 };
 static const struct field resource[] = {
-	{ "attributes", 1, MESSAGE, attribute }, { 0 },
+	{ "attributes", 1, MESSAGE, attribute },
+	{ 0 },
 };
 static const struct field resource_metrics[] = {
 	{ "resource", 1, MESSAGE, resource },
-	{ "scopeMetrics", 2, MESSAGE, scope_metrics }, { 0 },
+	{ "scopeMetrics", 2, MESSAGE, scope_metrics },
+	{ 0 },
 };
 static const struct field request[] = {
-	{ "resourceMetrics", 1, MESSAGE, resource_metrics }, { 0 },
+	{ "resourceMetrics", 1, MESSAGE, resource_metrics },
+	{ 0 },
 };
 
 /* Returns an integer's two's complement bits. */
@@ -102,7 +128,7 @@ integer_bits(struct value v)
 	if (v.tag == VALUE_STRING && v.len <= NUMBER_TEXT_MAX) {
 		memcpy(text, v.text, v.len);
 		return text[0] == '-' ? (uint64_t)strtoll(text, NULL, 10) :
-		    strtoull(text, NULL, 10);
+					strtoull(text, NULL, 10);
 	}
 	if (v.tag == VALUE_TRUE)
 		return 1;
@@ -117,8 +143,9 @@ double_bits(struct value v)
 
 	/* Non-finite values are the strings "NaN", "Infinity" and "-Infinity". */
 	if (v.tag == VALUE_STRING)
-		d = str_eq_c(value_str(v), "Infinity") ? INFINITY :
-		    str_eq_c(value_str(v), "-Infinity") ? -INFINITY : NAN;
+		d = str_eq_c(value_str(v), "Infinity")	? INFINITY :
+		    str_eq_c(value_str(v), "-Infinity") ? -INFINITY :
+							  NAN;
 	memcpy(&bits, &d, sizeof(bits));
 	return bits;
 }
@@ -131,12 +158,11 @@ add_number(const struct field *field, struct value v, struct buf *out)
 	if (field->type == DOUBLE || field->type == FIXED)
 		proto_add_fixed64(out, n);
 	else
-		proto_add_number(out, field->type == SIGNED ?
-		    n << 1 ^ (uint64_t)((int64_t)n >> 63) : n);
+		proto_add_number(out,
+		    field->type == SIGNED ? n << 1 ^ (uint64_t)((int64_t)n >> 63) : n);
 }
 
-static void add_message(const struct field *fields, struct value v,
-    struct buf *out);
+static void add_message(const struct field *fields, struct value v, struct buf *out);
 
 static void
 add_field(const struct field *field, struct value v, struct buf *out)
@@ -153,9 +179,9 @@ add_field(const struct field *field, struct value v, struct buf *out)
 		if (v.tag == VALUE_STRING)
 			buf_add_str(&inner, value_str(v));
 	} else {
-		proto_add_number(out, field->type == DOUBLE ||
-		    field->type == FIXED ? PROTO_FIXED64(field->number) :
-		    PROTO_NUMBER(field->number));
+		proto_add_number(out,
+		    field->type == DOUBLE || field->type == FIXED ? PROTO_FIXED64(field->number) :
+								    PROTO_NUMBER(field->number));
 		add_number(field, v, out);
 		return;
 	}
@@ -171,8 +197,7 @@ add_message(const struct field *fields, struct value v, struct buf *out)
 	uint32_t i;
 
 	for (field = fields; field->name != NULL; field++) {
-		struct value part = v.tag == VALUE_OBJECT ?
-		    wire_get(v, field->name) : VALUE_UNDEF;
+		struct value part = v.tag == VALUE_OBJECT ? wire_get(v, field->name) : VALUE_UNDEF;
 
 		if (!value_defined(part) || part.tag == VALUE_NULL)
 			continue;
@@ -191,8 +216,8 @@ otlp_from_json(struct str json, struct buf *ret, struct diag *diag)
 	struct arena *arena = arena_new();
 	struct value v = VALUE_NIL;
 	enum err e = json_count(json).elements > ELEMENTS_MAX ?
-	    err_set(diag, ERR_LIMIT, "more than %d JSON elements in one request: "
-		"send smaller batches", ELEMENTS_MAX) :
+	    err_set(diag, ERR_LIMIT,
+		"more than %d JSON elements in one request: send smaller batches", ELEMENTS_MAX) :
 	    value_from_json(arena, json, &limits, &v, diag);
 
 	if (e == OK && v.tag != VALUE_OBJECT)

@@ -13,8 +13,7 @@ enum {
 	PROC_PATH_MAX = 1024,
 };
 
-static const struct resource_usage unknown_usage = { -1, -1, -1, -1, -1, -1, -1,
-	-1, -1, -1 };
+static const struct resource_usage unknown_usage = { -1, -1, -1, -1, -1, -1, -1, -1, -1, -1 };
 
 static enum err
 read_text(const char *dir, const char *name, struct buf *ret, struct diag *diag)
@@ -22,8 +21,7 @@ read_text(const char *dir, const char *name, struct buf *ret, struct diag *diag)
 	char path[PROC_PATH_MAX];
 
 	buf_clear(ret);
-	if (snprintf(path, sizeof(path), "%s/%s", dir, name) >=
-	    (int)sizeof(path))
+	if (snprintf(path, sizeof(path), "%s/%s", dir, name) >= (int)sizeof(path))
 		return err_set(diag, ERR_LIMIT, "%.200s: path too long", dir);
 	return file_read_regular(path, PROC_FILE_MAX, ret, diag);
 }
@@ -59,7 +57,8 @@ static double
 read_pressure(const char *dir, const char *name, struct buf *text)
 {
 	double percent = read_text(dir, name, text, NULL) == OK ?
-	    number_after(text, "some avg10=") : -1;
+	    number_after(text, "some avg10=") :
+	    -1;
 
 	return percent < 0 ? -1 : percent / 100;
 }
@@ -74,7 +73,8 @@ static double
 memory_total(struct buf *text)
 {
 	double kib = read_text("/proc", "meminfo", text, NULL) == OK ?
-	    number_after(text, "MemTotal:") : -1;
+	    number_after(text, "MemTotal:") :
+	    -1;
 
 	return kib < 0 ? -1 : kib * 1024;
 }
@@ -88,8 +88,7 @@ read_cpu_max(const char *dir, struct buf *text)
 	double quota, period;
 
 	if (read_text(dir, "cpu.max", text, NULL) == OK &&
-	    sscanf(buf_cstr(text), "%lf %lf", &quota, &period) == 2 &&
-	    quota > 0 && period > 0)
+	    sscanf(buf_cstr(text), "%lf %lf", &quota, &period) == 2 && quota > 0 && period > 0)
 		return quota / period;
 	return cpus_online();
 }
@@ -106,8 +105,7 @@ group_read_cgroup(const char *path, struct resource_usage *ret, struct diag *dia
 		goto out;
 	us = number_after(&text, "usage_usec ");
 	if (us < 0) {
-		e = err_set(diag, ERR_SYNTAX, "%s/cpu.stat: no usage_usec",
-		    path);
+		e = err_set(diag, ERR_SYNTAX, "%s/cpu.stat: no usage_usec", path);
 		goto out;
 	}
 	usage.cpu_s = us / 1e6;
@@ -140,9 +138,11 @@ parse_stat(struct buf *text, struct resource_usage *usage, struct diag *diag)
 	unsigned long long user, kernel, start_time;
 	long long pages;
 
-	if (p == NULL || sscanf(p + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u "
-	    "%*u %*u %llu %llu %*d %*d %*d %*d %*d %*d %llu %*u %lld", &user,
-	    &kernel, &start_time, &pages) != 4)
+	if (p == NULL ||
+	    sscanf(p + 1,
+		" %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %llu %llu %*d %*d %*d %*d %*d %*d "
+		"%llu %*u %lld",
+		&user, &kernel, &start_time, &pages) != 4)
 		return err_set(diag, ERR_SYNTAX, "cannot parse /proc/PID/stat");
 	usage->cpu_s = ((double)user + (double)kernel) / ticks;
 	usage->memory = (double)pages * (double)sysconf(_SC_PAGESIZE);
@@ -151,8 +151,7 @@ parse_stat(struct buf *text, struct resource_usage *usage, struct diag *diag)
 }
 
 enum err
-group_read_process(const char *pid_file, struct resource_usage *ret,
-    struct diag *diag)
+group_read_process(const char *pid_file, struct resource_usage *ret, struct diag *diag)
 {
 	struct resource_usage usage = unknown_usage;
 	struct buf text = { 0 };
@@ -164,8 +163,7 @@ group_read_process(const char *pid_file, struct resource_usage *ret,
 		goto out;
 	pid = strtol(buf_cstr(&text), NULL, 10);
 	if (pid <= 0) {
-		e = err_set(diag, ERR_SYNTAX, "%s: no process id in the file",
-		    pid_file);
+		e = err_set(diag, ERR_SYNTAX, "%s: no process id in the file", pid_file);
 		goto out;
 	}
 	IGNORE_RESULT(snprintf(dir, sizeof(dir), "/proc/%ld", pid));

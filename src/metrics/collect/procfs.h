@@ -20,10 +20,9 @@ MUST_CHECK enum err group_read_cgroup(const char *path, struct resource_usage *r
     struct diag *diag);
 
 /* Reads the process named in `pid_file`. Fails like group_read_cgroup(). */
-MUST_CHECK enum err group_read_process(const char *pid_file,
-    struct resource_usage *ret, struct diag *diag);
+MUST_CHECK enum err group_read_process(const char *pid_file, struct resource_usage *ret,
+    struct diag *diag);
 
 /* Reads the machine's load average, memory and pressure. Returns ERR_NOTFOUND
  * or ERR_IO if /proc cannot be read. */
-MUST_CHECK enum err group_read_machine(struct resource_usage *ret,
-    struct diag *diag);
+MUST_CHECK enum err group_read_machine(struct resource_usage *ret, struct diag *diag);

@@ -171,8 +171,7 @@ get_series(struct push *push, const struct exposition_sample *s)
 /* Returns the seconds over which to spread an increase: the longer of the time
  * between the samples and between their arrivals. */
 static unsigned
-spread_s(const struct push *push, const struct series *series, int64_t since_ms,
-    int64_t time_ms)
+spread_s(const struct push *push, const struct series *series, int64_t since_ms, int64_t time_ms)
 {
 	int64_t ms = MAX(time_ms - since_ms, push->now_ms - series->received_ms);
 
@@ -216,12 +215,10 @@ is_valid_count(double value)
 
 /* Applies one rule to a sample. `elapsed_ms` is 0 if there is no baseline. */
 static void
-apply_match(struct push *push, struct series *series,
-    struct rule_match *match, const struct exposition_sample *s,
-    int64_t elapsed_ms, unsigned seconds)
+apply_match(struct push *push, struct series *series, struct rule_match *match,
+    const struct exposition_sample *s, int64_t elapsed_ms, unsigned seconds)
 {
-	double increase = s->value < series->last ? s->value :
-	    s->value - series->last;
+	double increase = s->value < series->last ? s->value : s->value - series->last;
 	bool counts = rule_uses_increase(match->rule, s);
 
 	match->gauge = NAN;
@@ -231,8 +228,7 @@ apply_match(struct push *push, struct series *series,
 		if (!counts)
 			match->gauge = s->value * match->unit_factor;
 		else if (elapsed_ms != 0)
-			match->gauge = increase * match->unit_factor * 1000 /
-			    (double)elapsed_ms;
+			match->gauge = increase * match->unit_factor * 1000 / (double)elapsed_ms;
 		collector_count(push->owner, push->source, SAMPLE_USED);
 	} else if (elapsed_ms != 0 &&
 	    update_from_count(match->rule, increase, match->to, &push->builder)) {
@@ -245,11 +241,11 @@ apply_match(struct push *push, struct series *series,
 static int64_t
 known_since(const struct push *push, int64_t last_ms, struct push_time at)
 {
-	int64_t since_ms = at.is_delta || (last_ms == 0 &&
-	    at.since_ms >= push->started_ms) ? at.since_ms : last_ms;
+	int64_t since_ms = at.is_delta || (last_ms == 0 && at.since_ms >= push->started_ms) ?
+	    at.since_ms :
+	    last_ms;
 
-	return since_ms < at.ms && since_ms >= at.ms - PUSH_GAP_MS ?
-	    since_ms : 0;
+	return since_ms < at.ms && since_ms >= at.ms - PUSH_GAP_MS ? since_ms : 0;
 }
 
 /* Returns true for a duplicate. Deltas from several processes may arrive in any
@@ -281,8 +277,8 @@ record_timestamp(struct series *series, struct push_time at)
 
 /* Returns false if a rule would use the increase of an implausible counter reset. */
 static bool
-is_plausible(struct push *push, struct series *series,
-    const struct exposition_sample *s, int64_t elapsed_ms)
+is_plausible(struct push *push, struct series *series, const struct exposition_sample *s,
+    int64_t elapsed_ms)
 {
 	bool reset = s->value < series->last, counts = false;
 	double increase = reset ? s->value : s->value - series->last;
@@ -290,16 +286,14 @@ is_plausible(struct push *push, struct series *series,
 	for (size_t i = 0; i < series->n_matches; i++)
 		counts |= rule_uses_increase(series->matches[i].rule, s);
 	if (!counts || elapsed_ms == 0 || !is_valid_count(increase) ||
-	    counter_trend_accept(&series->trend, increase, (double)elapsed_ms / 1000,
-		reset))
+	    counter_trend_accept(&series->trend, increase, (double)elapsed_ms / 1000, reset))
 		return true;
 	collector_count(push->owner, push->source, SAMPLE_RESET);
 	return false;
 }
 
 void
-push_number(struct push *push, const struct exposition_sample *s,
-    struct push_time at)
+push_number(struct push *push, const struct exposition_sample *s, struct push_time at)
 {
 	struct series *series = get_series(push, s);
 	int64_t since_ms, elapsed_ms;
@@ -315,11 +309,11 @@ push_number(struct push *push, const struct exposition_sample *s,
 		series->last = 0;
 	if (!is_late(push, at.ms) && is_plausible(push, series, s, elapsed_ms)) {
 		for (i = 0; i < series->n_matches; i++)
-			apply_match(push, series, &series->matches[i], s,
-			    elapsed_ms, seconds);
-		series->until_ms = push->now_ms + 2 * MAX(elapsed_ms != 0 ?
-		    elapsed_ms : PUSH_INTERVAL_MS,
-		    (int64_t)PUSH_INTERVAL_MIN_MS);
+			apply_match(push, series, &series->matches[i], s, elapsed_ms, seconds);
+		series->until_ms = push->now_ms +
+		    2 *
+			MAX(elapsed_ms != 0 ? elapsed_ms : PUSH_INTERVAL_MS,
+			    (int64_t)PUSH_INTERVAL_MIN_MS);
 	}
 	series->last = is_valid_count(s->value) ? s->value : NAN;
 	record_timestamp(series, at);
@@ -375,17 +369,17 @@ get_bucket(struct push *push, struct series *series, double le)
 static void
 histogram_end(struct push *push, struct series *series, double sum)
 {
-	struct bucket_increase increase = buckets_increase(series->buckets.items,
-	    series->buckets.n, sum);
+	struct bucket_increase increase = buckets_increase(series->buckets.items, series->buckets.n,
+	    sum);
 	bool known = series->complete_ms != 0 &&
 	    series->time_ms - series->complete_ms <= PUSH_GAP_MS;
-	unsigned seconds = spread_s(push, series, series->complete_ms,
-	    series->time_ms);
+	unsigned seconds = spread_s(push, series, series->complete_ms, series->time_ms);
 	size_t i;
 
 	known = known && !is_late(push, series->time_ms);
-	if (known && !buckets_accept(series->buckets.items, series->buckets.n,
-	    (double)(series->time_ms - series->complete_ms) / 1000, &series->trend)) {
+	if (known &&
+	    !buckets_accept(series->buckets.items, series->buckets.n,
+		(double)(series->time_ms - series->complete_ms) / 1000, &series->trend)) {
 		collector_count(push->owner, push->source, SAMPLE_RESET);
 		known = false;
 	}
@@ -411,8 +405,8 @@ baseline_up_to(const struct series *series, double le, size_t *i)
 }
 
 void
-push_histogram(struct push *push, const struct exposition_sample *s,
-    const struct bucket *buckets, size_t n, struct push_time at)
+push_histogram(struct push *push, const struct exposition_sample *s, const struct bucket *buckets,
+    size_t n, struct push_time at)
 {
 	struct series *series = get_series(push, s), old;
 	size_t i, k = 0;
@@ -434,14 +428,14 @@ push_histogram(struct push *push, const struct exposition_sample *s,
 	vec_fini(&old.buckets);
 	series->complete_ms = known_since(push, series->time_ms, at);
 	record_timestamp(series, at);
-	histogram_end(push, series, buckets_sum_increase(series->buckets.items, n,
-	    at.is_delta ? 0 : series->last, s->value));
+	histogram_end(push, series,
+	    buckets_sum_increase(series->buckets.items, n, at.is_delta ? 0 : series->last,
+		s->value));
 	series->last = s->value;
 }
 
 void
-push_bucket(struct push *push, const struct exposition_sample *s, double le,
-    int64_t time_ms)
+push_bucket(struct push *push, const struct exposition_sample *s, double le, int64_t time_ms)
 {
 	struct series *series = get_series(push, s);
 	struct bucket *bucket;
@@ -475,11 +469,9 @@ gauges_repeat(struct push *push, const struct series *series)
 	for (i = 0; i < series->n_matches; i++) {
 		const struct rule_match *match = &series->matches[i];
 
-		if (match->rule->kind == METRIC_KIND_GAUGE &&
-		    !isnan(match->gauge) && update_from_gauge(match->rule,
-		    match->gauge, match->to, &push->builder))
-			IGNORE_RESULT(!smoother_put(push->smoother,
-			    &push->builder.update, 1));
+		if (match->rule->kind == METRIC_KIND_GAUGE && !isnan(match->gauge) &&
+		    update_from_gauge(match->rule, match->gauge, match->to, &push->builder))
+			IGNORE_RESULT(!smoother_put(push->smoother, &push->builder.update, 1));
 	}
 }
 
@@ -490,8 +482,8 @@ report_if_lost(struct push *push, const struct series *series, int64_t now_ms)
 {
 	int64_t lost_ms = now_ms - series->counted_until_ms;
 
-	if (series->counted_until_ms == 0 || series->trend.rate == 0 ||
-	    lost_ms <= PUSH_JITTER_MS || lost_ms > WINDOW_EXPECTED_S * 1000)
+	if (series->counted_until_ms == 0 || series->trend.rate == 0 || lost_ms <= PUSH_JITTER_MS ||
+	    lost_ms > WINDOW_EXPECTED_S * 1000)
 		return false;
 	return smoother_put_lost(push->smoother, series->matches, series->n_matches,
 	    (unsigned)(lost_ms / 1000));
@@ -546,29 +538,30 @@ push_next_sample(struct push *push, struct diag *diag)
 {
 	push->is_rejected = false;
 	if (push->key_bytes > PUSH_KEYS_MAX)
-		return err_set(diag, ERR_LIMIT, "names and labels of %zu "
-		    "samples are more than %d bytes", push->n, PUSH_KEYS_MAX);
+		return err_set(diag, ERR_LIMIT,
+		    "names and labels of %zu samples are more than %d bytes", push->n,
+		    PUSH_KEYS_MAX);
 	if (push->n_read > PUSH_BUCKETS_READ_MAX)
-		return err_set(diag, ERR_LIMIT, "the buckets of %zu histograms "
-		    "exceed the limit for one request: send smaller batches",
+		return err_set(diag, ERR_LIMIT,
+		    "the buckets of %zu histograms exceed the limit for one request: send smaller "
+		    "batches",
 		    push->n);
-	return push->n++ < PUSH_SAMPLES_MAX ? OK : err_set(diag, ERR_LIMIT,
-	    "more than %d samples in one request", PUSH_SAMPLES_MAX);
+	return push->n++ < PUSH_SAMPLES_MAX ?
+	    OK :
+	    err_set(diag, ERR_LIMIT, "more than %d samples in one request", PUSH_SAMPLES_MAX);
 }
 
 WIRE_STRUCT(push_config, COLLECTOR_KEYS_PUSH)
 
 enum err
-push_open(struct arena *arena, struct value config,
-    const struct collector_sink *owner, const char *source, struct push **ret,
-    struct diag *diag)
+push_open(struct arena *arena, struct value config, const struct collector_sink *owner,
+    const char *source, struct push **ret, struct diag *diag)
 {
 	static const struct wire_spec fields[] = { COLLECTOR_KEYS_PUSH(WIRE_SPEC) };
 	struct push_config parsed;
 	struct mapping_rules rules = { 0 };
 	struct push *push;
-	enum err e = wire_check(config, fields, ARRAY_LEN(fields), source,
-	    diag);
+	enum err e = wire_check(config, fields, ARRAY_LEN(fields), source, diag);
 
 	push_config_read(config, &parsed);
 	if (e == OK)

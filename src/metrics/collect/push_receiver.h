@@ -35,8 +35,7 @@ struct push;
  * and metrics. Borrows all arguments. Returns ERR_INVAL or ERR_LIMIT for
  * invalid configuration. */
 MUST_CHECK enum err push_open(struct arena *arena, struct value config,
-    const struct collector_sink *owner, const char *source, struct push **ret,
-    struct diag *diag);
+    const struct collector_sink *owner, const char *source, struct push **ret, struct diag *diag);
 
 /* Frees the receiver, which may be NULL. */
 void push_close(struct push *push);
@@ -62,8 +61,7 @@ struct push_time {
 /* Ingests a counter or gauge sample. `s->series` is any unique key of at most
  * PUSH_KEY_MAX bytes. A series that started after this receiver counts from
  * zero; otherwise its first sample is the baseline. */
-void push_number(struct push *push, const struct exposition_sample *s,
-    struct push_time at);
+void push_number(struct push *push, const struct exposition_sample *s, struct push_time at);
 /* Ingests a complete histogram, with `le` and `now` set and bounds ascending.
  * The bounds may differ from the previous sample's. `s->value` is the sum of the
  * durations, or NAN. */
@@ -71,8 +69,7 @@ void push_histogram(struct push *push, const struct exposition_sample *s,
     const struct bucket *buckets, size_t n, struct push_time at);
 /* Ingests one cumulative bucket of a histogram. The sample has the histogram's
  * name and no "le" label. */
-void push_bucket(struct push *push, const struct exposition_sample *s, double le,
-    int64_t time_ms);
+void push_bucket(struct push *push, const struct exposition_sample *s, double le, int64_t time_ms);
 /* Marks a series as stale, which stops repeating its gauges. */
 void push_mark_stale(struct push *push, struct str series);
 /* Emits smoothed counts and gauges, and expires idle series. Call it every second. */

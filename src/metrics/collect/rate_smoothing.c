@@ -59,14 +59,14 @@ get_stream(struct smoother *smoother, const struct metric_update *update)
 	buf_add_c(&smoother->id, update->object == ROW_CIRCUIT ? "c " : "t ");
 	buf_add_str(&smoother->id, update->name);
 	stream = map_get(&smoother->streams, buf_str(&smoother->id));
-	if (stream != NULL || namespace_share_acquire(&smoother->share,
-	    scoped_name_namespace(update->name), 1, NULL) != OK)
+	if (stream != NULL ||
+	    namespace_share_acquire(&smoother->share, scoped_name_namespace(update->name), 1,
+		NULL) != OK)
 		return stream;
 	stream = mem_zalloc(sizeof(*stream));
 	stream->id = mem_memdup0(smoother->id.data, smoother->id.len);
 	stream->id_len = smoother->id.len;
-	IGNORE_RESULT(map_put(&smoother->streams,
-	    str_from(stream->id, stream->id_len), stream));
+	IGNORE_RESULT(map_put(&smoother->streams, str_from(stream->id, stream->id_len), stream));
 	return stream;
 }
 
@@ -80,11 +80,9 @@ stream_object(const struct stream *stream)
 static struct str
 stream_endpoint(const struct smoother *smoother, struct stream *stream)
 {
-	if (smoother->endpoint != NULL &&
-	    stream->generation != smoother->generation) {
+	if (smoother->endpoint != NULL && stream->generation != smoother->generation) {
 		scrape_endpoint_id(smoother->endpoint, stream_object(stream),
-		    str_from(stream->id + 2, stream->id_len - 2),
-		    &stream->endpoint);
+		    str_from(stream->id + 2, stream->id_len - 2), &stream->endpoint);
 		stream->generation = smoother->generation;
 	}
 	return buf_str(&stream->endpoint);
@@ -98,8 +96,7 @@ gauge_sum(double so_far, double part)
 }
 
 static void
-gauges_add(struct stream *stream, const struct metric_update *update,
-    unsigned seconds)
+gauges_add(struct stream *stream, const struct metric_update *update, unsigned seconds)
 {
 	if (update->n_gauges == 0)
 		return;
@@ -111,24 +108,23 @@ gauges_add(struct stream *stream, const struct metric_update *update,
 		size_t k;
 
 		for (k = 0; k < stream->n_gauges; k++)
-			if (str_eq(stream->gauges[k].name,
-			    update->gauges[i].name))
+			if (str_eq(stream->gauges[k].name, update->gauges[i].name))
 				break;
 		if (k == METRIC_GAUGES_MAX) {
 			limit_reached(LIMIT_ID_RULE_MATCHES);
 			continue;
 		}
 		if (k == stream->n_gauges)
-			stream->gauges[stream->n_gauges++] =
-			    (struct metric_gauge){ update->gauges[i].name, 0 };
+			stream->gauges[stream->n_gauges++] = (struct metric_gauge){
+				update->gauges[i].name, 0
+			};
 		stream->gauges[k].value = gauge_sum(stream->gauges[k].value,
 		    update->gauges[i].value);
 	}
 }
 
 bool
-smoother_put(struct smoother *smoother, const struct metric_update *update,
-    unsigned seconds)
+smoother_put(struct smoother *smoother, const struct metric_update *update, unsigned seconds)
 {
 	struct stream *stream = get_stream(smoother, update);
 	struct metric_sums sums = update->sums;
@@ -140,8 +136,7 @@ smoother_put(struct smoother *smoother, const struct metric_update *update,
 	stream->left = MAX(stream->left, seconds);
 	if (update->counts_calls)
 		stream->calls_left = stream->left;
-	if (update->lost_s != 0 &&
-	    (stream->lost_s == 0 || update->lost_s < stream->lost_s))
+	if (update->lost_s != 0 && (stream->lost_s == 0 || update->lost_s < stream->lost_s))
 		stream->lost_s = update->lost_s;
 	for (i = 0; i < ARRAY_LEN(counters); i++)
 		*counter_at(&stream->sums, i) += *counter_at(&sums, i);
@@ -169,22 +164,22 @@ smoother_put(struct smoother *smoother, const struct metric_update *update,
 }
 
 void
-smoother_add(struct smoother *smoother, const struct metric_update *update,
-    unsigned seconds)
+smoother_add(struct smoother *smoother, const struct metric_update *update, unsigned seconds)
 {
 	collector_count(smoother->owner, smoother->source,
 	    smoother_put(smoother, update, seconds) ? SAMPLE_USED : SAMPLE_LIMIT);
 }
 
 bool
-smoother_put_lost(struct smoother *smoother, const struct rule_match *matches,
-    size_t n, unsigned lost_s)
+smoother_put_lost(struct smoother *smoother, const struct rule_match *matches, size_t n,
+    unsigned lost_s)
 {
 	bool reported = false;
 
 	for (size_t i = 0; i < n; i++) {
-		const struct metric_update update = { .object = ROW_TARGET,
-			.name = matches[i].to, .lost_s = lost_s };
+		const struct metric_update update = {
+			.object = ROW_TARGET, .name = matches[i].to, .lost_s = lost_s
+		};
 
 		if (matches[i].rule->object == ROW_TARGET &&
 		    mapping_rule_counts_calls(matches[i].rule))
@@ -267,8 +262,7 @@ smoother_poll(struct smoother *smoother)
 		if (stream->left != 0) {
 			stream_share(stream, &update);
 			if (!smoother->owner->update(smoother->owner->arg, &update))
-				collector_count(smoother->owner, smoother->source,
-				    SAMPLE_UNKNOWN);
+				collector_count(smoother->owner, smoother->source, SAMPLE_UNKNOWN);
 			continue;
 		}
 		namespace_share_release(&smoother->share, scoped_name_namespace(update.name), 1);
@@ -278,8 +272,7 @@ smoother_poll(struct smoother *smoother)
 }
 
 void
-smoother_set_endpoint(struct smoother *smoother,
-    const struct scrape_endpoint *endpoint)
+smoother_set_endpoint(struct smoother *smoother, const struct scrape_endpoint *endpoint)
 {
 	smoother->endpoint = endpoint;
 	smoother->generation++;

@@ -52,8 +52,7 @@ read_label(struct str message, bool *ret_broken)
 /* Builds the series key from the encoded labels. The "le" label of a bucket is
  * excluded, so that all buckets of a histogram share a key. */
 static bool
-read_labels(struct remote *remote, struct str message,
-    struct remote_series *ret)
+read_labels(struct remote *remote, struct str message, struct remote_series *ret)
 {
 	struct proto in = proto_from(message);
 	struct metric_sample *sample = &ret->s.sample;
@@ -61,8 +60,7 @@ read_labels(struct remote *remote, struct str message,
 	struct str le = { NULL, 0 }, le_bytes = { NULL, 0 };
 	bool broken = false, too_many = false;
 
-	*ret = (struct remote_series){ .s.sample = { STR(""), remote->labels,
-	    0 } };
+	*ret = (struct remote_series){ .s.sample = { STR(""), remote->labels, 0 } };
 	buf_clear(&remote->key);
 	while (proto_next(&in, &f)) {
 		struct sample_label label;
@@ -84,8 +82,8 @@ read_labels(struct remote *remote, struct str message,
 			too_many = true;
 	}
 	ret->s.family = sample->name;
-	if (str_ends_with(sample->name, STR("_bucket")) &&
-	    exposition_parse_number(le, &ret->le) && !isnan(ret->le)) {
+	if (str_ends_with(sample->name, STR("_bucket")) && exposition_parse_number(le, &ret->le) &&
+	    !isnan(ret->le)) {
 		sample->name.len -= strlen("_bucket");
 		ret->s.type = EXPOSE_FULL_HISTOGRAM;
 		ret->is_bucket = true;
@@ -102,8 +100,7 @@ read_labels(struct remote *remote, struct str message,
 /* -- Samples -- */
 
 static bool
-ingest_sample(struct remote *remote, struct remote_series *series,
-    struct str message)
+ingest_sample(struct remote *remote, struct remote_series *series, struct str message)
 {
 	struct proto in = proto_from(message);
 	struct proto_field f;
@@ -123,8 +120,7 @@ ingest_sample(struct remote *remote, struct remote_series *series,
 	else if (series->is_bucket)
 		push_bucket(remote->push, &series->s, series->le, time_ms);
 	else
-		push_number(remote->push, &series->s,
-		    (struct push_time){ .ms = time_ms });
+		push_number(remote->push, &series->s, (struct push_time){ .ms = time_ms });
 	return true;
 }
 
@@ -152,8 +148,8 @@ ingest_series(struct remote *remote, struct str message, struct diag *diag)
 }
 
 enum err
-remote_write_ingest(struct remote *remote, struct str body, struct str namespace,
-    int64_t now_ms, struct diag *diag)
+remote_write_ingest(struct remote *remote, struct str body, struct str namespace, int64_t now_ms,
+    struct diag *diag)
 {
 	struct buf plain = { 0 };
 	struct proto_field f;
@@ -178,12 +174,11 @@ remote_write_poll(struct remote *remote, int64_t now_ms)
 }
 
 enum err
-remote_write_open(struct arena *arena, struct value config,
-    const struct collector_sink *owner, struct remote **ret, struct diag *diag)
+remote_write_open(struct arena *arena, struct value config, const struct collector_sink *owner,
+    struct remote **ret, struct diag *diag)
 {
 	struct push *push = NULL;
-	enum err e = push_open(arena, config, owner, "remote_write", &push,
-	    diag);
+	enum err e = push_open(arena, config, owner, "remote_write", &push, diag);
 
 	if (e != OK)
 		return e;

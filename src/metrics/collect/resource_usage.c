@@ -67,8 +67,7 @@ group_read(const struct group *group, struct resource_usage *ret, struct diag *d
 static double
 increase(const struct group *group, double now, double last)
 {
-	return group->known && now >= 0 && last >= 0 && now >= last ?
-	    now - last : -1;
+	return group->known && now >= 0 && last >= 0 && now >= last ? now - last : -1;
 }
 
 static double
@@ -83,8 +82,7 @@ throttled_share(const struct group *group, const struct resource_usage *usage)
 }
 
 static double
-cpu_share(const struct group *group, const struct resource_usage *usage,
-    double seconds)
+cpu_share(const struct group *group, const struct resource_usage *usage, double seconds)
 {
 	double cpus = group->cpus > 0 ? group->cpus : usage->cpus;
 	double used = increase(group, usage->cpu_s, group->last.cpu_s);
@@ -101,15 +99,13 @@ cpu_share(const struct group *group, const struct resource_usage *usage,
 	}
 	if (usage->cpu_share >= 0)
 		return usage->cpu_share;
-	return used < 0 || cpus <= 0 || seconds <= 0 ? -1 :
-	    used / seconds / cpus;
+	return used < 0 || cpus <= 0 || seconds <= 0 ? -1 : used / seconds / cpus;
 }
 
 static double
 memory_share(const struct group *group, const struct resource_usage *usage)
 {
-	double limit = group->memory_max > 0 ? group->memory_max :
-	    usage->memory_max;
+	double limit = group->memory_max > 0 ? group->memory_max : usage->memory_max;
 
 	if (group->memory == GROUP_PRESSURE)
 		return usage->memory_pressure;
@@ -119,23 +115,20 @@ memory_share(const struct group *group, const struct resource_usage *usage)
 }
 
 static void
-report_metric(const struct groups *groups, const struct group *group,
-    const char *name, double share)
+report_metric(const struct groups *groups, const struct group *group, const char *name,
+    double share)
 {
 	if (share >= 0)
-		groups->owner->set_metric(groups->owner->arg, group->path, name,
-		    share);
+		groups->owner->set_metric(groups->owner->arg, group->path, name, share);
 }
 
 static void
-group_emit(const struct groups *groups, struct group *group,
-    const struct resource_usage *usage)
+group_emit(const struct groups *groups, struct group *group, const struct resource_usage *usage)
 {
 	struct metric_update update = { .name = group->target,
 		.source = group->kind == GROUP_CGROUP ? METRIC_SOURCE_CGROUP :
-		    METRIC_SOURCE_PROCFS };
-	double seconds = (double)(clock_mono_ns() - group->last_ns) /
-	    (double)NS_PER_S;
+							METRIC_SOURCE_PROCFS };
+	double seconds = (double)(clock_mono_ns() - group->last_ns) / (double)NS_PER_S;
 	double cpu = cpu_share(group, usage, seconds);
 	double memory = memory_share(group, usage);
 
@@ -164,11 +157,10 @@ group_poll(const struct groups *groups, struct group *group)
 
 	if (!up && group->up != 0) {
 		diag_format(&diag, text, sizeof(text));
-		log_warn("cannot read resource usage: type=%s path=%s error=%s",
-		    kinds[group->kind], group->path, text);
+		log_warn("cannot read resource usage: type=%s path=%s error=%s", kinds[group->kind],
+		    group->path, text);
 	} else if (up && group->up == 0) {
-		log_info("collector recovered: type=%s path=%s", kinds[group->kind],
-		    group->path);
+		log_info("collector recovered: type=%s path=%s", kinds[group->kind], group->path);
 	}
 	group->up = up;
 	groups->owner->polled(groups->owner->arg, group->path, up ? NULL : diag.text);
@@ -203,25 +195,21 @@ WIRE_STRUCT(group_config, COLLECTOR_KEYS_GROUP)
 static const struct wire_spec group_fields[] = { COLLECTOR_KEYS_GROUP(WIRE_SPEC) };
 
 static enum err
-parse_use(struct str text, const char *name, bool throttled,
-    enum group_use *ret, struct diag *diag)
+parse_use(struct str text, const char *name, bool throttled, enum group_use *ret, struct diag *diag)
 {
 	if (text.p == NULL)
 		text = STR("usage");
 	for (size_t i = 0; i < ARRAY_LEN(uses); i++)
-		if (str_eq_c(text, uses[i]) &&
-		    (throttled || i != GROUP_THROTTLED)) {
+		if (str_eq_c(text, uses[i]) && (throttled || i != GROUP_THROTTLED)) {
 			*ret = (enum group_use)i;
 			return OK;
 		}
-	return err_set(diag, ERR_INVAL, "\"%s\": " STR_FMT " is not one of "
-	    "usage,%s pressure, none", name, STR_ARG(text),
-	    throttled ? " throttled," : "");
+	return err_set(diag, ERR_INVAL, "\"%s\": " STR_FMT " is not one of usage,%s pressure, none",
+	    name, STR_ARG(text), throttled ? " throttled," : "");
 }
 
 static enum err
-parse_limits(const struct group_config *parsed, struct group *group,
-    struct diag *diag)
+parse_limits(const struct group_config *parsed, struct group *group, struct diag *diag)
 {
 	struct value cpus = parsed->cpus;
 	int64_t interval = GROUP_INTERVAL_S;
@@ -230,13 +218,11 @@ parse_limits(const struct group_config *parsed, struct group *group,
 
 	if (value_defined(cpus)) {
 		group->cpus = value_to_double(cpus);
-		if (!value_is_number(cpus) || !(group->cpus > 0) ||
-		    group->cpus > 1e6)
-			return err_set(diag, ERR_INVAL,
-			    "\"cpus\" is not a positive number");
+		if (!value_is_number(cpus) || !(group->cpus > 0) || group->cpus > 1e6)
+			return err_set(diag, ERR_INVAL, "\"cpus\" is not a positive number");
 	}
-	e = collector_config_number(parsed->memory_bytes, "memory_bytes", 0, 1,
-	    UINT64_C(1) << 60, &bytes, diag);
+	e = collector_config_number(parsed->memory_bytes, "memory_bytes", 0, 1, UINT64_C(1) << 60,
+	    &bytes, diag);
 	if (e == OK)
 		e = duration_read_optional(parsed->interval, "interval", NS_PER_S, 1,
 		    GROUP_INTERVAL_MAX_S, &interval, diag);
@@ -246,32 +232,28 @@ parse_limits(const struct group_config *parsed, struct group *group,
 }
 
 static enum err
-group_parse(struct arena *arena, struct value v, struct group *group,
-    struct diag *diag)
+group_parse(struct arena *arena, struct value v, struct group *group, struct diag *diag)
 {
 	static const char *const path_keys[] = {
-		[GROUP_CGROUP] = "path", [GROUP_PROCESS] = "pid_file",
+		[GROUP_CGROUP] = "path",
+		[GROUP_PROCESS] = "pid_file",
 	};
 	struct group_config parsed;
 	struct str path_name = STR("machine");
-	enum err e = wire_check(v, group_fields, ARRAY_LEN(group_fields),
-	    kinds[group->kind], diag);
+	enum err e = wire_check(v, group_fields, ARRAY_LEN(group_fields), kinds[group->kind], diag);
 
 	group_config_read(v, &parsed);
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(path_keys); i++) {
-		struct str path = i == GROUP_CGROUP ? parsed.path :
-		    parsed.pid_file;
+		struct str path = i == GROUP_CGROUP ? parsed.path : parsed.pid_file;
 
 		if ((path.len != 0) != (i == group->kind))
-			return err_set(diag, ERR_INVAL, "\"%s\" is %s",
-			    path_keys[i],
+			return err_set(diag, ERR_INVAL, "\"%s\" is %s", path_keys[i],
 			    path.len == 0 ? "missing" : "not allowed here");
 		if (path.len != 0)
 			path_name = path;
 	}
 	if (e == OK)
-		e = parse_use(parsed.cpu, "cpu", group->kind == GROUP_CGROUP,
-		    &group->cpu, diag);
+		e = parse_use(parsed.cpu, "cpu", group->kind == GROUP_CGROUP, &group->cpu, diag);
 	if (e == OK)
 		e = parse_use(parsed.memory, "memory", false, &group->memory, diag);
 	if (e == OK)
@@ -283,8 +265,8 @@ group_parse(struct arena *arena, struct value v, struct group *group,
 }
 
 static enum err
-groups_add(struct groups *groups, struct arena *arena, struct value config,
-    enum group_kind kind, struct diag *diag)
+groups_add(struct groups *groups, struct arena *arena, struct value config, enum group_kind kind,
+    struct diag *diag)
 {
 	struct value list = wire_get(config, kinds[kind]);
 	struct diag inner = { 0 };
@@ -302,26 +284,23 @@ groups_add(struct groups *groups, struct arena *arena, struct value config,
 		group->kind = kind;
 		e = group_parse(arena, list.items[i], group, &inner);
 		if (e != OK)
-			return err_set(diag, e, "%s[%u]: %.900s", kinds[kind],
-			    i, inner.text);
+			return err_set(diag, e, "%s[%u]: %.900s", kinds[kind], i, inner.text);
 	}
 	return OK;
 }
 
 enum err
-groups_open(struct arena *arena, struct value config,
-    const struct collector_sink *owner, struct groups **ret, struct diag *diag)
+groups_open(struct arena *arena, struct value config, const struct collector_sink *owner,
+    struct groups **ret, struct diag *diag)
 {
 	struct groups *groups = mem_zalloc(sizeof(*groups));
 	size_t kind;
 	enum err e = OK;
 
 	groups->owner = owner;
-	groups->items = mem_calloc(ARRAY_LEN(kinds) * COLLECTOR_GROUPS_MAX,
-	    sizeof(*groups->items));
+	groups->items = mem_calloc(ARRAY_LEN(kinds) * COLLECTOR_GROUPS_MAX, sizeof(*groups->items));
 	for (kind = 0; e == OK && kind < ARRAY_LEN(kinds); kind++)
-		e = groups_add(groups, arena, config, (enum group_kind)kind,
-		    diag);
+		e = groups_add(groups, arena, config, (enum group_kind)kind, diag);
 	if (e == OK)
 		*ret = groups;
 	else

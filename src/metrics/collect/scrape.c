@@ -148,15 +148,13 @@ scrape_report_lost(struct scrape *scrape)
 		struct counter *c = e->data;
 
 		if (c->round != scrape->round && is_missed(&c->trend, c->lost_s))
-			smoother_put_lost(scrape->smoother, c->matches, c->n_matches,
-			    ++c->lost_s);
+			smoother_put_lost(scrape->smoother, c->matches, c->n_matches, ++c->lost_s);
 	}
 	for (i = 0; (e = map_next(&scrape->histograms, &i)) != NULL;) {
 		struct histogram *h = e->data;
 
 		if (h->round != scrape->round && is_missed(&h->trend, h->lost_s))
-			smoother_put_lost(scrape->smoother, h->matches, h->n_matches,
-			    ++h->lost_s);
+			smoother_put_lost(scrape->smoother, h->matches, h->n_matches, ++h->lost_s);
 	}
 }
 
@@ -218,8 +216,7 @@ scrape_count(struct scrape *scrape, enum sample_outcome outcome)
 /* Finds the period between two samples of a series. Returns false if their
  * timestamps show that the second one is not newer. */
 static bool
-get_period(const struct scrape *scrape, int64_t last_ms, int64_t time_ms,
-    struct period *ret)
+get_period(const struct scrape *scrape, int64_t last_ms, int64_t time_ms, struct period *ret)
 {
 	*ret = scrape->period;
 	if (last_ms == 0 || time_ms == 0)
@@ -239,8 +236,7 @@ scrape_emit(struct scrape *scrape, struct period period)
 	struct metric_update *update = &scrape->builder.update;
 
 	if (period.is_outage && update->object == ROW_TARGET) {
-		update_scale_counts(update,
-		    MIN(scrape->interval_s / period.elapsed_s, 1.0));
+		update_scale_counts(update, MIN(scrape->interval_s / period.elapsed_s, 1.0));
 		period.spread_s = scrape->interval_s;
 	}
 	smoother_add(scrape->smoother, update, period.spread_s);
@@ -249,8 +245,8 @@ scrape_emit(struct scrape *scrape, struct period period)
 /* Computes a counter's increase and its period. Returns false if there is no baseline,
  * no newer sample, or an implausible reset. */
 static bool
-counter_increase(struct scrape *scrape, const struct exposition_sample *s,
-    double *ret, struct period *ret_period)
+counter_increase(struct scrape *scrape, const struct exposition_sample *s, double *ret,
+    struct period *ret_period)
 {
 	struct counter *counter = map_get(&scrape->counters, s->series);
 	bool known = counter != NULL && counter->has_baseline, reset;
@@ -263,14 +259,13 @@ counter_increase(struct scrape *scrape, const struct exposition_sample *s,
 		if (scrape_is_full(scrape))
 			return false;
 		counter = counter_new(scrape, s);
-		IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key,
-		    s->series.len), counter));
+		IGNORE_RESULT(map_put(&scrape->counters, str_from(counter->key, s->series.len),
+		    counter));
 	}
 	reset = s->value < counter->last;
 	*ret = reset ? s->value : s->value - counter->last;
 	known &= get_period(scrape, counter->time_ms, s->time_ms, ret_period);
-	if (known && !counter_trend_accept(&counter->trend, *ret,
-	    ret_period->elapsed_s, reset)) {
+	if (known && !counter_trend_accept(&counter->trend, *ret, ret_period->elapsed_s, reset)) {
 		scrape_count(scrape, SAMPLE_RESET);
 		known = false;
 	}
@@ -287,8 +282,8 @@ counter_increase(struct scrape *scrape, const struct exposition_sample *s,
 /* Copies the labels except "le", whose value goes to `*ret_le`. Returns false
  * if there is no valid "le". */
 static bool
-without_le(const struct exposition_sample *s, struct sample_label labels[],
-    size_t *ret_n, double *ret_le)
+without_le(const struct exposition_sample *s, struct sample_label labels[], size_t *ret_n,
+    double *ret_le)
 {
 	bool found = false;
 	size_t i, n = 0;
@@ -297,8 +292,8 @@ without_le(const struct exposition_sample *s, struct sample_label labels[],
 		if (!str_eq_c(s->sample.labels[i].name, "le"))
 			labels[n++] = s->sample.labels[i];
 		else
-			found = exposition_parse_number(s->sample.labels[i].value,
-			    ret_le) && !isnan(*ret_le);
+			found = exposition_parse_number(s->sample.labels[i].value, ret_le) &&
+			    !isnan(*ret_le);
 	}
 	*ret_n = n;
 	return found;
@@ -333,8 +328,7 @@ get_histogram(struct scrape *scrape, const struct metric_sample *sample)
 		return h;
 	h = mem_zalloc(sizeof(*h));
 	h->n_matches = rule_matches_find(&scrape->endpoint.rules,
-	    &(struct exposition_sample){
-		.sample = *sample, .type = EXPOSE_FULL_HISTOGRAM },
+	    &(struct exposition_sample){ .sample = *sample, .type = EXPOSE_FULL_HISTOGRAM },
 	    &scrape->to, h->matches);
 	if (h->n_matches == 0 || scrape_is_full(scrape)) {
 		histogram_free(h);
@@ -369,8 +363,7 @@ histogram_add(struct scrape *scrape, const struct exposition_sample *s)
 		h->n = 0;
 		h->time_ms = s->time_ms;
 	}
-	if (h->n == SCRAPE_BUCKETS_MAX || !(s->value >= 0) ||
-	    !isfinite(s->value)) {
+	if (h->n == SCRAPE_BUCKETS_MAX || !(s->value >= 0) || !isfinite(s->value)) {
 		scrape_count(scrape, SAMPLE_BAD);
 		return true;
 	}
@@ -405,8 +398,7 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 	struct bucket_increase increase = buckets_increase(h->buckets, h->n,
 	    buckets_sum_increase(h->buckets, h->n, h->sum_last, sum));
 	struct period period;
-	bool known = get_period(scrape, h->time_last_ms, h->time_ms, &period) &&
-	    h->n_last == h->n;
+	bool known = get_period(scrape, h->time_last_ms, h->time_ms, &period) && h->n_last == h->n;
 	size_t i;
 
 	if (known && !buckets_accept(h->buckets, h->n, period.elapsed_s, &h->trend)) {
@@ -428,21 +420,18 @@ histogram_end(struct scrape *scrape, struct histogram *h)
 /* -- Responses -- */
 
 static bool
-build_update(struct scrape *scrape, struct mapping_rule *rule,
-    const struct exposition_sample *s, bool has_increase, double increase,
-    double elapsed_s)
+build_update(struct scrape *scrape, struct mapping_rule *rule, const struct exposition_sample *s,
+    bool has_increase, double increase, double elapsed_s)
 {
 	struct str to = buf_str(&scrape->to);
 	double factor = mapping_unit_factor(rule, &s->sample);
 
 	if (rule->kind == METRIC_KIND_COUNT)
-		return has_increase &&
-		    update_from_count(rule, increase, to, &scrape->builder);
+		return has_increase && update_from_count(rule, increase, to, &scrape->builder);
 	if (!rule_uses_increase(rule, s))
-		return update_from_gauge(rule, s->value * factor, to,
-		    &scrape->builder);
-	return has_increase && update_from_gauge(rule,
-	    increase * factor / elapsed_s, to, &scrape->builder);
+		return update_from_gauge(rule, s->value * factor, to, &scrape->builder);
+	return has_increase &&
+	    update_from_gauge(rule, increase * factor / elapsed_s, to, &scrape->builder);
 }
 
 static void
@@ -455,8 +444,8 @@ ingest_sample(struct scrape *scrape, const struct exposition_sample *s)
 	size_t i;
 
 	histogram_add_sum(scrape, s);
-	if (str_eq_c(s->sample.name, "process_start_time_seconds") &&
-	    s->sample.n_labels == 0 && isfinite(s->value))
+	if (str_eq_c(s->sample.name, "process_start_time_seconds") && s->sample.n_labels == 0 &&
+	    isfinite(s->value))
 		scrape->endpoint.started = s->value;
 	for (i = 0; i < scrape->endpoint.rules.n; i++) {
 		struct mapping_rule *rule = &scrape->endpoint.rules.items[i];
@@ -500,8 +489,9 @@ ingest_text(struct scrape *scrape, struct str text)
 		}
 		if (step != EXPOSE_SAMPLE)
 			scrape_count(scrape, SAMPLE_BAD);
-		else if (sample.time_ms != 0 && sample.time_ms < scrape->now_ms -
-		    (int64_t)(SCRAPE_LATE_S + scrape->interval_s) * 1000)
+		else if (sample.time_ms != 0 &&
+		    sample.time_ms <
+			scrape->now_ms - (int64_t)(SCRAPE_LATE_S + scrape->interval_s) * 1000)
 			scrape_count(scrape, SAMPLE_LATE);
 		else
 			ingest_sample(scrape, &sample);
@@ -526,8 +516,7 @@ scrape_up(struct scrape *scrape, bool up, const char *error)
 	const struct collector_sink *owner = scrape->scrapes->owner;
 
 	if (scrape->up != up && !up)
-		log_warn("scrape failed: address=%s error=%s",
-		    scrape->name, error);
+		log_warn("scrape failed: address=%s error=%s", scrape->name, error);
 	else if (scrape->up != up && scrape->up != -1)
 		log_info("scrape recovered: address=%s", scrape->name);
 	scrape->up = up;
@@ -574,8 +563,7 @@ scrape_done(void *owner, const struct http_reply *reply)
 		return;
 	}
 	if (reply->status != 200) {
-		IGNORE_RESULT(snprintf(text, sizeof(text), "HTTP status %u",
-		    reply->status));
+		IGNORE_RESULT(snprintf(text, sizeof(text), "HTTP status %u", reply->status));
 		scrape_up(scrape, false, text);
 		return;
 	}
@@ -604,8 +592,8 @@ scrape_start(struct scrape *scrape)
 		.owner = scrape };
 	struct diag diag = { 0 };
 
-	if (scrape->call == NULL && http_call(scrape->scrapes->client, &request,
-	    &scrape->call, &diag) != OK)
+	if (scrape->call == NULL &&
+	    http_call(scrape->scrapes->client, &request, &scrape->call, &diag) != OK)
 		scrape_up(scrape, false, diag.text);
 }
 
@@ -632,14 +620,13 @@ WIRE_STRUCT(scrape_config, COLLECTOR_KEYS_SCRAPE)
 static const struct wire_spec scrape_fields[] = { COLLECTOR_KEYS_SCRAPE(WIRE_SPEC) };
 
 static enum err
-scrape_parse(struct arena *arena, struct value v, bool insecure,
-    struct scrape *scrape, struct diag *diag)
+scrape_parse(struct arena *arena, struct value v, bool insecure, struct scrape *scrape,
+    struct diag *diag)
 {
 	int64_t interval = SCRAPE_INTERVAL_S, timeout = SCRAPE_TIMEOUT_MS;
 	uint64_t bytes = 0;
 	struct scrape_config parsed;
-	enum err e = wire_check(v, scrape_fields, ARRAY_LEN(scrape_fields),
-	    "scrape", diag);
+	enum err e = wire_check(v, scrape_fields, ARRAY_LEN(scrape_fields), "scrape", diag);
 
 	scrape_config_read(v, &parsed);
 	if (e == OK)
@@ -649,11 +636,10 @@ scrape_parse(struct arena *arena, struct value v, bool insecure,
 		e = duration_read_optional(parsed.timeout, "timeout", NS_PER_MS, 10,
 		    SCRAPE_INTERVAL_MAX_S * 1000, &timeout, diag);
 	if (e == OK)
-		e = collector_config_number(parsed.bytes_max, "bytes_max",
-		    SCRAPE_BYTES, 1, SCRAPE_BYTES_MAX, &bytes, diag);
+		e = collector_config_number(parsed.bytes_max, "bytes_max", SCRAPE_BYTES, 1,
+		    SCRAPE_BYTES_MAX, &bytes, diag);
 	if (e == OK)
-		e = mapping_rules_parse(arena, parsed.rules, 1e6,
-		    &scrape->endpoint.rules, diag);
+		e = mapping_rules_parse(arena, parsed.rules, 1e6, &scrape->endpoint.rules, diag);
 	if (e != OK)
 		return e;
 	scrape->endpoint.list = parsed.rules;
@@ -666,16 +652,14 @@ scrape_parse(struct arena *arena, struct value v, bool insecure,
 	scrape->up = -1;
 	if (!insecure && !http_url_is_local(scrape->endpoint.url))
 		return err_set(diag, ERR_DENIED,
-		    "cannot scrape %s: not a "
-		    "loopback http(s) URL; use --insecure to allow it",
+		    "cannot scrape %s: not a loopback http(s) URL; use --insecure to allow it",
 		    scrape->endpoint.url);
 	return OK;
 }
 
 enum err
-scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
-    bool insecure, const struct collector_sink *owner, struct scrapes **ret,
-    struct diag *diag)
+scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list, bool insecure,
+    const struct collector_sink *owner, struct scrapes **ret, struct diag *diag)
 {
 	struct scrapes *scrapes;
 	struct diag inner = { 0 };
@@ -683,16 +667,14 @@ scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
 	enum err e = OK;
 
 	if (list.len > COLLECTOR_SCRAPES_MAX)
-		return err_set(diag, ERR_LIMIT, "scrape: more than %d",
-		    COLLECTOR_SCRAPES_MAX);
+		return err_set(diag, ERR_LIMIT, "scrape: more than %d", COLLECTOR_SCRAPES_MAX);
 	scrapes = mem_zalloc(sizeof(*scrapes));
 	scrapes->owner = owner;
 	scrapes->items = mem_calloc(list.len, sizeof(*scrapes->items));
 	for (i = 0; e == OK && i < list.len; i++) {
 		struct scrape *scrape = &scrapes->items[i];
 
-		e = scrape_parse(arena, list.items[i], insecure, scrape,
-		    &inner);
+		e = scrape_parse(arena, list.items[i], insecure, scrape, &inner);
 		scrape->scrapes = scrapes;
 		scrape->smoother = smoother_new(owner, scrape->name);
 		if (e == OK)
@@ -701,8 +683,7 @@ scrapes_open(uv_loop_t *loop, struct arena *arena, struct value list,
 	}
 	if (e != OK) {
 		scrapes_close(scrapes);
-		return err_set(diag, e, "scrape[%u]: %.900s", i - 1,
-		    inner.text);
+		return err_set(diag, e, "scrape[%u]: %.900s", i - 1, inner.text);
 	}
 	scrapes->client = loop == NULL ? NULL : http_client_new(loop);
 	*ret = scrapes;

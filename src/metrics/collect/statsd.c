@@ -39,8 +39,7 @@ parse_values(struct str text, struct statsd_line *line)
 		if (line->n_values == STATSD_VALUES_MAX ||
 		    !parse_number(value, &line->values[line->n_values].number))
 			return false;
-		line->values[line->n_values++].delta = value.p[0] == '+' ||
-		    value.p[0] == '-';
+		line->values[line->n_values++].delta = value.p[0] == '+' || value.p[0] == '-';
 	}
 	return line->n_values != 0;
 }
@@ -52,8 +51,7 @@ parse_type(struct str type, struct statsd_line *line)
 		line->type = STATSD_COUNTER;
 	else if (str_eq_c(type, "g"))
 		line->type = STATSD_GAUGE;
-	else if (str_eq_c(type, "ms") || str_eq_c(type, "h") ||
-	    str_eq_c(type, "d"))
+	else if (str_eq_c(type, "ms") || str_eq_c(type, "h") || str_eq_c(type, "d"))
 		line->type = STATSD_TIMER;
 	else
 		line->type = STATSD_OTHER;
@@ -92,8 +90,7 @@ statsd_parse(struct str text, struct statsd_line *ret)
 	if (!name_is_valid(NAME_TEXT, ret->name))
 		return false;
 	/* Ignore events ("_e{5,4}:...") and service checks ("_sc|..."). */
-	if (str_starts_with(ret->name, STR("_e{")) ||
-	    str_starts_with(ret->name, STR("_sc|")))
+	if (str_starts_with(ret->name, STR("_e{")) || str_starts_with(ret->name, STR("_sc|")))
 		return true;
 	values = cut(&text, '|');
 	if (!parse_type(cut(&text, '|'), ret))
@@ -103,8 +100,8 @@ statsd_parse(struct str text, struct statsd_line *ret)
 	while (text.len != 0) {
 		section = cut(&text, '|');
 		if (section.len != 0 && section.p[0] == '@' &&
-		    (!parse_number(str_from(section.p + 1, section.len - 1),
-		    &ret->rate) || !(ret->rate > 0) || ret->rate > 1))
+		    (!parse_number(str_from(section.p + 1, section.len - 1), &ret->rate) ||
+			!(ret->rate > 0) || ret->rate > 1))
 			return false;
 		if (section.len != 0 && section.p[0] == '#' &&
 		    !parse_tags(str_from(section.p + 1, section.len - 1), ret))
@@ -185,8 +182,8 @@ get_gauge(struct statsd *statsd)
 		}
 		gauge = mem_zalloc(sizeof(*gauge));
 		gauge->key = mem_memdup0(statsd->key.data, statsd->key.len);
-		IGNORE_RESULT(map_put(&statsd->gauges, str_from(gauge->key,
-		    statsd->key.len), gauge));
+		IGNORE_RESULT(map_put(&statsd->gauges, str_from(gauge->key, statsd->key.len),
+		    gauge));
 	} else {
 		gauge_unlink(gauge);
 	}
@@ -197,19 +194,18 @@ get_gauge(struct statsd *statsd)
 /* -- Applying rules -- */
 
 static bool
-build_update(struct statsd *statsd, struct mapping_rule *rule, double number,
-    double gauge)
+build_update(struct statsd *statsd, struct mapping_rule *rule, double number, double gauge)
 {
 	const struct statsd_line *line = &statsd->line;
 	struct str to = buf_str(&statsd->to);
 
 	switch (rule->kind) {
 	case METRIC_KIND_COUNT: /* A timer sample also counts as a call. */
-		return update_from_count(rule, line->type == STATSD_TIMER ?
-		    1 / line->rate : number / line->rate, to, &statsd->builder);
-	case METRIC_KIND_TIME:
-		return update_from_duration(rule, number, 1 / line->rate, to,
+		return update_from_count(rule,
+		    line->type == STATSD_TIMER ? 1 / line->rate : number / line->rate, to,
 		    &statsd->builder);
+	case METRIC_KIND_TIME:
+		return update_from_duration(rule, number, 1 / line->rate, to, &statsd->builder);
 	case METRIC_KIND_GAUGE:
 		return update_from_gauge(rule, gauge, to, &statsd->builder);
 	}
@@ -233,8 +229,7 @@ accepts_type(const struct mapping_rule *rule, const struct statsd_line *line)
 }
 
 static void
-rule_apply(struct statsd *statsd, struct mapping_rule *rule,
-    const struct gauge *gauge)
+rule_apply(struct statsd *statsd, struct mapping_rule *rule, const struct gauge *gauge)
 {
 	const struct statsd_line *line = &statsd->line;
 	size_t i;
@@ -244,9 +239,8 @@ rule_apply(struct statsd *statsd, struct mapping_rule *rule,
 		if (gauge != NULL && i + 1 < line->n_values)
 			continue;
 		if (build_update(statsd, rule, line->values[i].number,
-		    gauge == NULL ? 0 : gauge->value))
-			collector_emit(statsd->owner, "statsd",
-			    &statsd->builder.update);
+			gauge == NULL ? 0 : gauge->value))
+			collector_emit(statsd->owner, "statsd", &statsd->builder.update);
 		else
 			collector_count(statsd->owner, "statsd", SAMPLE_BAD);
 	}
@@ -261,8 +255,7 @@ gauge_set(struct statsd *statsd)
 	size_t i;
 
 	for (i = 0; i < line->n_values; i++)
-		gauge->value = line->values[i].number +
-		    (line->values[i].delta ? gauge->value : 0);
+		gauge->value = line->values[i].number + (line->values[i].delta ? gauge->value : 0);
 	return gauge;
 }
 
@@ -270,8 +263,7 @@ static void
 statsd_ingest(struct statsd *statsd)
 {
 	const struct statsd_line *line = &statsd->line;
-	const struct metric_sample sample = { line->name, line->tags,
-		line->n_tags };
+	const struct metric_sample sample = { line->name, line->tags, line->n_tags };
 	const struct gauge *gauge = NULL;
 	bool matched = false;
 	size_t i;
@@ -279,8 +271,7 @@ statsd_ingest(struct statsd *statsd)
 	for (i = 0; i < statsd->rules->n; i++) {
 		struct mapping_rule *rule = &statsd->rules->items[i];
 
-		if (!accepts_type(rule, line) ||
-		    !mapping_rule_matches(rule, &sample, &statsd->to))
+		if (!accepts_type(rule, line) || !mapping_rule_matches(rule, &sample, &statsd->to))
 			continue;
 		if (line->type == STATSD_GAUGE && gauge == NULL)
 			gauge = gauge_set(statsd);

@@ -36,8 +36,7 @@ bool statsd_parse(struct str text, struct statsd_line *ret);
 struct statsd;
 
 /* Creates a collector. It borrows both arguments. */
-struct statsd *statsd_new(const struct mapping_rules *rules,
-    const struct collector_sink *owner);
+struct statsd *statsd_new(const struct mapping_rules *rules, const struct collector_sink *owner);
 
 /* Frees the collector, which may be NULL. */
 void statsd_free(struct statsd *statsd);

@@ -88,11 +88,13 @@ read_word(struct promql_diagnosis *d, struct str query, size_t from)
 		i++;
 	if (i < query.len && query.p[i] == '(')
 		return is_one_of(d->arena, word,
-		    " by without on ignoring group_left group_right ") ?
-		    skip_to(query, i, ')') : i;
-	if (isdigit((unsigned char)query.p[from]) || is_one_of(d->arena, word,
-	    " and or unless atan2 bool offset group_left group_right inf nan sum min max avg group "
-	    "stddev stdvar count count_values bottomk topk quantile limitk limit_ratio "))
+			   " by without on ignoring group_left group_right ") ?
+		    skip_to(query, i, ')') :
+		    i;
+	if (isdigit((unsigned char)query.p[from]) ||
+	    is_one_of(d->arena, word,
+		" and or unless atan2 bool offset group_left group_right inf nan sum min max avg "
+		"group stddev stdvar count count_values bottomk topk quantile limitk limit_ratio "))
 		return i;
 	i = i < query.len && query.p[i] == '{' ? skip_to(query, i, '}') : from + word.len;
 	add_selector(d, word, str_from(query.p + from, i - from));

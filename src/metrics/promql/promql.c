@@ -35,8 +35,7 @@ promql_url(const char *base, struct str query, int64_t time_ns, struct buf *out)
 
 	buf_printf(out, "%s/api/v1/query?query=", base);
 	buf_add_percent_encoded(out, query, "-_.~");
-	buf_printf(out, "&time=%lld.%03d", (long long)(ms / 1000),
-	    (int)(ms % 1000));
+	buf_printf(out, "&time=%lld.%03d", (long long)(ms / 1000), (int)(ms % 1000));
 }
 
 /* -- Responses -- */
@@ -44,8 +43,8 @@ promql_url(const char *base, struct str query, int64_t time_ns, struct buf *out)
 static struct value
 get_field(struct value object, const char *name)
 {
-	const struct value *v = object.tag == VALUE_OBJECT ?
-	    value_object_get_c(object, name) : NULL;
+	const struct value *v = object.tag == VALUE_OBJECT ? value_object_get_c(object, name) :
+							     NULL;
 
 	return v == NULL ? VALUE_UNDEF : *v;
 }
@@ -64,8 +63,7 @@ read_sample(struct value sample, double *ret, char reason[PROMQL_REASON_MAX])
 	struct str s;
 	double number;
 
-	if (sample.tag != VALUE_ARRAY || sample.len != 2 ||
-	    sample.items[1].tag != VALUE_STRING)
+	if (sample.tag != VALUE_ARRAY || sample.len != 2 || sample.items[1].tag != VALUE_STRING)
 		goto bad;
 	s = value_str(sample.items[1]);
 	if (s.len == 0 || s.len >= sizeof(text))
@@ -80,9 +78,7 @@ read_sample(struct value sample, double *ret, char reason[PROMQL_REASON_MAX])
 	*ret = number;
 	return PROMQL_NUMBER;
 bad:
-	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
-	    "the sample value is not a "
-	    "number"));
+	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, "the sample value is not a number"));
 	return PROMQL_FAILED;
 }
 
@@ -102,8 +98,7 @@ read_data(struct value data, double *ret, char reason[PROMQL_REASON_MAX])
 	if (result.len == 0)
 		return PROMQL_NOTHING;
 	if (result.len == 1)
-		return read_sample(get_field(result.items[0], "value"), ret,
-		    reason);
+		return read_sample(get_field(result.items[0], "value"), ret, reason);
 	IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
 	    "the query returned %u series: aggregate them, for example with sum()",
 	    (unsigned)result.len));
@@ -126,11 +121,9 @@ is_partial(struct value response)
 }
 
 enum promql_result
-promql_read(unsigned status, struct str body, double *ret,
-    char reason[PROMQL_REASON_MAX])
+promql_read(unsigned status, struct str body, double *ret, char reason[PROMQL_REASON_MAX])
 {
-	const struct json_limits limits = { .bytes = body.len,
-		.depth = RESPONSE_DEPTH_MAX };
+	const struct json_limits limits = { .bytes = body.len, .depth = RESPONSE_DEPTH_MAX };
 	enum promql_result outcome = PROMQL_FAILED;
 	struct arena *arena = arena_new();
 	struct value response, error;
@@ -146,8 +139,7 @@ promql_read(unsigned status, struct str body, double *ret,
 		outcome = read_data(get_field(response, "data"), ret, reason);
 	else if (error.tag == VALUE_STRING)
 		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX, STR_FMT,
-		    (int)MIN(value_str(error).len, (size_t)PROMQL_REASON_MAX),
-		    value_str(error).p));
+		    (int)MIN(value_str(error).len, (size_t)PROMQL_REASON_MAX), value_str(error).p));
 	if (outcome == PROMQL_FAILED && reason[0] == '\0')
 		IGNORE_RESULT(snprintf(reason, PROMQL_REASON_MAX,
 		    "not a Prometheus response: HTTP status %u", status));
@@ -181,7 +173,8 @@ promql_read_instances(struct arena *arena, struct str body)
 		all = get_field(get_field(response, "data"), "result");
 	text = all.tag == VALUE_ARRAY ? "" : NULL;
 	for (uint32_t i = 0; text != NULL && i < all.len && i <= PROMQL_INSTANCES_MAX; i++)
-		text = i == PROMQL_INSTANCES_MAX ? arena_printf(arena, "%s and others", text) :
+		text = i == PROMQL_INSTANCES_MAX ?
+		    arena_printf(arena, "%s and others", text) :
 		    arena_printf(arena, "%s%sjob %s at %s", text, i == 0 ? "" : ", ",
 			get_label(scratch, all.items[i], "job"),
 			get_label(scratch, all.items[i], "instance"));

@@ -17,8 +17,7 @@ const char *promql_result_name(enum promql_result result);
 
 /* Appends the URL that evaluates `query` at `time_ns`. `base` is the server's
  * URL without a trailing slash. */
-void promql_url(const char *base, struct str query, int64_t time_ns,
-    struct buf *out);
+void promql_url(const char *base, struct str query, int64_t time_ns, struct buf *out);
 /* Parses a response with the HTTP `status`. Writes `*ret` only for
  * PROMQL_NUMBER. `reason` describes PROMQL_MANY and PROMQL_FAILED, and is
  * otherwise empty. */

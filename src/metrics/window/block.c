@@ -61,8 +61,7 @@ put_cells(struct buf *buf, const struct hist_cells *cells)
 		zeros = 0;
 		if (count != 0)
 			continue;
-		while (i + 1 + zeros < cells->n &&
-		    hist_cells_count(cells, i + 1 + zeros) == 0)
+		while (i + 1 + zeros < cells->n && hist_cells_count(cells, i + 1 + zeros) == 0)
 			zeros++;
 		put_varint(buf, zeros);
 	}
@@ -88,8 +87,7 @@ last_reported(const struct part *part, const struct block_span *span)
 {
 	int64_t s;
 
-	for (s = span->start_s + (int64_t)span->width_s - 1;
-	    s >= span->start_s; s--)
+	for (s = span->start_s + (int64_t)span->width_s - 1; s >= span->start_s; s--)
 		if (presence_at(&part->presence, s))
 			return s - span->start_s + 1;
 	return 0;
@@ -98,17 +96,16 @@ last_reported(const struct part *part, const struct block_span *span)
 static bool
 part_has_any(const struct part *part, const struct block_span *span)
 {
-	struct shares shares = part_shares(&part->intervals, step_from(span),
-	    step_to(span));
+	struct shares shares = part_shares(&part->intervals, step_from(span), step_to(span));
 
-	return shares.v[SHARE_REQUESTS] + shares.v[SHARE_REJECTED] +
-	    shares.v[SHARE_CPU] + shares.v[SHARE_MEMORY] != 0 ||
+	return shares.v[SHARE_REQUESTS] + shares.v[SHARE_REJECTED] + shares.v[SHARE_CPU] +
+		shares.v[SHARE_MEMORY] !=
+	    0 ||
 	    last_reported(part, span) != 0;
 }
 
 static void
-put_parts(struct buf *buf, struct series *series, const struct block_span *span,
-    size_t n_shares)
+put_parts(struct buf *buf, struct series *series, const struct block_span *span, size_t n_shares)
 {
 	struct map_entry *e;
 	size_t i, k, n = 0;
@@ -118,8 +115,8 @@ put_parts(struct buf *buf, struct series *series, const struct block_span *span,
 	put_varint(buf, n);
 	for (i = 0; (e = map_next(&series->parts, &i)) != NULL;) {
 		const struct part *part = e->data;
-		struct shares shares = part_shares(&part->intervals,
-		    step_from(span), step_to(span));
+		struct shares shares = part_shares(&part->intervals, step_from(span),
+		    step_to(span));
 
 		if (!part_has_any(part, span))
 			continue;
@@ -131,12 +128,10 @@ put_parts(struct buf *buf, struct series *series, const struct block_span *span,
 }
 
 static void
-put_top(struct buf *buf, const struct series *series,
-    const struct block_span *span)
+put_top(struct buf *buf, const struct series *series, const struct block_span *span)
 {
 	int64_t step = step_from(span);
-	bool has = span->width_s == WINDOW_INTERVAL_S &&
-	    prefix_has(&series->intervals, step);
+	bool has = span->width_s == WINDOW_INTERVAL_S && prefix_has(&series->intervals, step);
 	const struct part *top = has ? top_part(series, step) : NULL;
 
 	put_varint(buf, top == NULL ? 0 : (uint64_t)top->agent->number + 1);
@@ -147,8 +142,7 @@ put_top(struct buf *buf, const struct series *series,
 static void
 put_series(struct buf *buf, struct series *series, const struct block_span *span)
 {
-	struct sums sums = series_sums(&series->intervals, step_from(span),
-	    step_to(span));
+	struct sums sums = series_sums(&series->intervals, step_from(span), step_to(span));
 	bool attempts = sums.v[SUM_RETRIES] != 0 || sums.v[SUM_OVERLOADS] != 0;
 	struct hist_cells *cells = NULL;
 	int64_t step;
@@ -161,8 +155,7 @@ put_series(struct buf *buf, struct series *series, const struct block_span *span
 		put_varint(buf, sums.v[i]);
 	for (step = step_from(span); step < step_to(span); step++)
 		if (prefix_has(&series->intervals, step))
-			hist_cells_merge(&cells,
-			    series_interval(series, step)->all);
+			hist_cells_merge(&cells, series_interval(series, step)->all);
 	put_cells(buf, cells);
 	mem_free(cells);
 	put_top(buf, series, span);
@@ -251,8 +244,8 @@ put_record(struct window_store *store, const struct block_span *span, size_t n,
 }
 
 size_t
-window_store_write_block(struct window_store *store,
-    const struct block_span *span, bool dirty_only, struct buf *buf)
+window_store_write_block(struct window_store *store, const struct block_span *span, bool dirty_only,
+    struct buf *buf)
 {
 	uint64_t bit = dirty_bit(span->start_s);
 	struct buf body = { 0 };
@@ -360,10 +353,8 @@ read_span(struct reader *r, struct block_span *span)
 	span->width_s = (unsigned)read_bounded(r, BLOCK_MINUTE_S);
 	span->start_s = (int64_t)read_bounded(r, INT64_MAX / 2);
 	span->known_s = (unsigned)read_bounded(r, span->width_s);
-	if ((span->width_s != WINDOW_INTERVAL_S &&
-		span->width_s != BLOCK_MINUTE_S) ||
-	    span->start_s <= 0 ||
-	    span->start_s % (int64_t)MAX(span->width_s, 1u) != 0)
+	if ((span->width_s != WINDOW_INTERVAL_S && span->width_s != BLOCK_MINUTE_S) ||
+	    span->start_s <= 0 || span->start_s % (int64_t)MAX(span->width_s, 1u) != 0)
 		r->bad = true;
 }
 
@@ -453,8 +444,7 @@ corrupt(struct diag *diag, const char *reason)
 }
 
 enum err
-metric_block_peek(struct str bytes, size_t *ret_size, struct block_span *ret,
-    struct diag *diag)
+metric_block_peek(struct str bytes, size_t *ret_size, struct block_span *ret, struct diag *diag)
 {
 	const unsigned char *p = (const unsigned char *)bytes.p;
 	struct block_span span = { 0 };
@@ -469,8 +459,8 @@ metric_block_peek(struct str bytes, size_t *ret_size, struct block_span *ret,
 		n = n << 8 | p[sizeof(magic) + (size_t)i];
 	if (n > BLOCK_RECORD_MAX - BLOCK_HEADER_SIZE)
 		return corrupt(diag, "too long");
-	r = (struct reader){ p + BLOCK_HEADER_SIZE, p + MIN(bytes.len,
-	    (size_t)n + BLOCK_HEADER_SIZE), false };
+	r = (struct reader){ p + BLOCK_HEADER_SIZE,
+		p + MIN(bytes.len, (size_t)n + BLOCK_HEADER_SIZE), false };
 	if (bytes.len > BLOCK_HEADER_SIZE) {
 		read_span(&r, &span);
 		if (r.bad)
@@ -514,8 +504,7 @@ decode_record(struct arena *arena, struct reader *r, struct record *record)
 
 /* Decodes and validates a record. Call record_free() even on failure. */
 static enum err
-record_read(struct arena *arena, struct str bytes, struct record *record,
-    struct diag *diag)
+record_read(struct arena *arena, struct str bytes, struct record *record, struct diag *diag)
 {
 	unsigned char digest[SHA256_SIZE];
 	struct reader r;
@@ -528,21 +517,17 @@ record_read(struct arena *arena, struct str bytes, struct record *record,
 		e = corrupt(diag, "truncated record");
 	if (e != OK)
 		return e;
-	bytes = str_from(bytes.p + BLOCK_HEADER_SIZE,
-	    bytes.len - BLOCK_HEADER_SIZE);
+	bytes = str_from(bytes.p + BLOCK_HEADER_SIZE, bytes.len - BLOCK_HEADER_SIZE);
 	checksum(bytes, digest);
 	r = (struct reader){ (const unsigned char *)bytes.p,
 		(const unsigned char *)bytes.p + bytes.len, false };
 	if (memcmp(digest, bytes.p - CHECKSUM, CHECKSUM) != 0)
 		return corrupt(diag, "checksum mismatch");
-	return decode_record(arena, &r, record) ?
-	    OK :
-	    corrupt(diag, "malformed payload");
+	return decode_record(arena, &r, record) ? OK : corrupt(diag, "malformed payload");
 }
 
 enum err
-metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data,
-    struct diag *diag)
+metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct record record = { 0 };
@@ -564,8 +549,8 @@ metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data,
 /* Writes the agent table with "-" for agents outside the region, which keeps
  * indexes valid. */
 static void
-put_known_agents(struct buf *buf, struct arena *arena,
-    const struct record *record, struct str region)
+put_known_agents(struct buf *buf, struct arena *arena, const struct record *record,
+    struct str region)
 {
 	bool *known = arena_zalloc(arena, record->n_agents + 1);
 
@@ -589,8 +574,7 @@ put_known_agents(struct buf *buf, struct arena *arena,
 }
 
 enum err
-metric_block_filter_region(struct str bytes, struct str region, struct buf *ret,
-    struct diag *diag)
+metric_block_filter_region(struct str bytes, struct str region, struct buf *ret, struct diag *diag)
 {
 	static const char header[BLOCK_HEADER_SIZE];
 	struct arena *arena = arena_new();
@@ -631,9 +615,8 @@ interval_share(uint64_t total, const struct block_span *span, int64_t step)
 }
 
 static void
-restore_part(struct window_store *store, struct series *series,
-    const struct block_span *span, struct str name,
-    const struct decoded_part *decoded)
+restore_part(struct window_store *store, struct series *series, const struct block_span *span,
+    struct str name, const struct decoded_part *decoded)
 {
 	struct agent *agent = window_store_get_agent(store,
 	    OBJECT_AGENT_KEY(str_from_c(series->key), name));
@@ -661,7 +644,8 @@ static void
 restore_top(const struct record *record, struct series *series, int64_t step,
     struct decoded_series *decoded)
 {
-	struct part *part = decoded->top == 0 ? NULL :
+	struct part *part = decoded->top == 0 ?
+	    NULL :
 	    map_get(&series->parts, record->agents[decoded->top - 1]);
 
 	if (part == NULL)
@@ -673,8 +657,7 @@ restore_top(const struct record *record, struct series *series, int64_t step,
 /* Puts all latencies in the last interval, so that a read at the end of the
  * minute sees each once. */
 static void
-restore_sums(struct series *series, const struct block_span *span,
-    struct decoded_series *decoded)
+restore_sums(struct series *series, const struct block_span *span, struct decoded_series *decoded)
 {
 	for (int64_t step = step_from(span); step < step_to(span); step++) {
 		bool last = step + 1 == step_to(span);
@@ -682,8 +665,7 @@ restore_sums(struct series *series, const struct block_span *span,
 
 		for (size_t i = 0; i < SUM__COUNT; i++)
 			sums.v[i] = interval_share(decoded->sums.v[i], span, step);
-		series_set_interval(series, step, &sums,
-		    last ? decoded->cells : NULL);
+		series_set_interval(series, step, &sums, last ? decoded->cells : NULL);
 	}
 	decoded->cells = NULL; /* The series owns them now. */
 }
@@ -737,8 +719,8 @@ restore_series(struct window_store *store, const struct record *record,
 		series_set_windows(series, &decoded->window_s, 1);
 	restore_sums(series, &record->span, decoded);
 	for (i = 0; i < decoded->n_parts; i++) {
-		restore_part(store, series, &record->span,
-		    record->agents[decoded->parts[i].agent], &decoded->parts[i]);
+		restore_part(store, series, &record->span, record->agents[decoded->parts[i].agent],
+		    &decoded->parts[i]);
 		series->last_s = MAX(series->last_s, decoded->parts[i].last_s);
 	}
 	if (record->span.width_s == WINDOW_INTERVAL_S)
@@ -746,8 +728,7 @@ restore_series(struct window_store *store, const struct record *record,
 }
 
 enum err
-window_store_restore_block(struct window_store *store, struct str bytes,
-    struct diag *diag)
+window_store_restore_block(struct window_store *store, struct str bytes, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct record record = { 0 };
@@ -757,12 +738,10 @@ window_store_restore_block(struct window_store *store, struct str bytes,
 		goto out;
 	for (size_t i = 0; i < record.n_series; i++)
 		restore_series(store, &record, &record.series[i]);
-	for (int64_t s = step_from(&record.span); s < step_to(&record.span);
-	     s++)
+	for (int64_t s = step_from(&record.span); s < step_to(&record.span); s++)
 		window_store_cover_interval(store, s,
 		    (unsigned)interval_share(record.span.known_s, &record.span, s));
-	if (record.span.width_s == WINDOW_INTERVAL_S &&
-	    record.span.known_s < WINDOW_INTERVAL_S) {
+	if (record.span.width_s == WINDOW_INTERVAL_S && record.span.known_s < WINDOW_INTERVAL_S) {
 		store->partial_step = step_from(&record.span);
 		store->partial_s = record.span.known_s;
 	} else if (store->partial_step == step_from(&record.span)) {
@@ -787,7 +766,6 @@ window_store_restore_end(struct window_store *store)
 	size_t i = 0;
 
 	while ((e = map_next(&store->keys, &i)) != NULL)
-		series_fill_seconds(e->data, store->partial_step,
-		    store->partial_s);
+		series_fill_seconds(e->data, store->partial_step, store->partial_s);
 	store->partial_step = 0;
 }

@@ -103,12 +103,11 @@ call_gaps_put(struct series *series, const struct metric_bucket *bucket, int64_t
 		calls->unmeasured_s = MAX(calls->unmeasured_s, at);
 		return;
 	}
-	if (is_sampled && calls->measured_s == 0 && series_sums(&series->intervals,
-	    1, series->intervals.head + 1).v[SUM_REQUESTS] == 0)
+	if (is_sampled && calls->measured_s == 0 &&
+	    series_sums(&series->intervals, 1, series->intervals.head + 1).v[SUM_REQUESTS] == 0)
 		calls->sampled_from_s = at + RAMP_S;
 	/* An agent that was down could not report the loss. */
-	if (is_sampled && calls->measured_s != 0 &&
-	    at > calls->measured_s + 1 + SLACK_S)
+	if (is_sampled && calls->measured_s != 0 && at > calls->measured_s + 1 + SLACK_S)
 		add_loss(series, calls->measured_s + 1, at);
 	calls->measured_s = MAX(calls->measured_s, at);
 }
@@ -126,15 +125,13 @@ call_gaps_clear(struct series *series)
 static double
 shortfall(const struct series *series, double rate, int64_t from_s, int64_t to_s)
 {
-	return MAX(rate - mean_rate(series, from_s, to_s), 0.0) *
-	    (double)(to_s - from_s);
+	return MAX(rate - mean_rate(series, from_s, to_s), 0.0) * (double)(to_s - from_s);
 }
 
 /* Estimates the uncounted calls of the gap's seconds in [from_s, at_s). A source
  * that was only delayed delivers them afterward, so the following seconds count. */
 static double
-gap_calls(const struct series *series, const struct call_gap *gap, int64_t from_s,
-    int64_t at_s)
+gap_calls(const struct series *series, const struct call_gap *gap, int64_t from_s, int64_t at_s)
 {
 	int64_t to_s = MIN(gap->to_s, at_s);
 
@@ -157,7 +154,8 @@ calls_state(const struct series *series, int64_t at_s, unsigned agents_active)
 		return WINDOW_CALLS_STOPPED;
 	if (calls->measured_s < active_s && calls->unmeasured_s >= active_s)
 		return calls->measured_s == 0 || calls->latency_s >= active_s ?
-		    WINDOW_CALLS_INCOMPLETE : WINDOW_CALLS_STOPPED;
+		    WINDOW_CALLS_INCOMPLETE :
+		    WINDOW_CALLS_STOPPED;
 	if (at_s < calls->sampled_from_s + SAMPLED_MIN_S)
 		return WINDOW_CALLS_INCOMPLETE;
 	if (gap != NULL && !gap->is_resolved && gap->from_s <= active_s &&
@@ -171,8 +169,7 @@ call_gaps_read(const struct series *series, int64_t at_s, struct window_stats *s
 {
 	const struct call_coverage *calls = &series->calls;
 	int64_t from_s = MAX(at_s - (int64_t)stats->window_s, 1);
-	double sampled_s = (double)MAX(at_s - calls->sampled_from_s,
-	    (int64_t)SAMPLED_MIN_S);
+	double sampled_s = (double)MAX(at_s - calls->sampled_from_s, (int64_t)SAMPLED_MIN_S);
 
 	stats->calls = calls_state(series, at_s, stats->agents_active);
 	for (size_t i = 0; calls->gaps != NULL && i < GAPS_MAX; i++)
@@ -184,7 +181,8 @@ call_gaps_read(const struct series *series, int64_t at_s, struct window_stats *s
 		double early = mean_rate(series, ramp_s, calls->sampled_from_s) *
 		    (double)MAX(calls->sampled_from_s - ramp_s, (int64_t)0);
 
-		stats->gap_calls += MAX((all - early) / sampled_s *
-		    window_rate_seconds(stats) - all, 0.0);
+		stats->gap_calls += MAX((all - early) / sampled_s * window_rate_seconds(stats) -
+			all,
+		    0.0);
 	}
 }

@@ -15,8 +15,7 @@ entry_add(struct flow_entry *to, const uint32_t counts[FLOW_COUNTS])
 static struct flow_entry *
 get_entry(struct flow_slot *slot, uint64_t generation)
 {
-	struct flow_entry *others = &slot->generations[FLOW_GENERATIONS - 1],
-			  *entry;
+	struct flow_entry *others = &slot->generations[FLOW_GENERATIONS - 1], *entry;
 
 	for (entry = slot->generations; entry < others; entry++)
 		if (entry->generation <= generation)
@@ -30,18 +29,17 @@ get_entry(struct flow_slot *slot, uint64_t generation)
 }
 
 static void
-slot_add(struct flow_slot *slot, uint64_t generation,
-    const struct metric_flow *flow)
+slot_add(struct flow_slot *slot, uint64_t generation, const struct metric_flow *flow)
 {
-	const uint64_t from[FLOW_COUNTS] = { flow->admitted, flow->rejected,
-		flow->good, flow->failed, flow->late, flow->succeeded,
-		flow->ended };
+	const uint64_t from[FLOW_COUNTS] = { flow->admitted, flow->rejected, flow->good,
+		flow->failed, flow->late, flow->succeeded, flow->ended };
 	uint32_t counts[FLOW_COUNTS];
 
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
 		counts[i] = (uint32_t)MIN(from[i], (uint64_t)UINT32_MAX);
 	entry_add(generation == 0 ? &slot->generations[FLOW_GENERATIONS - 1] :
-	    get_entry(slot, generation), counts);
+				    get_entry(slot, generation),
+	    counts);
 }
 
 /* Derives outcomes from completed calls only. The overlap of slow and failed
@@ -52,21 +50,21 @@ flow_from_sums(const struct metric_sums *sums)
 	uint64_t bad = MAX(sums->errors, sums->slow);
 
 	return (struct metric_flow){ .admitted = sums->requests,
-		.rejected = sums->rejected, .good = sums->requests - bad,
-		.failed = sums->errors, .late = bad - sums->errors,
+		.rejected = sums->rejected,
+		.good = sums->requests - bad,
+		.failed = sums->errors,
+		.late = bad - sums->errors,
 		.succeeded = sums->requests - sums->errors,
 		.ended = sums->requests };
 }
 
 void
-flow_put(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at)
+flow_put(struct series *series, struct part *part, const struct metric_bucket *bucket, int64_t at)
 {
 	struct flow_slot *slot;
 	struct metric_flow flow;
 
-	if (bucket->n_flows == 0 &&
-	    bucket->sums.requests + bucket->sums.rejected == 0)
+	if (bucket->n_flows == 0 && bucket->sums.requests + bucket->sums.rejected == 0)
 		return;
 	if (series->flows == NULL)
 		series->flows = mem_calloc(RING_SECONDS, sizeof(*slot));
@@ -76,31 +74,29 @@ flow_put(struct series *series, struct part *part,
 	if (slot->at != at)
 		*slot = (struct flow_slot){ .at = at };
 	for (size_t i = 0; i < bucket->n_flows; i++)
-		slot_add(slot, bucket->flows[i].generation,
-		    &bucket->flows[i].flow);
+		slot_add(slot, bucket->flows[i].generation, &bucket->flows[i].flow);
 	if (bucket->n_flows == 0) {
 		flow = flow_from_sums(&bucket->sums);
 		slot_add(slot, 0, &flow);
 		return;
 	}
-	part->flows_from_s = part->flows_to_s == 0 ? at :
-	    MIN(part->flows_from_s, at);
+	part->flows_from_s = part->flows_to_s == 0 ? at : MIN(part->flows_from_s, at);
 	part->flows_to_s = MAX(part->flows_to_s, at);
 }
 
 static void
 flow_add(struct metric_flow *to, const struct flow_entry *entry)
 {
-	uint64_t *counts[FLOW_COUNTS] = { &to->admitted, &to->rejected, &to->good,
-		&to->failed, &to->late, &to->succeeded, &to->ended };
+	uint64_t *counts[FLOW_COUNTS] = { &to->admitted, &to->rejected, &to->good, &to->failed,
+		&to->late, &to->succeeded, &to->ended };
 
 	for (size_t i = 0; i < FLOW_COUNTS; i++)
 		*counts[i] += entry->counts[i];
 }
 
 size_t
-window_flow(const struct window_store *store, struct str key, uint64_t generation,
-    int64_t from_s, int64_t at_s, struct metric_flow *ret)
+window_flow(const struct window_store *store, struct str key, uint64_t generation, int64_t from_s,
+    int64_t at_s, struct metric_flow *ret)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;

@@ -43,8 +43,7 @@ fold_all(struct hist_cells **folded, const struct hist_cells *all)
 	unsigned i;
 
 	for (i = 0; all != NULL && i < all->n; i++)
-		hist_cells_put(folded, (all->from + i) / HIST_FOLD,
-		    hist_cells_count(all, i));
+		hist_cells_put(folded, (all->from + i) / HIST_FOLD, hist_cells_count(all, i));
 }
 
 static void
@@ -59,14 +58,13 @@ reset_all_rolling(struct series *series)
 /* A closed interval receives data only after the clock moved back. Its dominant
  * agent does not change. */
 void
-dominant_add(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t step)
+dominant_add(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t step)
 {
 	struct interval_latency *interval = series_interval(series, step);
 
 	if (is_open(series, step)) {
-		hist_cells_add_folded(own_at(part, step), bucket->latency,
-		    bucket->n_latency);
+		hist_cells_add_folded(own_at(part, step), bucket->latency, bucket->n_latency);
 		return;
 	}
 	if (interval->top == NULL)
@@ -75,8 +73,7 @@ dominant_add(struct series *series, struct part *part,
 	if (interval->own == NULL)
 		fold_all(&interval->own, interval->all);
 	if (interval->top == part->agent)
-		hist_cells_add_folded(&interval->own, bucket->latency,
-		    bucket->n_latency);
+		hist_cells_add_folded(&interval->own, bucket->latency, bucket->n_latency);
 }
 
 static bool
@@ -92,8 +89,7 @@ dominant_is(const struct series *series, const struct part *part, int64_t step)
 	const struct interval_latency *interval = series_interval(series, step);
 
 	if (is_open(series, step))
-		return has_majority(part->own[step % OPEN_INTERVALS],
-		    interval->all);
+		return has_majority(part->own[step % OPEN_INTERVALS], interval->all);
 	return interval->top == part->agent;
 }
 
@@ -114,8 +110,7 @@ top_part(const struct series *series, int64_t step)
 
 	if (!is_open(series, step) && interval->top != NULL)
 		return map_get(&series->parts, str_from_c(interval->top->name));
-	while (is_open(series, step) &&
-	    (e = map_next(&series->parts, &i)) != NULL)
+	while (is_open(series, step) && (e = map_next(&series->parts, &i)) != NULL)
 		if (dominant_is(series, e->data, step))
 			return e->data;
 	return NULL;
@@ -171,8 +166,7 @@ dominant_prune(struct series *series, int64_t step)
 }
 
 void
-dominant_set(struct series *series, struct part *part, int64_t step,
-    struct hist_cells *own)
+dominant_set(struct series *series, struct part *part, int64_t step, struct hist_cells *own)
 {
 	struct interval_latency *interval = series_interval(series, step);
 
@@ -226,8 +220,7 @@ own_copy(const struct series *series, const struct part *part, int64_t step)
 	struct hist_cells *copy = NULL;
 	const struct hist_cells *own;
 
-	if (step < 1 || !prefix_has(&series->intervals, step) ||
-	    !dominant_is(series, part, step))
+	if (step < 1 || !prefix_has(&series->intervals, step) || !dominant_is(series, part, step))
 		return NULL;
 	own = dominant_hist(series, part, step);
 	if (own != NULL)
@@ -244,8 +237,7 @@ latencies_in(const struct part *part, int64_t from, int64_t to)
 }
 
 static void
-roll_in(const struct series *series, struct rolling *rolling,
-    const struct part *part, int64_t step)
+roll_in(const struct series *series, struct rolling *rolling, const struct part *part, int64_t step)
 {
 	struct hist_cells *own = own_copy(series, part, step);
 
@@ -257,8 +249,8 @@ roll_in(const struct series *series, struct rolling *rolling,
 }
 
 static void
-roll_out(const struct series *series, struct rolling *rolling,
-    const struct part *part, int64_t step)
+roll_out(const struct series *series, struct rolling *rolling, const struct part *part,
+    int64_t step)
 {
 	struct hist_cells *own = own_copy(series, part, step);
 
@@ -276,13 +268,14 @@ roll(struct series *series, struct rolling *rolling)
 {
 	int64_t closed = series->intervals.head - OPEN_INTERVALS;
 	int64_t from = series->intervals.head - (int64_t)rolling->n, step;
-	const struct part *previous = rolling->top == NULL ? NULL :
+	const struct part *previous = rolling->top == NULL ?
+	    NULL :
 	    map_get(&series->parts, str_from_c(rolling->top->name));
 	const struct part *top = closed < 1 ? NULL : top_part(series, closed);
 
-	if (previous != NULL && (top == NULL || top == previous ||
-	    latencies_in(previous, from, closed + 1) >=
-	    latencies_in(top, from, closed + 1))) {
+	if (previous != NULL &&
+	    (top == NULL || top == previous ||
+		latencies_in(previous, from, closed + 1) >= latencies_in(top, from, closed + 1))) {
 		roll_out(series, rolling, previous, from - 1);
 		roll_in(series, rolling, previous, closed);
 		return;

@@ -61,8 +61,7 @@ get_log(struct series *series, size_t measure)
 void
 freshness_put(struct series *series, const struct metric_bucket *bucket, int64_t at)
 {
-	const bool has[MEASURE_GAUGE] = {
-		[MEASURE_CALLS] = bucket->calls != METRIC_CALLS_UNKNOWN,
+	const bool has[MEASURE_GAUGE] = { [MEASURE_CALLS] = bucket->calls != METRIC_CALLS_UNKNOWN,
 		[MEASURE_LATENCY] = bucket->n_latency != 0,
 		[MEASURE_CPU] = bucket->sums.cpu_n != 0,
 		[MEASURE_MEMORY] = bucket->sums.memory_n != 0 };
@@ -73,8 +72,7 @@ freshness_put(struct series *series, const struct metric_bucket *bucket, int64_t
 }
 
 void
-freshness_put_gauge(struct series *series, size_t gauge,
-    enum metric_source source, int64_t at)
+freshness_put_gauge(struct series *series, size_t gauge, enum metric_source source, int64_t at)
 {
 	log_add(get_log(series, MEASURE_GAUGE + gauge), source, at);
 }
@@ -125,8 +123,7 @@ log_read(const struct sample_log *log, int64_t at_s)
 	if (ret.interval_s == 0 || ret.interval_s > WINDOW_EXACT_S)
 		ret.interval_s = WINDOW_EXACT_S;
 	for (unsigned i = METRIC_SOURCE_UNKNOWN + 1; i < METRIC_SOURCE__COUNT; i++)
-		if (log->source_s[i] != 0 &&
-		    log->source_s[i] >= ret.sample_s - WINDOW_EXACT_S)
+		if (log->source_s[i] != 0 && log->source_s[i] >= ret.sample_s - WINDOW_EXACT_S)
 			ret.sources |= 1u << i;
 	return ret;
 }
@@ -143,6 +140,5 @@ window_freshness(const struct window_store *store, struct str key, int64_t at_s,
 	for (size_t i = 0; i < MEASURE_GAUGE + series->n_gauges; i++)
 		ret->measures[i] = log_read(&series->samples[i], at_s);
 	for (; ret->n_gauges < series->n_gauges; ret->n_gauges++)
-		ret->gauge_names[ret->n_gauges] =
-		    str_from_c(series->gauges[ret->n_gauges].name);
+		ret->gauge_names[ret->n_gauges] = str_from_c(series->gauges[ret->n_gauges].name);
 }

@@ -24,8 +24,8 @@ gauges_request(struct series *series, const struct window_watch *watch)
 		for (k = 0; k < series->n_requested_gauges; k++)
 			if (str_eq_c(name, series->requested_gauges[k].name))
 				break;
-		if (k < series->n_requested_gauges || k == METRIC_GAUGES_MAX ||
-		    name.len == 0 || name.len > METRIC_GAUGE_NAME_MAX)
+		if (k < series->n_requested_gauges || k == METRIC_GAUGES_MAX || name.len == 0 ||
+		    name.len > METRIC_GAUGE_NAME_MAX)
 			continue; /* The first watch of a name wins. */
 		series->requested_gauges = mem_realloc(series->requested_gauges,
 		    (k + 1) * sizeof(*gauge));
@@ -42,13 +42,11 @@ gauges_commit(struct series *series)
 	struct map_entry *e;
 	size_t i = 0, k;
 
-	for (k = 0; k < series->n_requested_gauges &&
-	    series->n_requested_gauges == series->n_gauges; k++)
-		if (strcmp(series->gauges[k].name,
-		    series->requested_gauges[k].name) != 0)
+	for (k = 0;
+	     k < series->n_requested_gauges && series->n_requested_gauges == series->n_gauges; k++)
+		if (strcmp(series->gauges[k].name, series->requested_gauges[k].name) != 0)
 			break;
-	if (k == series->n_requested_gauges &&
-	    series->n_requested_gauges == series->n_gauges) {
+	if (k == series->n_requested_gauges && series->n_requested_gauges == series->n_gauges) {
 		while (k-- > 0)
 			series->gauges[k].merge = series->requested_gauges[k].merge;
 		return;
@@ -69,8 +67,7 @@ gauges_commit(struct series *series)
 }
 
 void
-gauges_put(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at)
+gauges_put(struct series *series, struct part *part, const struct metric_bucket *bucket, int64_t at)
 {
 	for (size_t i = 0; i < bucket->n_gauges; i++) {
 		struct gauge_slot *slot;
@@ -80,20 +77,18 @@ gauges_put(struct series *series, struct part *part,
 		if (bucket->gauges[i].value < 0)
 			continue;
 		for (k = 0; k < series->n_gauges; k++)
-			if (str_eq_c(bucket->gauges[i].name,
-			    series->gauges[k].name))
+			if (str_eq_c(bucket->gauges[i].name, series->gauges[k].name))
 				break;
 		if (k == series->n_gauges)
 			continue;
 		freshness_put_gauge(series, k, bucket->sources[MEASURE_GAUGE], at);
 		if (part->gauges == NULL)
-			part->gauges = mem_calloc(series->n_gauges *
-			    RING_SECONDS, sizeof(*slot));
+			part->gauges = mem_calloc(series->n_gauges * RING_SECONDS, sizeof(*slot));
 		slot = &gauge_ring(part, k)[at % RING_SECONDS];
 		if (slot->at > at)
 			continue;
-		slot->value = slot->at == at ? MAX(slot->value,
-		    bucket->gauges[i].value) : bucket->gauges[i].value;
+		slot->value = slot->at == at ? MAX(slot->value, bucket->gauges[i].value) :
+					       bucket->gauges[i].value;
 		slot->at = at;
 	}
 }
@@ -103,7 +98,8 @@ gauges_put(struct series *series, struct part *part,
 double
 gauge_sample(const struct part *part, size_t gauge, int64_t at)
 {
-	const struct gauge_slot *slot = part->gauges == NULL || at <= 0 ? NULL :
+	const struct gauge_slot *slot = part->gauges == NULL || at <= 0 ?
+	    NULL :
 	    &gauge_ring(part, gauge)[at % RING_SECONDS];
 
 	return slot != NULL && slot->at == at ? slot->value : -1;
@@ -170,8 +166,8 @@ is_later(const struct gauge_reading *reading, const struct part *part,
     const struct gauge_reading *other, const struct part *other_part)
 {
 	return other_part == NULL || reading->last_s > other->last_s ||
-	    (reading->last_s == other->last_s && strcmp(part->agent->name,
-	    other_part->agent->name) < 0);
+	    (reading->last_s == other->last_s &&
+		strcmp(part->agent->name, other_part->agent->name) < 0);
 }
 
 /* Imputes the value of an agent, or of its source, that has stopped reporting, from
@@ -194,8 +190,8 @@ impute_gauge(const struct part *part, size_t gauge, int64_t at_s, double *ret)
 /* `means` is scratch space for two values per partition: reported means in the
  * first half, and reported plus imputed ones in the second. */
 static void
-gauge_read(const struct series *series, size_t gauge, unsigned window_s,
-    int64_t at_s, double *means, struct window_stats *ret)
+gauge_read(const struct series *series, size_t gauge, unsigned window_s, int64_t at_s,
+    double *means, struct window_stats *ret)
 {
 	const struct part *last_part = NULL, *top_part = NULL;
 	struct gauge_reading last = { .n = 0 };
@@ -212,8 +208,7 @@ gauge_read(const struct series *series, size_t gauge, unsigned window_s,
 			continue;
 		reading = read_agent(part, gauge, window_s, at_s);
 		if (reading.last_s == 0) {
-			n_imputed += impute_gauge(part, gauge, at_s,
-			    &filled[n_imputed]);
+			n_imputed += impute_gauge(part, gauge, at_s, &filled[n_imputed]);
 			continue;
 		}
 		filled[n_imputed++] = reading.mean;
@@ -231,20 +226,20 @@ gauge_read(const struct series *series, size_t gauge, unsigned window_s,
 	if (n == 0)
 		return;
 	value = series->gauges[gauge].merge == METRIC_MERGE_MAX ? top :
-	    series->gauges[gauge].merge == METRIC_MERGE_LAST ? last.last :
-	    capped_sum(means, n, &capped);
+	    series->gauges[gauge].merge == METRIC_MERGE_LAST	? last.last :
+								  capped_sum(means, n, &capped);
 	if (capped && ret->capped == NULL)
 		ret->capped = top_part->agent->name;
 	ret->gauges[ret->n_gauges].filled = n_imputed == n ||
-	    series->gauges[gauge].merge != METRIC_MERGE_SUM ? value :
+		series->gauges[gauge].merge != METRIC_MERGE_SUM ?
+	    value :
 	    capped_sum(filled, n_imputed, &ignored);
 	ret->gauges[ret->n_gauges].name = series->gauges[gauge].name;
 	ret->gauges[ret->n_gauges++].value = value;
 }
 
 void
-gauges_read(const struct series *series, unsigned window_s, int64_t at_s,
-    struct window_stats *ret)
+gauges_read(const struct series *series, unsigned window_s, int64_t at_s, struct window_stats *ret)
 {
 	double *means;
 

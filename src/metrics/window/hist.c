@@ -70,8 +70,7 @@ hist_quantile(const struct hist *hist, double q)
 		uint64_t sum = 0;
 
 		for (k = 0; k < BLOCK; k += 4)
-			sum += (block[k] + block[k + 1]) +
-			    (block[k + 2] + block[k + 3]);
+			sum += (block[k] + block[k + 1]) + (block[k + 2] + block[k + 3]);
 		if (cumulative + sum >= rank)
 			break;
 		cumulative += sum;
@@ -132,9 +131,7 @@ remove_from_folded(struct hist *hist, unsigned i, uint64_t n_remove)
 		cumulative += counts[k];
 		upto = cumulative == all ?
 		    n_remove :
-		    MIN(n_remove,
-			(uint64_t)((double)cumulative / (double)all *
-			    (double)n_remove));
+		    MIN(n_remove, (uint64_t)((double)cumulative / (double)all * (double)n_remove));
 		here = MIN(upto - removed, counts[k]);
 		counts[k] -= here;
 		removed += here;
@@ -157,10 +154,9 @@ hist_thin(struct hist *hist, const struct hist *own, uint64_t keep)
 		if (own->counts[i] == 0)
 			continue;
 		cumulative += own->counts[i];
-		upto = cumulative == own->total ? keep : MIN(keep,
-		    (uint64_t)((double)cumulative * share));
-		remove_from_folded(hist, i, own->counts[i] - MIN(upto - kept,
-		    own->counts[i]));
+		upto = cumulative == own->total ? keep :
+						  MIN(keep, (uint64_t)((double)cumulative * share));
+		remove_from_folded(hist, i, own->counts[i] - MIN(upto - kept, own->counts[i]));
 		kept = upto;
 	}
 }
@@ -171,8 +167,7 @@ hist_add_folded(struct hist *folded, const struct hist_cells *cells)
 	unsigned i;
 
 	for (i = 0; cells != NULL && i < cells->n; i++)
-		folded->counts[(cells->from + i) / HIST_FOLD] +=
-		    hist_cells_count(cells, i);
+		folded->counts[(cells->from + i) / HIST_FOLD] += hist_cells_count(cells, i);
 	folded->total += cells == NULL ? 0 : cells->total;
 }
 
@@ -182,8 +177,7 @@ hist_subtract_folded(struct hist *folded, const struct hist_cells *cells)
 	unsigned i;
 
 	for (i = 0; cells != NULL && i < cells->n; i++)
-		folded->counts[(cells->from + i) / HIST_FOLD] -=
-		    hist_cells_count(cells, i);
+		folded->counts[(cells->from + i) / HIST_FOLD] -= hist_cells_count(cells, i);
 	folded->total -= cells == NULL ? 0 : cells->total;
 }
 
@@ -243,11 +237,9 @@ hist_cells_count(const struct hist_cells *cells, unsigned i)
 
 /* Returns a copy with a range and count width that are at least those of `old`. */
 static struct hist_cells *
-cells_resized(const struct hist_cells *old, unsigned from, unsigned n,
-    unsigned width)
+cells_resized(const struct hist_cells *old, unsigned from, unsigned n, unsigned width)
 {
-	struct hist_cells *cells = mem_zalloc(sizeof(*cells) +
-	    (size_t)n * width);
+	struct hist_cells *cells = mem_zalloc(sizeof(*cells) + (size_t)n * width);
 	unsigned i;
 
 	cells->total = old == NULL ? 0 : old->total;
@@ -274,8 +266,7 @@ cells_span(struct hist_cells **cells, unsigned first, unsigned last)
 		if (from == old->from && end - from == old->n)
 			return;
 	}
-	*cells = cells_resized(old, from, end - from,
-	    old == NULL ? 1 : old->width);
+	*cells = cells_resized(old, from, end - from, old == NULL ? 1 : old->width);
 	mem_free(old);
 }
 
@@ -331,8 +322,7 @@ add_fitting(struct hist_cells *cells, const struct hist_pair *pairs, size_t n)
 }
 
 void
-hist_cells_add(struct hist_cells **cells, const struct hist_pair *pairs,
-    size_t n)
+hist_cells_add(struct hist_cells **cells, const struct hist_pair *pairs, size_t n)
 {
 	size_t i;
 
@@ -347,8 +337,7 @@ hist_cells_add(struct hist_cells **cells, const struct hist_pair *pairs,
 }
 
 void
-hist_cells_add_folded(struct hist_cells **cells, const struct hist_pair *pairs,
-    size_t n)
+hist_cells_add_folded(struct hist_cells **cells, const struct hist_pair *pairs, size_t n)
 {
 	struct hist_pair folded[HIST_BUCKETS / HIST_FOLD];
 	size_t i, k = 0;
@@ -408,8 +397,7 @@ hist_cells_subtract(struct hist_cells *cells, const struct hist_cells *from)
 /* These loops dominate the cost of reading a window. The fixed block size lets
  * the compiler vectorize them. */
 #define EACH_COUNT(name, type, operator) \
-	static void name(uint64_t *restrict counts, const type *restrict from, \
-	    unsigned n) \
+	static void name(uint64_t *restrict counts, const type *restrict from, unsigned n) \
 	{ \
 		for (; n != 0; n -= CELLS_STEP) { \
 			for (unsigned k = 0; k < CELLS_STEP; k++) \

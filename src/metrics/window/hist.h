@@ -69,21 +69,17 @@ void hist_add_cells(struct hist *hist, const struct hist_cells *cells);
 void hist_subtract_cells(struct hist *hist, const struct hist_cells *cells);
 
 /* Adds `n` pairs, sorted by ascending index. Sums must stay below 2^64. */
-void hist_cells_add(struct hist_cells **cells, const struct hist_pair *pairs,
-    size_t n);
+void hist_cells_add(struct hist_cells **cells, const struct hist_pair *pairs, size_t n);
 
 /* Adds `n` sorted pairs to a folded histogram. */
-void hist_cells_add_folded(struct hist_cells **cells,
-    const struct hist_pair *pairs, size_t n);
+void hist_cells_add_folded(struct hist_cells **cells, const struct hist_pair *pairs, size_t n);
 
 /* Adds `count` samples to one bucket. */
-void hist_cells_put(struct hist_cells **cells, unsigned index,
-    uint64_t count);
+void hist_cells_put(struct hist_cells **cells, unsigned index, uint64_t count);
 
 /* Adds all counts of `from`, which may be NULL. */
 void hist_cells_merge(struct hist_cells **cells, const struct hist_cells *from);
 /* Subtracts counts that were merged earlier. */
-void hist_cells_subtract(struct hist_cells *cells,
-    const struct hist_cells *from);
+void hist_cells_subtract(struct hist_cells *cells, const struct hist_cells *from);
 /* Returns the count of the i-th bucket of the stored range. */
 uint64_t hist_cells_count(const struct hist_cells *cells, unsigned i);

@@ -14,8 +14,7 @@ enum {
 	 * the current interval. */
 	RING_EXTRA_INTERVALS = 6,
 	RING_INTERVALS_MIN = WINDOW_KEEP_MIN_S / WINDOW_INTERVAL_S,
-	COVERAGE_INTERVALS = WINDOW_MAX_S / WINDOW_INTERVAL_S +
-	    RING_EXTRA_INTERVALS,
+	COVERAGE_INTERVALS = WINDOW_MAX_S / WINDOW_INTERVAL_S + RING_EXTRA_INTERVALS,
 	/* The newest intervals, which still accept late buckets. */
 	OPEN_INTERVALS = 8,
 	TICK_GAP_MAX_S = 10, /* Between calls of window_store_tick(). */
@@ -299,19 +298,18 @@ void part_free(struct part *part);
 void series_add_unattributed(struct series *series, struct agent *agent,
     const struct metric_bucket *bucket, int64_t at_s);
 /* Adds a bucket from the agent of `part` at the second `at_s`. */
-void series_add(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at_s);
+void series_add(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t at_s);
 /* Adds rejected calls at the second `at_s`, without attributing them to an agent. */
 void series_add_rejected(struct series *series, uint64_t n, int64_t at_s);
 /* Removes a partition and all references to it as the dominant agent. */
 void series_drop_part(struct series *series, struct part *part);
 /* Replaces an interval's data. Takes ownership of `cells`. */
-void series_set_interval(struct series *series, int64_t step,
-    const struct sums *sums, struct hist_cells *cells);
+void series_set_interval(struct series *series, int64_t step, const struct sums *sums,
+    struct hist_cells *cells);
 
 /* Replaces a partition's counts for an interval. */
-void part_set_interval(struct part *part, int64_t step,
-    const struct shares *shares);
+void part_set_interval(struct part *part, int64_t step, const struct shares *shares);
 /* Sizes the series for these windows, each at most WINDOW_MAX_S. */
 void series_set_windows(struct series *series, const unsigned *windows_s, size_t n);
 /* Returns the longest retained window, in intervals. */
@@ -337,8 +335,7 @@ part_shares(const struct prefix *ring, int64_t from, int64_t to)
 	return shares;
 }
 /* Spreads recent intervals evenly over seconds that have no data. */
-void series_fill_seconds(struct series *series, int64_t partial_step,
-    unsigned partial_s);
+void series_fill_seconds(struct series *series, int64_t partial_step, unsigned partial_s);
 
 /* -- Dominant agent per interval (dominant_agent.c) -- */
 
@@ -349,25 +346,23 @@ struct interval_latency *series_interval(const struct series *series, int64_t st
 void interval_clear(struct interval_latency *interval);
 /* Adds a bucket's latencies to the agent's histogram. Call it before adding
  * them to the interval's histogram. */
-void dominant_add(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t step);
+void dominant_add(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t step);
 /* Closes an interval, keeping only the dominant agent's histogram. */
 void dominant_close(struct series *series, int64_t step);
 /* Frees those histograms of a past interval that are too small to dominate it. */
 void dominant_prune(struct series *series, int64_t step);
 /* Returns true if the partition has the majority of the interval's latencies. */
-bool dominant_is(const struct series *series, const struct part *part,
-    int64_t step);
+bool dominant_is(const struct series *series, const struct part *part, int64_t step);
 
 /* Returns the dominant partition's coarse histogram, or NULL if it has all of
  * the interval's latencies. */
-const struct hist_cells *dominant_hist(const struct series *series,
-    const struct part *part, int64_t step);
+const struct hist_cells *dominant_hist(const struct series *series, const struct part *part,
+    int64_t step);
 /* Returns the interval's dominant partition, or NULL. */
 const struct part *top_part(const struct series *series, int64_t step);
 /* Restores the dominant agent of a restored interval. Takes ownership of `own`. */
-void dominant_set(struct series *series, struct part *part, int64_t step,
-    struct hist_cells *own);
+void dominant_set(struct series *series, struct part *part, int64_t step, struct hist_cells *own);
 /* Updates the rolling windows after the series advanced by one interval. */
 void dominant_roll(struct series *series);
 
@@ -382,8 +377,8 @@ void dominant_clear_part(struct part *part);
 /* -- Call outcomes by generation (call_outcomes.c) -- */
 
 /* Adds a bucket's call outcomes at the second `at`. */
-void flow_put(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at);
+void flow_put(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t at);
 
 struct window_store;
 
@@ -396,8 +391,8 @@ void gauges_commit(struct series *series);
 void gauges_request(struct series *series, const struct window_watch *watch);
 
 /* Stores the bucket's values of the watched gauges. */
-void gauges_put(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at);
+void gauges_put(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t at);
 
 /* Aggregates the custom gauges of a window into `ret`. */
 void gauges_read(const struct series *series, unsigned window_s, int64_t at_s,
@@ -406,12 +401,11 @@ void gauges_read(const struct series *series, unsigned window_s, int64_t at_s,
 /* -- Age and source (freshness.c) -- */
 
 /* Logs the built-in metrics that a target's bucket has at the second `at`. */
-void freshness_put(struct series *series, const struct metric_bucket *bucket,
-    int64_t at);
+void freshness_put(struct series *series, const struct metric_bucket *bucket, int64_t at);
 
 /* Logs a sample of the series' gauge with the index `gauge`. */
-void freshness_put_gauge(struct series *series, size_t gauge,
-    enum metric_source source, int64_t at);
+void freshness_put_gauge(struct series *series, size_t gauge, enum metric_source source,
+    int64_t at);
 
 /* Discards the logs of all custom gauges. Call it after `n_gauges` has changed. */
 void freshness_clear_gauges(struct series *series);
@@ -419,19 +413,17 @@ void freshness_clear_gauges(struct series *series);
 /* -- Gaps in call counts (call_gaps.c) -- */
 
 /* Records whether a target's bucket counts calls. Call it before adding the counts. */
-void call_gaps_put(struct series *series, const struct metric_bucket *bucket,
-    int64_t at);
+void call_gaps_put(struct series *series, const struct metric_bucket *bucket, int64_t at);
 /* Sets `calls` and `gap_calls`. The sums and agent counts of `stats` must be set. */
-void call_gaps_read(const struct series *series, int64_t at_s,
-    struct window_stats *stats);
+void call_gaps_read(const struct series *series, int64_t at_s, struct window_stats *stats);
 /* Forgets all measurements and gaps. */
 void call_gaps_clear(struct series *series);
 
 /* -- Scrape deduplication (scrape_dedup.c) -- */
 
 /* Returns false if the bucket duplicates another agent's scrape. */
-bool dedup_accepts(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at);
+bool dedup_accepts(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t at);
 /* Removes endpoints last reported before `before`. */
 void dedup_expire(struct series *series, int64_t before);
 
@@ -444,14 +436,12 @@ double impute_calls(const struct window_store *store, const struct series *serie
 /* -- Zones (zone.c) -- */
 
 /* Finds or creates the series of a zone. Returns NULL at a limit. */
-struct series *zones_series(struct window_store *store, struct series *series,
-    struct str zone);
+struct series *zones_series(struct window_store *store, struct series *series, struct str zone);
 /* Applies a key's watch to each of its zones. */
 void zones_watch(struct window_store *store, const struct series *series,
     const struct window_watch *watch);
 /* Detaches the zones last reported before `before`. */
-void zones_expire(struct window_store *store, struct series *series,
-    int64_t before);
+void zones_expire(struct window_store *store, struct series *series, int64_t before);
 
 /* Frees the zone index. The store owns the zones' series. */
 void zones_free(struct series *series);
@@ -462,49 +452,48 @@ void zones_free(struct series *series);
  * recording.c wraps them to record or replay their results. */
 
 /* Computes the result of window_store_read(). */
-void window_read(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct window_stats *ret);
+void window_read(const struct window_store *store, struct str key, unsigned window_s, int64_t at_s,
+    struct window_stats *ret);
 
 /* Computes the result of window_store_sums(). */
-bool window_sums(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct metric_sums *ret);
+bool window_sums(const struct window_store *store, struct str key, unsigned window_s, int64_t at_s,
+    struct metric_sums *ret);
 
 /* Computes the result of window_store_shares(). */
-size_t window_shares(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct window_share *shares, size_t max);
+size_t window_shares(const struct window_store *store, struct str key, unsigned window_s,
+    int64_t at_s, struct window_share *shares, size_t max);
 
 /* Computes the result of window_store_agents(). */
 size_t window_agents(const struct window_store *store, struct str key, int64_t at_s,
     struct str *names, size_t max);
 
 /* Computes the result of window_store_probes(). */
-size_t window_probes(const struct window_store *store, struct str key,
-    uint64_t generation, int64_t from_s, int64_t at_s,
-    struct window_probes *probes, size_t max);
+size_t window_probes(const struct window_store *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct window_probes *probes, size_t max);
 
 /* Computes the result of window_store_flow(). */
-size_t window_flow(const struct window_store *store, struct str key,
-    uint64_t generation, int64_t from_s, int64_t at_s, struct metric_flow *ret);
+size_t window_flow(const struct window_store *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct metric_flow *ret);
 
 /* Computes the result of window_store_zones(). */
 size_t window_zones(const struct window_store *store, struct str key,
     struct str zones[METRIC_ZONES_MAX]);
 
 /* Computes the result of window_store_freshness(). */
-void window_freshness(const struct window_store *store, struct str key,
-    int64_t at_s, struct window_freshness *ret);
+void window_freshness(const struct window_store *store, struct str key, int64_t at_s,
+    struct window_freshness *ret);
 
 /* Computes the result of window_store_rates(). */
 bool window_rates(const struct window_store *store, struct str key, int64_t at_s,
     struct window_rates *ret);
 
 /* Computes the result of window_store_streak(). */
-uint64_t window_streak(const struct window_store *store, struct str key,
-    unsigned max_s, int64_t at_s);
+uint64_t window_streak(const struct window_store *store, struct str key, unsigned max_s,
+    int64_t at_s);
 
 /* Computes the result of window_store_streaks(). */
-size_t window_streaks(const struct window_store *store, struct str key,
-    unsigned max_s, int64_t at_s, struct window_streak *streaks, size_t max);
+size_t window_streaks(const struct window_store *store, struct str key, unsigned max_s,
+    int64_t at_s, struct window_streak *streaks, size_t max);
 
 struct window_recording;
 
@@ -552,19 +541,16 @@ struct agent *window_store_get_agent(struct window_store *store, struct str name
 struct series *window_store_get_series(struct window_store *store, struct str key,
     struct agent *by);
 /* Finds or creates the agent's partition. Returns NULL at a memory limit. */
-struct part *window_store_get_part(struct window_store *store,
-    struct series *series, struct agent *agent);
+struct part *window_store_get_part(struct window_store *store, struct series *series,
+    struct agent *agent);
 /* Returns true if the second is covered. */
 bool window_store_is_covered(const struct window_store *store, int64_t second);
 /* Returns the number of covered seconds in the window. */
-unsigned window_store_covered_s(const struct window_store *store, unsigned window_s,
-    int64_t at_s);
+unsigned window_store_covered_s(const struct window_store *store, unsigned window_s, int64_t at_s);
 /* Returns true if at least WINDOW_COMPLETE_PERCENT of the window is covered. */
-bool window_is_covered(const struct window_store *store, unsigned window_s,
-    int64_t at_s);
+bool window_is_covered(const struct window_store *store, unsigned window_s, int64_t at_s);
 /* Marks the first `n` seconds of an interval as covered. */
-void window_store_cover_interval(struct window_store *store, int64_t step,
-    unsigned n);
+void window_store_cover_interval(struct window_store *store, int64_t step, unsigned n);
 
 /* -- Events (surge.c) -- */
 

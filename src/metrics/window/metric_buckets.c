@@ -109,8 +109,8 @@ get_series(struct buckets *set, struct str key, int64_t now_s)
 	struct series *series = map_get(&set->series, key);
 
 	if (series == NULL) {
-		if (namespace_share_acquire(&set->keys, scoped_name_namespace(key), 1,
-		    NULL) != OK) {
+		if (namespace_share_acquire(&set->keys, scoped_name_namespace(key), 1, NULL) !=
+		    OK) {
 			set->overflowed = true;
 			return NULL;
 		}
@@ -118,8 +118,7 @@ get_series(struct buckets *set, struct str key, int64_t now_s)
 		series->key = mem_memdup0(key.p, key.len);
 		series->closed_s = now_s;
 		series->is_circuit = str_find(key, STR("/circuit/"), 0) >= 0;
-		IGNORE_RESULT(map_put(&set->series,
-		    str_from(series->key, key.len), series));
+		IGNORE_RESULT(map_put(&set->series, str_from(series->key, key.len), series));
 	}
 	series->used_s = now_s;
 	return series;
@@ -215,18 +214,18 @@ add_outcome(struct bucket *slot, const struct outcome *outcome)
 {
 	uint64_t count = outcome->count;
 	uint64_t uncounted = count - MIN(count, (uint64_t)outcome->hung);
-	struct metric_flow flow = {
-		.admitted = outcome->admission_counted ? 0 :
+	struct metric_flow flow = { .admitted = outcome->admission_counted ?
+		    0 :
 		    uncounted - MIN(uncounted, (uint64_t)outcome->admitted),
-		.ended = count
-	};
+		.ended = count };
 
 	if (outcome->rejected && !outcome->admission_counted)
 		flow = (struct metric_flow){ .rejected = count };
 	if (!outcome->neutral && !outcome->rejected && !outcome->health) {
 		flow.succeeded = outcome->error ? 0 : count;
-		*(outcome->error ? &flow.failed : outcome->slow ? &flow.late :
-		    &flow.good) = uncounted;
+		*(outcome->error      ? &flow.failed :
+			outcome->slow ? &flow.late :
+					&flow.good) = uncounted;
 	}
 	flow_add(slot, outcome->generation, &flow);
 	/* The sums cannot describe calls that were partly counted earlier. */
@@ -234,8 +233,8 @@ add_outcome(struct bucket *slot, const struct outcome *outcome)
 }
 
 void
-buckets_add_admitted(struct buckets *set, struct str key, uint64_t generation,
-    uint32_t n, int64_t now_s)
+buckets_add_admitted(struct buckets *set, struct str key, uint64_t generation, uint32_t n,
+    int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 
@@ -246,8 +245,8 @@ buckets_add_admitted(struct buckets *set, struct str key, uint64_t generation,
 }
 
 void
-buckets_add_abandoned(struct buckets *set, struct str key, uint64_t generation,
-    uint32_t n, int64_t now_s)
+buckets_add_abandoned(struct buckets *set, struct str key, uint64_t generation, uint32_t n,
+    int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 
@@ -256,8 +255,8 @@ buckets_add_abandoned(struct buckets *set, struct str key, uint64_t generation,
 }
 
 void
-buckets_add_hung(struct buckets *set, struct str key, uint64_t generation,
-    uint32_t n, bool admission_counted, int64_t now_s)
+buckets_add_hung(struct buckets *set, struct str key, uint64_t generation, uint32_t n,
+    bool admission_counted, int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 
@@ -266,14 +265,13 @@ buckets_add_hung(struct buckets *set, struct str key, uint64_t generation,
 	slot->sums.requests += n;
 	slot->sums.slow += n;
 	flow_add(slot, generation,
-	    &(struct metric_flow){
-		.admitted = admission_counted ? 0 : n, .late = n });
+	    &(struct metric_flow){ .admitted = admission_counted ? 0 : n, .late = n });
 	slot->has_flows = true;
 }
 
 void
-buckets_add_probes(struct buckets *set, struct str key, uint64_t generation,
-    uint64_t ok, uint64_t failed, int64_t now_s)
+buckets_add_probes(struct buckets *set, struct str key, uint64_t generation, uint64_t ok,
+    uint64_t failed, int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 
@@ -287,14 +285,13 @@ buckets_add_probes(struct buckets *set, struct str key, uint64_t generation,
 }
 
 void
-buckets_set_collector_generation(struct buckets *set, struct str key,
-    uint64_t generation, int64_t now_s)
+buckets_set_collector_generation(struct buckets *set, struct str key, uint64_t generation,
+    int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 
 	if (slot != NULL)
-		slot->collector_generation = MAX(slot->collector_generation,
-		    generation);
+		slot->collector_generation = MAX(slot->collector_generation, generation);
 }
 
 /* -- Counting --------------------------------------------------------------- */
@@ -321,8 +318,7 @@ notify_request(const struct buckets *set, struct str key)
 	if (set->on_request == NULL)
 		return;
 	end = str_find(key, STR("\n"), 0);
-	set->on_request(set->on_request_arg,
-	    end < 0 ? key : str_from(key.p, (size_t)end));
+	set->on_request(set->on_request_arg, end < 0 ? key : str_from(key.p, (size_t)end));
 }
 
 /* Returns true if `n` more calls fit. A count above METRIC_COUNT_MAX would
@@ -334,8 +330,9 @@ has_room(const struct metric_sums *sums, uint64_t n)
 	uint64_t used = sums->requests + sums->rejected + sums->health;
 	uint64_t left = METRIC_COUNT_MAX - MIN(used, METRIC_COUNT_MAX);
 
-	return n <= left && (used + n <= METRIC_COUNT_MAX / 2 ||
-	    n <= MAX(left / BUCKETS_SHARE_DIVISOR, UINT64_C(1)));
+	return n <= left &&
+	    (used + n <= METRIC_COUNT_MAX / 2 ||
+		n <= MAX(left / BUCKETS_SHARE_DIVISOR, UINT64_C(1)));
 }
 
 /* Counts the failed attempts that preceded those of `outcome`. */
@@ -352,8 +349,8 @@ add_earlier_attempts(struct bucket *slot, const struct outcome *outcome, uint64_
 }
 
 bool
-buckets_add_outcome(struct buckets *set, struct str key,
-    const struct outcome *outcome, int64_t now_s)
+buckets_add_outcome(struct buckets *set, struct str key, const struct outcome *outcome,
+    int64_t now_s)
 {
 	struct series *series = get_series(set, key, now_s);
 	struct bucket *slot = measured_bucket(series, now_s);
@@ -396,8 +393,8 @@ buckets_add_outcome(struct buckets *set, struct str key,
 	if (outcome->slow)
 		sums->slow += uncounted;
 	if (outcome->duration_ms >= 0)
-		hist_add(bucket_latency(slot),
-		    hist_index(outcome->duration_ms * 1000), outcome->count);
+		hist_add(bucket_latency(slot), hist_index(outcome->duration_ms * 1000),
+		    outcome->count);
 	return true;
 }
 
@@ -413,8 +410,8 @@ buckets_add_rejected(struct buckets *set, struct str key, uint64_t n, int64_t no
 }
 
 bool
-buckets_set_utilization(struct buckets *set, struct str key, double cpu,
-    double memory, int64_t now_s)
+buckets_set_utilization(struct buckets *set, struct str key, double cpu, double memory,
+    int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 
@@ -451,8 +448,8 @@ gauge_put(struct bucket *slot, const struct metric_gauge *gauge)
 }
 
 bool
-buckets_set_gauges(struct buckets *set, struct str key,
-    const struct metric_gauge *gauges, size_t n, int64_t now_s)
+buckets_set_gauges(struct buckets *set, struct str key, const struct metric_gauge *gauges, size_t n,
+    int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 	bool stored = slot != NULL;
@@ -483,9 +480,8 @@ sums_add(struct metric_sums *to, const struct metric_sums *sums)
 }
 
 bool
-buckets_add_sums(struct buckets *set, struct str key,
-    const struct metric_sums *sums, const struct hist_pair *latency,
-    size_t n_latency, int64_t now_s)
+buckets_add_sums(struct buckets *set, struct str key, const struct metric_sums *sums,
+    const struct hist_pair *latency, size_t n_latency, int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 	struct metric_sums *to;
@@ -503,8 +499,7 @@ buckets_add_sums(struct buckets *set, struct str key,
 	sums_add(to, sums);
 	sums_add(&slot->collected, sums);
 	gauge_mean(sums->cpu_sum, sums->cpu_n, &to->cpu_sum, &to->cpu_n);
-	gauge_mean(sums->memory_sum, sums->memory_n, &to->memory_sum,
-	    &to->memory_n);
+	gauge_mean(sums->memory_sum, sums->memory_n, &to->memory_sum, &to->memory_n);
 	for (i = 0; i < n_latency; i++)
 		hist_add(bucket_latency(slot), latency[i].index, latency[i].count);
 	return true;
@@ -513,8 +508,7 @@ buckets_add_sums(struct buckets *set, struct str key,
 /* -- Quality of the counts -------------------------------------------------- */
 
 void
-buckets_mark_counted(struct buckets *set, struct str key, bool is_sampled,
-    int64_t now_s)
+buckets_mark_counted(struct buckets *set, struct str key, bool is_sampled, int64_t now_s)
 {
 	struct series *series = get_series(set, key, now_s);
 
@@ -548,8 +542,7 @@ buckets_mark_lost(struct buckets *set, struct str key, unsigned lost_s, int64_t 
 }
 
 void
-buckets_mark_overflow(struct buckets *set, struct str key, unsigned index,
-    int64_t now_s)
+buckets_mark_overflow(struct buckets *set, struct str key, unsigned index, int64_t now_s)
 {
 	struct bucket *slot = get_bucket(set, key, now_s);
 
@@ -558,8 +551,7 @@ buckets_mark_overflow(struct buckets *set, struct str key, unsigned index,
 }
 
 static void
-encode_quality(const struct series *series, const struct bucket *slot,
-    struct metric_bucket *bucket)
+encode_quality(const struct series *series, const struct bucket *slot, struct metric_bucket *bucket)
 {
 	int64_t silent_s = slot->start_s - series->counted_s;
 	bool is_counted = series->counted_s != 0 &&
@@ -573,8 +565,7 @@ encode_quality(const struct series *series, const struct bucket *slot,
 	if (series->counted_s != 0 && !is_counted)
 		bucket->lost_s = lowest_set(slot->lost_s, (unsigned)silent_s);
 	if (!series->has_outcomes && (!is_counted || series->is_sampled))
-		bucket->calls = is_counted ? METRIC_CALLS_SAMPLED :
-		    METRIC_CALLS_UNKNOWN;
+		bucket->calls = is_counted ? METRIC_CALLS_SAMPLED : METRIC_CALLS_UNKNOWN;
 }
 
 /* -- Encoding --------------------------------------------------------------- */
@@ -591,15 +582,16 @@ carry_excess(uint64_t requests, uint64_t *count, uint64_t *carried)
 }
 
 static void
-encode_gauges(struct arena *arena, const struct bucket *slot,
-    struct metric_bucket *bucket)
+encode_gauges(struct arena *arena, const struct bucket *slot, struct metric_bucket *bucket)
 {
-	struct metric_gauge *gauges = slot->n_gauges == 0 ? NULL :
+	struct metric_gauge *gauges = slot->n_gauges == 0 ?
+	    NULL :
 	    arena_array(arena, slot->n_gauges, sizeof(*gauges));
 
 	for (size_t i = 0; i < slot->n_gauges; i++)
-		gauges[i] = (struct metric_gauge){ str_from_c(arena_strdup(
-		    arena, slot->gauges[i].name)), slot->gauges[i].value };
+		gauges[i] = (struct metric_gauge){
+			str_from_c(arena_strdup(arena, slot->gauges[i].name)), slot->gauges[i].value
+		};
 	bucket->gauges = gauges;
 	bucket->n_gauges = slot->n_gauges;
 }
@@ -608,8 +600,8 @@ encode_gauges(struct arena *arena, const struct bucket *slot,
 static struct metric_flow
 flow_clamp(struct metric_flow flow)
 {
-	uint64_t *counts[] = { &flow.admitted, &flow.rejected, &flow.good,
-		&flow.failed, &flow.late, &flow.succeeded, &flow.ended };
+	uint64_t *counts[] = { &flow.admitted, &flow.rejected, &flow.good, &flow.failed, &flow.late,
+		&flow.succeeded, &flow.ended };
 
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
 		*counts[i] = MIN(*counts[i], METRIC_COUNT_MAX);
@@ -626,18 +618,18 @@ flow_from_sums(const struct metric_sums *sums)
 	uint64_t bad = MIN(MAX(errors, sums->slow), sums->requests);
 
 	return (struct metric_flow){ .admitted = sums->requests,
-		.rejected = sums->rejected, .good = sums->requests - bad,
-		.failed = errors, .late = bad - errors,
+		.rejected = sums->rejected,
+		.good = sums->requests - bad,
+		.failed = errors,
+		.late = bad - errors,
 		.succeeded = sums->requests - errors,
 		.ended = sums->requests };
 }
 
 static void
-encode_flows(struct arena *arena, struct bucket *slot,
-    struct metric_bucket *bucket)
+encode_flows(struct arena *arena, struct bucket *slot, struct metric_bucket *bucket)
 {
-	struct generation_flow *flows = arena_zalloc(arena,
-	    METRIC_FLOWS_MAX * sizeof(*flows));
+	struct generation_flow *flows = arena_zalloc(arena, METRIC_FLOWS_MAX * sizeof(*flows));
 	struct metric_flow counted = flow_from_sums(&slot->collected);
 
 	if (slot->collected.requests + slot->collected.rejected != 0)
@@ -651,7 +643,8 @@ encode_flows(struct arena *arena, struct bucket *slot,
 	bucket->flows = flows;
 	bucket->n_flows = slot->n_flows +
 	    (slot->others.admitted + slot->others.rejected + slot->others.late +
-		slot->others.ended != 0);
+		    slot->others.ended !=
+		0);
 }
 
 /* Removes the first `separator` and the rest from `*name`, and returns that rest. */
@@ -676,28 +669,29 @@ encode_bucket(struct arena *arena, struct series *series, struct bucket *slot)
 	struct str key = str_from_c(arena_strdup(arena, series->key));
 	struct str endpoint = split_suffix(&key, STR("\n"));
 	struct str instance = split_suffix(&key, STR("@"));
-	struct metric_bucket bucket = {
-		.key = key, .instance = instance, .endpoint = endpoint,
-		.start_s = slot->start_s, .sums = slot->sums,
+	struct metric_bucket bucket = { .key = key,
+		.instance = instance,
+		.endpoint = endpoint,
+		.start_s = slot->start_s,
+		.sums = slot->sums,
 		.probe_generation = slot->generation,
 		.probes_ok = slot->probes_ok,
 		.probes_failed = slot->probes_failed };
 	uint64_t left = slot->latency == NULL ? 0 : slot->latency->total;
-	struct hist_pair *pairs = left == 0 ? NULL :
+	struct hist_pair *pairs = left == 0 ?
+	    NULL :
 	    arena_array(arena, MIN(left, (uint64_t)HIST_BUCKETS), sizeof(*pairs));
 
-	carry_excess(bucket.sums.requests, &bucket.sums.errors,
-	    &series->carried_errors);
-	carry_excess(bucket.sums.requests, &bucket.sums.slow,
-	    &series->carried_slow);
+	carry_excess(bucket.sums.requests, &bucket.sums.errors, &series->carried_errors);
+	carry_excess(bucket.sums.requests, &bucket.sums.slow, &series->carried_slow);
 	carry_excess(bucket.sums.requests, &bucket.sums.retries, &series->carried_retries);
 	carry_excess(bucket.sums.requests, &bucket.sums.overloads, &series->carried_overloads);
 	for (unsigned i = left == 0 ? 0 : slot->latency->from; left != 0; i++) {
 		uint64_t count = slot->latency->counts[i];
 
 		if (count != 0)
-			pairs[bucket.n_latency++] = (struct hist_pair){
-				(uint16_t)i, (uint32_t)MIN(count, METRIC_COUNT_MAX) };
+			pairs[bucket.n_latency++] = (struct hist_pair){ (uint16_t)i,
+				(uint32_t)MIN(count, METRIC_COUNT_MAX) };
 		left -= count;
 	}
 	bucket.latency = pairs;
@@ -736,13 +730,14 @@ static int64_t
 idle_timeout_s(const struct buckets *set, const struct series *series)
 {
 	return series->is_circuit || !series->is_reporter ||
-	    has_many_keys(set, str_from_c(series->key)) ?
-	    BUCKETS_IDLE_S : BUCKETS_TARGET_IDLE_S;
+		has_many_keys(set, str_from_c(series->key)) ?
+	    BUCKETS_IDLE_S :
+	    BUCKETS_TARGET_IDLE_S;
 }
 
 void
-buckets_set_source(struct buckets *set, struct str key,
-    enum metric_measure measure, enum metric_source source)
+buckets_set_source(struct buckets *set, struct str key, enum metric_measure measure,
+    enum metric_source source)
 {
 	struct series *series = map_get(&set->series, key);
 
@@ -768,8 +763,7 @@ buckets_check_overflow(struct buckets *set)
 struct value
 buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 {
-	struct value *buckets = arena_array(arena, set->series.n * 2,
-	    sizeof(*buckets));
+	struct value *buckets = arena_array(arena, set->series.n * 2, sizeof(*buckets));
 	struct map_entry *e;
 	size_t i = 0, k, n = 0;
 
@@ -788,8 +782,7 @@ buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s)
 			mem_free(slot->latency);
 			slot->latency = NULL;
 		}
-		if (n == before && series->closed_s < now_s &&
-		    series->is_reporter) {
+		if (n == before && series->closed_s < now_s && series->is_reporter) {
 			struct bucket empty = { .start_s = now_s - 1 };
 
 			buckets[n++] = encode_bucket(arena, series, &empty);

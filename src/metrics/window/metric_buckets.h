@@ -75,66 +75,60 @@ void buckets_observe_share(struct buckets *set, struct share_observer observer);
 /* Counts an outcome. Returns false if the key's namespace has used its share of keys, or if
  * the key has reached METRIC_COUNT_MAX calls in this second. Large counts are
  * rejected earlier, to keep room for single calls from other applications. */
-bool buckets_add_outcome(struct buckets *set, struct str key,
-    const struct outcome *outcome, int64_t now_s);
+bool buckets_add_outcome(struct buckets *set, struct str key, const struct outcome *outcome,
+    int64_t now_s);
 /* Counts `n` calls to a target that the circuit of its service rejected. This alone
  * does not make the agent a reporter of the target. */
-void buckets_add_rejected(struct buckets *set, struct str key, uint64_t n,
-    int64_t now_s);
+void buckets_add_rejected(struct buckets *set, struct str key, uint64_t n, int64_t now_s);
 /* Counts `n` calls that a circuit admitted. */
-void buckets_add_admitted(struct buckets *set, struct str key,
-    uint64_t generation, uint32_t n, int64_t now_s);
+void buckets_add_admitted(struct buckets *set, struct str key, uint64_t generation, uint32_t n,
+    int64_t now_s);
 /* Counts `n` calls that are still running as slow. `admission_counted` means
  * that buckets_add_admitted() has counted them. */
-void buckets_add_hung(struct buckets *set, struct str key,
-    uint64_t generation, uint32_t n, bool admission_counted, int64_t now_s);
+void buckets_add_hung(struct buckets *set, struct str key, uint64_t generation, uint32_t n,
+    bool admission_counted, int64_t now_s);
 /* Ends `n` calls for which no outcome will ever be reported. */
-void buckets_add_abandoned(struct buckets *set, struct str key,
-    uint64_t generation, uint32_t n, int64_t now_s);
+void buckets_add_abandoned(struct buckets *set, struct str key, uint64_t generation, uint32_t n,
+    int64_t now_s);
 /* Counts probe results. A bucket keeps only those of the newest generation. The
  * caller also counts the probes as outcomes. */
-void buckets_add_probes(struct buckets *set, struct str key,
-    uint64_t generation, uint64_t ok, uint64_t failed, int64_t now_s);
+void buckets_add_probes(struct buckets *set, struct str key, uint64_t generation, uint64_t ok,
+    uint64_t failed, int64_t now_s);
 /* Attributes the calls that collectors count in this second to `generation`. */
-void buckets_set_collector_generation(struct buckets *set, struct str key,
-    uint64_t generation, int64_t now_s);
+void buckets_set_collector_generation(struct buckets *set, struct str key, uint64_t generation,
+    int64_t now_s);
 /* Adds a collector's counts and latency histogram, and sets CPU and memory to
  * the means of its samples. Returns false at the limits of
  * buckets_add_outcome(). */
-bool buckets_add_sums(struct buckets *set, struct str key,
-    const struct metric_sums *sums, const struct hist_pair *latency,
-    size_t n_latency, int64_t now_s);
+bool buckets_add_sums(struct buckets *set, struct str key, const struct metric_sums *sums,
+    const struct hist_pair *latency, size_t n_latency, int64_t now_s);
 /* Records that a collector counted a target's calls in this second, even if there
  * were none. A sampling collector does so every second; for others, the usual pause
  * is learned. Once the counts are overdue, the buckets report a lost source. */
-void buckets_mark_counted(struct buckets *set, struct str key, bool is_sampled,
-    int64_t now_s);
+void buckets_mark_counted(struct buckets *set, struct str key, bool is_sampled, int64_t now_s);
 /* Records that one of the series behind a collector's counts has been missing for
  * `lost_s` seconds. Repeat the call every second while that lasts. */
-void buckets_mark_lost(struct buckets *set, struct str key, unsigned lost_s,
-    int64_t now_s);
+void buckets_mark_lost(struct buckets *set, struct str key, unsigned lost_s, int64_t now_s);
 /* Records that latencies above the histogram bucket `index` are only estimates. */
-void buckets_mark_overflow(struct buckets *set, struct str key, unsigned index,
-    int64_t now_s);
+void buckets_mark_overflow(struct buckets *set, struct str key, unsigned index, int64_t now_s);
 /* Sets CPU and memory utilization; a negative value is ignored. The last value
  * in a second wins. Returns false if there are too many keys. */
-bool buckets_set_utilization(struct buckets *set, struct str key, double cpu,
-    double memory, int64_t now_s);
+bool buckets_set_utilization(struct buckets *set, struct str key, double cpu, double memory,
+    int64_t now_s);
 /* Sets named gauges; the last value in a second wins. Returns false if there
  * are too many keys, or more than METRIC_GAUGES_MAX gauges for this key. */
-bool buckets_set_gauges(struct buckets *set, struct str key,
-    const struct metric_gauge *gauges, size_t n, int64_t now_s);
+bool buckets_set_gauges(struct buckets *set, struct str key, const struct metric_gauge *gauges,
+    size_t n, int64_t now_s);
 /* Records the source of a measure for the following buckets of a key that is in use. */
-void buckets_set_source(struct buckets *set, struct str key,
-    enum metric_measure measure, enum metric_source source);
+void buckets_set_source(struct buckets *set, struct str key, enum metric_measure measure,
+    enum metric_source source);
 /* Returns true if the key has been used and not evicted yet. */
 bool buckets_has_key(const struct buckets *set, struct str key);
 /* Returns true if BUCKETS_KEYS_MAX has rejected a key since the last call. */
 bool buckets_check_overflow(struct buckets *set);
 /* Closes the buckets before `now_s` and evicts idle keys. Returns a possibly
  * empty array of buckets in report format, allocated in `arena`. */
-struct value buckets_flush(struct buckets *set, struct arena *arena,
-    int64_t now_s);
+struct value buckets_flush(struct buckets *set, struct arena *arena, int64_t now_s);
 /* Returns the time from a flush at `now_ns` to the next, 900 to 1,100 ms. Flushes thereby move
  * to the first third of each second, to an offset that the random `seed` selects. */
 uint64_t buckets_flush_delay_ms(int64_t now_ns, uint64_t seed);

@@ -17,8 +17,7 @@ struct span {
 static struct span
 window_span(unsigned window_s, int64_t at_s)
 {
-	struct span span = { .from = MAX(at_s - (int64_t)window_s, 1),
-		.to = at_s };
+	struct span span = { .from = MAX(at_s - (int64_t)window_s, 1), .to = at_s };
 
 	assert(at_s >= 0);
 	assert(window_s >= 1 && window_s <= WINDOW_MAX_S);
@@ -32,11 +31,9 @@ window_span(unsigned window_s, int64_t at_s)
 
 /* Returns the range of intervals that overlap the window. */
 static void
-overlapping_intervals(unsigned window_s, int64_t at_s, int64_t *ret_from,
-    int64_t *ret_to)
+overlapping_intervals(unsigned window_s, int64_t at_s, int64_t *ret_from, int64_t *ret_to)
 {
-	*ret_from = MAX(at_s - (int64_t)window_s, WINDOW_INTERVAL_S) /
-	    WINDOW_INTERVAL_S;
+	*ret_from = MAX(at_s - (int64_t)window_s, WINDOW_INTERVAL_S) / WINDOW_INTERVAL_S;
 	*ret_to = (at_s + WINDOW_INTERVAL_S - 1) / WINDOW_INTERVAL_S;
 }
 
@@ -45,8 +42,7 @@ overlapping_intervals(unsigned window_s, int64_t at_s, int64_t *ret_from,
 static const struct hist_cells *
 latency_at(const struct series *series, int64_t step)
 {
-	return prefix_has(&series->intervals, step) ?
-	    series_interval(series, step)->all : NULL;
+	return prefix_has(&series->intervals, step) ? series_interval(series, step)->all : NULL;
 }
 
 static const struct rolling *
@@ -63,8 +59,8 @@ find_rolling(const struct series *series, unsigned window_s)
 
 /* Adds the rolling histogram to `hist`, adjusted to the intervals [from, to). */
 static void
-read_rolling(const struct series *series, const struct rolling *rolling,
-    int64_t from, int64_t to, struct hist *hist)
+read_rolling(const struct series *series, const struct rolling *rolling, int64_t from, int64_t to,
+    struct hist *hist)
 {
 	int64_t end = series->intervals.head, begin = end - (int64_t)rolling->n;
 	int64_t step;
@@ -81,8 +77,7 @@ read_rolling(const struct series *series, const struct rolling *rolling,
 }
 
 static void
-read_latency(const struct series *series, unsigned window_s, int64_t at_s,
-    struct hist *hist)
+read_latency(const struct series *series, unsigned window_s, int64_t at_s, struct hist *hist)
 {
 	const struct rolling *rolling = find_rolling(series, window_s);
 	int64_t head = series->intervals.head, from, to, step;
@@ -93,8 +88,8 @@ read_latency(const struct series *series, unsigned window_s, int64_t at_s,
 		read_rolling(series, rolling, from, to, hist);
 		return;
 	}
-	for (step = MAX(from, head - (int64_t)series->intervals.cap + 1);
-	    step < MIN(to, head + 1); step++)
+	for (step = MAX(from, head - (int64_t)series->intervals.cap + 1); step < MIN(to, head + 1);
+	     step++)
 		hist_add_cells(hist, latency_at(series, step));
 }
 
@@ -113,8 +108,7 @@ read_sums(const struct series *series, unsigned window_s, int64_t at_s)
 }
 
 static void
-read_coverage(const struct series *series, int64_t at_s,
-    struct window_stats *ret)
+read_coverage(const struct series *series, int64_t at_s, struct window_stats *ret)
 {
 	struct map_entry *e;
 	size_t i = 0;
@@ -172,11 +166,10 @@ struct weights {
 };
 
 static struct share_span
-get_share_span(const struct series *series, unsigned window_s, int64_t at_s,
-    bool latency)
+get_share_span(const struct series *series, unsigned window_s, int64_t at_s, bool latency)
 {
-	struct share_span ret = { .seconds = series->is_circuit &&
-	    window_s <= WINDOW_EXACT_S && !latency };
+	struct share_span ret = { .seconds = series->is_circuit && window_s <= WINDOW_EXACT_S &&
+		    !latency };
 	struct span span = window_span(window_s, at_s);
 
 	if (ret.seconds) {
@@ -191,8 +184,7 @@ get_share_span(const struct series *series, unsigned window_s, int64_t at_s,
 static struct shares
 span_shares(const struct part *part, const struct share_span *span)
 {
-	return part_shares(span->seconds ? &part->seconds : &part->intervals,
-	    span->from, span->to);
+	return part_shares(span->seconds ? &part->seconds : &part->intervals, span->from, span->to);
 }
 
 /* Ties matter only when both counts may have saturated. They are then broken by
@@ -206,9 +198,10 @@ weigh_part(struct weights *weights, const struct part *part)
 		uint64_t v = shares.v[i], max = weights->max[i];
 
 		weights->all[i] += v;
-		if (v < max || v == 0 || (v == max && (v < SHARE_STEP_MAX ||
-		    strcmp(part->agent->name,
-		    weights->top[i]->agent->name) > 0)))
+		if (v < max || v == 0 ||
+		    (v == max &&
+			(v < SHARE_STEP_MAX ||
+			    strcmp(part->agent->name, weights->top[i]->agent->name) > 0)))
 			continue;
 		weights->max[i] = v;
 		weights->top[i] = part;
@@ -241,14 +234,13 @@ weigh(const struct series *series, struct share_span span)
  * unaligned window is apportioned like its intervals. If `own` may have
  * saturated, the agent gets all that the others do not account for. */
 static uint64_t
-estimate_own(const struct weights *weights, enum share share, uint64_t own,
-    uint64_t sum, uint64_t steps, bool aligned)
+estimate_own(const struct weights *weights, enum share share, uint64_t own, uint64_t sum,
+    uint64_t steps, bool aligned)
 {
 	uint64_t all = weights->all[share];
 
 	if (!aligned)
-		return all == 0 ? 0 : (uint64_t)((double)sum *
-		    ((double)own / (double)all));
+		return all == 0 ? 0 : (uint64_t)((double)sum * ((double)own / (double)all));
 	if (own < SHARE_STEP_MAX)
 		return MIN(own * steps, sum);
 	return sum - MIN((all - own) * steps, sum);
@@ -267,8 +259,8 @@ cap_calls(struct sums *sums, const struct weights *weights, bool aligned)
 		{ SUM_RETRIES, SHARE_RETRIES },
 		{ SUM_OVERLOADS, SHARE_OVERLOADS },
 	};
-	uint64_t own = estimate_own(weights, SHARE_REQUESTS,
-	    weights->max[SHARE_REQUESTS], sums->v[SUM_REQUESTS], 1, aligned);
+	uint64_t own = estimate_own(weights, SHARE_REQUESTS, weights->max[SHARE_REQUESTS],
+	    sums->v[SUM_REQUESTS], 1, aligned);
 	uint64_t others = sums->v[SUM_REQUESTS] - own;
 	double keep = own == 0 ? 1 : (double)others / (double)own;
 	struct shares shares;
@@ -279,8 +271,8 @@ cap_calls(struct sums *sums, const struct weights *weights, bool aligned)
 	shares = span_shares(weights->top[SHARE_REQUESTS], &weights->span);
 	for (i = 0; i < ARRAY_LEN(capped); i++) {
 		uint64_t *v = &sums->v[capped[i].sum];
-		uint64_t o = estimate_own(weights, capped[i].share,
-		    shares.v[capped[i].share], *v, 1, aligned);
+		uint64_t o = estimate_own(weights, capped[i].share, shares.v[capped[i].share], *v,
+		    1, aligned);
 
 		*v = *v - o + (uint64_t)((double)o * keep);
 	}
@@ -289,15 +281,14 @@ cap_calls(struct sums *sums, const struct weights *weights, bool aligned)
 }
 
 static bool
-cap_gauge(struct sums *sums, const struct weights *weights, enum sum sum,
-    enum share share, bool aligned)
+cap_gauge(struct sums *sums, const struct weights *weights, enum sum sum, enum share share,
+    bool aligned)
 {
-	uint64_t own = estimate_own(weights, share, weights->max[share],
-	    sums->v[sum], GAUGE_STEPS / SHARE_GAUGE_STEPS, aligned);
+	uint64_t own = estimate_own(weights, share, weights->max[share], sums->v[sum],
+	    GAUGE_STEPS / SHARE_GAUGE_STEPS, aligned);
 	uint64_t others = sums->v[sum] - own;
 	/* Allow for the coarser resolution of per-agent counts. */
-	uint64_t tolerance = (uint64_t)GAUGE_STEPS / SHARE_GAUGE_STEPS *
-	    sums->v[SUM_BUCKETS];
+	uint64_t tolerance = (uint64_t)GAUGE_STEPS / SHARE_GAUGE_STEPS * sums->v[SUM_BUCKETS];
 
 	if (!outweighs(weights, own, others + tolerance))
 		return false;
@@ -319,8 +310,8 @@ cap_sums(const struct weights *weights, bool aligned, struct sums *sums)
 	if (cap_calls(sums, weights, aligned))
 		capped_part = weights->top[SHARE_REQUESTS];
 	for (size_t i = 0; i < ARRAY_LEN(gauges); i++)
-		if (cap_gauge(sums, weights, gauges[i].sum, gauges[i].share,
-		    aligned) && capped_part == NULL)
+		if (cap_gauge(sums, weights, gauges[i].sum, gauges[i].share, aligned) &&
+		    capped_part == NULL)
 			capped_part = weights->top[gauges[i].share];
 	return capped_part;
 }
@@ -335,30 +326,27 @@ struct own_latency {
 
 /* Adds or subtracts one interval. */
 static void
-own_step(const struct series *series, const struct part *part, int64_t step,
-    bool add, struct own_latency *own)
+own_step(const struct series *series, const struct part *part, int64_t step, bool add,
+    struct own_latency *own)
 {
 	const struct hist_cells *cells, *all;
 	uint64_t shares;
 
-	if (!prefix_has(&series->intervals, step) ||
-	    !dominant_is(series, part, step))
+	if (!prefix_has(&series->intervals, step) || !dominant_is(series, part, step))
 		return;
 	cells = dominant_hist(series, part, step);
 	all = series_interval(series, step)->all;
 	shares = part_shares(&part->intervals, step, step + 1).v[SHARE_LATENCY];
 	own->shares += add ? shares : -shares;
 	if (cells == NULL)
-		(add ? hist_add_folded : hist_subtract_folded)(&own->known,
-		    all);
+		(add ? hist_add_folded : hist_subtract_folded)(&own->known, all);
 	else
-		(add ? hist_add_cells : hist_subtract_cells)(&own->known,
-		    cells);
+		(add ? hist_add_cells : hist_subtract_cells)(&own->known, cells);
 }
 
 static void
-own_steps(const struct series *series, const struct part *part, int64_t from,
-    int64_t to, bool add, struct own_latency *own)
+own_steps(const struct series *series, const struct part *part, int64_t from, int64_t to, bool add,
+    struct own_latency *own)
 {
 	int64_t head = series->intervals.head;
 
@@ -369,8 +357,8 @@ own_steps(const struct series *series, const struct part *part, int64_t from,
 
 /* Reads the dominant agent's latencies over the same range as read_latency(). */
 static void
-read_own_latency(const struct series *series, const struct weights *weights,
-    unsigned window_s, int64_t at_s, struct own_latency *own)
+read_own_latency(const struct series *series, const struct weights *weights, unsigned window_s,
+    int64_t at_s, struct own_latency *own)
 {
 	const struct rolling *rolling = find_rolling(series, window_s);
 	const struct part *part = weights->top[SHARE_LATENCY];
@@ -397,8 +385,8 @@ read_own_latency(const struct series *series, const struct weights *weights,
 /* Reduces the dominant agent's samples to the number that all others have.
  * Thinning only the known samples is sufficient, as dominant_agent.c explains. */
 static bool
-thin_latency(const struct series *series, const struct weights *weights,
-    unsigned window_s, int64_t at_s, struct hist *hist)
+thin_latency(const struct series *series, const struct weights *weights, unsigned window_s,
+    int64_t at_s, struct hist *hist)
 {
 	struct own_latency own = { 0 };
 	uint64_t all, others;
@@ -408,20 +396,19 @@ thin_latency(const struct series *series, const struct weights *weights,
 	others = hist->total - all;
 	if (all <= others)
 		return false;
-	hist_thin(hist, &own.known,
-	    MIN(own.known.total, others - MIN(others, own.unknown)));
+	hist_thin(hist, &own.known, MIN(own.known.total, others - MIN(others, own.unknown)));
 	return true;
 }
 
 static const struct part *
-cap_latency(const struct series *series, const struct weights *weights,
-    unsigned window_s, int64_t at_s, struct hist *hist)
+cap_latency(const struct series *series, const struct weights *weights, unsigned window_s,
+    int64_t at_s, struct hist *hist)
 {
 	uint64_t top = weights->max[SHARE_LATENCY];
 
 	/* A saturated count may be larger than it appears. */
-	if (hist->total == 0 || top == 0 || (top < SHARE_STEP_MAX &&
-	    !outweighs(weights, top, weights->all[SHARE_LATENCY] - top)) ||
+	if (hist->total == 0 || top == 0 ||
+	    (top < SHARE_STEP_MAX && !outweighs(weights, top, weights->all[SHARE_LATENCY] - top)) ||
 	    !thin_latency(series, weights, window_s, at_s, hist))
 		return NULL;
 	return weights->top[SHARE_LATENCY];
@@ -429,20 +416,18 @@ cap_latency(const struct series *series, const struct weights *weights,
 
 /* Applies the per-agent cap. Returns the capped agent's name, or NULL. */
 static const char *
-cap(const struct series *series, unsigned window_s, int64_t at_s,
-    struct sums *sums, struct hist *hist)
+cap(const struct series *series, unsigned window_s, int64_t at_s, struct sums *sums,
+    struct hist *hist)
 {
 	bool aligned = (series->is_circuit && window_s <= WINDOW_EXACT_S) ||
 	    (at_s % WINDOW_INTERVAL_S == 0 && window_s % WINDOW_INTERVAL_S == 0);
-	struct weights weights = weigh(series,
-	    get_share_span(series, window_s, at_s, false));
-	const struct part *capped_part = cap_sums(&weights,
-			      aligned && !weights.has_duplicates, sums),
+	struct weights weights = weigh(series, get_share_span(series, window_s, at_s, false));
+	const struct part *capped_part = cap_sums(&weights, aligned && !weights.has_duplicates,
+			      sums),
 			  *slow;
 
 	if (weights.span.seconds && hist->total != 0)
-		weights = weigh(series,
-		    get_share_span(series, window_s, at_s, true));
+		weights = weigh(series, get_share_span(series, window_s, at_s, true));
 	slow = cap_latency(series, &weights, window_s, at_s, hist);
 	if (capped_part == NULL)
 		capped_part = slow;
@@ -452,8 +437,8 @@ cap(const struct series *series, unsigned window_s, int64_t at_s,
 /* -- Windows -- */
 
 void
-window_read(const struct window_store *store, struct str key, unsigned window_s,
-    int64_t at_s, struct window_stats *ret)
+window_read(const struct window_store *store, struct str key, unsigned window_s, int64_t at_s,
+    struct window_stats *ret)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct sums sums;
@@ -469,8 +454,7 @@ window_read(const struct window_store *store, struct str key, unsigned window_s,
 	if (series->last_s == 0) {
 		/* Callers report rejections even if no agent measures the target. */
 		if (series->seconds.head != 0)
-			ret->sums.rejected =
-			    read_sums(series, window_s, at_s).v[SUM_REJECTED];
+			ret->sums.rejected = read_sums(series, window_s, at_s).v[SUM_REJECTED];
 		return;
 	}
 	ret->known = true;
@@ -494,8 +478,7 @@ window_read(const struct window_store *store, struct str key, unsigned window_s,
 static bool
 is_complete(unsigned known_s, unsigned window_s)
 {
-	return (uint64_t)known_s * 100 >=
-	    (uint64_t)window_s * WINDOW_COMPLETE_PERCENT;
+	return (uint64_t)known_s * 100 >= (uint64_t)window_s * WINDOW_COMPLETE_PERCENT;
 }
 
 bool
@@ -505,8 +488,8 @@ window_is_covered(const struct window_store *store, unsigned window_s, int64_t a
 }
 
 bool
-window_sums(const struct window_store *store, struct str key, unsigned window_s,
-    int64_t at_s, struct metric_sums *ret)
+window_sums(const struct window_store *store, struct str key, unsigned window_s, int64_t at_s,
+    struct metric_sums *ret)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct sums sums;
@@ -548,21 +531,23 @@ share_by_name(const void *a, const void *b)
 static struct window_share
 share_read(const struct part *part, struct str name, const struct span *span)
 {
-	struct shares intervals = part_shares(&part->intervals,
-	    span->intervals_from, span->intervals_to);
-	struct shares seconds = part_shares(&part->seconds, span->from,
-	    span->to);
+	struct shares intervals = part_shares(&part->intervals, span->intervals_from,
+	    span->intervals_to);
+	struct shares seconds = part_shares(&part->seconds, span->from, span->to);
 #define BOTH(i) (intervals.v[i] + seconds.v[i])
 	return (struct window_share){ .agent = name,
-		.requests = BOTH(SHARE_REQUESTS), .errors = BOTH(SHARE_ERRORS),
-		.slow = BOTH(SHARE_SLOW), .rejected = BOTH(SHARE_REJECTED),
-		.retries = BOTH(SHARE_RETRIES), .overloads = BOTH(SHARE_OVERLOADS) };
+		.requests = BOTH(SHARE_REQUESTS),
+		.errors = BOTH(SHARE_ERRORS),
+		.slow = BOTH(SHARE_SLOW),
+		.rejected = BOTH(SHARE_REJECTED),
+		.retries = BOTH(SHARE_RETRIES),
+		.overloads = BOTH(SHARE_OVERLOADS) };
 #undef BOTH
 }
 
 size_t
-window_shares(const struct window_store *store, struct str key, unsigned window_s,
-    int64_t at_s, struct window_share *shares, size_t max)
+window_shares(const struct window_store *store, struct str key, unsigned window_s, int64_t at_s,
+    struct window_share *shares, size_t max)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct span span = window_span(window_s, at_s);
@@ -587,8 +572,8 @@ name_by_name(const void *a, const void *b)
 }
 
 size_t
-window_agents(const struct window_store *store, struct str key, int64_t at_s,
-    struct str *names, size_t max)
+window_agents(const struct window_store *store, struct str key, int64_t at_s, struct str *names,
+    size_t max)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
@@ -615,8 +600,8 @@ probes_by_name(const void *a, const void *b)
 }
 
 size_t
-window_probes(const struct window_store *store, struct str key, uint64_t generation,
-    int64_t from_s, int64_t at_s, struct window_probes *probes, size_t max)
+window_probes(const struct window_store *store, struct str key, uint64_t generation, int64_t from_s,
+    int64_t at_s, struct window_probes *probes, size_t max)
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
@@ -627,14 +612,12 @@ window_probes(const struct window_store *store, struct str key, uint64_t generat
 		return 0;
 	from_s = MAX(MAX(from_s, at_s - WINDOW_EXACT_S), 0);
 	while (n < max && (e = map_next(&series->parts, &i)) != NULL) {
-		const struct probe_slot *slots =
-		    ((const struct part *)e->data)->probes;
+		const struct probe_slot *slots = ((const struct part *)e->data)->probes;
 		struct window_probes *p = &probes[n];
 
 		*p = (struct window_probes){ .agent = e->key };
 		for (s = from_s; slots != NULL && s < at_s; s++) {
-			const struct probe_slot *slot =
-			    &slots[s % RING_SECONDS];
+			const struct probe_slot *slot = &slots[s % RING_SECONDS];
 
 			if (slot->at != s || slot->generation != generation)
 				continue;

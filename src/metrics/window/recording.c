@@ -123,20 +123,16 @@ intern_name(struct window_recording *recording, struct str name)
 
 	if (index != 0 || recording->replaying)
 		return (int64_t)index - 1;
-	name = str_from(arena_strndup(recording->arena, name.p, name.len),
-	    name.len);
+	name = str_from(arena_strndup(recording->arena, name.p, name.len), name.len);
 	avec_push(recording->arena, &recording->names, value_string(name));
-	IGNORE_RESULT(map_put(&recording->name_index, name,
-		    (void *)(uintptr_t)recording->names.n));
+	IGNORE_RESULT(map_put(&recording->name_index, name, (void *)(uintptr_t)recording->names.n));
 	return (int64_t)recording->names.n - 1;
 }
 
 static void
 codec_name(struct codec *t, struct str *name)
 {
-	int64_t index = t->recording->replaying ?
-	    0 :
-	    intern_name(t->recording, *name);
+	int64_t index = t->recording->replaying ? 0 : intern_name(t->recording, *name);
 
 	codec_int(t, &index);
 	if (t->recording->replaying)
@@ -153,9 +149,7 @@ codec_name_c(struct codec *t, const char **name)
 
 	codec_name(t, &text);
 	if (t->recording->replaying)
-		*name = text.len == 0 ?
-		    NULL :
-		    arena_strndup(t->recording->arena, text.p, text.len);
+		*name = text.len == 0 ? NULL : arena_strndup(t->recording->arena, text.p, text.len);
 }
 
 /* -- Entries -- */
@@ -164,20 +158,18 @@ static bool
 entry_matches(const struct codec *t, struct value entry)
 {
 	for (uint32_t i = 0; i < QUERY_FIELDS; i++)
-		if (entry.len < QUERY_FIELDS ||
-		    !value_eq(entry.items[i], t->query[i]))
+		if (entry.len < QUERY_FIELDS || !value_eq(entry.items[i], t->query[i]))
 			return false;
 	return true;
 }
 
 static struct codec
-entry_begin(const struct window_store *store, enum query_type type, struct str key,
-    int64_t x, int64_t y)
+entry_begin(const struct window_store *store, enum query_type type, struct str key, int64_t x,
+    int64_t y)
 {
 	struct window_recording *recording = store->recording;
 	struct codec t = { .recording = recording,
-		.query = { value_int(type),
-		    value_int(intern_name(recording, key)), value_int(x),
+		.query = { value_int(type), value_int(intern_name(recording, key)), value_int(x),
 		    value_int(y) } };
 
 	for (size_t i = 0; i < recording->entries.n && !t.known; i++) {
@@ -191,10 +183,9 @@ entry_begin(const struct window_store *store, enum query_type type, struct str k
 		}
 	}
 	if (recording->replaying && !t.known && recording->first_miss[0] == '\0')
-		IGNORE_RESULT(snprintf(recording->first_miss,
-		    sizeof(recording->first_miss),
-		    "query type %d for " STR_FMT " (%lld, %lld)", type,
-		    STR_ARG(key), (long long)x, (long long)y));
+		IGNORE_RESULT(snprintf(recording->first_miss, sizeof(recording->first_miss),
+		    "query type %d for " STR_FMT " (%lld, %lld)", type, STR_ARG(key), (long long)x,
+		    (long long)y));
 	return t;
 }
 
@@ -206,12 +197,10 @@ entry_end(struct codec *t)
 
 	if (recording->replaying || t->known)
 		return;
-	items = arena_array(recording->arena, QUERY_FIELDS + t->items.n,
-	    sizeof(*items));
+	items = arena_array(recording->arena, QUERY_FIELDS + t->items.n, sizeof(*items));
 	memcpy(items, t->query, sizeof(t->query));
 	if (t->items.n != 0)
-		memcpy(items + QUERY_FIELDS, t->items.items,
-		    t->items.n * sizeof(*items));
+		memcpy(items + QUERY_FIELDS, t->items.items, t->items.n * sizeof(*items));
 	avec_push(recording->arena, &recording->entries,
 	    value_array(items, QUERY_FIELDS + t->items.n));
 }
@@ -283,13 +272,11 @@ codec_latency(struct codec *t, struct hist *hist)
 		int64_t index = 0;
 
 		codec_int(t, &index);
-		bucket = (unsigned)MIN(MAX(index, (int64_t)0),
-		    (int64_t)HIST_BUCKETS - 1);
+		bucket = (unsigned)MIN(MAX(index, (int64_t)0), (int64_t)HIST_BUCKETS - 1);
 		hist_add(hist, bucket, count);
 	}
 	codec_count(t, &rest);
-	hist_add(hist, bucket == 0 || bucket >= HIST_BUCKETS ? 0 : bucket - 1,
-	    rest);
+	hist_add(hist, bucket == 0 || bucket >= HIST_BUCKETS ? 0 : bucket - 1, rest);
 }
 
 static void
@@ -307,8 +294,8 @@ codec_gauges(struct codec *t, struct window_stats *stats)
 }
 
 void
-window_store_read(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct window_stats *ret)
+window_store_read(const struct window_store *store, struct str key, unsigned window_s, int64_t at_s,
+    struct window_stats *ret)
 {
 	struct codec t;
 	int64_t known;
@@ -341,11 +328,10 @@ window_store_read(const struct window_store *store, struct str key,
 }
 
 bool
-window_store_sums(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct metric_sums *ret)
+window_store_sums(const struct window_store *store, struct str key, unsigned window_s, int64_t at_s,
+    struct metric_sums *ret)
 {
-	bool known = !is_replaying(store) &&
-	    window_sums(store, key, window_s, at_s, ret);
+	bool known = !is_replaying(store) && window_sums(store, key, window_s, at_s, ret);
 	struct codec t;
 
 	if (store->recording == NULL)
@@ -378,8 +364,8 @@ window_store_rates(const struct window_store *store, struct str key, int64_t at_
 }
 
 void
-window_store_freshness(const struct window_store *store, struct str key,
-    int64_t at_s, struct window_freshness *ret)
+window_store_freshness(const struct window_store *store, struct str key, int64_t at_s,
+    struct window_freshness *ret)
 {
 	struct codec t;
 
@@ -428,12 +414,10 @@ window_store_surge(const struct window_store *store, struct str key, int64_t now
 /* -- Per-agent queries -- */
 
 size_t
-window_store_shares(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct window_share *shares, size_t max)
+window_store_shares(const struct window_store *store, struct str key, unsigned window_s,
+    int64_t at_s, struct window_share *shares, size_t max)
 {
-	size_t n = is_replaying(store) ?
-	    0 :
-	    window_shares(store, key, window_s, at_s, shares, max);
+	size_t n = is_replaying(store) ? 0 : window_shares(store, key, window_s, at_s, shares, max);
 	struct codec t;
 
 	if (store->recording == NULL)
@@ -454,12 +438,9 @@ window_store_shares(const struct window_store *store, struct str key,
 }
 
 uint64_t
-window_store_streak(const struct window_store *store, struct str key,
-    unsigned max_s, int64_t at_s)
+window_store_streak(const struct window_store *store, struct str key, unsigned max_s, int64_t at_s)
 {
-	uint64_t streak = is_replaying(store) ?
-	    0 :
-	    window_streak(store, key, max_s, at_s);
+	uint64_t streak = is_replaying(store) ? 0 : window_streak(store, key, max_s, at_s);
 	struct codec t;
 
 	if (store->recording == NULL)
@@ -471,12 +452,10 @@ window_store_streak(const struct window_store *store, struct str key,
 }
 
 size_t
-window_store_streaks(const struct window_store *store, struct str key,
-    unsigned max_s, int64_t at_s, struct window_streak *streaks, size_t max)
+window_store_streaks(const struct window_store *store, struct str key, unsigned max_s, int64_t at_s,
+    struct window_streak *streaks, size_t max)
 {
-	size_t n = is_replaying(store) ?
-	    0 :
-	    window_streaks(store, key, max_s, at_s, streaks, max);
+	size_t n = is_replaying(store) ? 0 : window_streaks(store, key, max_s, at_s, streaks, max);
 	struct codec t;
 
 	if (store->recording == NULL)
@@ -506,8 +485,7 @@ size_t
 window_store_agents(const struct window_store *store, struct str key, int64_t at_s,
     struct str *names, size_t max)
 {
-	size_t n = is_replaying(store) ? 0 :
-				  window_agents(store, key, at_s, names, max);
+	size_t n = is_replaying(store) ? 0 : window_agents(store, key, at_s, names, max);
 	struct codec t;
 
 	if (store->recording == NULL)
@@ -530,9 +508,8 @@ window_store_zones(const struct window_store *store, struct str key,
 }
 
 size_t
-window_store_probes(const struct window_store *store, struct str key,
-    uint64_t generation, int64_t from_s, int64_t at_s,
-    struct window_probes *probes, size_t max)
+window_store_probes(const struct window_store *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct window_probes *probes, size_t max)
 {
 	size_t n = is_replaying(store) ?
 	    0 :
@@ -556,8 +533,8 @@ window_store_probes(const struct window_store *store, struct str key,
 static void
 codec_flow(struct codec *t, struct metric_flow *flow)
 {
-	uint64_t *counts[] = { &flow->admitted, &flow->rejected, &flow->good,
-		&flow->failed, &flow->late, &flow->succeeded, &flow->ended };
+	uint64_t *counts[] = { &flow->admitted, &flow->rejected, &flow->good, &flow->failed,
+		&flow->late, &flow->succeeded, &flow->ended };
 	int64_t has = 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
@@ -569,8 +546,8 @@ codec_flow(struct codec *t, struct metric_flow *flow)
 }
 
 size_t
-window_store_flow(const struct window_store *store, struct str key,
-    uint64_t generation, int64_t from_s, int64_t at_s, struct metric_flow *ret)
+window_store_flow(const struct window_store *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct metric_flow *ret)
 {
 	int64_t first_s = MAX(MAX(from_s, at_s - WINDOW_EXACT_S), 0);
 	size_t n_agents = is_replaying(store) ?
@@ -594,8 +571,7 @@ window_store_flow(const struct window_store *store, struct str key,
 /* -- Recordings -- */
 
 void
-window_store_record_begin(struct window_store *store, struct arena *arena,
-    uint64_t worst)
+window_store_record_begin(struct window_store *store, struct arena *arena, uint64_t worst)
 {
 	store->recording = arena_zalloc(arena, sizeof(*store->recording));
 	store->recording->arena = arena;
@@ -619,21 +595,19 @@ struct window_store *
 window_store_from_recording(struct arena *arena, struct value from)
 {
 	struct window_store *store = window_store_new();
-	struct window_recording *recording = arena_zalloc(arena,
-	    sizeof(*recording));
+	struct window_recording *recording = arena_zalloc(arena, sizeof(*recording));
 	struct value names = value_get(from, value_int(0));
 	struct value entries = value_get(from, value_int(1));
 
 	recording->arena = arena;
 	recording->replaying = true;
 	for (uint32_t i = 0; names.tag == VALUE_ARRAY && i < names.len; i++) {
-		struct value name = names.items[i].tag == VALUE_STRING ?
-		    names.items[i] :
-		    value_string_c("");
+		struct value name = names.items[i].tag == VALUE_STRING ? names.items[i] :
+									 value_string_c("");
 
 		avec_push(arena, &recording->names, name);
 		IGNORE_RESULT(map_put(&recording->name_index, value_str(name),
-			    (void *)(uintptr_t)recording->names.n));
+		    (void *)(uintptr_t)recording->names.n));
 	}
 	for (uint32_t i = 0; entries.tag == VALUE_ARRAY && i < entries.len; i++)
 		if (entries.items[i].tag == VALUE_ARRAY)

@@ -39,16 +39,14 @@ parse_counters(struct value bucket, struct metric_sums *sums, struct diag *diag)
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(counters); i++) {
-		const struct value *v = value_object_find(bucket,
-		    counters[i].name);
+		const struct value *v = value_object_find(bucket, counters[i].name);
 		int64_t n;
 
 		if (v == NULL)
 			continue;
 		if (!value_is_number(*v) || !value_to_int64(*v, &n) || n < 0 ||
 		    (uint64_t)n > METRIC_COUNT_MAX)
-			return bad_field(diag, counters[i].name,
-			    "expected a count from 0 to 10^9");
+			return bad_field(diag, counters[i].name, "expected a count from 0 to 10^9");
 		*counter_at(sums, i) = (uint64_t)n;
 	}
 	if (sums->errors > sums->requests)
@@ -63,8 +61,7 @@ parse_counters(struct value bucket, struct metric_sums *sums, struct diag *diag)
 }
 
 static enum err
-parse_gauge(struct value bucket, const char *name, double *sum, uint64_t *n,
-    struct diag *diag)
+parse_gauge(struct value bucket, const char *name, double *sum, uint64_t *n, struct diag *diag)
 {
 	const struct value *v = value_object_find(bucket, name);
 	double d;
@@ -85,8 +82,7 @@ parse_pair(const struct value pair[2], int64_t after, struct hist_pair *ret)
 	int64_t index, count;
 
 	if (!value_is_number(pair[0]) || !value_is_number(pair[1]) ||
-	    !value_to_int64(pair[0], &index) ||
-	    !value_to_int64(pair[1], &count))
+	    !value_to_int64(pair[0], &index) || !value_to_int64(pair[1], &count))
 		return false;
 	if (index <= after || index >= HIST_BUCKETS || count < 1 ||
 	    (uint64_t)count > METRIC_COUNT_MAX)
@@ -96,8 +92,8 @@ parse_pair(const struct value pair[2], int64_t after, struct hist_pair *ret)
 }
 
 static enum err
-parse_latency(struct arena *arena, struct value map,
-    struct metric_bucket *bucket, struct diag *diag)
+parse_latency(struct arena *arena, struct value map, struct metric_bucket *bucket,
+    struct diag *diag)
 {
 	const struct value *v = value_object_find(map, "hist");
 	struct hist_pair *pairs;
@@ -106,14 +102,13 @@ parse_latency(struct arena *arena, struct value map,
 
 	if (v == NULL || v->tag == VALUE_NULL)
 		return OK;
-	if (v->tag != VALUE_ARRAY || v->len > 2 * HIST_BUCKETS ||
-	    v->len % 2 != 0)
+	if (v->tag != VALUE_ARRAY || v->len > 2 * HIST_BUCKETS || v->len % 2 != 0)
 		return bad_field(diag, "hist", "expected an array of pairs");
 	pairs = arena_array(arena, v->len / 2, sizeof(*pairs));
 	for (i = 0; i < v->len / 2; i++) {
 		if (!parse_pair(v->items + 2 * i, after, &pairs[i]))
-			return bad_field(diag, "hist", "expected pairs of an "
-			    "ascending index and a count");
+			return bad_field(diag, "hist",
+			    "expected pairs of an ascending index and a count");
 		after = pairs[i].index;
 	}
 	bucket->latency = pairs;
@@ -122,8 +117,8 @@ parse_latency(struct arena *arena, struct value map,
 }
 
 static enum err
-parse_name(struct value map, const char *name, enum name_kind kind,
-    struct str *ret, struct diag *diag)
+parse_name(struct value map, const char *name, enum name_kind kind, struct str *ret,
+    struct diag *diag)
 {
 	const struct value *v = value_object_find(map, name);
 
@@ -139,8 +134,7 @@ parse_u64(struct value map, const char *name, uint64_t *ret, struct diag *diag)
 	const struct value *v = value_object_find(map, name);
 
 	if (v == NULL || !value_to_u64(*v, ret))
-		return bad_field(diag, name,
-		    "expected an unsigned 64-bit integer");
+		return bad_field(diag, name, "expected an unsigned 64-bit integer");
 	return OK;
 }
 
@@ -162,8 +156,8 @@ parse_probes(struct value map, struct metric_bucket *bucket, struct diag *diag)
 	for (i = 0; e == OK && i < ARRAY_LEN(fields); i++)
 		if (value_object_find(map, fields[i].name) != NULL)
 			e = parse_u64(map, fields[i].name, fields[i].at, diag);
-	if (e == OK && (bucket->probes_ok > METRIC_COUNT_MAX ||
-	    bucket->probes_failed > METRIC_COUNT_MAX))
+	if (e == OK &&
+	    (bucket->probes_ok > METRIC_COUNT_MAX || bucket->probes_failed > METRIC_COUNT_MAX))
 		e = bad_field(diag, "probes_ok", "expected a count from 0 to 10^9");
 	return e;
 }
@@ -182,14 +176,12 @@ parse_quality(struct value map, struct metric_bucket *bucket, struct diag *diag)
 	bucket->calls = (enum metric_calls)MIN(n[0], (uint64_t)METRIC_CALLS_UNKNOWN);
 	bucket->lost_s = (unsigned)MIN(n[1], METRIC_COUNT_MAX);
 	bucket->overflow_index = (unsigned)MIN(n[2], (uint64_t)HIST_BUCKETS);
-	bucket->is_passive = value_get(map, value_string_c("passive")).tag ==
-	    VALUE_TRUE;
+	bucket->is_passive = value_get(map, value_string_c("passive")).tag == VALUE_TRUE;
 	return e;
 }
 
 static enum err
-parse_gauges(struct arena *arena, struct value map,
-    struct metric_bucket *bucket, struct diag *diag)
+parse_gauges(struct arena *arena, struct value map, struct metric_bucket *bucket, struct diag *diag)
 {
 	const struct value *v = value_object_find(map, "gauges");
 	struct metric_gauge *gauges;
@@ -203,10 +195,9 @@ parse_gauges(struct arena *arena, struct value map,
 		struct value name = v->pairs[i].key, number = v->pairs[i].val;
 		double d = value_to_double(number);
 
-		if (name.tag != VALUE_STRING ||
-		    !name_is_valid(NAME_TEXT, value_str(name)) ||
-		    name.len > METRIC_GAUGE_NAME_MAX ||
-		    !value_is_number(number) || !(fabs(d) <= METRIC_NUMBER_MAX))
+		if (name.tag != VALUE_STRING || !name_is_valid(NAME_TEXT, value_str(name)) ||
+		    name.len > METRIC_GAUGE_NAME_MAX || !value_is_number(number) ||
+		    !(fabs(d) <= METRIC_NUMBER_MAX))
 			return bad_field(diag, "gauges",
 			    "expected a map from names to numbers up to 10^15");
 		gauges[i] = (struct metric_gauge){ value_str(name), d };
@@ -219,25 +210,21 @@ parse_gauges(struct arena *arena, struct value map,
 static bool
 parse_flow(struct value row, struct generation_flow *ret)
 {
-	uint64_t *counts[] = { &ret->flow.admitted, &ret->flow.rejected,
-		&ret->flow.good, &ret->flow.failed, &ret->flow.late,
-		&ret->flow.succeeded, &ret->flow.ended };
+	uint64_t *counts[] = { &ret->flow.admitted, &ret->flow.rejected, &ret->flow.good,
+		&ret->flow.failed, &ret->flow.late, &ret->flow.succeeded, &ret->flow.ended };
 	const struct metric_flow *flow = &ret->flow;
 
 	if (row.tag != VALUE_ARRAY || row.len != 1 + ARRAY_LEN(counts) ||
 	    !value_to_u64(row.items[0], &ret->generation))
 		return false;
 	for (size_t i = 0; i < ARRAY_LEN(counts); i++)
-		if (!value_to_u64(row.items[1 + i], counts[i]) ||
-		    *counts[i] > METRIC_COUNT_MAX)
+		if (!value_to_u64(row.items[1 + i], counts[i]) || *counts[i] > METRIC_COUNT_MAX)
 			return false;
-	return flow->good <= flow->succeeded &&
-	    flow->succeeded + flow->failed <= flow->ended;
+	return flow->good <= flow->succeeded && flow->succeeded + flow->failed <= flow->ended;
 }
 
 static enum err
-parse_flows(struct arena *arena, struct value map, struct metric_bucket *bucket,
-    struct diag *diag)
+parse_flows(struct arena *arena, struct value map, struct metric_bucket *bucket, struct diag *diag)
 {
 	const struct value *v = value_object_find(map, "flows");
 	struct generation_flow *flows;
@@ -249,8 +236,8 @@ parse_flows(struct arena *arena, struct value map, struct metric_bucket *bucket,
 	flows = arena_array(arena, v->len, sizeof(*flows));
 	for (uint32_t i = 0; i < v->len; i++)
 		if (!parse_flow(v->items[i], &flows[i]))
-			return bad_field(diag, "flows", "expected a generation "
-			    "and seven consistent counts from 0 to 10^9");
+			return bad_field(diag, "flows",
+			    "expected a generation and seven consistent counts from 0 to 10^9");
 	bucket->flows = flows;
 	bucket->n_flows = v->len;
 	return OK;
@@ -266,14 +253,12 @@ parse_sources(struct value map, struct metric_bucket *bucket)
 	if (v == NULL || v->tag != VALUE_ARRAY)
 		return;
 	for (uint32_t i = 0; i < v->len && i < MEASURE__COUNT; i++)
-		if (value_to_u64(v->items[i], &source) &&
-		    source < METRIC_SOURCE__COUNT)
+		if (value_to_u64(v->items[i], &source) && source < METRIC_SOURCE__COUNT)
 			bucket->sources[i] = (enum metric_source)source;
 }
 
 static enum err
-parse_bucket(struct arena *arena, struct value map,
-    struct metric_bucket *bucket, struct diag *diag)
+parse_bucket(struct arena *arena, struct value map, struct metric_bucket *bucket, struct diag *diag)
 {
 	struct metric_sums *sums = &bucket->sums;
 	const struct value *start;
@@ -288,11 +273,9 @@ parse_bucket(struct arena *arena, struct value map,
 	parse_sources(map, bucket);
 	e = parse_name(map, "key", NAME_TEXT, &bucket->key, diag);
 	if (e == OK && value_object_find(map, "instance") != NULL)
-		e = parse_name(map, "instance", NAME_INSTANCE,
-		    &bucket->instance, diag);
+		e = parse_name(map, "instance", NAME_INSTANCE, &bucket->instance, diag);
 	if (e == OK && value_object_find(map, "endpoint") != NULL)
-		e = parse_name(map, "endpoint", NAME_TEXT, &bucket->endpoint,
-		    diag);
+		e = parse_name(map, "endpoint", NAME_TEXT, &bucket->endpoint, diag);
 	if (e == OK)
 		e = parse_counters(map, sums, diag);
 	if (e == OK)
@@ -300,8 +283,7 @@ parse_bucket(struct arena *arena, struct value map,
 	if (e == OK)
 		e = parse_gauge(map, "cpu", &sums->cpu_sum, &sums->cpu_n, diag);
 	if (e == OK)
-		e = parse_gauge(map, "memory", &sums->memory_sum,
-		    &sums->memory_n, diag);
+		e = parse_gauge(map, "memory", &sums->memory_sum, &sums->memory_n, diag);
 	if (e == OK)
 		e = parse_gauges(arena, map, bucket, diag);
 	if (e == OK)
@@ -324,8 +306,7 @@ parse_head(struct value fields, struct metric_report *report, struct diag *diag)
 
 	e = parse_name(fields, "agent", NAME_ID, &report->agent, diag);
 	if (e == OK && value_object_find(fields, "region") != NULL)
-		e = parse_name(fields, "region", NAME_ID, &report->region,
-		    diag);
+		e = parse_name(fields, "region", NAME_ID, &report->region, diag);
 	if (e == OK && value_object_find(fields, "zone") != NULL)
 		e = parse_name(fields, "zone", NAME_TEXT, &report->zone, diag);
 	if (e == OK && report->zone.len > METRIC_ZONE_MAX)
@@ -343,8 +324,8 @@ parse_head(struct value fields, struct metric_report *report, struct diag *diag)
 }
 
 enum err
-metric_report_parse(struct arena *arena, struct value fields,
-    struct metric_report *ret, struct diag *diag)
+metric_report_parse(struct arena *arena, struct value fields, struct metric_report *ret,
+    struct diag *diag)
 {
 	struct metric_report report = { 0 };
 	struct metric_bucket *buckets;
@@ -356,8 +337,7 @@ metric_report_parse(struct arena *arena, struct value fields,
 	if (e != OK)
 		return e;
 	list = value_object_find(fields, "buckets");
-	if (list == NULL || list->tag != VALUE_ARRAY ||
-	    list->len > METRIC_BUCKETS_MAX)
+	if (list == NULL || list->tag != VALUE_ARRAY || list->len > METRIC_BUCKETS_MAX)
 		return bad_field(diag, "buckets", "not an array, or too long");
 	buckets = arena_zalloc(arena, list->len * sizeof(*buckets));
 	for (i = 0; i < list->len; i++) {
@@ -376,8 +356,7 @@ metric_report_parse(struct arena *arena, struct value fields,
 static struct value
 latency_value(struct arena *arena, const struct metric_bucket *bucket)
 {
-	struct value *list = arena_array(arena, 2 * bucket->n_latency,
-	    sizeof(*list));
+	struct value *list = arena_array(arena, 2 * bucket->n_latency, sizeof(*list));
 	size_t i;
 
 	for (i = 0; i < bucket->n_latency; i++) {
@@ -390,14 +369,11 @@ latency_value(struct arena *arena, const struct metric_bucket *bucket)
 static struct value
 gauges_value(struct arena *arena, const struct metric_bucket *bucket)
 {
-	struct value_pair *pairs = arena_array(arena, bucket->n_gauges,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, bucket->n_gauges, sizeof(*pairs));
 
 	for (size_t i = 0; i < bucket->n_gauges; i++)
-		pairs[i] = (struct value_pair){
-			value_string(bucket->gauges[i].name),
-			value_number_from_double(arena, bucket->gauges[i].value)
-		};
+		pairs[i] = (struct value_pair){ value_string(bucket->gauges[i].name),
+			value_number_from_double(arena, bucket->gauges[i].value) };
 	return value_object_from(pairs, bucket->n_gauges);
 }
 
@@ -409,9 +385,9 @@ flows_value(struct arena *arena, const struct metric_bucket *bucket)
 
 	for (size_t i = 0; i < bucket->n_flows; i++) {
 		const struct metric_flow *flow = &bucket->flows[i].flow;
-		const uint64_t row[ROW] = { bucket->flows[i].generation,
-			flow->admitted, flow->rejected, flow->good, flow->failed,
-			flow->late, flow->succeeded, flow->ended };
+		const uint64_t row[ROW] = { bucket->flows[i].generation, flow->admitted,
+			flow->rejected, flow->good, flow->failed, flow->late, flow->succeeded,
+			flow->ended };
 		struct value *items = arena_array(arena, ROW, sizeof(*items));
 
 		for (size_t k = 0; k < ROW; k++)
@@ -423,8 +399,7 @@ flows_value(struct arena *arena, const struct metric_bucket *bucket)
 
 /* Writes the field "sources" and returns 1, or 0 if all sources are unknown. */
 static size_t
-put_sources(struct arena *arena, const struct metric_bucket *bucket,
-    struct value_pair *ret)
+put_sources(struct arena *arena, const struct metric_bucket *bucket, struct value_pair *ret)
 {
 	size_t n = MEASURE__COUNT;
 	struct value *items;
@@ -436,8 +411,7 @@ put_sources(struct arena *arena, const struct metric_bucket *bucket,
 	items = arena_array(arena, n, sizeof(*items));
 	for (size_t i = 0; i < n; i++)
 		items[i] = value_int(bucket->sources[i]);
-	*ret = (struct value_pair){ value_string_c("sources"),
-		value_array(items, n) };
+	*ret = (struct value_pair){ value_string_c("sources"), value_array(items, n) };
 	return 1;
 }
 
@@ -448,8 +422,7 @@ put_quality(const struct metric_bucket *bucket, struct value_pair pairs[4])
 	size_t n = 0;
 
 	if (bucket->is_passive)
-		pairs[n++] = (struct value_pair){ value_string_c("passive"),
-			value_bool(true) };
+		pairs[n++] = (struct value_pair){ value_string_c("passive"), value_bool(true) };
 	if (bucket->calls != METRIC_CALLS_EVENTS)
 		pairs[n++] = (struct value_pair){ value_string_c("calls"),
 			value_int(bucket->calls) };
@@ -467,14 +440,11 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 {
 	const struct metric_sums *sums = &bucket->sums;
 	struct metric_sums copy = *sums;
-	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 17,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, ARRAY_LEN(counters) + 17, sizeof(*pairs));
 	size_t i, n = 0;
 
-	pairs[n++] = (struct value_pair){ value_string_c("key"),
-		value_string(bucket->key) };
-	pairs[n++] = (struct value_pair){ value_string_c("start"),
-		value_int(bucket->start_s) };
+	pairs[n++] = (struct value_pair){ value_string_c("key"), value_string(bucket->key) };
+	pairs[n++] = (struct value_pair){ value_string_c("start"), value_int(bucket->start_s) };
 	if (bucket->instance.len != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("instance"),
 			value_string(bucket->instance) };
@@ -485,8 +455,7 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 		uint64_t count = *counter_at(&copy, i);
 
 		if (count != 0)
-			pairs[n++] = (struct value_pair){
-				value_string_c(counters[i].name),
+			pairs[n++] = (struct value_pair){ value_string_c(counters[i].name),
 				value_int((int64_t)count) };
 	}
 	n += put_quality(bucket, &pairs[n]);
@@ -495,8 +464,7 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 			latency_value(arena, bucket) };
 	if (sums->cpu_n != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("cpu"),
-			value_number_from_double(arena,
-			    sums->cpu_sum / (double)sums->cpu_n) };
+			value_number_from_double(arena, sums->cpu_sum / (double)sums->cpu_n) };
 	if (sums->memory_n != 0)
 		pairs[n++] = (struct value_pair){ value_string_c("memory"),
 			value_number_from_double(arena,
@@ -505,14 +473,11 @@ metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket)
 		pairs[n++] = (struct value_pair){ value_string_c("gauges"),
 			gauges_value(arena, bucket) };
 	if (bucket->probe_generation != 0) {
-		pairs[n++] = (struct value_pair){
-			value_string_c("probe_generation"),
-			value_number_from_u64(arena, bucket->probe_generation)
-		};
+		pairs[n++] = (struct value_pair){ value_string_c("probe_generation"),
+			value_number_from_u64(arena, bucket->probe_generation) };
 		pairs[n++] = (struct value_pair){ value_string_c("probes_ok"),
 			value_int((int64_t)bucket->probes_ok) };
-		pairs[n++] = (struct value_pair){
-			value_string_c("probes_failed"),
+		pairs[n++] = (struct value_pair){ value_string_c("probes_failed"),
 			value_int((int64_t)bucket->probes_failed) };
 	}
 	n += put_sources(arena, bucket, &pairs[n]);
@@ -594,16 +559,14 @@ struct value
 window_stats_to_value(struct arena *arena, const struct window_stats *stats)
 {
 	enum { METRICS = 7 };
-	struct value_pair *pairs = arena_array(arena,
-	    METRICS + METRIC_GAUGES_MAX, sizeof(*pairs));
+	struct value_pair *pairs = arena_array(arena, METRICS + METRIC_GAUGES_MAX, sizeof(*pairs));
 	const struct metric_sums *sums = &stats->sums;
 	double requests = (double)sums->requests;
 	bool stopped = stats->calls == WINDOW_CALLS_STOPPED;
 	size_t n = 0;
 
 #define METRIC(name, number) \
-	(pairs[n++] = (struct value_pair){ value_string_c(name), \
-	    metric_round(arena, number) })
+	(pairs[n++] = (struct value_pair){ value_string_c(name), metric_round(arena, number) })
 	/* Add the built-in metrics in key order, which makes sorting cheap. */
 	if (sums->cpu_n != 0)
 		METRIC("cpu_avg", sums->cpu_sum / (double)sums->cpu_n);
@@ -612,12 +575,12 @@ window_stats_to_value(struct arena *arena, const struct window_stats *stats)
 	if (sums->memory_n != 0)
 		METRIC("memory_avg", sums->memory_sum / (double)sums->memory_n);
 	if (stats->latency.total != 0 && !stopped)
-		METRIC("p99_latency_ms",
-		    hist_quantile(&stats->latency, 0.99) / 1000);
+		METRIC("p99_latency_ms", hist_quantile(&stats->latency, 0.99) / 1000);
 	if (sums->requests + sums->rejected != 0 && stats->known &&
 	    stats->calls == WINDOW_CALLS_KNOWN)
-		METRIC("rejected_rate", (double)sums->rejected /
-		    (requests + stats->gap_calls + (double)sums->rejected));
+		METRIC("rejected_rate",
+		    (double)sums->rejected /
+			(requests + stats->gap_calls + (double)sums->rejected));
 	if (window_request_rate(stats, false) >= 0)
 		METRIC("request_rate", window_request_rate(stats, false));
 	if (sums->requests != 0 && !stopped)

@@ -25,8 +25,7 @@ presence_add(struct presence *p, int64_t at_s)
 bool
 presence_is_expected(const struct presence *p, int64_t at_s)
 {
-	return p->last_s != 0 && p->first_s < at_s &&
-	    p->last_s >= at_s - WINDOW_EXPECTED_S;
+	return p->last_s != 0 && p->first_s < at_s && p->last_s >= at_s - WINDOW_EXPECTED_S;
 }
 
 bool
@@ -47,8 +46,7 @@ presence_at(const struct presence *p, int64_t at_s)
 {
 	int64_t before = p->last_s - at_s;
 
-	return p->last_s != 0 && before >= 0 && before < BITS &&
-	    (p->bits >> before & 1) != 0;
+	return p->last_s != 0 && before >= 0 && before < BITS && (p->bits >> before & 1) != 0;
 }
 
 /* -- Report deduplication -- */
@@ -89,8 +87,7 @@ epoch_move(struct epoch *epoch, uint64_t base)
 		return;
 	}
 	for (; shift >= 64; shift -= 64) {
-		memmove(epoch->bits, epoch->bits + 1,
-		    (words - 1) * sizeof(*epoch->bits));
+		memmove(epoch->bits, epoch->bits + 1, (words - 1) * sizeof(*epoch->bits));
 		epoch->bits[words - 1] = 0;
 	}
 	for (i = 0; shift != 0 && i < words; i++) {
@@ -145,8 +142,7 @@ reporter_has_left(const struct agent *agent, int64_t at_s)
 	const struct epoch *last = &agent->epochs[0];
 
 	/* New epochs are inserted at the front, so the used ones are contiguous. */
-	for (size_t i = 1;
-	     i < ARRAY_LEN(agent->epochs) && agent->epochs[i].used; i++)
+	for (size_t i = 1; i < ARRAY_LEN(agent->epochs) && agent->epochs[i].used; i++)
 		if (agent->epochs[i].last_s > last->last_s)
 			last = &agent->epochs[i];
 	return last->bye && last->last_s < at_s;
@@ -201,7 +197,9 @@ reporter_update_skew(struct agent *agent, int64_t sent_s, int64_t now_s)
 		ahead = MAX(skew->best[0], skew->best[1]);
 	else
 		ahead = skew->best[0];
-	skew->s = ahead > WINDOW_SKEW_MAX_S || (ahead < -WINDOW_SKEW_MAX_S &&
-	    now_s - skew->since_s >= WINDOW_SKEW_SETTLE_S) ? ahead : 0;
+	skew->s = ahead > WINDOW_SKEW_MAX_S ||
+		(ahead < -WINDOW_SKEW_MAX_S && now_s - skew->since_s >= WINDOW_SKEW_SETTLE_S) ?
+	    ahead :
+	    0;
 	return skew->s;
 }

@@ -32,13 +32,11 @@ get_endpoint(struct series *series, struct str name)
 {
 	struct endpoint *endpoint = map_get(&series->endpoints, name);
 
-	if (endpoint != NULL ||
-	    series->endpoints.n >= WINDOW_AGENTS_PER_KEY_MAX)
+	if (endpoint != NULL || series->endpoints.n >= WINDOW_AGENTS_PER_KEY_MAX)
 		return endpoint;
 	endpoint = mem_zalloc(sizeof(*endpoint));
 	endpoint->name = mem_memdup0(name.p, name.len);
-	IGNORE_RESULT(map_put(&series->endpoints, str_from(endpoint->name,
-	    name.len), endpoint));
+	IGNORE_RESULT(map_put(&series->endpoints, str_from(endpoint->name, name.len), endpoint));
 	return endpoint;
 }
 
@@ -56,8 +54,9 @@ has_data(const struct metric_bucket *bucket)
 {
 	const struct metric_sums *sums = &bucket->sums;
 
-	return sums->requests + sums->rejected + sums->health + sums->cpu_n +
-	    sums->memory_n + bucket->n_latency + bucket->n_gauges != 0;
+	return sums->requests + sums->rejected + sums->health + sums->cpu_n + sums->memory_n +
+	    bucket->n_latency + bucket->n_gauges !=
+	    0;
 }
 
 /* Returns true if this agent's data counts for the endpoint, taking over from
@@ -68,11 +67,11 @@ acquire_endpoint(struct endpoint *endpoint, const struct part *part,
 {
 	const char *agent = part->agent->name;
 
-	if (endpoint->holder == NULL ||
-	    strcmp(endpoint->holder, agent) != 0) {
-		if (endpoint->holder != NULL && (!has_data(bucket) ||
-		    (endpoint->last_s >= at - FAILOVER_MISSING_S &&
-		    endpoint->last_data_s >= at - FAILOVER_EMPTY_S)))
+	if (endpoint->holder == NULL || strcmp(endpoint->holder, agent) != 0) {
+		if (endpoint->holder != NULL &&
+		    (!has_data(bucket) ||
+			(endpoint->last_s >= at - FAILOVER_MISSING_S &&
+			    endpoint->last_data_s >= at - FAILOVER_EMPTY_S)))
 			return false;
 		set_name(&endpoint->holder, agent);
 		endpoint->last_data_s = at;
@@ -84,10 +83,11 @@ acquire_endpoint(struct endpoint *endpoint, const struct part *part,
 }
 
 bool
-dedup_accepts(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at)
+dedup_accepts(struct series *series, struct part *part, const struct metric_bucket *bucket,
+    int64_t at)
 {
-	struct endpoint *endpoint = bucket->endpoint.len == 0 ? NULL :
+	struct endpoint *endpoint = bucket->endpoint.len == 0 ?
+	    NULL :
 	    get_endpoint(series, bucket->endpoint);
 
 	if (endpoint == NULL)
@@ -110,9 +110,7 @@ window_store_next_duplicate(struct window_store *store, struct str key,
     struct duplicate_scrape *ret)
 {
 	struct series *series = map_get(&store->keys, key);
-	const struct endpoint *endpoint = series == NULL ?
-	    NULL :
-	    series->new_duplicate;
+	const struct endpoint *endpoint = series == NULL ? NULL : series->new_duplicate;
 
 	if (endpoint == NULL)
 		return false;

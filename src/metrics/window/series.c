@@ -18,19 +18,19 @@ struct sums
 sums_from(const struct metric_sums *s)
 {
 	return (struct sums){ .v = {
-		[SUM_REQUESTS] = s->requests,
-		[SUM_ERRORS] = s->errors,
-		[SUM_SLOW] = s->slow,
-		[SUM_REJECTED] = s->rejected,
-		[SUM_HEALTH] = s->health,
-		[SUM_CPU] = to_fixed_point(s->cpu_sum),
-		[SUM_CPU_N] = s->cpu_n,
-		[SUM_MEMORY] = to_fixed_point(s->memory_sum),
-		[SUM_MEMORY_N] = s->memory_n,
-		[SUM_BUCKETS] = 1,
-		[SUM_RETRIES] = s->retries,
-		[SUM_OVERLOADS] = s->overloads,
-	} };
+				  [SUM_REQUESTS] = s->requests,
+				  [SUM_ERRORS] = s->errors,
+				  [SUM_SLOW] = s->slow,
+				  [SUM_REJECTED] = s->rejected,
+				  [SUM_HEALTH] = s->health,
+				  [SUM_CPU] = to_fixed_point(s->cpu_sum),
+				  [SUM_CPU_N] = s->cpu_n,
+				  [SUM_MEMORY] = to_fixed_point(s->memory_sum),
+				  [SUM_MEMORY_N] = s->memory_n,
+				  [SUM_BUCKETS] = 1,
+				  [SUM_RETRIES] = s->retries,
+				  [SUM_OVERLOADS] = s->overloads,
+			      } };
 }
 
 struct metric_sums
@@ -74,8 +74,7 @@ series_sums(const struct prefix *ring, int64_t from, int64_t to)
 static uint32_t
 share_of_gauge(double gauge)
 {
-	return (uint32_t)MIN(rint(gauge * SHARE_GAUGE_STEPS),
-	    (double)SHARE_STEP_MAX);
+	return (uint32_t)MIN(rint(gauge * SHARE_GAUGE_STEPS), (double)SHARE_STEP_MAX);
 }
 
 static struct shares
@@ -89,16 +88,16 @@ shares_from(const struct metric_bucket *bucket)
 		latencies += bucket->latency[i].count;
 #define SHARE(n) (uint32_t) MIN((uint64_t)(n), (uint64_t)SHARE_STEP_MAX)
 	return (struct shares){ .v = {
-		[SHARE_REQUESTS] = SHARE(s->requests),
-		[SHARE_ERRORS] = SHARE(s->errors),
-		[SHARE_SLOW] = SHARE(s->slow),
-		[SHARE_REJECTED] = SHARE(s->rejected),
-		[SHARE_CPU] = share_of_gauge(s->cpu_sum),
-		[SHARE_MEMORY] = share_of_gauge(s->memory_sum),
-		[SHARE_LATENCY] = SHARE(latencies),
-		[SHARE_RETRIES] = SHARE(s->retries),
-		[SHARE_OVERLOADS] = SHARE(s->overloads),
-	} };
+				    [SHARE_REQUESTS] = SHARE(s->requests),
+				    [SHARE_ERRORS] = SHARE(s->errors),
+				    [SHARE_SLOW] = SHARE(s->slow),
+				    [SHARE_REJECTED] = SHARE(s->rejected),
+				    [SHARE_CPU] = share_of_gauge(s->cpu_sum),
+				    [SHARE_MEMORY] = share_of_gauge(s->memory_sum),
+				    [SHARE_LATENCY] = SHARE(latencies),
+				    [SHARE_RETRIES] = SHARE(s->retries),
+				    [SHARE_OVERLOADS] = SHARE(s->overloads),
+				} };
 #undef SHARE
 }
 
@@ -126,8 +125,7 @@ probes_put(struct part *part, const struct metric_bucket *bucket, int64_t at)
 		part->probes = mem_calloc(RING_SECONDS, sizeof(*slot));
 	slot = &part->probes[at % RING_SECONDS];
 	if (slot->at != at || slot->generation < bucket->probe_generation)
-		*slot = (struct probe_slot){ .at = at,
-		    .generation = bucket->probe_generation };
+		*slot = (struct probe_slot){ .at = at, .generation = bucket->probe_generation };
 	if (slot->generation != bucket->probe_generation)
 		return;
 	slot->ok += (uint32_t)bucket->probes_ok;
@@ -315,10 +313,8 @@ latency_step(struct series *series)
 		int64_t oldest = next - 1 - (int64_t)rolling->n;
 
 		if (rolling->cells != NULL && oldest >= 0)
-			hist_cells_subtract(rolling->cells,
-			    series_interval(series, oldest)->all);
-		hist_cells_merge(&rolling->cells,
-		    series_interval(series, next - 1)->all);
+			hist_cells_subtract(rolling->cells, series_interval(series, oldest)->all);
+		hist_cells_merge(&rolling->cells, series_interval(series, next - 1)->all);
 	}
 	interval_clear(series_interval(series, next));
 }
@@ -328,8 +324,7 @@ series_advance(struct series *series, int64_t step)
 {
 	struct prefix *intervals = &series->intervals;
 
-	if (intervals->head == 0 ||
-	    step - intervals->head > (int64_t)intervals->cap)
+	if (intervals->head == 0 || step - intervals->head > (int64_t)intervals->cap)
 		latency_free(series);
 	else
 		while (intervals->head < step) {
@@ -343,8 +338,7 @@ series_advance(struct series *series, int64_t step)
 /* Returns true if the rolling window includes the interval. It never includes
  * the newest one. */
 static bool
-rolling_has(const struct series *series, const struct rolling *rolling,
-    int64_t step)
+rolling_has(const struct series *series, const struct rolling *rolling, int64_t step)
 {
 	return step < series->intervals.head &&
 	    step >= series->intervals.head - (int64_t)rolling->n;
@@ -352,8 +346,7 @@ rolling_has(const struct series *series, const struct rolling *rolling,
 
 /* Adds the bucket to the key's totals. `part` is NULL if the agent has none. */
 static void
-add_counts(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at)
+add_counts(struct series *series, struct part *part, const struct metric_bucket *bucket, int64_t at)
 {
 	struct sums sums = sums_from(&bucket->sums);
 	int64_t step = at / WINDOW_INTERVAL_S;
@@ -370,8 +363,8 @@ add_counts(struct series *series, struct part *part,
 	}
 	for (i = 0; i < series->n_rolling; i++)
 		if (rolling_has(series, &series->rolling[i], step))
-			hist_cells_add(&series->rolling[i].cells,
-			    bucket->latency, bucket->n_latency);
+			hist_cells_add(&series->rolling[i].cells, bucket->latency,
+			    bucket->n_latency);
 	if (part != NULL)
 		gauges_put(series, part, bucket, at);
 	freshness_put(series, bucket, at);
@@ -408,8 +401,7 @@ series_add_unattributed(struct series *series, struct agent *agent,
 }
 
 void
-series_add(struct series *series, struct part *part,
-    const struct metric_bucket *bucket, int64_t at)
+series_add(struct series *series, struct part *part, const struct metric_bucket *bucket, int64_t at)
 {
 	struct shares shares = shares_from(bucket);
 	int64_t step = at / WINDOW_INTERVAL_S;
@@ -466,7 +458,7 @@ series_resize(struct series *series, uint32_t cap)
 		return;
 	latency = mem_calloc(cap, sizeof(*latency));
 	for (step = MAX(series->intervals.head - (int64_t)MIN(cap, old) + 1, 0);
-	    step <= series->intervals.head; step++) {
+	     step <= series->intervals.head; step++) {
 		latency[step % cap] = *series_interval(series, step);
 		*series_interval(series, step) = (struct interval_latency){ 0 };
 	}
@@ -490,26 +482,23 @@ series_set_windows(struct series *series, const unsigned *windows_s, size_t n)
 	assert(n <= WINDOW_PER_KEY_MAX);
 	memmove(series->windows_s, windows_s, n * sizeof(*windows_s));
 	series->n_windows = n;
-	series_resize(series, MAX(series_retention(series) + RING_EXTRA_INTERVALS,
-	    (unsigned)RING_INTERVALS_MIN));
+	series_resize(series,
+	    MAX(series_retention(series) + RING_EXTRA_INTERVALS, (unsigned)RING_INTERVALS_MIN));
 	rolling_clear(series);
 	series->n_rolling = 0;
 	for (i = 0; i < n; i++) {
-		unsigned n_intervals = (windows_s[i] + WINDOW_INTERVAL_S - 1) /
-		    WINDOW_INTERVAL_S;
+		unsigned n_intervals = (windows_s[i] + WINDOW_INTERVAL_S - 1) / WINDOW_INTERVAL_S;
 
 		assert(windows_s[i] <= WINDOW_MAX_S);
 		if (windows_s[i] > DIRECT_S)
-			series->rolling[series->n_rolling++] =
-			    (struct rolling){ .n = n_intervals };
+			series->rolling[series->n_rolling++] = (struct rolling){ .n = n_intervals };
 	}
 	for (k = 0; k < series->n_rolling; k++) {
 		struct rolling *rolling = &series->rolling[k];
 
 		for (step = MAX(series->intervals.head - (int64_t)rolling->n, 0);
-		    step < series->intervals.head; step++)
-			hist_cells_merge(&rolling->cells,
-			    series_interval(series, step)->all);
+		     step < series->intervals.head; step++)
+			hist_cells_merge(&rolling->cells, series_interval(series, step)->all);
 	}
 }
 
@@ -566,8 +555,7 @@ spread_interval(struct series *series, int64_t step, unsigned n)
 {
 	int64_t begin = step * WINDOW_INTERVAL_S;
 	struct sums interval = series_sums(&series->intervals, step, step + 1);
-	struct sums old = series_sums(&series->seconds, begin,
-	    begin + WINDOW_INTERVAL_S);
+	struct sums old = series_sums(&series->seconds, begin, begin + WINDOW_INTERVAL_S);
 	struct map_entry *e;
 	unsigned i;
 	size_t k;
@@ -579,14 +567,11 @@ spread_interval(struct series *series, int64_t step, unsigned n)
 
 		/* Most sums are 0, and division is slow. */
 		for (k = 0; k < SUM__COUNT; k++)
-			second.v[k] = interval.v[k] == 0 ?
-			    0 :
-			    split(interval.v[k], n, i);
+			second.v[k] = interval.v[k] == 0 ? 0 : split(interval.v[k], n, i);
 		prefix_add(&series->seconds, begin + i, second.v);
 	}
 	/* Only circuits keep per-agent seconds. */
-	for (k = 0; series->is_circuit &&
-	     (e = map_next(&series->parts, &k)) != NULL;) {
+	for (k = 0; series->is_circuit && (e = map_next(&series->parts, &k)) != NULL;) {
 		struct part *part = e->data;
 		struct shares all = part_shares(&part->intervals, step, step + 1);
 
@@ -602,14 +587,10 @@ spread_interval(struct series *series, int64_t step, unsigned n)
 }
 
 void
-series_fill_seconds(struct series *series, int64_t partial_step,
-    unsigned partial_s)
+series_fill_seconds(struct series *series, int64_t partial_step, unsigned partial_s)
 {
-	int64_t step = MAX(series->intervals.head -
-		RING_SECONDS / WINDOW_INTERVAL_S,
-	    1);
+	int64_t step = MAX(series->intervals.head - RING_SECONDS / WINDOW_INTERVAL_S, 1);
 
 	for (; step <= series->intervals.head; step++)
-		spread_interval(series, step,
-		    step == partial_step ? partial_s : WINDOW_INTERVAL_S);
+		spread_interval(series, step, step == partial_step ? partial_s : WINDOW_INTERVAL_S);
 }

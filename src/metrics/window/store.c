@@ -31,8 +31,8 @@ enum {
 /* Returns true if the namespace may add `n` to the `used` part of `capacity`. Part of it stays
  * free even for namespaces that do not exist yet. */
 static bool
-namespace_fits(struct window_store *store, const struct namespace_share *share,
-    struct str scope, size_t n, size_t used, uint64_t capacity)
+namespace_fits(struct window_store *store, const struct namespace_share *share, struct str scope,
+    size_t n, size_t used, uint64_t capacity)
 {
 	uint64_t own = namespace_share_used(share, scope);
 
@@ -50,8 +50,8 @@ window_store_limited_by(const struct window_store *store, struct str region)
 	struct map_entry *e;
 	uint64_t max = 0;
 
-	for (size_t i = 0; store->exceeded != NULL &&
-	    (e = map_next(&store->exceeded->holders, &i)) != NULL;) {
+	for (size_t i = 0;
+	     store->exceeded != NULL && (e = map_next(&store->exceeded->holders, &i)) != NULL;) {
 		uint64_t used = namespace_share_used(store->exceeded, e->key);
 
 		if (used > max && str_is_below(e->key, region)) {
@@ -134,8 +134,8 @@ reserve_agent(struct window_store *store, struct str name)
 		return region;
 	}
 	mem_free(copy);
-	if (region->n_agents >= fair_share(WINDOW_AGENTS_MAX,
-	    store->agents.n - region->n_agents, store->regions.n))
+	if (region->n_agents >=
+	    fair_share(WINDOW_AGENTS_MAX, store->agents.n - region->n_agents, store->regions.n))
 		return NULL;
 	region->n_agents++;
 	return region;
@@ -158,8 +158,7 @@ window_store_get_agent(struct window_store *store, struct str name)
 	agent->region = region;
 	agent->key = mem_memdup0(name.p, name.len);
 	agent->name = region_key_name(str_from_c(agent->key)).p;
-	IGNORE_RESULT(map_put(&store->agents, str_from(agent->key, name.len),
-	    agent));
+	IGNORE_RESULT(map_put(&store->agents, str_from(agent->key, name.len), agent));
 	return agent;
 }
 
@@ -169,8 +168,8 @@ key_fits(struct window_store *store, struct str key)
 	size_t used = namespace_share_used(&store->region_keys, region_key_region(key));
 
 	return namespace_fits(store, &store->namespace_keys, region_key_scope(key), 1, used,
-	    fair_share(WINDOW_KEYS_MAX, store->keys.n - MIN(store->keys.n, used),
-		MAX(store->region_keys.holders.n + (used == 0), (size_t)1))) &&
+		   fair_share(WINDOW_KEYS_MAX, store->keys.n - MIN(store->keys.n, used),
+		       MAX(store->region_keys.holders.n + (used == 0), (size_t)1))) &&
 	    store->keys.n < WINDOW_KEYS_MAX;
 }
 
@@ -190,22 +189,21 @@ put_series(struct window_store *store, struct str key)
 	if (store->round == 0)
 		series_set_windows(series, &keep_s, 1);
 	count_key(store, key);
-	IGNORE_RESULT(map_put(&store->keys, str_from(series->key, key.len),
-	    series));
+	IGNORE_RESULT(map_put(&store->keys, str_from(series->key, key.len), series));
 	return series;
 }
 
 struct series *
-window_store_get_series(struct window_store *store, struct str key,
-    struct agent *by)
+window_store_get_series(struct window_store *store, struct str key, struct agent *by)
 {
 	struct series *series = map_get(&store->keys, key);
 
 	if (series != NULL)
 		return series;
-	if (!key_fits(store, key) || (by != NULL &&
-	    (store->n_unknown >= WINDOW_UNKNOWN_MAX ||
-	    by->n_unknown >= WINDOW_UNKNOWN_PER_AGENT_MAX)))
+	if (!key_fits(store, key) ||
+	    (by != NULL &&
+		(store->n_unknown >= WINDOW_UNKNOWN_MAX ||
+		    by->n_unknown >= WINDOW_UNKNOWN_PER_AGENT_MAX)))
 		return NULL;
 	series = put_series(store, key);
 	series->creator = by;
@@ -231,9 +229,11 @@ part_bytes(const struct series *series, const struct part *part)
 	const size_t probes = RING_SECONDS * sizeof(struct probe_slot);
 	size_t steps = series->intervals.cap + 1u + (series->is_circuit ? RING_SECONDS : 0u);
 	size_t typical = (steps * series_n_shares(series) * sizeof(uint32_t) +
-	    (series->is_circuit ? probes : 0)) / TYPICAL_DIVISOR;
-	size_t actual = part == NULL ? 0 : prefix_bytes(&part->seconds) +
-	    prefix_bytes(&part->intervals) + (part->probes != NULL ? probes : 0);
+			     (series->is_circuit ? probes : 0)) /
+	    TYPICAL_DIVISOR;
+	size_t actual = part == NULL ? 0 :
+				       prefix_bytes(&part->seconds) +
+		prefix_bytes(&part->intervals) + (part->probes != NULL ? probes : 0);
 
 	return sizeof(struct part) + MAX(typical, actual) +
 	    series->n_gauges * RING_SECONDS * sizeof(struct gauge_slot);
@@ -263,8 +263,7 @@ count_part(struct window_store *store, const struct series *series, const struct
 }
 
 struct part *
-window_store_get_part(struct window_store *store, struct series *series,
-    struct agent *agent)
+window_store_get_part(struct window_store *store, struct series *series, struct agent *agent)
 {
 	struct part *part = map_get(&series->parts, str_from_c(agent->name));
 	uint64_t region_max;
@@ -333,8 +332,8 @@ evict_grown_parts(struct window_store *store, size_t n_kept)
 		struct series *series = e->data;
 		struct str scope = region_key_scope(e->key);
 
-		for (size_t k = 0; series->parts.n > n_kept &&
-		    (p = map_next(&series->parts, &k)) != NULL;) {
+		for (size_t k = 0;
+		     series->parts.n > n_kept && (p = map_next(&series->parts, &k)) != NULL;) {
 			struct agent *agent = ((struct part *)p->data)->agent;
 			size_t bytes;
 
@@ -356,8 +355,7 @@ evict_grown_parts(struct window_store *store, size_t n_kept)
 /* -- Ingestion -- */
 
 static bool
-is_authorized(const struct series *series, const struct metric_report *report,
-    struct str key)
+is_authorized(const struct series *series, const struct metric_report *report, struct str key)
 {
 	struct str region = report->region;
 
@@ -414,8 +412,7 @@ add_to_zone(struct window_store *store, struct series *series, struct agent *age
 /* Returns the bucket as the service-wide circuit sees it. Generations of a
  * per-instance circuit mean nothing there, so they become unknown. */
 static struct metric_bucket
-without_instance(const struct metric_bucket *bucket,
-    struct generation_flow words[METRIC_FLOWS_MAX])
+without_instance(const struct metric_bucket *bucket, struct generation_flow words[METRIC_FLOWS_MAX])
 {
 	struct metric_bucket ret = *bucket;
 
@@ -439,8 +436,8 @@ remove_foreign_calls(const struct series *series, struct str agent, struct metri
 {
 	struct metric_sums *sums = &bucket->sums;
 
-	if (series == NULL || series->scraper == NULL || (str_eq_c(agent, series->scraper) &&
-	    str_eq_c(bucket->endpoint, METRIC_ENDPOINT_PODS)))
+	if (series == NULL || series->scraper == NULL ||
+	    (str_eq_c(agent, series->scraper) && str_eq_c(bucket->endpoint, METRIC_ENDPOINT_PODS)))
 		return;
 	sums->requests = sums->errors = sums->slow = sums->retries = sums->overloads = 0;
 	bucket->n_latency = bucket->n_flows = bucket->lost_s = bucket->overflow_index = 0;
@@ -449,9 +446,8 @@ remove_foreign_calls(const struct series *series, struct str agent, struct metri
 }
 
 static enum window_add_result
-add_bucket(struct window_store *store, struct agent *agent,
-    const struct metric_report *report, const struct metric_bucket *bucket,
-    int64_t skew_s, int64_t now_s)
+add_bucket(struct window_store *store, struct agent *agent, const struct metric_report *report,
+    const struct metric_bucket *bucket, int64_t skew_s, int64_t now_s)
 {
 	struct series *series = map_get(&store->keys, bucket->key);
 	struct generation_flow words[METRIC_FLOWS_MAX];
@@ -496,8 +492,7 @@ add_bucket(struct window_store *store, struct agent *agent,
 }
 
 enum window_add_result
-window_store_add(struct window_store *store, const struct metric_report *report,
-    int64_t now_s)
+window_store_add(struct window_store *store, const struct metric_report *report, int64_t now_s)
 {
 	struct agent *agent = window_store_get_agent(store,
 	    AGENT_KEY(report->region, report->agent));
@@ -516,8 +511,8 @@ window_store_add(struct window_store *store, const struct metric_report *report,
 	}
 	skew_s = reporter_update_skew(agent, report->sent_s, now_s);
 	for (i = 0; i < report->n_buckets; i++) {
-		enum window_add_result bucket_result = add_bucket(store, agent,
-		    report, &report->buckets[i], skew_s, now_s);
+		enum window_add_result bucket_result = add_bucket(store, agent, report,
+		    &report->buckets[i], skew_s, now_s);
 
 		/* Accepted buckets must not hide that a limit was reached. */
 		if (bucket_result == WINDOW_FULL ||
@@ -532,8 +527,7 @@ window_store_add(struct window_store *store, const struct metric_report *report,
 }
 
 struct str
-window_store_find_unauthorized(const struct window_store *store,
-    const struct metric_report *report)
+window_store_find_unauthorized(const struct window_store *store, const struct metric_report *report)
 {
 	for (size_t i = 0; i < report->n_buckets; i++) {
 		struct str key = report->buckets[i].key;
@@ -587,8 +581,7 @@ mark_covered(struct window_store *store, int64_t second)
 void
 window_store_cover_interval(struct window_store *store, int64_t step, unsigned n)
 {
-	uint64_t covered_before = prefix_count(&store->covered_intervals,
-	    step, step + 1);
+	uint64_t covered_before = prefix_count(&store->covered_intervals, step, step + 1);
 	int64_t s;
 
 	for (; covered_before < n; covered_before++)
@@ -628,8 +621,7 @@ window_store_tick(struct window_store *store, int64_t now_s)
 	for (s = last; s < now_s; s++)
 		mark_covered(store, s);
 	for (s = MAX(now_s - WINDOW_LATE_MAX_S, 1); s < now_s; s++) {
-		const struct gap_reports *fill =
-		    &store->gap_reports[s % RING_SECONDS];
+		const struct gap_reports *fill = &store->gap_reports[s % RING_SECONDS];
 
 		if (fill->at == s && 2 * fill->n >= store->agents.n)
 			mark_covered(store, s);
@@ -653,15 +645,13 @@ window_store_retention_s(const struct window_store *store)
 	size_t i = 0;
 
 	while ((e = map_next(&store->keys, &i)) != NULL)
-		longest_s = MAX(longest_s,
-		    series_retention(e->data) * WINDOW_INTERVAL_S);
+		longest_s = MAX(longest_s, series_retention(e->data) * WINDOW_INTERVAL_S);
 	return longest_s;
 }
 
 /* Uses the same seconds and intervals as the window's sums. */
 unsigned
-window_store_covered_s(const struct window_store *store, unsigned window_s,
-    int64_t at_s)
+window_store_covered_s(const struct window_store *store, unsigned window_s, int64_t at_s)
 {
 	int64_t from = MAX(at_s - (int64_t)window_s, 1), known;
 	int64_t intervals_to = at_s / WINDOW_INTERVAL_S;
@@ -669,13 +659,11 @@ window_store_covered_s(const struct window_store *store, unsigned window_s,
 	if (store->last_tick_s == 0)
 		return window_s;
 	if (window_s <= WINDOW_EXACT_S)
-		known = (int64_t)prefix_count(&store->covered_seconds, from,
-		    at_s);
+		known = (int64_t)prefix_count(&store->covered_seconds, from, at_s);
 	else
-		known = (int64_t)(prefix_count(&store->covered_intervals,
-				      from / WINDOW_INTERVAL_S, intervals_to) +
-		    prefix_count(&store->covered_seconds,
-			intervals_to * WINDOW_INTERVAL_S, at_s));
+		known = (int64_t)(prefix_count(&store->covered_intervals, from / WINDOW_INTERVAL_S,
+				      intervals_to) +
+		    prefix_count(&store->covered_seconds, intervals_to * WINDOW_INTERVAL_S, at_s));
 	return (unsigned)MIN(known, (int64_t)window_s);
 }
 
@@ -705,8 +693,7 @@ allowlist_free(struct series *series)
 /* The first watch of a round creates the allowlist. Later watches extend it, or
  * remove it if they allow all agents. */
 static void
-allowlist_update(struct series *series, const struct window_watch *watch,
-    bool first)
+allowlist_update(struct series *series, const struct window_watch *watch, bool first)
 {
 	size_t i;
 
@@ -716,13 +703,10 @@ allowlist_update(struct series *series, const struct window_watch *watch,
 		return;
 	if (series->allowlist == NULL)
 		series->allowlist = mem_zalloc(sizeof(*series->allowlist));
-	for (i = 0; i < watch->n_agents &&
-	    series->allowlist->n < WINDOW_ALLOWLIST_MAX; i++) {
-		char *name = mem_memdup0(watch->agents[i].p,
-		    watch->agents[i].len);
+	for (i = 0; i < watch->n_agents && series->allowlist->n < WINDOW_ALLOWLIST_MAX; i++) {
+		char *name = mem_memdup0(watch->agents[i].p, watch->agents[i].len);
 
-		mem_free(map_put(series->allowlist,
-		    str_from(name, watch->agents[i].len), name));
+		mem_free(map_put(series->allowlist, str_from(name, watch->agents[i].len), name));
 	}
 }
 
@@ -730,7 +714,8 @@ static void
 scraper_set(struct series *series, const struct window_watch *watch)
 {
 	mem_free(series->scraper);
-	series->scraper = !watch->is_scraped ? NULL :
+	series->scraper = !watch->is_scraped ?
+	    NULL :
 	    mem_memdup0(watch->scraper.len == 0 ? "" : watch->scraper.p, watch->scraper.len);
 }
 
@@ -792,15 +777,13 @@ window_store_watch(struct window_store *store, const struct window_watch *watch)
 	series->watched = store->round;
 	assert(watch->n_windows <= WINDOW_PER_KEY_MAX);
 	for (i = 0; i < watch->n_windows; i++)
-		series->n_requested = add_window(series->requested_s,
-		    series->n_requested,
+		series->n_requested = add_window(series->requested_s, series->n_requested,
 		    MIN(watch->windows_s[i], (unsigned)WINDOW_MAX_S));
 	allowlist_update(series, watch, first);
 	if (first || watch->is_scraped)
 		scraper_set(series, watch);
 	series->by_zone = watch->by_zone || (!first && series->by_zone);
-	series->by_instance = watch->by_instance ||
-	    (!first && series->by_instance);
+	series->by_instance = watch->by_instance || (!first && series->by_instance);
 	zones_watch(store, series, watch);
 }
 
@@ -823,8 +806,7 @@ window_store_watch_end(struct window_store *store)
 		}
 		gauges_commit(series);
 		if (!same_windows(series))
-			series_set_windows(series, series->requested_s,
-			    series->n_requested);
+			series_set_windows(series, series->requested_s, series->n_requested);
 	}
 }
 

@@ -3,8 +3,7 @@
 #include "metrics/window/internal.h"
 
 uint64_t
-window_streak(const struct window_store *store, struct str key, unsigned max_s,
-    int64_t at_s)
+window_streak(const struct window_store *store, struct str key, unsigned max_s, int64_t at_s)
 {
 	struct window_stats *stats = mem_alloc(sizeof(*stats));
 	uint64_t streak = 0;
@@ -22,8 +21,8 @@ window_streak(const struct window_store *store, struct str key, unsigned max_s,
 /* Extends the streaks of all agents together, from the newest second backward.
  * Both lists are sorted by name. */
 size_t
-window_streaks(const struct window_store *store, struct str key, unsigned max_s,
-    int64_t at_s, struct window_streak *streaks, size_t max)
+window_streaks(const struct window_store *store, struct str key, unsigned max_s, int64_t at_s,
+    struct window_streak *streaks, size_t max)
 {
 	struct window_share *shares = mem_calloc(max, sizeof(*shares));
 	bool *ended = mem_calloc(max, sizeof(*ended));
@@ -35,8 +34,7 @@ window_streaks(const struct window_store *store, struct str key, unsigned max_s,
 		size_t n = window_shares(store, key, w, at_s, shares, max);
 
 		for (size_t i = 0, k = 0; i < n; i++) {
-			while (k < n_streaks &&
-			    str_cmp(streaks[k].agent, shares[i].agent) < 0)
+			while (k < n_streaks && str_cmp(streaks[k].agent, shares[i].agent) < 0)
 				k++;
 			if (k == n_streaks || ended[k] ||
 			    !str_eq(streaks[k].agent, shares[i].agent))
@@ -54,8 +52,8 @@ window_streaks(const struct window_store *store, struct str key, unsigned max_s,
 /* Counts the calls in the last `window_s`, at most WINDOW_EXACT_S. Returns
  * false if too little of the window is covered. */
 static bool
-calls_in(const struct window_store *store, const struct series *series,
-    unsigned window_s, int64_t at_s, uint64_t *ret)
+calls_in(const struct window_store *store, const struct series *series, unsigned window_s,
+    int64_t at_s, uint64_t *ret)
 {
 	*ret = series_sums(&series->seconds, at_s - (int64_t)window_s, at_s).v[SUM_REQUESTS];
 	return window_is_covered(store, window_s, at_s);
@@ -78,8 +76,7 @@ window_rates(const struct window_store *store, struct str key, int64_t at_s,
 	for (unsigned s = 2 * NOW_S; s <= MINUTE_S; s += NOW_S) {
 		if (!calls_in(store, series, s, at_s, &total))
 			break;
-		rates.before = MAX(rates.before,
-		    (double)(total - before) / NOW_S);
+		rates.before = MAX(rates.before, (double)(total - before) / NOW_S);
 		before = total;
 	}
 	*ret = rates;

@@ -73,8 +73,8 @@ window_store_on_event(struct window_store *store, window_event_fn *fn, void *arg
 }
 
 static bool
-may_surge(const struct series *series, const struct part *part,
-    const struct metric_bucket *bucket, int64_t at)
+may_surge(const struct series *series, const struct part *part, const struct metric_bucket *bucket,
+    int64_t at)
 {
 	for (size_t i = 0; i < series->n_gauges; i++) {
 		double before = gauge_sample(part, i, at - RECENT_S);
@@ -84,7 +84,8 @@ may_surge(const struct series *series, const struct part *part,
 		if (before > 0 && gauge_sample(part, i, at) >= HINT_FACTOR * before)
 			return true;
 	}
-	return bucket->sums.requests != 0 && calls_level(series, at + 1) * SPAN_S >
+	return bucket->sums.requests != 0 &&
+	    calls_level(series, at + 1) * SPAN_S >
 	    HINT_FACTOR * calls_between(series, at - RECENT_S - SPAN_S, at - RECENT_S);
 }
 
@@ -92,9 +93,9 @@ void
 events_notify(const struct window_store *store, const struct series *series,
     const struct part *part, const struct metric_bucket *bucket, int64_t at)
 {
-	if (store->on_event != NULL && (series->is_circuit ?
-	    bucket->probe_generation == METRIC_TRIP_EVENT_GEN :
-	    may_surge(series, part, bucket, at)))
+	if (store->on_event != NULL &&
+	    (series->is_circuit ? bucket->probe_generation == METRIC_TRIP_EVENT_GEN :
+				  may_surge(series, part, bucket, at)))
 		store->on_event(store->on_event_arg, bucket->key, series->is_circuit);
 }
 
@@ -155,15 +156,15 @@ gauge_repeats(const struct series *series, size_t gauge, int64_t at_s)
 	if (series->samples == NULL)
 		return false;
 	source_s = series->samples[MEASURE_GAUGE + gauge].source_s;
-	return MAX(source_s[METRIC_SOURCE_SCRAPE], MAX(source_s[METRIC_SOURCE_REMOTE_WRITE],
-	    source_s[METRIC_SOURCE_OTLP])) > MAX(at_s - WINDOW_EXACT_S, (int64_t)0);
+	return MAX(source_s[METRIC_SOURCE_SCRAPE],
+		   MAX(source_s[METRIC_SOURCE_REMOTE_WRITE], source_s[METRIC_SOURCE_OTLP])) >
+	    MAX(at_s - WINDOW_EXACT_S, (int64_t)0);
 }
 
 /* Returns the lower of an agent's last two samples, and sets its baseline. If the source
  * `repeats`, only another value is another sample. */
 static double
-gauge_level(const struct part *part, size_t gauge, bool repeats, int64_t at_s,
-    struct baseline *ret)
+gauge_level(const struct part *part, size_t gauge, bool repeats, int64_t at_s, struct baseline *ret)
 {
 	struct baseline last = { .n = 0 };
 
@@ -234,7 +235,8 @@ window_surge(const struct window_store *store, struct str key, int64_t now_s,
 		double value = gauge_surge(series, i, at_s);
 
 		if (value > 0)
-			ret->gauges[ret->n_gauges++] =
-			    (struct metric_gauge){ str_from_c(series->gauges[i].name), value };
+			ret->gauges[ret->n_gauges++] = (struct metric_gauge){
+				str_from_c(series->gauges[i].name), value
+			};
 	}
 }

@@ -204,11 +204,10 @@ struct metric_report {
  * ERR_INVAL, naming the field, for an implausible number: negative (except in
  * custom gauges), not finite, more errors than requests, or above
  * METRIC_COUNT_MAX. Latencies may belong to calls that are counted elsewhere. */
-MUST_CHECK enum err metric_report_parse(struct arena *arena,
-    struct value fields, struct metric_report *ret, struct diag *diag);
+MUST_CHECK enum err metric_report_parse(struct arena *arena, struct value fields,
+    struct metric_report *ret, struct diag *diag);
 /* Encodes a bucket as an element of `buckets`, allocated in `arena`. */
-struct value metric_bucket_to_value(struct arena *arena,
-    const struct metric_bucket *bucket);
+struct value metric_bucket_to_value(struct arena *arena, const struct metric_bucket *bucket);
 
 struct window_store; /* All metric windows of one controller. */
 
@@ -246,8 +245,7 @@ bool window_store_next_duplicate(struct window_store *store, struct str key,
     struct duplicate_scrape *ret);
 /* Records that this epoch of the agent shut down cleanly, so that its reports
  * are no longer expected. `agent` is REGION/ID. */
-void window_store_agent_left(struct window_store *store, struct str agent,
-    uint64_t epoch);
+void window_store_agent_left(struct window_store *store, struct str agent, uint64_t epoch);
 /* Removes keys and agents that had no report for WINDOW_EXPECTED_S. */
 void window_store_expire(struct window_store *store, int64_t now_s);
 /* Records that this controller is receiving reports. Call it every second.
@@ -267,8 +265,7 @@ struct window_counters {
 };
 
 /* Returns the store's ingestion counters and current size. */
-struct window_counters window_store_counters(const struct window_store *store,
-    int64_t now_s);
+struct window_counters window_store_counters(const struct window_store *store, int64_t now_s);
 /* Returns the seconds by which the agent's clock is ahead of ours, or 0 if the
  * skew is within WINDOW_SKEW_MAX_S or the agent is unknown. `agent` is REGION/ID. */
 int64_t window_store_skew(const struct window_store *store, struct str agent);
@@ -306,8 +303,7 @@ void window_store_watch_begin(struct window_store *store);
 
 /* Adds a watch to the current round and copies its contents. Several watches of
  * one key combine their windows and agents. */
-void window_store_watch(struct window_store *store,
-    const struct window_watch *watch);
+void window_store_watch(struct window_store *store, const struct window_watch *watch);
 
 /* Applies the round. Keys that it did not mention become unwatched. */
 void window_store_watch_end(struct window_store *store);
@@ -320,8 +316,7 @@ void window_store_watch_end(struct window_store *store);
  * instance count only for the parent key. */
 enum { METRIC_ZONE_KEY_MAX = METRIC_KEY_MAX + METRIC_ZONE_MAX + 2 };
 /* Writes the derived key "KEY@ZONE" to `buffer` and returns it. */
-struct str metric_zone_key(char buffer[METRIC_ZONE_KEY_MAX], struct str key,
-    struct str zone);
+struct str metric_zone_key(char buffer[METRIC_ZONE_KEY_MAX], struct str key, struct str zone);
 /* Lists the key's zones or instances, sorted and without "", and returns their
  * number. The names are borrowed from the store. */
 size_t window_store_zones(const struct window_store *store, struct str key,
@@ -374,12 +369,12 @@ struct window_stats {
 /* Reads the window of `window_s` seconds that ends just before `at_s`.
  * Latencies come from all 10-second intervals that overlap it. `capped` is
  * borrowed from the store. */
-void window_store_read(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct window_stats *ret);
+void window_store_read(const struct window_store *store, struct str key, unsigned window_s,
+    int64_t at_s, struct window_stats *ret);
 /* Reads only the window's sums, uncapped, which is much cheaper. Returns false
  * if the key is unknown or too few seconds are covered. */
-bool window_store_sums(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct metric_sums *ret);
+bool window_store_sums(const struct window_store *store, struct str key, unsigned window_s,
+    int64_t at_s, struct metric_sums *ret);
 
 /* Returns true if calls were completed or rejected since `from_s`, which is at most
  * WINDOW_EXACT_S before a readable window's end. The query is not recorded. */
@@ -401,8 +396,8 @@ struct window_freshness {
 };
 /* Reads the newest sample before `at_s` of each metric of a target, however old
  * it is. Restored blocks do not count, because they lack times and sources. */
-void window_store_freshness(const struct window_store *store, struct str key,
-    int64_t at_s, struct window_freshness *ret);
+void window_store_freshness(const struct window_store *store, struct str key, int64_t at_s,
+    struct window_freshness *ret);
 
 /* Request rates, per second. */
 struct window_rates {
@@ -411,8 +406,8 @@ struct window_rates {
 };
 /* Reads the current and the previous request rate. Returns false if they are
  * unknown, or if all calls of the minute fall in its last 10 seconds. */
-bool window_store_rates(const struct window_store *store, struct str key,
-    int64_t at_s, struct window_rates *ret);
+bool window_store_rates(const struct window_store *store, struct str key, int64_t at_s,
+    struct window_rates *ret);
 /* Returns true if at least WINDOW_COMPLETE_PERCENT of the window is covered. */
 bool window_is_complete(const struct window_stats *stats);
 
@@ -424,27 +419,27 @@ struct window_share {
 /* Lists up to `max` agents that completed or rejected calls of a circuit,
  * sorted by name, and returns their number. Returns 0 for a key without
  * "/circuit/". */
-size_t window_store_shares(const struct window_store *store, struct str key,
-    unsigned window_s, int64_t at_s, struct window_share *shares, size_t max);
+size_t window_store_shares(const struct window_store *store, struct str key, unsigned window_s,
+    int64_t at_s, struct window_share *shares, size_t max);
 
 /* Returns the number of consecutive failures across all agents: the calls in
  * the last whole seconds before `at_s`, at most `max_s`, in which every call
  * failed. This is a lower bound, since the order within a second is unknown. */
-uint64_t window_store_streak(const struct window_store *store, struct str key,
-    unsigned max_s, int64_t at_s);
+uint64_t window_store_streak(const struct window_store *store, struct str key, unsigned max_s,
+    int64_t at_s);
 struct window_streak {
 	struct str agent;
 	uint64_t n;
 };
 /* Lists the consecutive failures of up to `max` agents that had calls in the
  * last `max_s` seconds, sorted by name, and returns their number. */
-size_t window_store_streaks(const struct window_store *store, struct str key,
-    unsigned max_s, int64_t at_s, struct window_streak *streaks, size_t max);
+size_t window_store_streaks(const struct window_store *store, struct str key, unsigned max_s,
+    int64_t at_s, struct window_streak *streaks, size_t max);
 
 /* Lists up to `max` agents that currently report the key, sorted by name, and
  * returns their number. The names are borrowed from the store. */
-size_t window_store_agents(const struct window_store *store, struct str key,
-    int64_t at_s, struct str *names, size_t max);
+size_t window_store_agents(const struct window_store *store, struct str key, int64_t at_s,
+    struct str *names, size_t max);
 
 /* One agent's probe results for one generation. */
 struct window_probes {
@@ -454,9 +449,8 @@ struct window_probes {
 /* Lists up to `max` agents with probes of `generation` in [from_s, at_s),
  * sorted by name, and returns their number. The range is limited to the last
  * WINDOW_EXACT_S. */
-size_t window_store_probes(const struct window_store *store, struct str key,
-    uint64_t generation, int64_t from_s, int64_t at_s,
-    struct window_probes *probes, size_t max);
+size_t window_store_probes(const struct window_store *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct window_probes *probes, size_t max);
 
 /* Writes a circuit's call outcomes to `ret`, one element per second of [from_s,
  * at_s). The range is limited to the last WINDOW_EXACT_S. Generation 0 selects
@@ -465,15 +459,14 @@ size_t window_store_probes(const struct window_store *store, struct str key,
  * Returns the number of agents that reported admissions. Other agents report
  * only completed calls, which count as admitted under an unknown generation. If
  * there are only such agents, their calls are returned for every generation. */
-size_t window_store_flow(const struct window_store *store, struct str key,
-    uint64_t generation, int64_t from_s, int64_t at_s, struct metric_flow *ret);
+size_t window_store_flow(const struct window_store *store, struct str key, uint64_t generation,
+    int64_t from_s, int64_t at_s, struct metric_flow *ret);
 
 /* Builds the metrics object of a policy's input in `arena`: cpu_avg,
  * memory_avg, p99_latency_ms, error_rate, slow_rate, rejected_rate,
  * request_rate and the custom gauges. Unknown metrics are absent, never 0.
  * Values are rounded so that all members produce identical text. */
-struct value window_stats_to_value(struct arena *arena,
-    const struct window_stats *stats);
+struct value window_stats_to_value(struct arena *arena, const struct window_stats *stats);
 /* Returns the seconds by which a window's counts are divided to give rates. */
 double window_rate_seconds(const struct window_stats *stats);
 /* Returns the completed calls per second, including imputed calls if `imputed` is
@@ -513,15 +506,13 @@ bool window_store_surge(const struct window_store *store, struct str key, int64_
 /* Starts recording queries in `arena`. For each window, the slowest 1% of the
  * calls plus `worst` more are recorded exactly. The caller needs exclusive
  * access to the store until window_store_record_end(). */
-void window_store_record_begin(struct window_store *store, struct arena *arena,
-    uint64_t worst);
+void window_store_record_begin(struct window_store *store, struct arena *arena, uint64_t worst);
 
 /* Stops recording and returns the recording, which lives in the arena. */
 struct value window_store_record_end(struct window_store *store);
 /* Creates a store that responds to queries from `recording`. It borrows the
  * recording and the arena. A malformed recording is safe to read. */
-struct window_store *window_store_from_recording(struct arena *arena,
-    struct value recording);
+struct window_store *window_store_from_recording(struct arena *arena, struct value recording);
 /* Describes the first query that was not found in the recording. Returns NULL
  * if all were found. */
 const char *window_store_replay_miss(const struct window_store *store);
@@ -546,12 +537,12 @@ struct block_span {
  * WINDOW_KEEP_MIN_S, and returns the number of keys written. With `dirty_only`,
  * writes only keys that changed since the last such call, and nothing if there
  * are none. */
-size_t window_store_write_block(struct window_store *store,
-    const struct block_span *span, bool dirty_only, struct buf *buf);
+size_t window_store_write_block(struct window_store *store, const struct block_span *span,
+    bool dirty_only, struct buf *buf);
 /* Reads the size and span of the record at the start of `bytes`, which holds at
  * least BLOCK_HEADER_SIZE bytes. Returns ERR_CORRUPT for an invalid header. */
-MUST_CHECK enum err metric_block_peek(struct str bytes, size_t *ret_size,
-    struct block_span *ret, struct diag *diag);
+MUST_CHECK enum err metric_block_peek(struct str bytes, size_t *ret_size, struct block_span *ret,
+    struct diag *diag);
 /* Restores one record, replacing the store's data for its span. An unwatched
  * key takes its retention from the record. Data that exceeds a limit is
  * skipped. Returns ERR_CORRUPT and leaves the store unchanged if the record is
@@ -559,19 +550,19 @@ MUST_CHECK enum err metric_block_peek(struct str bytes, size_t *ret_size,
  *
  * A one-minute block is split evenly over its intervals, with all latencies in
  * the last one, so windows are accurate at the end of the minute. */
-MUST_CHECK enum err window_store_restore_block(struct window_store *store,
-    struct str bytes, struct diag *diag);
+MUST_CHECK enum err window_store_restore_block(struct window_store *store, struct str bytes,
+    struct diag *diag);
 /* Appends a copy of the record without other regions' keys and without the
  * names of agents that appear only in those. Returns ERR_CORRUPT if it is
  * invalid. */
-MUST_CHECK enum err metric_block_filter_region(struct str bytes, struct str region,
-    struct buf *ret, struct diag *diag);
+MUST_CHECK enum err metric_block_filter_region(struct str bytes, struct str region, struct buf *ret,
+    struct diag *diag);
 /* Receives one key of a record. `latency` is NULL if there are no samples. */
 typedef void metric_block_visit_fn(void *data, const struct block_span *span, struct str key,
     const struct metric_sums *sums, const struct hist_cells *latency);
 /* Calls `visit` for each key of a record. Returns ERR_CORRUPT if it is invalid. */
-MUST_CHECK enum err metric_block_visit(struct str bytes, metric_block_visit_fn *visit,
-    void *data, struct diag *diag);
+MUST_CHECK enum err metric_block_visit(struct str bytes, metric_block_visit_fn *visit, void *data,
+    struct diag *diag);
 /* Restricts later restores to watched keys, for callers that read few keys from
  * many blocks. */
 void window_store_restore_watched(struct window_store *store);
@@ -580,5 +571,4 @@ void window_store_restore_end(struct window_store *store);
 /* Returns the longest window that any key retains, in seconds. */
 unsigned window_store_retention_s(const struct window_store *store);
 /* Returns the number of covered seconds in the interval that starts at `start_s`. */
-unsigned window_store_interval_coverage(const struct window_store *store,
-    int64_t start_s);
+unsigned window_store_interval_coverage(const struct window_store *store, int64_t start_s);

@@ -6,8 +6,7 @@
 #include <stdlib.h>
 
 struct str
-metric_zone_key(char buffer[METRIC_ZONE_KEY_MAX], struct str key,
-    struct str zone)
+metric_zone_key(char buffer[METRIC_ZONE_KEY_MAX], struct str key, struct str zone)
 {
 	assert(key.len <= METRIC_KEY_MAX && zone.len <= METRIC_ZONE_MAX);
 	memcpy(buffer, key.p, key.len);
@@ -36,8 +35,8 @@ zones_series(struct window_store *store, struct series *series, struct str zone)
 
 	if (found != NULL)
 		return found;
-	if (series->zones.n >= METRIC_ZONES_MAX + 1 ||
-	    zone.len > METRIC_ZONE_MAX || strlen(series->key) > METRIC_KEY_MAX)
+	if (series->zones.n >= METRIC_ZONES_MAX + 1 || zone.len > METRIC_ZONE_MAX ||
+	    strlen(series->key) > METRIC_KEY_MAX)
 		return NULL;
 	watch.key = metric_zone_key(buffer, str_from_c(series->key), zone);
 	memcpy(watch.windows_s, series->windows_s, sizeof(watch.windows_s));
@@ -75,8 +74,7 @@ zones_expire(struct window_store *store, struct series *series, int64_t before)
 	while ((e = map_next(&series->zones, &i)) != NULL) {
 		struct series *zone = e->data;
 
-		if (zone->last_s >= before &&
-		    (series->by_zone || series->by_instance))
+		if (zone->last_s >= before && (series->by_zone || series->by_instance))
 			continue;
 		IGNORE_RESULT(map_delete(&series->zones, e->key));
 		if (zone->watched != 0) {
@@ -99,15 +97,13 @@ by_name(const void *a, const void *b)
 }
 
 size_t
-window_zones(const struct window_store *store, struct str key,
-    struct str zones[METRIC_ZONES_MAX])
+window_zones(const struct window_store *store, struct str key, struct str zones[METRIC_ZONES_MAX])
 {
 	const struct series *series = map_get(&store->keys, key);
 	struct map_entry *e;
 	size_t i = 0, n = 0;
 
-	while (series != NULL && n < METRIC_ZONES_MAX &&
-	    (e = map_next(&series->zones, &i)) != NULL)
+	while (series != NULL && n < METRIC_ZONES_MAX && (e = map_next(&series->zones, &i)) != NULL)
 		if (e->key.len != 0)
 			zones[n++] = e->key;
 	qsort(zones, n, sizeof(*zones), by_name);

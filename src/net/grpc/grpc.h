@@ -76,16 +76,18 @@ MUST_CHECK enum err grpc_send(struct grpc_call *call, struct str message);
  * a second. Other calls are unaffected. */
 void grpc_throttle(struct grpc_call *call);
 /* Ends the call after its queued messages, with a status message that may be "". */
-void grpc_end(struct grpc_call *call, enum grpc_status status, const char *fmt,
-    ...) PRINTF_LIKE(3, 4);
+void grpc_end(struct grpc_call *call, enum grpc_status status, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
 /* Sends the final message and ends the call. */
 void grpc_respond(struct grpc_call *call, struct str message);
 
+/* clang-format off */
 /* Method table entry for the gRPC health checking protocol. `fn` must call
  * grpc_respond_health(). */
 #define GRPC_HEALTH(fn) \
 	{ "/grpc.health.v1.Health/Check", HTTP_PUBLIC, false, fn, NULL, NULL, \
 	    "Report health, like GET /health." }
+/* clang-format on */
 /* Responds to a health check with SERVING or NOT_SERVING. */
 void grpc_respond_health(struct grpc_call *call, bool healthy);
 
@@ -100,9 +102,8 @@ struct grpc_server;
 
 /* Starts listening. The pointers in `config` must outlive the server. Fails
  * like http_listener_open() and http_permission_check(). */
-MUST_CHECK enum err grpc_server_new(uv_loop_t *loop,
-    const struct grpc_config *config, struct grpc_server **ret,
-    struct diag *diag);
+MUST_CHECK enum err grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
+    struct grpc_server **ret, struct diag *diag);
 /* Authorizes the calls again for which `authenticate` returned ERR_BUSY. Call it outside any
  * handler. Accepts NULL. */
 void grpc_server_resume(struct grpc_server *server);

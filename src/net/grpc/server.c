@@ -122,8 +122,7 @@ conn_fill(struct conn *conn)
 		buf_clear(&conn->plain);
 		grpc_session_write(conn->session, &conn->plain);
 		if (conn->plain.len != 0)
-			pki_session_write(conn->tls, conn->plain.data,
-			    conn->plain.len, &conn->out);
+			pki_session_write(conn->tls, conn->plain.data, conn->plain.len, &conn->out);
 	}
 	conn->wrote_ns = clock_mono_ns();
 	return conn->out.len != 0;
@@ -196,7 +195,7 @@ conn_count(struct conn *conn)
 	conn->partial = partial;
 	if (server->partial <= LIMIT_PARTIAL_BYTES)
 		return;
-	LIST_FOREACH(c, &server->conns, link)
+	LIST_FOREACH (c, &server->conns, link)
 		if (c->partial > largest->partial)
 			largest = c;
 	limit_reached(LIMIT_ID_PARTIAL_BYTES);
@@ -214,11 +213,9 @@ conn_process(struct conn *conn, const char *bytes, size_t len)
 
 	if (conn->tls == NULL)
 		return grpc_session_read(conn->session, bytes, len);
-	ok = pki_session_read(conn->tls, bytes, len, &plain, &conn->out,
-	    &diag) == OK;
+	ok = pki_session_read(conn->tls, bytes, len, &plain, &conn->out, &diag) == OK;
 	if (plain.len != 0)
-		ok = grpc_session_read(conn->session, plain.data, plain.len) &&
-		    ok;
+		ok = grpc_session_read(conn->session, plain.data, plain.len) && ok;
 	buf_fini(&plain);
 	/* TLS generates output without flow control, so it needs its own limit. */
 	return ok && conn->out.len - conn->out_at <= OUT_MAX;
@@ -236,13 +233,12 @@ conn_read(struct conn *conn)
 	bool ok;
 
 	if (in_handshake &&
-	    !handshake_budget_allows(&server->handshake_budget,
-		uv_now(server->loop))) {
+	    !handshake_budget_allows(&server->handshake_budget, uv_now(server->loop))) {
 		/* server_poll() resumes all throttled connections. */
 		conn_wait(conn, 0);
 		if (!server->handshakes_deferred)
-			MUST(uv_timer_start(&server->timer, server_poll,
-			    HANDSHAKE_WINDOW_MS, POLL_MS) == 0);
+			MUST(uv_timer_start(&server->timer, server_poll, HANDSHAKE_WINDOW_MS,
+				 POLL_MS) == 0);
 		server->handshakes_deferred = true;
 		return;
 	}
@@ -284,8 +280,7 @@ static void
 conn_get_peer(void *data, struct http_principal *ret)
 {
 	const struct conn *conn = data;
-	const struct pki_peer *peer = conn->tls == NULL ? NULL :
-	    pki_session_peer(conn->tls);
+	const struct pki_peer *peer = conn->tls == NULL ? NULL : pki_session_peer(conn->tls);
 
 	http_listener_get_peer(&conn->server->listener, conn->fd, ret);
 	ret->certified = peer != NULL;
@@ -302,16 +297,17 @@ reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 	struct conn *victim, *c;
 	bool host_full;
 
-	LIST_FOREACH(c, &server->conns, link) {
+	LIST_FOREACH (c, &server->conns, link) {
 		bool same_host = net_address_is_same_host(&c->from, from);
 
 		n_from_host += same_host;
 		if (!grpc_session_is_in_use(c->session))
-			eviction_add(&eviction, (struct idle_conn){ c,
-			    grpc_session_is_established(c->session), c->last_read_ns }, same_host);
+			eviction_add(&eviction,
+			    (struct idle_conn){
+				c, grpc_session_is_established(c->session), c->last_read_ns },
+			    same_host);
 	}
-	host_full = server->host_conns_max != 0 &&
-	    n_from_host >= server->host_conns_max;
+	host_full = server->host_conns_max != 0 && n_from_host >= server->host_conns_max;
 	if (!host_full && server->n_conns < server->conns_max)
 		return true;
 	victim = eviction_choose(&eviction, host_full,
@@ -320,8 +316,7 @@ reserve_slot(struct grpc_server *server, const struct sockaddr_storage *from)
 		conn_close(victim);
 	else
 		log_warn_ratelimited(&server->limit_warning,
-		    "gRPC connection limit reached: connections=%u max=%u "
-		    "host_connections=%u",
+		    "gRPC connection limit reached: connections=%u max=%u host_connections=%u",
 		    server->n_conns, server->conns_max, n_from_host);
 	return victim != NULL;
 }
@@ -340,8 +335,7 @@ conn_new(struct grpc_server *server, int fd, const struct sockaddr_storage *from
 	const int on = 1;
 
 	if (from->ss_family != AF_UNIX)
-		IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on,
-		    sizeof(on)));
+		IGNORE_RESULT(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)));
 	conn->server = server;
 	conn->fd = fd;
 	conn->from = *from;
@@ -367,8 +361,7 @@ server_ready(uv_poll_t *poll, int status, int events)
 	struct grpc_server *server = poll->data;
 	struct sockaddr_storage from = { 0 };
 	socklen_t len = sizeof(from);
-	int fd = accept4(server->fd, (struct sockaddr *)&from, &len,
-	    SOCK_CLOEXEC | SOCK_NONBLOCK);
+	int fd = accept4(server->fd, (struct sockaddr *)&from, &len, SOCK_CLOEXEC | SOCK_NONBLOCK);
 
 	UNUSED(status);
 	UNUSED(events);
@@ -390,16 +383,14 @@ server_ready(uv_poll_t *poll, int status, int events)
 static bool
 conn_poll(struct conn *conn, int64_t now_ns)
 {
-	const struct pki_peer *peer = conn->tls == NULL ? NULL :
-	    pki_session_peer(conn->tls);
+	const struct pki_peer *peer = conn->tls == NULL ? NULL : pki_session_peer(conn->tls);
 
 	if (!grpc_session_is_established(conn->session) &&
 	    now_ns - conn->since_ns > LIMIT_FIRST_REQUEST_MS * NS_PER_MS) {
 		limit_reached(LIMIT_ID_FIRST_REQUEST_MS);
 		return false;
 	}
-	if (conn->out_at < conn->out.len &&
-	    now_ns - conn->wrote_ns > LIMIT_WRITE_MS * NS_PER_MS) {
+	if (conn->out_at < conn->out.len && now_ns - conn->wrote_ns > LIMIT_WRITE_MS * NS_PER_MS) {
 		limit_reached(LIMIT_ID_WRITE_MS);
 		return false;
 	}
@@ -432,8 +423,8 @@ server_poll(uv_timer_t *timer)
 /* -- Server lifecycle ------------------------------------------------------ */
 
 enum err
-grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
-    struct grpc_server **ret, struct diag *diag)
+grpc_server_new(uv_loop_t *loop, const struct grpc_config *config, struct grpc_server **ret,
+    struct diag *diag)
 {
 	struct grpc_server *server = mem_zalloc(sizeof(*server));
 	enum err e = OK;
@@ -453,13 +444,13 @@ grpc_server_new(uv_loop_t *loop, const struct grpc_config *config,
 	server->loop = loop;
 	server->limit_warning.log = config->listener.on_overload;
 	server->calls = (struct client_quota){ .resource = "gRPC calls",
-		.max = GRPC_CALLS_ALL_MAX, .warning = server->limit_warning };
+		.max = GRPC_CALLS_ALL_MAX,
+		.warning = server->limit_warning };
 	server->conns_max = fd_budget_share(FD_GRPC_SERVER, GRPC_CONNECTIONS_MAX);
 	server->connections = (struct namespace_share){ "gRPC connections", server->conns_max,
 		config->shares };
 	if (server->listener.remote)
-		server->host_conns_max = MAX(server->conns_max *
-		    LIMIT_HOST_SHARE / 100, 1u);
+		server->host_conns_max = MAX(server->conns_max * LIMIT_HOST_SHARE / 100, 1u);
 	MUST(uv_poll_init(loop, &server->poll, server->fd) == 0 &&
 	    uv_timer_init(loop, &server->timer) == 0);
 	server->poll.data = server->timer.data = server;
@@ -476,7 +467,7 @@ grpc_server_resume(struct grpc_server *server)
 	struct conn *conn;
 
 	if (server != NULL)
-		LIST_FOREACH(conn, &server->conns, link)
+		LIST_FOREACH (conn, &server->conns, link)
 			grpc_session_resume(conn->session);
 }
 

@@ -43,7 +43,7 @@ enum header {
 #define X(ident, name) HEADER_##ident,
 	HEADERS(X)
 #undef X
-	HEADER__COUNT
+	    HEADER__COUNT
 };
 
 static const struct str header_names[] = {
@@ -100,12 +100,11 @@ call_from_base(struct grpc_call *base)
 static nghttp2_nv
 header(const char *name, const char *value)
 {
-	return (nghttp2_nv){ (uint8_t *)name, (uint8_t *)value, strlen(name),
-		strlen(value), NGHTTP2_NV_FLAG_NONE };
+	return (nghttp2_nv){ (uint8_t *)name, (uint8_t *)value, strlen(name), strlen(value),
+		NGHTTP2_NV_FLAG_NONE };
 }
 
-#define RESPONSE_HEADERS \
-	header(":status", "200"), header("content-type", "application/grpc")
+#define RESPONSE_HEADERS header(":status", "200"), header("content-type", "application/grpc")
 
 /* Percent-encodes a status message for the grpc-message header. */
 static void
@@ -124,8 +123,8 @@ submit_status(struct call *call)
 {
 	nghttp2_session *h2 = call->session->h2;
 	struct buf text = { 0 };
-	const char status[] = { (char)('0' + call->status / 10),
-		(char)('0' + call->status % 10), '\0' };
+	const char status[] = { (char)('0' + call->status / 10), (char)('0' + call->status % 10),
+		'\0' };
 	nghttp2_nv all[4] = { RESPONSE_HEADERS };
 	size_t n = 2;
 
@@ -135,19 +134,17 @@ submit_status(struct call *call)
 		all[n++] = header("grpc-message", buf_cstr(&text));
 	/* These fail only if the stream has already closed. */
 	if (call->responded)
-		IGNORE_RESULT(nghttp2_submit_trailer(h2, call->stream, all + 2,
-		    n - 2));
+		IGNORE_RESULT(nghttp2_submit_trailer(h2, call->stream, all + 2, n - 2));
 	else
-		IGNORE_RESULT(nghttp2_submit_response(h2, call->stream, all, n,
-		    NULL));
+		IGNORE_RESULT(nghttp2_submit_response(h2, call->stream, all, n, NULL));
 	call->responded = true;
 	buf_fini(&text);
 }
 
 /* Supplies up to `size` bytes of the response to nghttp2. */
 static ssize_t
-read_response(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
-    uint32_t *flags, nghttp2_data_source *source, void *data)
+read_response(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size, uint32_t *flags,
+    nghttp2_data_source *source, void *data)
 {
 	struct call *call = source->ptr;
 	struct grpc_session *session = data;
@@ -167,8 +164,7 @@ read_response(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
 		buf_clear(&call->out);
 		call->out_at = 0;
 		if (call->ended) {
-			*flags |= NGHTTP2_DATA_FLAG_EOF |
-			    NGHTTP2_DATA_FLAG_NO_END_STREAM;
+			*flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
 			submit_status(call);
 		}
 	}
@@ -187,8 +183,8 @@ call_resume(struct call *call)
 	if (call->responded)
 		IGNORE_RESULT(nghttp2_session_resume_data(session->h2, call->stream));
 	else
-		IGNORE_RESULT(nghttp2_submit_response(session->h2, call->stream,
-		    headers, ARRAY_LEN(headers), &provider));
+		IGNORE_RESULT(nghttp2_submit_response(session->h2, call->stream, headers,
+		    ARRAY_LEN(headers), &provider));
 	call->responded = true;
 }
 
@@ -204,8 +200,8 @@ call_send(struct call *call, struct str message)
 {
 	struct grpc_session *session = call->session;
 	size_t len = message.len;
-	const char prefix[PREFIX] = { 0, (char)(len >> 24), (char)(len >> 16),
-		(char)(len >> 8), (char)len };
+	const char prefix[PREFIX] = { 0, (char)(len >> 24), (char)(len >> 16), (char)(len >> 8),
+		(char)len };
 
 	assert(!call->ended && len <= INT32_MAX);
 	if (session->unread + PREFIX + len > LIMIT_UNREAD_BYTES) {
@@ -303,8 +299,7 @@ void
 grpc_respond_health(struct grpc_call *call, bool healthy)
 {
 	enum { SERVING = 1, NOT_SERVING = 2 };
-	const char response[] = { PROTO_NUMBER(1),
-		healthy ? SERVING : NOT_SERVING };
+	const char response[] = { PROTO_NUMBER(1), healthy ? SERVING : NOT_SERVING };
 
 	grpc_respond(call, str_from(response, sizeof(response)));
 }
@@ -313,8 +308,7 @@ grpc_respond_health(struct grpc_call *call, bool healthy)
 static void
 call_cancel(struct call *call, enum grpc_status status, const char *text)
 {
-	if (call->method != NULL && call->delivered &&
-	    call->method->on_cancel != NULL)
+	if (call->method != NULL && call->delivered && call->method->on_cancel != NULL)
 		call->method->on_cancel(&call->base);
 	call_end(call, status, text);
 }
@@ -336,9 +330,8 @@ read_timeout(struct str text)
 	static const struct {
 		char unit;
 		int64_t ns;
-	} units[] = { { 'n', 1 }, { 'u', NS_PER_US }, { 'm', NS_PER_MS },
-		{ 'S', NS_PER_S }, { 'M', 60 * NS_PER_S },
-		{ 'H', 3600 * NS_PER_S } };
+	} units[] = { { 'n', 1 }, { 'u', NS_PER_US }, { 'm', NS_PER_MS }, { 'S', NS_PER_S },
+		{ 'M', 60 * NS_PER_S }, { 'H', 3600 * NS_PER_S } };
 	int64_t n = 0;
 	size_t i;
 
@@ -351,8 +344,7 @@ read_timeout(struct str text)
 	}
 	for (i = 0; i < ARRAY_LEN(units); i++)
 		if (units[i].unit == text.p[text.len - 1])
-			return n > INT64_MAX / 2 / units[i].ns ? INT64_MAX :
-			    n * units[i].ns;
+			return n > INT64_MAX / 2 / units[i].ns ? INT64_MAX : n * units[i].ns;
 	return INT64_MAX;
 }
 
@@ -418,8 +410,8 @@ authorize_call(struct call *call, const struct grpc_method *method, struct str a
 	enum err e;
 
 	owner->get_peer(owner->data, &peer);
-	e = http_authorize(owner->listener, &peer, authorization, method->permission,
-	    &call->grant, &diag);
+	e = http_authorize(owner->listener, &peer, authorization, method->permission, &call->grant,
+	    &diag);
 	if (e == ERR_BUSY && session->n_waiting < GRPC_WAITING_MAX) {
 		call->waiting = method;
 		session->n_waiting++;
@@ -429,9 +421,11 @@ authorize_call(struct call *call, const struct grpc_method *method, struct str a
 		e = acquire_slot(call, &diag);
 	if (e != OK) {
 		http_grant_fini(&call->grant);
-		call_end(call, e == ERR_LIMIT ? GRPC_RESOURCE_EXHAUSTED :
-		    e == ERR_BUSY || e == ERR_IO ? GRPC_UNAVAILABLE :
-		    e == ERR_REFUSED ? GRPC_PERMISSION_DENIED : GRPC_UNAUTHENTICATED,
+		call_end(call,
+		    e == ERR_LIMIT		     ? GRPC_RESOURCE_EXHAUSTED :
+			e == ERR_BUSY || e == ERR_IO ? GRPC_UNAVAILABLE :
+			e == ERR_REFUSED	     ? GRPC_PERMISSION_DENIED :
+						       GRPC_UNAUTHENTICATED,
 		    diag.text);
 		return;
 	}
@@ -451,14 +445,11 @@ call_begin(struct call *call)
 	    get_header(call, HEADER_PATH));
 
 	if (get_header(call, HEADER_ORIGIN).len != 0)
-		call_end(call, GRPC_PERMISSION_DENIED, "requests from browsers "
-		    "are not allowed");
+		call_end(call, GRPC_PERMISSION_DENIED, "requests from browsers are not allowed");
 	else if (call->too_long)
-		call_end(call, GRPC_RESOURCE_EXHAUSTED, "request headers are "
-		    "too large");
+		call_end(call, GRPC_RESOURCE_EXHAUSTED, "request headers are too large");
 	else if (!str_eq_c(get_header(call, HEADER_METHOD), "POST") ||
-	    !str_starts_with(get_header(call, HEADER_CONTENT_TYPE),
-	    STR("application/grpc")))
+	    !str_starts_with(get_header(call, HEADER_CONTENT_TYPE), STR("application/grpc")))
 		call_end(call, GRPC_INTERNAL, "not a gRPC request");
 	else if (method == NULL)
 		call_end(call, GRPC_UNIMPLEMENTED, "unknown method");
@@ -478,8 +469,7 @@ call_begin(struct call *call)
 /* Extracts the next complete message from `in`. Ends the call if the message is
  * too long. */
 static bool
-next_message(struct call *call, struct str *in, bool *ret_compressed,
-    struct str *ret)
+next_message(struct call *call, struct str *in, bool *ret_compressed, struct str *ret)
 {
 	const unsigned char *p = (const unsigned char *)in->p;
 	size_t len;
@@ -488,8 +478,7 @@ next_message(struct call *call, struct str *in, bool *ret_compressed,
 		return false;
 	len = (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
 	if (len > GRPC_MESSAGE_MAX) {
-		call_cancel(call, GRPC_RESOURCE_EXHAUSTED,
-		    "the message is too long");
+		call_cancel(call, GRPC_RESOURCE_EXHAUSTED, "the message is too long");
 		return false;
 	}
 	if (len > in->len - PREFIX)
@@ -505,8 +494,7 @@ deliver_message(struct call *call, struct str message, bool compressed)
 {
 	struct buf plain = { 0 };
 	struct diag diag = { 0 };
-	enum err e = !compressed ? OK :
-	    gzip_decompress(message, GRPC_MESSAGE_MAX, &plain, &diag);
+	enum err e = !compressed ? OK : gzip_decompress(message, GRPC_MESSAGE_MAX, &plain, &diag);
 
 	if (e == ERR_LIMIT && call->method->on_oversized != NULL) {
 		call->method->on_oversized(&call->base);
@@ -514,8 +502,7 @@ deliver_message(struct call *call, struct str message, bool compressed)
 		call_cancel(call, GRPC_INVALID_ARGUMENT, diag.text);
 	} else {
 		call->delivered = true;
-		call->method->on_message(&call->base, compressed ? buf_str(&plain) :
-		    message);
+		call->method->on_message(&call->base, compressed ? buf_str(&plain) : message);
 	}
 	buf_fini(&plain);
 }
@@ -567,8 +554,7 @@ call_receive(struct call *call, const void *bytes, size_t len)
 	else if (call->method->on_oversized != NULL)
 		call->method->on_oversized(&call->base);
 	else
-		call_end(call, GRPC_RESOURCE_EXHAUSTED,
-		    "the message is too long");
+		call_end(call, GRPC_RESOURCE_EXHAUSTED, "the message is too long");
 }
 
 /* Handles the end of the request stream. */
@@ -582,11 +568,9 @@ call_half_close(struct call *call)
 		call_deliver(call);
 	if (call->ended)
 		return;
-	if (call->in.len != 0 ||
-	    (!call->method->client_streaming && !call->delivered))
+	if (call->in.len != 0 || (!call->method->client_streaming && !call->delivered))
 		call_cancel(call, GRPC_INTERNAL, "incomplete message");
-	else if (call->method->client_streaming &&
-	    call->method->on_half_close != NULL)
+	else if (call->method->client_streaming && call->method->on_half_close != NULL)
 		call->method->on_half_close(&call->base);
 	else if (call->method->client_streaming)
 		call_cancel(call, GRPC_OK, "");
@@ -600,8 +584,7 @@ on_begin(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 	struct grpc_session *session = data;
 	struct call *call;
 
-	if (frame->hd.type != NGHTTP2_HEADERS ||
-	    frame->headers.cat != NGHTTP2_HCAT_REQUEST)
+	if (frame->hd.type != NGHTTP2_HEADERS || frame->headers.cat != NGHTTP2_HCAT_REQUEST)
 		return 0;
 	/* Avoid calloc(), which bypasses the allocator's fast path. */
 	call = mem_alloc(sizeof(*call));
@@ -622,12 +605,10 @@ on_begin(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 }
 
 static int
-on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
-    size_t name_len, const uint8_t *value, size_t len, uint8_t flags,
-    void *data)
+on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name, size_t name_len,
+    const uint8_t *value, size_t len, uint8_t flags, void *data)
 {
-	struct call *call = nghttp2_session_get_stream_user_data(h2,
-	    frame->hd.stream_id);
+	struct call *call = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
 	struct str key = str_from((const char *)name, name_len);
 
 	UNUSED(flags);
@@ -651,15 +632,12 @@ static int
 on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 {
 	struct grpc_session *session = data;
-	struct call *call = nghttp2_session_get_stream_user_data(h2,
-	    frame->hd.stream_id);
+	struct call *call = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
 
 	session->established |= frame->hd.type == NGHTTP2_SETTINGS;
-	if (call == NULL || (frame->hd.type != NGHTTP2_HEADERS &&
-	    frame->hd.type != NGHTTP2_DATA))
+	if (call == NULL || (frame->hd.type != NGHTTP2_HEADERS && frame->hd.type != NGHTTP2_DATA))
 		return 0;
-	if (frame->hd.type == NGHTTP2_HEADERS &&
-	    frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
+	if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
 		call_begin(call);
 		buf_fini(&call->headers);
 	}
@@ -669,8 +647,8 @@ on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 }
 
 static int
-on_data(nghttp2_session *h2, uint8_t flags, int32_t stream,
-    const uint8_t *bytes, size_t len, void *data)
+on_data(nghttp2_session *h2, uint8_t flags, int32_t stream, const uint8_t *bytes, size_t len,
+    void *data)
 {
 	struct call *call = nghttp2_session_get_stream_user_data(h2, stream);
 
@@ -688,15 +666,13 @@ on_data(nghttp2_session *h2, uint8_t flags, int32_t stream,
 static int
 on_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *data)
 {
-	const struct call *call = nghttp2_session_get_stream_user_data(h2,
-	    frame->hd.stream_id);
+	const struct call *call = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
 
 	UNUSED(data);
-	if (call != NULL && !call->half_closed &&
-	    frame->hd.type == NGHTTP2_HEADERS &&
+	if (call != NULL && !call->half_closed && frame->hd.type == NGHTTP2_HEADERS &&
 	    (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0)
-		IGNORE_RESULT(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE,
-		    call->stream, NGHTTP2_NO_ERROR));
+		IGNORE_RESULT(nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, call->stream,
+		    NGHTTP2_NO_ERROR));
 	return 0;
 }
 
@@ -751,8 +727,7 @@ h2_new(struct grpc_session *session)
 	nghttp2_option *option;
 	nghttp2_session *h2;
 
-	MUST(nghttp2_session_callbacks_new(&on) == 0 &&
-	    nghttp2_option_new(&option) == 0);
+	MUST(nghttp2_session_callbacks_new(&on) == 0 && nghttp2_option_new(&option) == 0);
 	nghttp2_session_callbacks_set_on_begin_headers_callback(on, on_begin);
 	nghttp2_session_callbacks_set_on_header_callback(on, on_header);
 	nghttp2_session_callbacks_set_on_frame_recv_callback(on, on_frame);
@@ -764,10 +739,8 @@ h2_new(struct grpc_session *session)
 	MUST(nghttp2_session_server_new2(&h2, on, session, option) == 0);
 	nghttp2_option_del(option);
 	nghttp2_session_callbacks_del(on);
-	MUST(nghttp2_submit_settings(h2, NGHTTP2_FLAG_NONE, settings,
-	    ARRAY_LEN(settings)) == 0 &&
-	    nghttp2_session_set_local_window_size(h2, NGHTTP2_FLAG_NONE, 0,
-	    WINDOW) == 0);
+	MUST(nghttp2_submit_settings(h2, NGHTTP2_FLAG_NONE, settings, ARRAY_LEN(settings)) == 0 &&
+	    nghttp2_session_set_local_window_size(h2, NGHTTP2_FLAG_NONE, 0, WINDOW) == 0);
 	return h2;
 }
 
@@ -869,8 +842,7 @@ call_timeout_reason(const struct call *call, int64_t now_ns)
 {
 	if (call->base.deadline_ns <= now_ns)
 		return "deadline exceeded";
-	if (call->since_ns != 0 &&
-	    now_ns - call->since_ns > LIMIT_MESSAGE_MS * NS_PER_MS) {
+	if (call->since_ns != 0 && now_ns - call->since_ns > LIMIT_MESSAGE_MS * NS_PER_MS) {
 		limit_reached(LIMIT_ID_MESSAGE_MS);
 		return "timed out receiving the request";
 	}
@@ -881,10 +853,8 @@ bool
 grpc_session_poll(struct grpc_session *session, int64_t now_ns)
 {
 	session->busy = true;
-	for (struct call *call = session->calls; call != NULL;
-	    call = call->next) {
-		const char *reason = call->ended ? NULL : call_timeout_reason(call,
-		    now_ns);
+	for (struct call *call = session->calls; call != NULL; call = call->next) {
+		const char *reason = call->ended ? NULL : call_timeout_reason(call, now_ns);
 
 		if (reason != NULL)
 			call_cancel(call, GRPC_DEADLINE_EXCEEDED, reason);
@@ -895,29 +865,25 @@ grpc_session_poll(struct grpc_session *session, int64_t now_ns)
 		call_consume(call, 0);
 	}
 	session->busy = false;
-	return session->unread == 0 ||
-	    now_ns - session->progress_ns <= LIMIT_WRITE_MS * NS_PER_MS;
+	return session->unread == 0 || now_ns - session->progress_ns <= LIMIT_WRITE_MS * NS_PER_MS;
 }
 
 void
 grpc_session_stop(struct grpc_session *session)
 {
 	session->busy = true;
-	for (struct call *call = session->calls; call != NULL;
-	    call = call->next)
+	for (struct call *call = session->calls; call != NULL; call = call->next)
 		if (!call->ended)
 			call_cancel(call, GRPC_UNAVAILABLE, "stopping");
 	IGNORE_RESULT(nghttp2_submit_goaway(session->h2, NGHTTP2_FLAG_NONE,
-	    nghttp2_session_get_last_proc_stream_id(session->h2),
-	    NGHTTP2_NO_ERROR, NULL, 0));
+	    nghttp2_session_get_last_proc_stream_id(session->h2), NGHTTP2_NO_ERROR, NULL, 0));
 	session->busy = false;
 }
 
 bool
 grpc_session_is_finished(const struct grpc_session *session)
 {
-	return !nghttp2_session_want_read(session->h2) &&
-	    !nghttp2_session_want_write(session->h2);
+	return !nghttp2_session_want_read(session->h2) && !nghttp2_session_want_write(session->h2);
 }
 
 bool

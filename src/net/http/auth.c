@@ -43,9 +43,10 @@ parse_address(struct http_listener *listener, struct net_address *ret, struct di
 	listener->secure = config->always_tls ||
 	    (listener->remote && config->pki != NULL && !config->insecure);
 	if (listener->remote && !config->insecure && !listener->secure)
-		return err_set(diag, ERR_DENIED, "%s: not a loopback address: "
-		    "configure certificates with --pki-dir, or allow plaintext "
-		    "with --insecure", address.text);
+		return err_set(diag, ERR_DENIED,
+		    "%s: not a loopback address: configure certificates with --pki-dir, or allow "
+		    "plaintext with --insecure",
+		    address.text);
 	*ret = address;
 	return OK;
 }
@@ -157,14 +158,13 @@ format_peer_host(int fd, char out[], size_t size)
 	socklen_t len = sizeof(peer);
 
 	if (getpeername(fd, (struct sockaddr *)&peer, &len) != 0 ||
-	    getnameinfo((struct sockaddr *)&peer, len, out, (socklen_t)size, NULL,
-	    0, NI_NUMERICHOST) != 0)
+	    getnameinfo((struct sockaddr *)&peer, len, out, (socklen_t)size, NULL, 0,
+		NI_NUMERICHOST) != 0)
 		out[0] = '\0';
 }
 
 void
-http_listener_get_peer(const struct http_listener *listener, int fd,
-    struct http_principal *ret)
+http_listener_get_peer(const struct http_listener *listener, int fd, struct http_principal *ret)
 {
 	struct ucred user = { .uid = (uid_t)-1 };
 	socklen_t len = sizeof(user);
@@ -194,7 +194,8 @@ get_role(const struct http_listener *listener, const struct http_principal *prin
 	if (principal->front_proxy)
 		return HTTP_VIEWER;
 	return principal->certified && config->role != NULL ?
-	    config->role(config->owner, &principal->identity) : HTTP_ANONYMOUS;
+	    config->role(config->owner, &principal->identity) :
+	    HTTP_ANONYMOUS;
 }
 
 /* Returns false without a header, or for another scheme, such as the Basic of a reverse proxy.
@@ -275,7 +276,8 @@ enum err
 http_permission_check(enum http_permission permission, const char *path, struct diag *diag)
 {
 	return permission != HTTP_UNDECLARED && (size_t)permission < ARRAY_LEN(permissions) ?
-	    OK : err_set(diag, ERR_INVAL, "route %s declares no permission", path);
+	    OK :
+	    err_set(diag, ERR_INVAL, "route %s declares no permission", path);
 }
 
 enum err
@@ -286,16 +288,20 @@ http_authorize(const struct http_listener *listener, const struct http_principal
 	struct http_principal *principal = &grant->principal;
 	enum err e;
 
-	*grant = (struct http_grant){ .principal = *peer, .permission = permission,
-		.checked_ns = clock_mono_ns() };
+	*grant = (struct http_grant){
+		.principal = *peer, .permission = permission, .checked_ns = clock_mono_ns()
+	};
 	e = authenticate(listener, authorization, grant, diag);
 	if (e != OK)
 		return e;
 	if (principal->namespace[0] != '\0' && !permissions[permission].in_namespace) {
 		principal->role = principal->token = HTTP_ANONYMOUS;
-		return permission == HTTP_PUBLIC ? OK : err_set(diag, ERR_REFUSED,
-		    "the token is limited to the namespace %s, but this request covers all "
-		    "namespaces", principal->namespace);
+		return permission == HTTP_PUBLIC ?
+		    OK :
+		    err_set(diag, ERR_REFUSED,
+			"the token is limited to the namespace %s, but this request covers all "
+			"namespaces",
+			principal->namespace);
 	}
 	if (principal->role >= permissions[permission].role)
 		return OK;
@@ -354,22 +360,20 @@ is_server_name(const struct http_listener *listener, struct str host)
 	for (size_t i = 0; i < config->n_hosts; i++)
 		if (origin_is_name(name, config->hosts[i]))
 			return true;
-	return gethostname(hostname, sizeof(hostname) - 1) == 0 &&
-	    origin_is_name(name, hostname);
+	return gethostname(hostname, sizeof(hostname) - 1) == 0 && origin_is_name(name, hostname);
 }
 
 const char *
-http_listener_check_origin(const struct http_listener *listener, struct str host,
-    struct str origin)
+http_listener_check_origin(const struct http_listener *listener, struct str host, struct str origin)
 {
 	if ((listener->remote || listener->secure) &&
 	    ((host.len != 0 && !is_server_name(listener, host)) ||
 		(origin.len != 0 && !origin_url_matches(origin, host))))
-		return "Host must be an IP address or a name of this server "
-		    "(see http-hosts), and Origin must match it";
+		return "Host must be an IP address or a name of this server (see http-hosts), and "
+		       "Origin must match it";
 	if (listener->loopback && !listener->secure &&
 	    ((host.len != 0 && !origin_is_loopback(host)) ||
-	    (origin.len != 0 && !origin_url_is_loopback(origin))))
+		(origin.len != 0 && !origin_url_is_loopback(origin))))
 		return "Host and Origin must be localhost or a loopback address";
 	return NULL;
 }

@@ -92,8 +92,8 @@ struct http_listener_config {
 	/* Verifies a bearer token that is not in the file, and sets the principal's role and
 	 * its namespace or user. Returns ERR_NOTFOUND for a token of another kind, and
 	 * otherwise fails like http_authorize(). May be NULL. */
-	enum err (*authenticate)(void *owner, struct str token,
-	    struct http_principal *principal, struct diag *diag);
+	enum err (*authenticate)(void *owner, struct str token, struct http_principal *principal,
+	    struct diag *diag);
 	/* Accepted Host names besides the host name and those in the certificate. */
 	const char *const *hosts;
 	size_t n_hosts;
@@ -147,8 +147,8 @@ void http_listener_get_peer(const struct http_listener *listener, int fd,
  * ERR_REFUSED if they do not suffice, and ERR_IO if they cannot be verified now. After
  * ERR_BUSY, the request must wait for the server's resume function and try again. */
 MUST_CHECK enum err http_authorize(const struct http_listener *listener,
-    const struct http_principal *peer, struct str authorization,
-    enum http_permission permission, struct http_grant *grant, struct diag *diag);
+    const struct http_principal *peer, struct str authorization, enum http_permission permission,
+    struct http_grant *grant, struct diag *diag);
 /* Frees what the grant owns, and leaves it empty. Accepts a zeroed one. */
 void http_grant_fini(struct http_grant *grant);
 /* Returns true if an open stream must call http_grant_renew() at the monotonic `now_ns`. */
@@ -160,5 +160,5 @@ bool http_grant_renew(const struct http_listener *listener, const struct http_pr
 /* Checks the Host and Origin headers, which are empty if absent, against
  * cross-site requests and DNS rebinding. Returns NULL or a static error
  * message. */
-const char *http_listener_check_origin(const struct http_listener *listener,
-    struct str host, struct str origin);
+const char *http_listener_check_origin(const struct http_listener *listener, struct str host,
+    struct str origin);

@@ -80,16 +80,17 @@ read_namespace(struct str line, struct list *list, struct diag *diag)
 	struct token *token = &list->items[list->n];
 	struct str namespace = next_word(&line);
 
-	if (next_word(&line).len != 0 ||
-	    (namespace.len != 0 && !name_is_valid(NAME_ID, namespace)))
+	if (next_word(&line).len != 0 || (namespace.len != 0 && !name_is_valid(NAME_ID, namespace)))
 		return err_set(diag, ERR_INVAL, "only one namespace may follow the token");
 	memcpy(token->namespace, namespace.p, namespace.len);
 	token->namespace[namespace.len] = '\0';
 	for (const struct token *other = list->items; other != token; other++)
 		if (memcmp(other->digest, token->digest, sizeof(token->digest)) == 0 &&
 		    strcmp(other->namespace, token->namespace) != 0)
-			return err_set(diag, ERR_INVAL, "line %u has this token with another "
-			    "scope: use one token for each namespace", other->line);
+			return err_set(diag, ERR_INVAL,
+			    "line %u has this token with another scope: use one token for each "
+			    "namespace",
+			    other->line);
 	return OK;
 }
 
@@ -104,18 +105,17 @@ read_line(struct str line, unsigned row, struct list *list, struct diag *diag)
 	if (name.len == 0 || *name.p == '#')
 		return OK;
 	if (list->n == TOKENS_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d tokens",
-		    TOKENS_MAX);
+		return err_set(diag, ERR_LIMIT, "more than %d tokens", TOKENS_MAX);
 	token->role = HTTP_ANONYMOUS;
 	for (size_t i = 0; i < ARRAY_LEN(roles); i++)
 		if (str_eq_c(name, roles[i].name))
 			token->role = roles[i].role;
 	if (token->role == HTTP_ANONYMOUS)
-		return err_set(diag, ERR_INVAL, "expected ROLE TOKEN [NAMESPACE], where "
-		    "ROLE is viewer or caller");
+		return err_set(diag, ERR_INVAL,
+		    "expected ROLE TOKEN [NAMESPACE], where ROLE is viewer or caller");
 	if (secret.len < TOKEN_BYTES_MIN || secret.len > TOKEN_BYTES_MAX)
-		return err_set(diag, ERR_INVAL, "a token must have %d to %d "
-		    "characters", TOKEN_BYTES_MIN, TOKEN_BYTES_MAX);
+		return err_set(diag, ERR_INVAL, "a token must have %d to %d characters",
+		    TOKEN_BYTES_MIN, TOKEN_BYTES_MAX);
 	sha256_bytes(secret.p, secret.len, token->digest);
 	token->line = row;
 	e = read_namespace(line, list, diag);
@@ -150,8 +150,7 @@ tokens_open(const char *path, struct tokens **ret, struct diag *diag)
 	struct tokens *tokens = mem_zalloc(sizeof(*tokens));
 	enum err e;
 
-	tokens->watch.last_polled = tokens->watch.last_reported =
-	    file_stamp(path, 0);
+	tokens->watch.last_polled = tokens->watch.last_reported = file_stamp(path, 0);
 	e = read_list(path, &tokens->list, diag);
 	if (e != OK) {
 		mem_free(tokens);

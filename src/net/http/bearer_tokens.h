@@ -15,8 +15,7 @@ struct tokens;
 
 /* Loads a file of "ROLE TOKEN [NAMESPACE]" lines and '#' comments. Returns ERR_DENIED if
  * other users can read it, and ERR_INVAL or ERR_LIMIT with the line number. */
-MUST_CHECK enum err tokens_open(const char *path, struct tokens **ret,
-    struct diag *diag);
+MUST_CHECK enum err tokens_open(const char *path, struct tokens **ret, struct diag *diag);
 void tokens_free(struct tokens *tokens); /* Accepts NULL. */
 /* Reads the file once it has changed and stayed stable for two calls. If it is
  * invalid, returns the error once. It may run on another thread, beside lookups. */

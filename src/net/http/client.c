@@ -98,10 +98,11 @@ static void
 client_set_streams(struct http_client *client, size_t n)
 {
 	client->n_streams = n;
-	MUST(curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS,
-	    (long)(CLIENT_IDLE_MAX + n)) == CURLM_OK);
-	MUST(curl_multi_setopt(client->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)(n +
-	    fd_budget_share(FD_HTTP_CLIENT, HTTP_CALLS_MAX + CLIENT_IDLE_MAX))) == CURLM_OK);
+	MUST(curl_multi_setopt(client->multi, CURLMOPT_MAXCONNECTS, (long)(CLIENT_IDLE_MAX + n)) ==
+	    CURLM_OK);
+	MUST(curl_multi_setopt(client->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS,
+		 (long)(n + fd_budget_share(FD_HTTP_CLIENT, HTTP_CALLS_MAX + CLIENT_IDLE_MAX))) ==
+	    CURLM_OK);
 }
 
 /* Removes the call from the client and from libcurl. */
@@ -187,8 +188,7 @@ call_report(struct http_call *call, CURLcode code)
 	else if (reply.e == ERR_DENIED)
 		reply.text = call->refused;
 	if (reply.text[0] == '\0' && reply.e != OK)
-		reply.text = call->text[0] != '\0' ? call->text :
-		    curl_easy_strerror(code);
+		reply.text = call->text[0] != '\0' ? call->text : curl_easy_strerror(code);
 	call->fn(call->owner, &reply);
 }
 
@@ -224,14 +224,12 @@ client_deliver(struct http_client *client)
 	client->delivering = true;
 	while (client_deliver_data(client))
 		;
-	while (!client->closing &&
-	    (message = curl_multi_info_read(client->multi, &left)) != NULL) {
+	while (!client->closing && (message = curl_multi_info_read(client->multi, &left)) != NULL) {
 		CURLcode code = message->data.result;
 		struct http_call *call = NULL;
 
 		assert(message->msg == CURLMSG_DONE);
-		IGNORE_RESULT(curl_easy_getinfo(message->easy_handle,
-		    CURLINFO_PRIVATE, &call));
+		IGNORE_RESULT(curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &call));
 		assert(call != NULL);
 		if (code == CURLE_OK && call_follow_redirect(call))
 			continue;
@@ -249,8 +247,7 @@ client_act(struct http_client *client, curl_socket_t fd, int flags)
 {
 	int running;
 
-	MUST(curl_multi_socket_action(client->multi, fd, flags, &running) ==
-	    CURLM_OK);
+	MUST(curl_multi_socket_action(client->multi, fd, flags, &running) == CURLM_OK);
 	client_deliver(client);
 }
 
@@ -359,8 +356,7 @@ keep_header(struct str line, const char *name, struct buf *ret)
 	size_t len = strlen(name);
 	const char *p, *end = line.p + line.len;
 
-	if (line.len <= len || line.p[len] != ':' ||
-	    strncasecmp(line.p, name, len) != 0)
+	if (line.len <= len || line.p[len] != ':' || strncasecmp(line.p, name, len) != 0)
 		return;
 	for (p = line.p + len + 1; p < end && (*p == ' ' || *p == '\t'); p++)
 		;
@@ -389,8 +385,7 @@ on_header(char *p, size_t size, size_t n, void *owner)
 static bool
 url_is_http(const char *url)
 {
-	return strncmp(url, "http://", 7) == 0 ||
-	    strncmp(url, "https://", 8) == 0;
+	return strncmp(url, "http://", 7) == 0 || strncmp(url, "https://", 8) == 0;
 }
 
 static CURLU *
@@ -407,8 +402,8 @@ url_new(void)
 void
 http_url_normalize(const char *url, struct buf *plain, struct buf *all)
 {
-	static const CURLUPart names[] = { CURLUPART_SCHEME, CURLUPART_HOST,
-		CURLUPART_PORT, CURLUPART_PATH, CURLUPART_QUERY };
+	static const CURLUPart names[] = { CURLUPART_SCHEME, CURLUPART_HOST, CURLUPART_PORT,
+		CURLUPART_PATH, CURLUPART_QUERY };
 	char *parts[ARRAY_LEN(names)] = { NULL };
 	CURLU *parsed = url_new();
 	bool ok;
@@ -416,13 +411,12 @@ http_url_normalize(const char *url, struct buf *plain, struct buf *all)
 	ok = curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
 	/* Only the query is optional. */
 	for (size_t i = 0; ok && i < ARRAY_LEN(names); i++)
-		ok = curl_url_get(parsed, names[i], &parts[i],
-		    CURLU_DEFAULT_PORT) == CURLUE_OK ||
+		ok = curl_url_get(parsed, names[i], &parts[i], CURLU_DEFAULT_PORT) == CURLUE_OK ||
 		    names[i] == CURLUPART_QUERY;
 	if (ok)
 		buf_printf(plain, "%s://%s:%s%s", parts[0],
-		    strcmp(parts[1], "localhost") == 0 ? "127.0.0.1" : parts[1],
-		    parts[2], parts[3]);
+		    strcmp(parts[1], "localhost") == 0 ? "127.0.0.1" : parts[1], parts[2],
+		    parts[3]);
 	buf_add_str(all, ok ? buf_str(plain) : str_from_c(url));
 	if (ok && parts[4] != NULL)
 		buf_printf(all, "?%s", parts[4]);
@@ -438,8 +432,7 @@ http_url_is_local(const char *url)
 	char *host = NULL;
 	bool local;
 
-	local = url_is_http(url) &&
-	    curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
+	local = url_is_http(url) && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
 	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
 	    origin_is_loopback(str_from_c(host));
 	curl_free(host);
@@ -453,9 +446,8 @@ static void
 write_address(const struct sockaddr *to, char ret[INET6_ADDRSTRLEN])
 {
 	const void *at = to->sa_family == AF_INET6 ?
-	    (const void *)&((const struct sockaddr_in6 *)(const void *)to)->
-	    sin6_addr : &((const struct sockaddr_in *)(const void *)to)->
-	    sin_addr;
+	    (const void *)&((const struct sockaddr_in6 *)(const void *)to)->sin6_addr :
+	    &((const struct sockaddr_in *)(const void *)to)->sin_addr;
 
 	if (inet_ntop(to->sa_family, at, ret, INET6_ADDRSTRLEN) == NULL)
 		IGNORE_RESULT(snprintf(ret, INET6_ADDRSTRLEN, "the address"));
@@ -480,8 +472,8 @@ on_open_socket(void *owner, curlsocktype purpose, struct curl_sockaddr *to)
 }
 
 enum err
-http_url_check_allowlist(const char *url,
-    const struct egress_allowlist *allowlist, struct diag *diag)
+http_url_check_allowlist(const char *url, const struct egress_allowlist *allowlist,
+    struct diag *diag)
 {
 	struct diag cause = { 0 };
 	CURLU *parts = url_new();
@@ -491,8 +483,9 @@ http_url_check_allowlist(const char *url,
 	if (curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
 	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK) {
 		host[strcspn(host, "]")] = '\0';
-		if (egress_allowlist_check(allowlist, strcmp(host, "localhost") == 0 ?
-		    "127.0.0.1" : host + (host[0] == '['), &cause) == ERR_DENIED)
+		if (egress_allowlist_check(allowlist,
+			strcmp(host, "localhost") == 0 ? "127.0.0.1" : host + (host[0] == '['),
+			&cause) == ERR_DENIED)
 			e = err_set(diag, ERR_DENIED, "%s", cause.text);
 	}
 	curl_free(host);
@@ -503,15 +496,13 @@ http_url_check_allowlist(const char *url,
 /* -- Requests -------------------------------------------------------------- */
 
 /* Sets a known option, which can only fail for lack of memory. */
-#define SET(call, option, value) \
-	MUST(curl_easy_setopt((call)->easy, option, value) == CURLE_OK)
+#define SET(call, option, value) MUST(curl_easy_setopt((call)->easy, option, value) == CURLE_OK)
 
 static void
 call_set_body(struct http_call *call, const struct http_call_options *options)
 {
 	if (options->body.len != 0) {
-		SET(call, CURLOPT_POSTFIELDSIZE_LARGE,
-		    (curl_off_t)options->body.len);
+		SET(call, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)options->body.len);
 		SET(call, CURLOPT_COPYPOSTFIELDS, options->body.p);
 	}
 	if (options->method != NULL)
@@ -521,11 +512,9 @@ call_set_body(struct http_call *call, const struct http_call_options *options)
 static void
 call_set_limits(struct http_call *call, const struct http_call_options *options)
 {
-	long ms = options->timeout_ms != 0 ? (long)options->timeout_ms :
-	    HTTP_TIMEOUT_MS;
+	long ms = options->timeout_ms != 0 ? (long)options->timeout_ms : HTTP_TIMEOUT_MS;
 
-	call->reply_max = options->reply_max != 0 ? options->reply_max :
-						    HTTP_REPLY_MAX;
+	call->reply_max = options->reply_max != 0 ? options->reply_max : HTTP_REPLY_MAX;
 	SET(call, CURLOPT_TIMEOUT_MS, ms);
 	SET(call, CURLOPT_CONNECTTIMEOUT_MS,
 	    call->data != NULL ? MIN(ms, (long)HTTP_TIMEOUT_MS) : ms);
@@ -547,8 +536,7 @@ call_set_limits(struct http_call *call, const struct http_call_options *options)
 }
 
 static void
-call_set_credentials(struct http_call *call,
-    const struct http_call_options *options)
+call_set_credentials(struct http_call *call, const struct http_call_options *options)
 {
 	if (options->certificate != NULL)
 		SET(call, CURLOPT_SSLCERT, options->certificate);
@@ -620,10 +608,8 @@ call_set_headers(struct http_call *call, const struct http_call_options *options
 {
 	const char *const *header;
 
-	for (header = options->headers; header != NULL && *header != NULL;
-	    header++) {
-		struct curl_slist *list = curl_slist_append(call->headers,
-		    *header);
+	for (header = options->headers; header != NULL && *header != NULL; header++) {
+		struct curl_slist *list = curl_slist_append(call->headers, *header);
 
 		assert(list != NULL);
 		call->headers = list;
@@ -632,26 +618,22 @@ call_set_headers(struct http_call *call, const struct http_call_options *options
 }
 
 static enum err
-check_options(const struct http_client *client,
-    const struct http_call_options *options, struct diag *diag)
+check_options(const struct http_client *client, const struct http_call_options *options,
+    struct diag *diag)
 {
 	size_t n = 0;
 
 	if (!url_is_http(options->url))
 		return err_set(diag, ERR_INVAL,
-		    "%.200s: the URL must start with http:// or https://",
-		    options->url);
+		    "%.200s: the URL must start with http:// or https://", options->url);
 	if (strlen(options->url) > HTTP_URL_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "the URL is longer than %d bytes", HTTP_URL_MAX);
+		return err_set(diag, ERR_INVAL, "the URL is longer than %d bytes", HTTP_URL_MAX);
 	while (options->headers != NULL && options->headers[n] != NULL)
 		n++;
 	if (n > HTTP_HEADERS_MAX)
-		return err_set(diag, ERR_INVAL, "more than %d headers",
-		    HTTP_HEADERS_MAX);
+		return err_set(diag, ERR_INVAL, "more than %d headers", HTTP_HEADERS_MAX);
 	if (options->data == NULL && client->n_calls >= HTTP_CALLS_MAX)
-		return err_set(diag, ERR_BUSY, "more than %d requests in "
-		    "flight", HTTP_CALLS_MAX);
+		return err_set(diag, ERR_BUSY, "more than %d requests in flight", HTTP_CALLS_MAX);
 	return OK;
 }
 
@@ -789,8 +771,7 @@ http_client_free(struct http_client *client)
 }
 
 static enum err
-read_token(const char *path, const char *scheme, struct buf *header,
-    struct diag *diag)
+read_token(const char *path, const char *scheme, struct buf *header, struct diag *diag)
 {
 	size_t before = header->len, begin;
 	enum err e;
@@ -798,15 +779,13 @@ read_token(const char *path, const char *scheme, struct buf *header,
 	buf_printf(header, "Authorization: %s ", scheme);
 	begin = header->len;
 	e = file_read_regular(path, CLIENT_TOKEN_MAX, header, diag);
-	while (header->len > begin &&
-	    (unsigned char)header->data[header->len - 1] <= ' ')
+	while (header->len > begin && (unsigned char)header->data[header->len - 1] <= ' ')
 		header->len--;
 	if (e == OK && header->len == begin)
 		e = err_at(diag, ERR_INVAL, path, 0, 0, "the token is empty");
 	for (size_t i = begin; e == OK && i < header->len; i++)
 		if ((unsigned char)header->data[i] <= ' ')
-			e = err_at(diag, ERR_INVAL, path, 0, 0,
-			    "the token contains white space");
+			e = err_at(diag, ERR_INVAL, path, 0, 0, "the token contains white space");
 	if (e != OK)
 		header->len = before;
 	return e;
@@ -846,8 +825,7 @@ http_service_call(struct http_client *client, const struct http_service *service
 	request.certificate = service->certificate;
 	request.key = service->key;
 	request.skip_verify = service->skip_verify;
-	request.silence_s = service->silence_s == 0 ? 0 :
-	    service->silence_s + options->silence_s;
+	request.silence_s = service->silence_s == 0 ? 0 : service->silence_s + options->silence_s;
 	if (e == OK)
 		e = http_call(client, &request, &call, diag);
 	if (call != NULL && options->method == NULL && options->body.len == 0) {

@@ -105,15 +105,13 @@ void http_trust_fini(struct http_trust *trust);
 
 /* Appends an Authorization header with the bearer token in `path`, or nothing
  * on error. Reads the file on every call, because tokens are rotated. */
-MUST_CHECK enum err http_bearer(const char *path, struct buf *header,
-    struct diag *diag);
+MUST_CHECK enum err http_bearer(const char *path, struct buf *header, struct diag *diag);
 
 /* Starts a request. Returns ERR_INVAL for a bad URL or too many headers, and
  * ERR_BUSY at HTTP_CALLS_MAX; the callback is then not called. `ret` may be
  * NULL, and `*ret` is valid until the callback. */
-MUST_CHECK enum err http_call(struct http_client *client,
-    const struct http_call_options *options, struct http_call **ret,
-    struct diag *diag);
+MUST_CHECK enum err http_call(struct http_client *client, const struct http_call_options *options,
+    struct http_call **ret, struct diag *diag);
 /* Cancels a call without invoking its callback. */
 void http_call_cancel(struct http_call *call);
 
@@ -134,8 +132,7 @@ struct http_service {
  * redirects, except from https to http. Once it leaves the service's origin, it
  * omits the service's headers, token and client certificate. */
 MUST_CHECK enum err http_service_call(struct http_client *client,
-    const struct http_service *service, const struct http_call_options *options,
-    struct diag *diag);
+    const struct http_service *service, const struct http_call_options *options, struct diag *diag);
 /* Runs http_service_call() on a private event loop and waits for it, for programs without a
  * loop. Ignores `fn` and `owner`. Returns the status, error text and body in `arena`. */
 struct http_reply http_call_blocking(const struct http_service *service,

@@ -12,7 +12,8 @@ on_reply(void *owner, const struct http_reply *reply)
 {
 	struct blocking_call *call = owner;
 
-	call->reply = (struct http_reply){ .e = reply->e, .status = reply->status,
+	call->reply = (struct http_reply){ .e = reply->e,
+		.status = reply->status,
 		.text = arena_strdup(call->arena, reply->text),
 		.body = str_copy(call->arena, reply->body) };
 	uv_stop(&call->loop);

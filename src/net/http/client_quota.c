@@ -25,8 +25,9 @@ log_warn_ratelimited(struct ratelimited_warning *warning, const char *fmt, ...)
 	char text[WARNING_TEXT_MAX];
 	va_list ap;
 
-	if (warning->log == NULL || (warning->last_logged_ns != 0 &&
-	    now_ns - warning->last_logged_ns < WARNING_INTERVAL_S * NS_PER_S))
+	if (warning->log == NULL ||
+	    (warning->last_logged_ns != 0 &&
+		now_ns - warning->last_logged_ns < WARNING_INTERVAL_S * NS_PER_S))
 		return;
 	warning->last_logged_ns = now_ns;
 	va_start(ap, fmt);
@@ -53,14 +54,12 @@ get_client_name(const struct http_principal *principal, char out[PKI_URI_MAX])
 		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "the token in line %u",
 		    principal->token_line));
 	else if (principal->local)
-		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "user %u",
-		    (unsigned)principal->uid));
+		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "user %u", (unsigned)principal->uid));
 	else
 		IGNORE_RESULT(snprintf(out, PKI_URI_MAX, "%s",
-		    principal->remote_host[0] == '\0' ? "somebody" :
-						    principal->remote_host));
-	return principal->certified || principal->token != HTTP_ANONYMOUS ||
-	    principal->local || principal->remote_host[0] != '\0';
+		    principal->remote_host[0] == '\0' ? "somebody" : principal->remote_host));
+	return principal->certified || principal->token != HTTP_ANONYMOUS || principal->local ||
+	    principal->remote_host[0] != '\0';
 }
 
 struct quota_holder *
@@ -68,24 +67,21 @@ quota_acquire(struct client_quota *quota, const struct http_principal *principal
 {
 	char name[PKI_URI_MAX];
 	unsigned client_max = get_client_name(principal, name) ?
-	    MAX(quota->max * LIMIT_CLIENT_SHARE / 100, 1u) : quota->max;
+	    MAX(quota->max * LIMIT_CLIENT_SHARE / 100, 1u) :
+	    quota->max;
 	struct quota_holder *holder = map_get(&quota->holders, str_from_c(name));
 
-	if (quota->n >= quota->max ||
-	    (holder != NULL && holder->n_slots >= client_max)) {
+	if (quota->n >= quota->max || (holder != NULL && holder->n_slots >= client_max)) {
 		limit_reached(LIMIT_ID_CLIENT_SHARE);
 		log_warn_ratelimited(&quota->warning,
-		    "quota exceeded: used=%u max=%u "
-		    "resource=%s client_used=%u client=%s",
-		    quota->n, quota->max, quota->resource,
-		    holder == NULL ? 0 : holder->n_slots, name);
+		    "quota exceeded: used=%u max=%u resource=%s client_used=%u client=%s", quota->n,
+		    quota->max, quota->resource, holder == NULL ? 0 : holder->n_slots, name);
 		return NULL;
 	}
 	if (holder == NULL) {
 		holder = mem_zalloc(sizeof(*holder));
 		memcpy(holder->name, name, strlen(name) + 1);
-		IGNORE_RESULT(map_put(&quota->holders, str_from_c(holder->name),
-		    holder));
+		IGNORE_RESULT(map_put(&quota->holders, str_from_c(holder->name), holder));
 	}
 	holder->n_slots++;
 	quota->n++;

@@ -16,8 +16,8 @@ struct ratelimited_warning { /* Zero-initialize, then set `log`. */
 
 /* Formats a warning and passes it to the callback, unless one was logged in the
  * last minute. Not thread-safe. */
-void log_warn_ratelimited(struct ratelimited_warning *warning, const char *fmt,
-    ...) PRINTF_LIKE(2, 3);
+void log_warn_ratelimited(struct ratelimited_warning *warning, const char *fmt, ...)
+    PRINTF_LIKE(2, 3);
 
 struct client_quota { /* Zero-initialize, then set `resource` and `max`. */
 	const char *resource; /* For log lines: "event streams". */

@@ -35,8 +35,7 @@ struct http_conn {
 static struct http_conn *
 get_conn(struct MHD_Connection *connection)
 {
-	return MHD_get_connection_info(connection,
-	    MHD_CONNECTION_INFO_SOCKET_CONTEXT)
+	return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)
 	    ->socket_context;
 }
 
@@ -54,11 +53,10 @@ static bool
 conn_is_expired(const struct http_conn *conn, int64_t now_ns)
 {
 	int64_t ms = conn->state == HTTP_CONN_WRITING ? LIMIT_WRITE_MS :
-	    conn->had_request			     ? HTTP_IDLE_S * 1000 :
-						       LIMIT_FIRST_REQUEST_MS;
+	    conn->had_request			      ? HTTP_IDLE_S * 1000 :
+							LIMIT_FIRST_REQUEST_MS;
 
-	return conn->state != HTTP_CONN_HANDLING &&
-	    now_ns - conn->since_ns > ms * NS_PER_MS;
+	return conn->state != HTTP_CONN_HANDLING && now_ns - conn->since_ns > ms * NS_PER_MS;
 }
 
 /* Shuts down the socket, so that libmicrohttpd sees EOF and closes it. */
@@ -121,9 +119,11 @@ http_conn_get_identity(struct MHD_Connection *connection, const struct pki *pki,
     struct pki_identity *ret, struct diag *diag)
 {
 	struct http_conn *conn = get_conn(connection);
-	enum err e = conn->peer != NULL ? pki_peer_check(pki, conn->peer, diag) :
-	    tls_peer(MHD_get_connection_info(connection,
-	    MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session, pki, &conn->peer, diag);
+	enum err e = conn->peer != NULL ?
+	    pki_peer_check(pki, conn->peer, diag) :
+	    tls_peer(MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)
+			 ->tls_session,
+		pki, &conn->peer, diag);
 
 	if (e == OK)
 		*ret = *pki_peer_identity(conn->peer);
@@ -136,16 +136,17 @@ http_conns_expire(const struct http_conn_set *set, const struct pki *pki)
 	int64_t now_ns = clock_mono_ns();
 
 	for (struct http_conn *v = set->newest; v != NULL; v = v->next)
-		if (v->since_ns != INT64_MAX && (conn_is_expired(v, now_ns) ||
-		    (v->peer != NULL && pki_peer_check(pki, v->peer, NULL) != OK)))
+		if (v->since_ns != INT64_MAX &&
+		    (conn_is_expired(v, now_ns) ||
+			(v->peer != NULL && pki_peer_check(pki, v->peer, NULL) != OK)))
 			conn_shutdown(v);
 }
 
 static void
 get_peer_address(struct MHD_Connection *connection, struct sockaddr_storage *ret)
 {
-	const struct sockaddr *from = MHD_get_connection_info(connection,
-	    MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+	const struct sockaddr *from =
+	    MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
 
 	if (from->sa_family == AF_INET)
 		memcpy(ret, from, sizeof(struct sockaddr_in));
@@ -154,16 +155,14 @@ get_peer_address(struct MHD_Connection *connection, struct sockaddr_storage *ret
 }
 
 void *
-http_conn_on_accept(struct http_conn_set *set, struct MHD_Connection *connection,
-    struct tls *tls)
+http_conn_on_accept(struct http_conn_set *set, struct MHD_Connection *connection, struct tls *tls)
 {
 	struct http_conn *conn = mem_zalloc(sizeof(*conn));
 
 	conn->set = set;
 	conn->connection = connection;
-	conn->fd = MHD_get_connection_info(connection,
-	    MHD_CONNECTION_INFO_CONNECTION_FD)
-			  ->connect_fd;
+	conn->fd =
+	    MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 	conn->since_ns = clock_mono_ns();
 	/* Otherwise new connections could keep a round open forever. */
 	conn->round = set->round;
@@ -171,8 +170,7 @@ http_conn_on_accept(struct http_conn_set *set, struct MHD_Connection *connection
 	if (tls != NULL) {
 		conn->tls = tls_ref(tls);
 		tls_begin(conn->tls,
-		    MHD_get_connection_info(connection,
-			MHD_CONNECTION_INFO_GNUTLS_SESSION)
+		    MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)
 			->tls_session);
 	}
 	conn->next = set->newest;
@@ -184,8 +182,7 @@ http_conn_on_accept(struct http_conn_set *set, struct MHD_Connection *connection
 	evict_if_needed(set);
 	if (set->n == set->max)
 		log_warn_ratelimited(&set->limit_warning,
-		    "HTTP connection limit reached, new clients must wait: max=%u",
-		    set->max);
+		    "HTTP connection limit reached, new clients must wait: max=%u", set->max);
 	return conn;
 }
 
@@ -204,8 +201,7 @@ http_conn_on_close(struct http_conn_set *set, void *context)
 }
 
 bool
-http_conn_try_schedule(struct http_conn_set *set, struct MHD_Connection *connection,
-    bool in_time)
+http_conn_try_schedule(struct http_conn_set *set, struct MHD_Connection *connection, bool in_time)
 {
 	struct http_conn *conn = get_conn(connection);
 
@@ -229,8 +225,7 @@ http_conns_start_run(struct http_conn_set *set)
 bool
 http_conn_peer_closed(struct MHD_Connection *connection)
 {
-	struct pollfd fd = { .fd = get_conn(connection)->fd,
-		.events = POLLRDHUP };
+	struct pollfd fd = { .fd = get_conn(connection)->fd, .events = POLLRDHUP };
 
 	return poll(&fd, 1, 0) > 0;
 }

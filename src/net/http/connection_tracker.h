@@ -29,20 +29,19 @@ enum http_conn_state { HTTP_CONN_READING, HTTP_CONN_HANDLING, HTTP_CONN_WRITING 
 
 /* Registers a connection with the current credentials (NULL for plaintext).
  * Returns its socket context for libmicrohttpd. */
-void *http_conn_on_accept(struct http_conn_set *set,
-    struct MHD_Connection *connection, struct tls *tls);
+void *http_conn_on_accept(struct http_conn_set *set, struct MHD_Connection *connection,
+    struct tls *tls);
 
 /* Unregisters a closed connection and frees its context. */
 void http_conn_on_close(struct http_conn_set *set, void *context);
 
 /* Sets the connection's state and restarts its deadline. */
-void http_conn_set_state(struct MHD_Connection *connection,
-    enum http_conn_state state);
+void http_conn_set_state(struct MHD_Connection *connection, enum http_conn_state state);
 /* Returns true if the connection may have a request handled now. Each
  * connection gets one per round, so a pipelining client cannot starve others.
  * None is allowed once the run is no longer `in_time`. */
-bool http_conn_try_schedule(struct http_conn_set *set,
-    struct MHD_Connection *connection, bool in_time);
+bool http_conn_try_schedule(struct http_conn_set *set, struct MHD_Connection *connection,
+    bool in_time);
 /* Starts a run, and a new round unless a connection is still waiting in the
  * current one. */
 void http_conns_start_run(struct http_conn_set *set);
@@ -52,8 +51,8 @@ bool http_conn_peer_closed(struct MHD_Connection *connection);
 void http_conn_drop(struct MHD_Connection *connection);
 /* Returns the identity in a TLS client's certificate. Returns ERR_NOTFOUND if there is
  * none, or ERR_DENIED if it is not valid now. */
-MUST_CHECK enum err http_conn_get_identity(struct MHD_Connection *connection,
-    const struct pki *pki, struct pki_identity *ret, struct diag *diag);
+MUST_CHECK enum err http_conn_get_identity(struct MHD_Connection *connection, const struct pki *pki,
+    struct pki_identity *ret, struct diag *diag);
 /* Drops connections that have missed their deadline, or whose certificate is no
  * longer valid. */
 void http_conns_expire(const struct http_conn_set *set, const struct pki *pki);

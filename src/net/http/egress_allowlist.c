@@ -55,15 +55,14 @@ parse_network(const char *text, struct ip_network *ret)
 }
 
 enum err
-egress_allowlist_add(struct egress_allowlist *allowlist, const char *network,
-    struct diag *diag)
+egress_allowlist_add(struct egress_allowlist *allowlist, const char *network, struct diag *diag)
 {
 	if (allowlist->n == EGRESS_NETWORKS_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d networks",
-		    EGRESS_NETWORKS_MAX);
+		return err_set(diag, ERR_LIMIT, "more than %d networks", EGRESS_NETWORKS_MAX);
 	if (!parse_network(network, &allowlist->networks[allowlist->n]))
-		return err_set(diag, ERR_INVAL, "invalid network %s: use a "
-		    "form such as 10.0.0.0/8, 192.0.2.7 or fd00::/8", network);
+		return err_set(diag, ERR_INVAL,
+		    "invalid network %s: use a form such as 10.0.0.0/8, 192.0.2.7 or fd00::/8",
+		    network);
 	allowlist->n++;
 	return OK;
 }
@@ -73,8 +72,8 @@ network_contains(const struct ip_network *network, const unsigned char bytes[16]
 {
 	unsigned whole = network->bits / 8, rest = network->bits % 8;
 
-	return memcmp(network->bytes, bytes, whole) == 0 && (rest == 0 ||
-	    (network->bytes[whole] ^ bytes[whole]) >> (8 - rest) == 0);
+	return memcmp(network->bytes, bytes, whole) == 0 &&
+	    (rest == 0 || (network->bytes[whole] ^ bytes[whole]) >> (8 - rest) == 0);
 }
 
 enum address_class { CLASS_PUBLIC, CLASS_PRIVATE, CLASS_HOST, CLASS_SPECIAL };
@@ -87,6 +86,7 @@ static const char *const class_names[] = {
 };
 
 /* The networks that are not public (RFC 6890). The first match counts. */
+/* clang-format off */
 static const struct {
 	const char *network;
 	enum address_class class;
@@ -106,6 +106,7 @@ static const struct {
 	/* Local NAT64 prefixes (RFC 8215) and Teredo can lead to any IPv4 address. */
 	{ "64:ff9b:1::/48", CLASS_PRIVATE }, { "2001::/32", CLASS_PRIVATE },
 };
+/* clang-format on */
 
 /* IPv6 networks whose addresses embed an IPv4 address, and its offset in bytes. */
 static const struct {
@@ -160,7 +161,7 @@ is_own_address(const unsigned char bytes[16])
 	if (!is_v4) { /* IPv6 prefers the destination as its own source (RFC 6724, rule 1). */
 		own = connect(fd, (struct sockaddr *)&v6, len) == 0 &&
 		    (getsockname(fd, (struct sockaddr *)&v6, &len) != 0 ||
-		    memcmp(&v6.sin6_addr, bytes, 16) == 0);
+			memcmp(&v6.sin6_addr, bytes, 16) == 0);
 	} else if (bind(fd, (struct sockaddr *)&v4, sizeof(v4)) != 0) {
 		own = errno != EADDRNOTAVAIL;
 	} else { /* IPv4 has no route from a foreign source. */
@@ -195,7 +196,8 @@ permits(const struct egress_allowlist *allowlist, const unsigned char bytes[16],
     struct classification found)
 {
 	static const enum address_class highest[] = { [EGRESS_PUBLIC] = CLASS_PUBLIC,
-		[EGRESS_REMOTE] = CLASS_PRIVATE, [EGRESS_WITH_HOST] = CLASS_HOST };
+		[EGRESS_REMOTE] = CLASS_PRIVATE,
+		[EGRESS_WITH_HOST] = CLASS_HOST };
 	bool by_default = found.class <= highest[allowlist->fallback];
 	unsigned bits_min = by_default || found.class == CLASS_PRIVATE ? 0 : found.bits;
 
@@ -228,6 +230,6 @@ egress_allowlist_check(const struct egress_allowlist *allowlist, const char *add
 	if (allowlist->key == NULL)
 		return err_set(diag, ERR_DENIED, "%s %s", address, class_names[found.class]);
 	return err_set(diag, ERR_DENIED, "%s %s: to allow it, add %s to %s on every controller",
-	    address, class_names[found.class], found.class < CLASS_HOST ? "its network" :
-	    "this address", allowlist->key);
+	    address, class_names[found.class],
+	    found.class < CLASS_HOST ? "its network" : "this address", allowlist->key);
 }

@@ -31,8 +31,8 @@ struct egress_allowlist {
 
 /* Adds a network such as "10.0.0.0/8", "192.0.2.7" or "fd00::/8". Returns
  * ERR_INVAL for bad syntax, or ERR_LIMIT if the list is full. */
-MUST_CHECK enum err egress_allowlist_add(struct egress_allowlist *allowlist,
-    const char *network, struct diag *diag);
+MUST_CHECK enum err egress_allowlist_add(struct egress_allowlist *allowlist, const char *network,
+    struct diag *diag);
 
 /* Returns OK if connecting to `address`, an IP address as text, is allowed, ERR_DENIED if it is
  * not, and ERR_INVAL for other text. A wide network such as 0.0.0.0/0 does not allow this host or

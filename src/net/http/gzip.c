@@ -26,8 +26,7 @@ gzip_decompress(struct str bytes, size_t max, struct buf *out, struct diag *diag
 	int status = Z_OK;
 
 	if (bytes.len > UINT32_MAX)
-		return err_set(diag, ERR_LIMIT,
-		    "compressed request body too large");
+		return err_set(diag, ERR_LIMIT, "compressed request body too large");
 	read_from(&stream, bytes);
 	MUST(inflateInit2(&stream, GZIP_WINDOW) == Z_OK);
 	while (status == Z_OK && out->len - before <= max) {
@@ -40,11 +39,11 @@ gzip_decompress(struct str bytes, size_t max, struct buf *out, struct diag *diag
 	}
 	IGNORE_RESULT(inflateEnd(&stream));
 	if (out->len - before > max)
-		return err_set(diag, ERR_LIMIT,
-		    "compressed request body too large");
-	return status == Z_STREAM_END ? OK : err_set(diag, ERR_SYNTAX,
-	    "could not decompress the body: gzip: invalid %s",
-	    out->len == before ? "header" : "data");
+		return err_set(diag, ERR_LIMIT, "compressed request body too large");
+	return status == Z_STREAM_END ?
+	    OK :
+	    err_set(diag, ERR_SYNTAX, "could not decompress the body: gzip: invalid %s",
+		out->len == before ? "header" : "data");
 }
 
 void
@@ -55,8 +54,8 @@ gzip_compress(struct buf *text)
 	struct buf out = { 0 };
 	z_stream stream = { 0 };
 
-	MUST(deflateInit2(&stream, Z_DEFAULT_COMPRESSION, Z_DEFLATED,
-	    GZIP_WINDOW, GZIP_MEMORY, Z_DEFAULT_STRATEGY) == Z_OK);
+	MUST(deflateInit2(&stream, Z_DEFAULT_COMPRESSION, Z_DEFLATED, GZIP_WINDOW, GZIP_MEMORY,
+		 Z_DEFAULT_STRATEGY) == Z_OK);
 	do {
 		size_t n = MIN(rest.len, (size_t)GZIP_CHUNK);
 
@@ -65,8 +64,7 @@ gzip_compress(struct buf *text)
 		do {
 			stream.next_out = chunk;
 			stream.avail_out = sizeof(chunk);
-			IGNORE_RESULT(deflate(&stream,
-			    rest.len == 0 ? Z_FINISH : Z_NO_FLUSH));
+			IGNORE_RESULT(deflate(&stream, rest.len == 0 ? Z_FINISH : Z_NO_FLUSH));
 			buf_add(&out, chunk, sizeof(chunk) - stream.avail_out);
 		} while (stream.avail_out == 0);
 	} while (rest.len > 0);

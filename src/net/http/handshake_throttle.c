@@ -36,14 +36,12 @@ struct handshake_throttle {
 static int
 get_socket(struct MHD_Connection *connection)
 {
-	return MHD_get_connection_info(connection,
-	    MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+	return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
 }
 
 /* Removes `connection` and returns true if it was in the list. */
 static bool
-list_remove(struct MHD_Connection **list, size_t *n,
-    const struct MHD_Connection *connection)
+list_remove(struct MHD_Connection **list, size_t *n, const struct MHD_Connection *connection)
 {
 	for (size_t i = 0; i < *n; i++)
 		if (list[i] == connection) {
@@ -61,37 +59,31 @@ drop_unread(int fd)
 
 /* Resumes a connection. Returns false if it was not suspended. */
 static bool
-throttle_resume(struct handshake_throttle *throttle,
-    struct MHD_Connection *connection)
+throttle_resume(struct handshake_throttle *throttle, struct MHD_Connection *connection)
 {
 	if (!list_remove(throttle->waiting.items, &throttle->waiting.n, connection))
 		return false;
-	MUST(epoll_ctl(throttle->fd, EPOLL_CTL_DEL, get_socket(connection),
-		 NULL) == 0);
+	MUST(epoll_ctl(throttle->fd, EPOLL_CTL_DEL, get_socket(connection), NULL) == 0);
 	MHD_resume_connection(connection);
 	return true;
 }
 
 void
-handshake_throttle_add(struct handshake_throttle *throttle,
-    struct MHD_Connection *connection)
+handshake_throttle_add(struct handshake_throttle *throttle, struct MHD_Connection *connection)
 {
 	if (throttle != NULL)
 		vec_push(&throttle->active, connection);
 }
 
 void
-handshake_throttle_remove(struct handshake_throttle *throttle,
-    struct MHD_Connection *connection)
+handshake_throttle_remove(struct handshake_throttle *throttle, struct MHD_Connection *connection)
 {
 	if (throttle != NULL)
-		IGNORE_RESULT(list_remove(throttle->active.items,
-		    &throttle->active.n, connection));
+		IGNORE_RESULT(list_remove(throttle->active.items, &throttle->active.n, connection));
 }
 
 void
-handshake_throttle_drop(struct handshake_throttle *throttle,
-    struct MHD_Connection *connection)
+handshake_throttle_drop(struct handshake_throttle *throttle, struct MHD_Connection *connection)
 {
 	if (throttle == NULL)
 		return;
@@ -104,18 +96,16 @@ void
 handshake_throttle_sweep(struct handshake_throttle *throttle)
 {
 	while (throttle != NULL && throttle->active.n > 0) {
-		struct MHD_Connection *connection =
-		    throttle->active.items[--throttle->active.n];
+		struct MHD_Connection *connection = throttle->active.items[--throttle->active.n];
 		void *session = MHD_get_connection_info(connection,
-		    MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session;
+		    MHD_CONNECTION_INFO_GNUTLS_SESSION)
+				    ->tls_session;
 		struct epoll_event event = { .data.ptr = connection,
-			.events = EPOLLRDHUP |
-			    (tls_wants_write(session) ? EPOLLOUT : EPOLLIN) };
+			.events = EPOLLRDHUP | (tls_wants_write(session) ? EPOLLOUT : EPOLLIN) };
 
 		if (tls_is_open(session))
 			continue;
-		if (epoll_ctl(throttle->fd, EPOLL_CTL_ADD, get_socket(connection),
-		    &event) != 0) {
+		if (epoll_ctl(throttle->fd, EPOLL_CTL_ADD, get_socket(connection), &event) != 0) {
 			IGNORE_RESULT(shutdown(get_socket(connection), SHUT_RDWR));
 			continue;
 		}
@@ -135,8 +125,7 @@ throttle_admit(struct handshake_throttle *throttle, const struct epoll_event *ev
 	 * needs a reply, so its input is discarded. An encrypted final flight
 	 * is kept, because a request may follow it. */
 	if ((event->events & EPOLLRDHUP) != 0 &&
-	    recv(fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 &&
-	    first == RECORD_HANDSHAKE)
+	    recv(fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) == 1 && first == RECORD_HANDSHAKE)
 		drop_unread(fd);
 	MUST(throttle_resume(throttle, connection));
 	vec_push(&throttle->active, connection);
@@ -163,8 +152,8 @@ throttle_on_ready(uv_poll_t *poll, int status, int events)
 	UNUSED(events);
 	if (!handshake_budget_allows(&throttle->budget, uv_now(poll->loop))) {
 		MUST(uv_poll_stop(poll) == 0);
-		MUST(uv_timer_start(&throttle->timer, throttle_on_timer,
-			 HANDSHAKE_WINDOW_MS, 0) == 0);
+		MUST(uv_timer_start(&throttle->timer, throttle_on_timer, HANDSHAKE_WINDOW_MS, 0) ==
+		    0);
 		return;
 	}
 	if (epoll_wait(throttle->fd, &event, 1, 0) != 1)
@@ -183,8 +172,7 @@ handshake_throttle_new(uv_loop_t *loop, void (*run)(void *server), void *server,
 	struct handshake_throttle *throttle;
 
 	if (fd < 0)
-		return err_errno(diag, "cannot create epoll instance for TLS "
-		    "handshakes");
+		return err_errno(diag, "cannot create epoll instance for TLS handshakes");
 	throttle = mem_zalloc(sizeof(*throttle));
 	*throttle = (struct handshake_throttle){
 		.run = run, .server = server, .fd = fd, .handles = 2
@@ -216,8 +204,7 @@ handshake_throttle_free(struct handshake_throttle *throttle)
 	if (throttle == NULL)
 		return;
 	for (size_t i = 0; i < throttle->waiting.n; i++) {
-		IGNORE_RESULT(shutdown(get_socket(throttle->waiting.items[i]),
-		    SHUT_RDWR));
+		IGNORE_RESULT(shutdown(get_socket(throttle->waiting.items[i]), SHUT_RDWR));
 		MHD_resume_connection(throttle->waiting.items[i]);
 	}
 	uv_close((uv_handle_t *)&throttle->poll, throttle_on_closed);

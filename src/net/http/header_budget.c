@@ -14,7 +14,7 @@ static bool
 admit(struct MHD_Connection *connection, size_t bytes)
 {
 	static const char response[] = "HTTP/1.1 431 Request Header Fields Too Large\r\n"
-	    "Connection: close\r\nContent-Length: 0\r\n\r\n";
+				       "Connection: close\r\nContent-Length: 0\r\n\r\n";
 	const union MHD_ConnectionInfo *info;
 	int fd;
 
@@ -58,8 +58,9 @@ header_budget_check(struct MHD_Connection *connection, const char *target,
 	const char *cookie = MHD_lookup_connection_value(connection, MHD_HEADER_KIND,
 	    MHD_HTTP_HEADER_COOKIE);
 
-	bytes += ENTRY_BYTES * (size_t)MHD_get_connection_values(connection,
-	    MHD_HEADER_KIND | MHD_COOKIE_KIND, NULL, NULL);
+	bytes += ENTRY_BYTES *
+	    (size_t)MHD_get_connection_values(connection, MHD_HEADER_KIND | MHD_COOKIE_KIND, NULL,
+		NULL);
 	if (cookie != NULL)
 		bytes += strlen(cookie); /* The library parses a copy. */
 	for (; fields != NULL && fields->name != NULL; fields++)

@@ -2,8 +2,8 @@
 #include "net/http/header_file.h"
 
 enum err
-http_header_file_read(const char *path, struct buf *text,
-    const char *headers[HTTP_HEADERS_MAX + 1], struct diag *diag)
+http_header_file_read(const char *path, struct buf *text, const char *headers[HTTP_HEADERS_MAX + 1],
+    struct diag *diag)
 {
 	size_t n_fixed = 0, n;
 	char *line, *rest;
@@ -21,8 +21,8 @@ http_header_file_read(const char *path, struct buf *text,
 		if (line[0] == '\0')
 			continue;
 		if (strchr(line, ':') == NULL || strchr(line, '\r') != NULL)
-			return err_set(diag, ERR_INVAL,
-			    "%s has a line that is not Name: value", path);
+			return err_set(diag, ERR_INVAL, "%s has a line that is not Name: value",
+			    path);
 		if (n == HTTP_HEADERS_MAX)
 			return err_set(diag, ERR_INVAL, "%s has more than %zu lines", path,
 			    HTTP_HEADERS_MAX - n_fixed);

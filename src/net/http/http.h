@@ -44,8 +44,7 @@ struct http_request {
 const char *http_target(const struct http_request *request);
 
 /* Stores the client's identity in `ret`, which is valid as long as the request. */
-void http_get_principal(const struct http_request *request,
-    struct http_principal *ret);
+void http_get_principal(const struct http_request *request, struct http_principal *ret);
 
 /* A client certificate from the CAs of struct http_external_tls. */
 struct http_certificate {
@@ -61,8 +60,7 @@ struct http_certificate http_get_certificate(const struct http_request *request,
 enum { HTTP_ADDRESS_MAX = 128 };
 
 /* Writes the client's address, such as "127.0.0.1:50123", or "@" for a Unix socket. */
-void http_remote_address(const struct http_request *request,
-    char out[HTTP_ADDRESS_MAX]);
+void http_remote_address(const struct http_request *request, char out[HTTP_ADDRESS_MAX]);
 
 /* Calls `fn` for each request header, in order and with the original case. */
 void http_headers(const struct http_request *request,
@@ -103,16 +101,14 @@ struct http_deferred;
 struct http_deferred *http_defer(const struct http_request *request);
 /* Sends a deferred response, taking its body and arena. Only frees them if the
  * client or the server is gone. */
-void http_deferred_complete(struct http_deferred *deferred,
-    struct http_response *response);
+void http_deferred_complete(struct http_deferred *deferred, struct http_response *response);
 
 /* A streaming response, such as server-sent events. */
 struct http_stream;
 
 /* Starts a stream with the status, headers and body that the handler leaves in
  * `response`. If the stream quota is used up, sets a 503 and returns NULL. */
-struct http_stream *http_stream(const struct http_request *request,
-    struct http_response *response);
+struct http_stream *http_stream(const struct http_request *request, struct http_response *response);
 /* Queues more data. Returns false if the client has disconnected, has lost the route's
  * permission or is HTTP_STREAM_BYTES behind; the caller must then end the stream. */
 bool http_stream_send(struct http_stream *stream, struct str bytes);
@@ -150,13 +146,11 @@ struct http_server;
 /* Starts listening. An unknown path gets 404, a wrong method 405 and an
  * oversized body 413. The pointers in `config` must outlive the server. Fails
  * like http_listener_open() and http_permission_check(). */
-MUST_CHECK enum err http_server_new(uv_loop_t *loop,
-    const struct http_config *config, struct http_server **ret,
-    struct diag *diag);
+MUST_CHECK enum err http_server_new(uv_loop_t *loop, const struct http_config *config,
+    struct http_server **ret, struct diag *diag);
 /* Uses the current certificate for new connections. On error, keeps the old
  * one. Accepts NULL. */
-MUST_CHECK enum err http_server_reload_tls(struct http_server *server,
-    struct diag *diag);
+MUST_CHECK enum err http_server_reload_tls(struct http_server *server, struct diag *diag);
 /* Authorizes the requests again for which `authenticate` returned ERR_BUSY. Call it outside
  * any handler. Accepts NULL. */
 void http_server_resume(struct http_server *server);
@@ -173,5 +167,5 @@ void http_response_init(struct http_response *response);
 /* Replaces the extra headers with an Allow header, such as "GET, PUT", for a 405. */
 void http_allow(struct http_response *response, const char *methods);
 /* Sets `status` and the JSON body {"error": TEXT}. */
-void http_fail(struct http_response *response, unsigned status, const char *fmt,
-    ...) PRINTF_LIKE(3, 4);
+void http_fail(struct http_response *response, unsigned status, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);

@@ -32,8 +32,7 @@ origin_is_loopback(struct str host)
 	ptrdiff_t port = str_find(host, STR(":"), 0);
 
 	if (str_starts_with(host, STR("[")))
-		return str_eq_c(host, "[::1]") ||
-		    str_starts_with(host, STR("[::1]:"));
+		return str_eq_c(host, "[::1]") || str_starts_with(host, STR("[::1]:"));
 	if (port >= 0)
 		host.len = (size_t)port;
 	return origin_is_name(host, "localhost") || is_loopback(host);
@@ -44,8 +43,7 @@ origin_url_is_loopback(struct str url)
 {
 	ptrdiff_t at = str_find(url, STR("://"), 0);
 
-	return at >= 0 &&
-	    origin_is_loopback(str_from(url.p + at + 3, url.len - (size_t)at - 3));
+	return at >= 0 && origin_is_loopback(str_from(url.p + at + 3, url.len - (size_t)at - 3));
 }
 
 struct str
@@ -68,11 +66,9 @@ origin_is_rebinding_safe(struct str host)
 	if (name.len == 0)
 		return false;
 	if (str_starts_with(host, STR("["))) /* Accept "[::1]" but not "[::1].evil". */
-		return name.p + name.len + 1 == host.p + host.len ||
-		    name.p[name.len + 1] == ':';
+		return name.p + name.len + 1 == host.p + host.len || name.p[name.len + 1] == ':';
 	for (size_t i = 0; i < name.len; i++) {
-		digits = digits && (name.p[i] == '.' ||
-		    (name.p[i] >= '0' && name.p[i] <= '9'));
+		digits = digits && (name.p[i] == '.' || (name.p[i] >= '0' && name.p[i] <= '9'));
 		dots = dots || name.p[i] == '.';
 	}
 	return digits || !dots;

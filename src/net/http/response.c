@@ -7,8 +7,7 @@
 void
 http_response_init(struct http_response *response)
 {
-	*response = (struct http_response){ .status = 200,
-		.content_type = "application/json" };
+	*response = (struct http_response){ .status = 200, .content_type = "application/json" };
 }
 
 void
@@ -19,8 +18,7 @@ http_allow(struct http_response *response, const char *methods)
 	if (response->arena == NULL)
 		response->arena = arena_new();
 	fields = arena_zalloc(response->arena, 2 * sizeof(*fields));
-	fields[0] = (struct http_field){ "Allow",
-		arena_strdup(response->arena, methods) };
+	fields[0] = (struct http_field){ "Allow", arena_strdup(response->arena, methods) };
 	response->fields = fields;
 }
 

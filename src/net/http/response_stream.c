@@ -64,8 +64,7 @@ streams_sweep(struct streams *streams)
 }
 
 struct http_stream *
-stream_new(struct streams *streams, struct MHD_Connection *connection,
-    struct http_grant *grant)
+stream_new(struct streams *streams, struct MHD_Connection *connection, struct http_grant *grant)
 {
 	struct http_stream *stream;
 	struct quota_holder *holder;
@@ -133,8 +132,8 @@ struct MHD_Response *
 stream_response(struct http_stream *stream, struct str first)
 {
 	buf_add_str(&stream->bytes, first);
-	return MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK,
-	    stream_read, stream, stream_on_close);
+	return MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK, stream_read,
+	    stream, stream_on_close);
 }
 
 /* -- Handler interface ----------------------------------------------------- */

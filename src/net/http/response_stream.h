@@ -18,11 +18,10 @@ struct streams { /* All streaming responses of a server. */
 
 /* Creates a stream, or returns NULL if the total or the client's quota is used up.
  * Borrows `grant` until the response ends. */
-struct http_stream *stream_new(struct streams *streams,
-    struct MHD_Connection *connection, struct http_grant *grant);
+struct http_stream *stream_new(struct streams *streams, struct MHD_Connection *connection,
+    struct http_grant *grant);
 /* Creates the libmicrohttpd response, whose body starts with `first`. */
-struct MHD_Response *stream_response(struct http_stream *stream,
-    struct str first);
+struct MHD_Response *stream_response(struct http_stream *stream, struct str first);
 /* Ends the streams whose clients have lost their permission. Call this about once a second. */
 void streams_recheck(struct streams *streams);
 /* Ends all streams when the server stops. */

@@ -6,8 +6,7 @@
 /* Returns true if the route's path matches, and sets `*ret_rest` to the text
  * matched by '*'. */
 static bool
-route_matches(const struct http_route *route, const char *path,
-    const char **ret_rest)
+route_matches(const struct http_route *route, const char *path, const char **ret_rest)
 {
 	size_t len = strlen(route->path);
 
@@ -24,10 +23,9 @@ route_matches(const struct http_route *route, const char *path,
 static bool
 method_matches(const struct http_route *route, const char *method)
 {
-	return strcmp(route->method, method) == 0 ||
-	    strcmp(route->method, "*") == 0 ||
+	return strcmp(route->method, method) == 0 || strcmp(route->method, "*") == 0 ||
 	    (strcmp(method, MHD_HTTP_METHOD_HEAD) == 0 &&
-	    strcmp(route->method, MHD_HTTP_METHOD_GET) == 0);
+		strcmp(route->method, MHD_HTTP_METHOD_GET) == 0);
 }
 
 static void
@@ -41,17 +39,15 @@ no_route(const struct http_config *config, const struct http_request *request,
 		const struct http_route *route = &config->routes[i];
 
 		if (route_matches(route, request->path, &rest))
-			buf_printf(&methods, "%s%s%s", methods.len > 0 ? ", " : "",
-			    route->method,
+			buf_printf(&methods, "%s%s%s", methods.len > 0 ? ", " : "", route->method,
 			    method_matches(route, MHD_HTTP_METHOD_HEAD) ? ", HEAD" : "");
 	}
 	if (methods.len == 0) {
-		http_fail(response, MHD_HTTP_NOT_FOUND, "no such path: %s",
-		    request->path);
+		http_fail(response, MHD_HTTP_NOT_FOUND, "no such path: %s", request->path);
 		return;
 	}
-	http_fail(response, MHD_HTTP_METHOD_NOT_ALLOWED, "%s does not support %s",
-	    request->path, request->method);
+	http_fail(response, MHD_HTTP_METHOD_NOT_ALLOWED, "%s does not support %s", request->path,
+	    request->method);
 	http_allow(response, buf_cstr(&methods));
 	buf_fini(&methods);
 }
@@ -74,8 +70,7 @@ routes_overload_status(const struct http_config *config, const char *path)
 	const char *rest;
 
 	for (size_t i = 0; i < config->n_routes; i++)
-		if (config->routes[i].any_host &&
-		    route_matches(&config->routes[i], path, &rest))
+		if (config->routes[i].any_host && route_matches(&config->routes[i], path, &rest))
 			return MHD_HTTP_TOO_MANY_REQUESTS;
 	return MHD_HTTP_SERVICE_UNAVAILABLE;
 }

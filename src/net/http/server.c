@@ -86,8 +86,7 @@ static void http_run_soon(void *data);
 static struct str
 get_header(struct MHD_Connection *connection, const char *name)
 {
-	const char *value = MHD_lookup_connection_value(connection,
-	    MHD_HEADER_KIND, name);
+	const char *value = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
 
 	return value == NULL ? str_from(NULL, 0) : str_from_c(value);
 }
@@ -97,8 +96,8 @@ get_header(struct MHD_Connection *connection, const char *name)
 static void *
 get_tls_session(struct MHD_Connection *connection)
 {
-	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
-	    connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+	const union MHD_ConnectionInfo *info = MHD_get_connection_info(connection,
+	    MHD_CONNECTION_INFO_GNUTLS_SESSION);
 
 	return info == NULL ? NULL : info->tls_session;
 }
@@ -111,8 +110,9 @@ get_peer(const struct http_server *server, struct MHD_Connection *connection,
 	const struct http_listener_config *config = &server->listener.config;
 	void *session = server->tls == NULL ? NULL : get_tls_session(connection);
 
-	http_listener_get_peer(&server->listener, MHD_get_connection_info(connection,
-	    MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd, ret);
+	http_listener_get_peer(&server->listener,
+	    MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
+	    ret);
 	if (session == NULL)
 		return;
 	ret->expired = tls_external_expired(server->tls, session);
@@ -141,8 +141,8 @@ void
 http_remote_address(const struct http_request *request, char out[HTTP_ADDRESS_MAX])
 {
 	const struct request_state *pending = request->state;
-	const union MHD_ConnectionInfo *info = MHD_get_connection_info(
-	    pending->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+	const union MHD_ConnectionInfo *info = MHD_get_connection_info(pending->connection,
+	    MHD_CONNECTION_INFO_CLIENT_ADDRESS);
 
 	_Static_assert((int)HTTP_ADDRESS_MAX == (int)NET_ADDRESS_TEXT_MAX,
 	    "the buffer must hold a formatted address");
@@ -156,8 +156,7 @@ http_get_certificate(const struct http_request *request, struct arena *arena)
 {
 	const struct request_state *pending = request->state;
 
-	return tls_external_peer(pending->server->tls,
-	    get_tls_session(pending->connection), arena);
+	return tls_external_peer(pending->server->tls, get_tls_session(pending->connection), arena);
 }
 
 /* Checks the origin and the permission. Returns false after it has set the error response or
@@ -167,12 +166,14 @@ authorize(const struct http_server *server, const struct http_route *route,
     struct http_request *request, struct http_response *response)
 {
 	struct request_state *pending = request->state;
-	const char *refused = route->any_host ? NULL : http_listener_check_origin(
-	    &server->listener,
-	    get_header(pending->connection, MHD_HTTP_HEADER_HOST),
-	    get_header(pending->connection, MHD_HTTP_HEADER_ORIGIN));
+	const char *refused = route->any_host ?
+	    NULL :
+	    http_listener_check_origin(&server->listener,
+		get_header(pending->connection, MHD_HTTP_HEADER_HOST),
+		get_header(pending->connection, MHD_HTTP_HEADER_ORIGIN));
 	/* A local proxy passes on the header of its own client, who must not choose its scope. */
-	struct str authorization = route->any_host && !server->listener.remote ? STR("") :
+	struct str authorization = route->any_host && !server->listener.remote ?
+	    STR("") :
 	    get_header(pending->connection, MHD_HTTP_HEADER_AUTHORIZATION);
 	struct diag diag = { 0 }, certificate = { 0 };
 	struct http_principal peer;
@@ -194,9 +195,11 @@ authorize(const struct http_server *server, const struct http_route *route,
 	else if (e == ERR_DENIED && certificate.code == ERR_DENIED)
 		http_fail(response, MHD_HTTP_UNAUTHORIZED, "%s: %s", diag.text, certificate.text);
 	else if (e != OK)
-		http_fail(response, e == ERR_IO ?
-		    routes_overload_status(&server->config, request->path) :
-		    e == ERR_REFUSED ? MHD_HTTP_FORBIDDEN : MHD_HTTP_UNAUTHORIZED, "%s", diag.text);
+		http_fail(response,
+		    e == ERR_IO		 ? routes_overload_status(&server->config, request->path) :
+			e == ERR_REFUSED ? MHD_HTTP_FORBIDDEN :
+					   MHD_HTTP_UNAUTHORIZED,
+		    "%s", diag.text);
 	return e == OK;
 }
 
@@ -207,8 +210,8 @@ http_dispatch(struct http_server *server, struct http_request *request,
 	const struct http_route *route;
 
 	if (strlen(request->path) > HTTP_PATH_MAX) {
-		http_fail(response, MHD_HTTP_URI_TOO_LONG,
-		    "the path is longer than %d bytes", HTTP_PATH_MAX);
+		http_fail(response, MHD_HTTP_URI_TOO_LONG, "the path is longer than %d bytes",
+		    HTTP_PATH_MAX);
 		return;
 	}
 	/* A NUL would truncate the decoded path: "pay%00x" would match "pay". */
@@ -228,8 +231,7 @@ http_connection(void *arg, struct MHD_Connection *connection, void **context,
 	struct http_server *server = arg;
 
 	if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-		*context = http_conn_on_accept(&server->conns, connection,
-		    server->tls);
+		*context = http_conn_on_accept(&server->conns, connection, server->tls);
 		handshake_throttle_add(server->conns.throttle, connection);
 	} else {
 		handshake_throttle_remove(server->conns.throttle, connection);
@@ -258,37 +260,32 @@ static void
 response_compress(struct MHD_Connection *connection, struct http_response *response)
 {
 	if (response->compress && response->encoding == NULL &&
-	    response->body.len >= HTTP_COMPRESS_MIN &&
-	    response->body.len <= HTTP_COMPRESS_MAX &&
-	    str_find(get_header(connection, MHD_HTTP_HEADER_ACCEPT_ENCODING),
-		STR("gzip"), 0) >= 0) {
+	    response->body.len >= HTTP_COMPRESS_MIN && response->body.len <= HTTP_COMPRESS_MAX &&
+	    str_find(get_header(connection, MHD_HTTP_HEADER_ACCEPT_ENCODING), STR("gzip"), 0) >=
+		0) {
 		gzip_compress(&response->body);
 		response->encoding = "gzip";
 	}
 }
 
 static void
-response_add_headers(const struct http_server *server,
-    struct MHD_Response *mhd_response, const struct http_response *response)
+response_add_headers(const struct http_server *server, struct MHD_Response *mhd_response,
+    const struct http_response *response)
 {
 	const struct http_field *field = response->fields;
 	char retry[16];
 
-	add_header(mhd_response, MHD_HTTP_HEADER_CONTENT_TYPE,
-	    response->content_type);
-	add_header(mhd_response, MHD_HTTP_HEADER_CONTENT_ENCODING,
-	    response->encoding);
+	add_header(mhd_response, MHD_HTTP_HEADER_CONTENT_TYPE, response->content_type);
+	add_header(mhd_response, MHD_HTTP_HEADER_CONTENT_ENCODING, response->encoding);
 	if (response->compress)
 		add_header(mhd_response, MHD_HTTP_HEADER_VARY, "Accept-Encoding");
 	for (; field != NULL && field->name != NULL; field++)
 		add_header(mhd_response, field->name, field->value);
-	IGNORE_RESULT(snprintf(retry, sizeof(retry), "%u",
-	    response->retry_after_s));
+	IGNORE_RESULT(snprintf(retry, sizeof(retry), "%u", response->retry_after_s));
 	if (response->retry_after_s != 0)
 		add_header(mhd_response, MHD_HTTP_HEADER_RETRY_AFTER, retry);
 	if (response->status == MHD_HTTP_UNAUTHORIZED)
-		add_header(mhd_response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
-		    "Bearer");
+		add_header(mhd_response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Bearer");
 	if (http_conns_are_busy(&server->conns))
 		add_header(mhd_response, MHD_HTTP_HEADER_CONNECTION, "close");
 }
@@ -299,8 +296,7 @@ static void
 response_account(struct http_server *server, struct request_state *pending,
     struct http_response *response)
 {
-	if (response->body.len > BODY_SHORT &&
-	    server->response_bytes > HTTP_UNSENT_BYTES_MAX) {
+	if (response->body.len > BODY_SHORT && server->response_bytes > HTTP_UNSENT_BYTES_MAX) {
 		response_fini(response);
 		http_response_init(response);
 		http_fail(response, MHD_HTTP_SERVICE_UNAVAILABLE,
@@ -334,8 +330,8 @@ response_send(struct http_server *server, struct MHD_Connection *connection,
 	response_add_headers(server, mhd_response, response);
 	http_conn_set_state(connection, HTTP_CONN_WRITING);
 	if (server->config.metrics != NULL && !server->stopping)
-		metric_time(server->config.metrics, METRIC_HTTP_TIME, NULL,
-		    NULL, clock_mono_ns() - pending->received_ns);
+		metric_time(server->config.metrics, METRIC_HTTP_TIME, NULL, NULL,
+		    clock_mono_ns() - pending->received_ns);
 	result = MHD_queue_response(connection, response->status, mhd_response);
 	MHD_destroy_response(mhd_response);
 	return result;
@@ -354,8 +350,7 @@ struct header_reader {
 };
 
 static enum MHD_Result
-header_read(void *arg, enum MHD_ValueKind kind, const char *name,
-    const char *value)
+header_read(void *arg, enum MHD_ValueKind kind, const char *name, const char *value)
 {
 	const struct header_reader *reader = arg;
 
@@ -373,8 +368,8 @@ http_headers(const struct http_request *request,
 	struct header_reader reader = { fn, ctx,
 		pending->grant.principal.user != NULL || request->namespace.len != 0 };
 
-	IGNORE_RESULT(MHD_get_connection_values(pending->connection, MHD_HEADER_KIND,
-	    header_read, &reader));
+	IGNORE_RESULT(MHD_get_connection_values(pending->connection, MHD_HEADER_KIND, header_read,
+	    &reader));
 }
 
 const char *
@@ -383,9 +378,8 @@ http_query(const struct http_request *request, const char *name)
 	const struct request_state *pending = request->state;
 	const char *value = NULL;
 
-	if (MHD_lookup_connection_value_n(pending->connection,
-	    MHD_GET_ARGUMENT_KIND, name, strlen(name), &value,
-	    NULL) == MHD_NO)
+	if (MHD_lookup_connection_value_n(pending->connection, MHD_GET_ARGUMENT_KIND, name,
+		strlen(name), &value, NULL) == MHD_NO)
 		return NULL;
 	return value == NULL ? "" : value;
 }
@@ -437,8 +431,7 @@ pending_resume(struct request_state *pending)
 }
 
 void
-http_deferred_complete(struct http_deferred *deferred,
-    struct http_response *response)
+http_deferred_complete(struct http_deferred *deferred, struct http_response *response)
 {
 	struct request_state *pending = deferred->pending;
 
@@ -482,8 +475,7 @@ abort_deferred(struct http_server *server)
 	http_server_resume(server);
 	while (server->deferred != NULL) {
 		http_response_init(&server->deferred->response);
-		http_fail(&server->deferred->response, MHD_HTTP_SERVICE_UNAVAILABLE,
-		    STOPPING);
+		http_fail(&server->deferred->response, MHD_HTTP_SERVICE_UNAVAILABLE, STOPPING);
 		pending_resume(server->deferred);
 	}
 	streams_abort(&server->streams);
@@ -496,12 +488,11 @@ http_stream(const struct http_request *request, struct http_response *response)
 	struct request_state *pending = request->state;
 
 	assert(pending->stream == NULL);
-	pending->stream = stream_new(&pending->server->streams,
-	    pending->connection, &pending->grant);
+	pending->stream = stream_new(&pending->server->streams, pending->connection,
+	    &pending->grant);
 	if (pending->stream == NULL) {
 		http_fail(response, MHD_HTTP_SERVICE_UNAVAILABLE,
-		    "event stream quota exceeded: at most %u in total, and "
-		    "%d%% of them per client",
+		    "event stream quota exceeded: at most %u in total, and %d%% of them per client",
 		    pending->server->streams.quota.max, LIMIT_CLIENT_SHARE);
 		response->retry_after_s = HTTP_STREAMS_RETRY_S;
 	}
@@ -511,8 +502,7 @@ http_stream(const struct http_request *request, struct http_response *response)
 static size_t
 body_max(const struct http_server *server)
 {
-	return server->config.body_max == 0 ? HTTP_BODY_MAX :
-	    server->config.body_max;
+	return server->config.body_max == 0 ? HTTP_BODY_MAX : server->config.body_max;
 }
 
 /* Suspends the request until the next run and returns true if it is not this
@@ -521,8 +511,9 @@ static bool
 http_hold(struct http_server *server, struct MHD_Connection *connection,
     struct request_state *pending)
 {
-	if (server->stopping || http_conn_try_schedule(&server->conns, connection,
-	    clock_mono_ns() < server->run_ends_ns))
+	if (server->stopping ||
+	    http_conn_try_schedule(&server->conns, connection,
+		clock_mono_ns() < server->run_ends_ns))
 		return false;
 	pending->connection = connection;
 	pending->next_suspended = server->suspended;
@@ -532,18 +523,19 @@ http_hold(struct http_server *server, struct MHD_Connection *connection,
 }
 
 static enum MHD_Result
-handle_request(struct http_server *server, struct MHD_Connection *connection,
-    const char *url, const char *method, struct request_state *pending)
+handle_request(struct http_server *server, struct MHD_Connection *connection, const char *url,
+    const char *method, struct request_state *pending)
 {
 	struct http_request request = { .method = method,
-		.path = url, .rest = "",
-		.body = buf_str(&pending->body), .state = pending };
+		.path = url,
+		.rest = "",
+		.body = buf_str(&pending->body),
+		.state = pending };
 	struct http_response response;
 	enum MHD_Result result;
 
 	if (pending->ready)
-		return response_send(server, connection, pending,
-		    &pending->response);
+		return response_send(server, connection, pending, &pending->response);
 	if (!header_budget_check(connection, pending->target, NULL))
 		return MHD_NO;
 	if (http_hold(server, connection, pending))
@@ -583,16 +575,15 @@ body_drop(struct http_server *server, struct request_state *pending)
 /* Buffers a body chunk. Large bodies share a limit, so that unfinished uploads
  * cannot block small requests. With many connections, fewer bodies count as small. */
 static void
-body_add(struct http_server *server, struct request_state *pending,
-    const char *data, size_t len)
+body_add(struct http_server *server, struct request_state *pending, const char *data, size_t len)
 {
 	size_t all = pending->body.len + len;
 	size_t small = BODY_SHORT / (1 + (server->conns.n - 1) / HTTP_CONNECTIONS_MAX);
 
 	if (all > body_max(server))
 		pending->too_large = true;
-	else if (all > small && server->body_bytes + len >
-	    MAX((size_t)BODIES_MAX, 2 * body_max(server)))
+	else if (all > small &&
+	    server->body_bytes + len > MAX((size_t)BODIES_MAX, 2 * body_max(server)))
 		pending->over_budget = true;
 	if (pending->too_large || pending->over_budget) {
 		body_drop(server, pending);
@@ -617,9 +608,8 @@ http_begin(void *arg, const char *target, struct MHD_Connection *connection)
 /* libmicrohttpd calls this for the headers, for each body chunk, and once more
  * when the request is complete. */
 static enum MHD_Result
-http_access(void *arg, struct MHD_Connection *connection, const char *url,
-    const char *method, const char *version, const char *data, size_t *size,
-    void **state)
+http_access(void *arg, struct MHD_Connection *connection, const char *url, const char *method,
+    const char *version, const char *data, size_t *size, void **state)
 {
 	struct request_state *pending = *state;
 
@@ -673,8 +663,7 @@ http_run(struct http_server *server, int64_t handlers_ms)
 	handshake_throttle_sweep(server->conns.throttle);
 	if (server->suspended != NULL)
 		http_run_soon(server);
-	for (; server->suspended != NULL;
-	     server->suspended = server->suspended->next_suspended)
+	for (; server->suspended != NULL; server->suspended = server->suspended->next_suspended)
 		MHD_resume_connection(server->suspended->connection);
 	if (MHD_get_timeout(server->daemon, &ms) == MHD_YES && ms == 0)
 		http_run_soon(server);
@@ -731,10 +720,8 @@ http_watch(struct http_server *server, uv_loop_t *loop, struct diag *diag)
 	const union MHD_DaemonInfo *info = MHD_get_daemon_info(server->daemon,
 	    MHD_DAEMON_INFO_EPOLL_FD);
 
-	if (info == NULL ||
-	    uv_poll_init(loop, &server->poll, info->epoll_fd) != 0)
-		return err_set(diag, ERR_IO, "cannot poll the HTTP server's "
-		    "descriptor");
+	if (info == NULL || uv_poll_init(loop, &server->poll, info->epoll_fd) != 0)
+		return err_set(diag, ERR_IO, "cannot poll the HTTP server's descriptor");
 	server->poll.data = server;
 	server->handles++;
 	MUST(uv_poll_start(&server->poll, UV_READABLE, http_readable) == 0);
@@ -744,8 +731,7 @@ http_watch(struct http_server *server, uv_loop_t *loop, struct diag *diag)
 	MUST(uv_timer_init(loop, &server->timer) == 0);
 	server->timer.data = server;
 	server->handles++;
-	MUST(uv_timer_start(&server->timer, http_poll, HTTP_POLL_MS,
-	    HTTP_POLL_MS) == 0);
+	MUST(uv_timer_start(&server->timer, http_poll, HTTP_POLL_MS, HTTP_POLL_MS) == 0);
 	return OK;
 }
 
@@ -755,7 +741,7 @@ static enum err
 http_start(struct http_server *server, int fd, struct diag *diag)
 {
 	const struct pki_pem pem = server->tls == NULL ? (struct pki_pem){ 0 } :
-	    tls_pem(&server->listener.config);
+							 tls_pem(&server->listener.config);
 	struct MHD_OptionItem secure[] = {
 		{ MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)pem.key },
 		{ MHD_OPTION_HTTPS_MEM_CERT, 0, (void *)pem.cert },
@@ -763,27 +749,22 @@ http_start(struct http_server *server, int fd, struct diag *diag)
 		{ MHD_OPTION_END, 0, NULL },
 	};
 
-	server->daemon = MHD_start_daemon(MHD_USE_EPOLL |
-		MHD_ALLOW_SUSPEND_RESUME |
+	server->daemon = MHD_start_daemon(MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME |
 		(server->tls == NULL ? 0 : MHD_USE_TLS),
 	    0, NULL, NULL, http_access, server, MHD_OPTION_LISTEN_SOCKET, fd,
-	    MHD_OPTION_CONNECTION_LIMIT, server->conns.max,
-	    MHD_OPTION_PER_IP_CONNECTION_LIMIT, server->conns.host_max,
-	    MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S,
+	    MHD_OPTION_CONNECTION_LIMIT, server->conns.max, MHD_OPTION_PER_IP_CONNECTION_LIMIT,
+	    server->conns.host_max, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S,
 	    MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)HEADER_BUDGET_BYTES,
-	    MHD_OPTION_URI_LOG_CALLBACK, http_begin, server,
-	    MHD_OPTION_NOTIFY_COMPLETED, http_completed, server,
-	    MHD_OPTION_NOTIFY_CONNECTION, http_connection, server,
-	    MHD_OPTION_ARRAY,
-	    server->tls == NULL ? secure + ARRAY_LEN(secure) - 1 : secure,
+	    MHD_OPTION_URI_LOG_CALLBACK, http_begin, server, MHD_OPTION_NOTIFY_COMPLETED,
+	    http_completed, server, MHD_OPTION_NOTIFY_CONNECTION, http_connection, server,
+	    MHD_OPTION_ARRAY, server->tls == NULL ? secure + ARRAY_LEN(secure) - 1 : secure,
 	    MHD_OPTION_END);
-	return server->daemon != NULL ? OK : err_set(diag, ERR_IO,
-	    "cannot start the HTTP server");
+	return server->daemon != NULL ? OK : err_set(diag, ERR_IO, "cannot start the HTTP server");
 }
 
 enum err
-http_server_new(uv_loop_t *loop, const struct http_config *config,
-    struct http_server **ret, struct diag *diag)
+http_server_new(uv_loop_t *loop, const struct http_config *config, struct http_server **ret,
+    struct diag *diag)
 {
 	struct http_server *server = mem_zalloc(sizeof(*server));
 	int fd = -1;
@@ -796,8 +777,8 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	server->streams.quota = (struct client_quota){ .resource = "event streams",
 		.max = HTTP_STREAMS_MAX,
 		.warning = { .log = config->listener.on_overload } };
-	server->conns.max = fd_budget_share(
-	    config->streams_max != 0 ? FD_STREAMING_SERVER : FD_HTTP_SERVER,
+	server->conns.max = fd_budget_share(config->streams_max != 0 ? FD_STREAMING_SERVER :
+								       FD_HTTP_SERVER,
 	    MAX((unsigned)HTTP_CONNECTIONS_MAX, config->streams_max * HTTP_CONNECTIONS_PER_STREAM));
 	if (config->streams_max != 0)
 		server->streams.quota.max = MIN(config->streams_max,
@@ -809,13 +790,12 @@ http_server_new(uv_loop_t *loop, const struct http_config *config,
 	if (e == OK)
 		e = http_listener_open(&server->listener, loop, &config->listener, &fd, diag);
 	if (server->listener.remote)
-		server->conns.host_max = MAX(server->conns.max *
-		    LIMIT_HOST_SHARE / 100, 1u);
+		server->conns.host_max = MAX(server->conns.max * LIMIT_HOST_SHARE / 100, 1u);
 	if (e == OK && server->listener.secure)
 		e = tls_new(&config->listener, &server->tls, diag);
 	if (e == OK && server->listener.secure)
-		e = handshake_throttle_new(loop, run_handshake, server,
-		    &server->conns.throttle, diag);
+		e = handshake_throttle_new(loop, run_handshake, server, &server->conns.throttle,
+		    diag);
 	if (e == OK)
 		e = http_start(server, fd, diag);
 	if (e != OK)

@@ -22,8 +22,7 @@ struct tls {
 static gnutls_datum_t
 datum(const char *text)
 {
-	return (gnutls_datum_t){ (unsigned char *)text,
-		(unsigned)strlen(text) };
+	return (gnutls_datum_t){ (unsigned char *)text, (unsigned)strlen(text) };
 }
 
 struct pki_pem
@@ -44,22 +43,19 @@ set_external(struct tls *tls, const struct http_external_tls *external)
 	if (!tls->verifies)
 		return 0;
 	ca = datum(external->pem.ca);
-	n = gnutls_certificate_set_x509_trust_mem(tls->credentials, &ca,
-	    GNUTLS_X509_FMT_PEM);
+	n = gnutls_certificate_set_x509_trust_mem(tls->credentials, &ca, GNUTLS_X509_FMT_PEM);
 	return n == 0 ? GNUTLS_E_NO_CERTIFICATE_FOUND : n;
 }
 
 enum err
-tls_new(const struct http_listener_config *config, struct tls **ret,
-    struct diag *diag)
+tls_new(const struct http_listener_config *config, struct tls **ret, struct diag *diag)
 {
 	const struct pki_pem pem = tls_pem(config);
 	const gnutls_datum_t cert = datum(pem.cert), key = datum(pem.key);
 	struct tls *tls = mem_zalloc(sizeof(*tls));
 	int rv;
 
-	MUST(gnutls_certificate_allocate_credentials(&tls->credentials) ==
-	    GNUTLS_E_SUCCESS);
+	MUST(gnutls_certificate_allocate_credentials(&tls->credentials) == GNUTLS_E_SUCCESS);
 	tls->refs = 1;
 	rv = gnutls_certificate_set_x509_key_mem(tls->credentials, &cert, &key,
 	    GNUTLS_X509_FMT_PEM);
@@ -67,8 +63,8 @@ tls_new(const struct http_listener_config *config, struct tls **ret,
 		rv = set_external(tls, config->external);
 	if (rv < 0) {
 		tls_unref(tls);
-		return err_set(diag, ERR_INVAL, "cannot use the certificate "
-		    "for HTTPS: %s", gnutls_strerror(rv));
+		return err_set(diag, ERR_INVAL, "cannot use the certificate for HTTPS: %s",
+		    gnutls_strerror(rv));
 	}
 	*ret = tls;
 	return OK;
@@ -94,8 +90,8 @@ tls_unref(struct tls *tls)
 /* Rejects oversized RSA keys. The signature is verified before the chain, and a
  * crafted key could make that take seconds. */
 static int
-refuse_slow_key(gnutls_session_t session, unsigned type, unsigned when,
-    unsigned incoming, const gnutls_datum_t *message)
+refuse_slow_key(gnutls_session_t session, unsigned type, unsigned when, unsigned incoming,
+    const gnutls_datum_t *message)
 {
 	const gnutls_datum_t *certs;
 	gnutls_datum_t modulus = { 0 }, exponent = { 0 };
@@ -112,8 +108,7 @@ refuse_slow_key(gnutls_session_t session, unsigned type, unsigned when,
 	MUST(gnutls_x509_crt_init(&cert) == GNUTLS_E_SUCCESS);
 	slow = gnutls_x509_crt_import(cert, certs, GNUTLS_X509_FMT_DER) == 0 &&
 	    gnutls_x509_crt_get_pk_rsa_raw(cert, &modulus, &exponent) == 0 &&
-	    (modulus.size > MODULUS_BYTES_MAX ||
-		exponent.size > EXPONENT_BYTES_MAX);
+	    (modulus.size > MODULUS_BYTES_MAX || exponent.size > EXPONENT_BYTES_MAX);
 	gnutls_free(modulus.data);
 	gnutls_free(exponent.data);
 	gnutls_x509_crt_deinit(cert);
@@ -128,18 +123,17 @@ tls_begin(struct tls *tls, void *session)
 
 	if (tls == NULL || session == NULL)
 		return;
-	MUST(gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE,
-	    tls->credentials) == GNUTLS_E_SUCCESS);
+	MUST(gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, tls->credentials) ==
+	    GNUTLS_E_SUCCESS);
 	gnutls_certificate_server_set_request(session,
 	    tls->verifies ? GNUTLS_CERT_REQUIRE : GNUTLS_CERT_REQUEST);
 	if (tls->verifies)
 		gnutls_session_set_verify_cert2(session, &client_usage, 1, 0);
 	if (tls->only_tls13)
-		MUST(gnutls_priority_set_direct(session,
-		    TLS_PRIORITIES ":-VERS-TLS1.2", NULL) == GNUTLS_E_SUCCESS);
-	gnutls_handshake_set_hook_function(session,
-	    GNUTLS_HANDSHAKE_CERTIFICATE_VERIFY, GNUTLS_HOOK_PRE,
-	    refuse_slow_key);
+		MUST(gnutls_priority_set_direct(session, TLS_PRIORITIES ":-VERS-TLS1.2", NULL) ==
+		    GNUTLS_E_SUCCESS);
+	gnutls_handshake_set_hook_function(session, GNUTLS_HANDSHAKE_CERTIFICATE_VERIFY,
+	    GNUTLS_HOOK_PRE, refuse_slow_key);
 }
 
 bool
@@ -174,8 +168,7 @@ tls_chain(void *session, struct buf *chain, struct diag *diag)
 }
 
 enum err
-tls_peer(void *session, const struct pki *pki, struct pki_peer **ret,
-    struct diag *diag)
+tls_peer(void *session, const struct pki *pki, struct pki_peer **ret, struct diag *diag)
 {
 	struct buf chain = { 0 };
 	enum err e = pki == NULL ? ERR_NOTFOUND : tls_chain(session, &chain, diag);
@@ -201,7 +194,8 @@ tls_external_peer(const struct tls *tls, void *session, struct arena *arena)
 	struct buf chain = { 0 };
 	gnutls_x509_crt_t leaf;
 	unsigned n = 0;
-	const gnutls_datum_t *certs = tls == NULL || !tls->verifies ? NULL :
+	const gnutls_datum_t *certs = tls == NULL || !tls->verifies ?
+	    NULL :
 	    gnutls_certificate_get_peers(session, &n);
 
 	if (certs == NULL || n == 0 || tls_external_expired(tls, session))

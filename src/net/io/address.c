@@ -18,9 +18,8 @@ parse_unix(const char *path, struct net_address *address, struct diag *diag)
 	size_t len = strlen(path);
 
 	if (len == 0 || len >= sizeof(un->sun_path))
-		return err_set(diag, ERR_INVAL,
-		    "socket path \"%s\": must have 1 to %zu bytes", path,
-		    sizeof(un->sun_path) - 1);
+		return err_set(diag, ERR_INVAL, "socket path \"%s\": must have 1 to %zu bytes",
+		    path, sizeof(un->sun_path) - 1);
 	un->sun_family = AF_UNIX;
 	memcpy(un->sun_path, path, len + 1);
 	address->len = sizeof(*un);
@@ -49,8 +48,10 @@ parse_port(const char *text, in_port_t *ret_port)
 bool
 net_is_host_name(const char *host)
 {
-	return host[0] != '\0' && host[strspn(host, "abcdefghijklmnopqrstuvwxyz"
-	    "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.")] == '\0';
+	return host[0] != '\0' &&
+	    host[strspn(host,
+		"abcdefghijklmnopqrstuvwxyz"
+		"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.")] == '\0';
 }
 
 static enum err
@@ -77,14 +78,14 @@ parse_host(const char *text, const char *host, in_port_t port, bool allow_name,
 	/* A host of only digits and dots is a mistyped IP address. */
 	address->is_name = allow_name && text[0] != '[' && net_is_host_name(host) &&
 	    host[strspn(host, "0123456789.")] != '\0';
-	return address->is_name ? OK : err_set(diag, ERR_INVAL,
-	    "address \"%s\": \"%s\" is neither an IP address nor %s",
-	    text, host, allow_name ? "a DNS name" : "localhost");
+	return address->is_name ?
+	    OK :
+	    err_set(diag, ERR_INVAL, "address \"%s\": \"%s\" is neither an IP address nor %s", text,
+		host, allow_name ? "a DNS name" : "localhost");
 }
 
 static enum err
-parse_address(const char *text, bool allow_name, struct net_address *ret_address,
-    struct diag *diag)
+parse_address(const char *text, bool allow_name, struct net_address *ret_address, struct diag *diag)
 {
 	struct net_address address = { .len = 0 };
 	char host[NET_ADDRESS_TEXT_MAX];
@@ -94,19 +95,16 @@ parse_address(const char *text, bool allow_name, struct net_address *ret_address
 	enum err e;
 
 	if (strlen(text) >= NET_ADDRESS_TEXT_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "an address may have at most %d bytes",
+		return err_set(diag, ERR_INVAL, "an address may have at most %d bytes",
 		    NET_ADDRESS_TEXT_MAX - 1);
 	strcpy(address.text, text);
 	if (text[0] == '/' || strncmp(text, "unix:", 5) == 0) {
-		e = parse_unix(text[0] == '/' ? text : text + 5, &address,
-		    diag);
+		e = parse_unix(text[0] == '/' ? text : text + 5, &address, diag);
 		goto out;
 	}
 	if (colon == NULL || !parse_port(colon + 1, &port))
 		return err_set(diag, ERR_INVAL,
-		    "address \"%s\": expected HOST:PORT or the path of a "
-		    "socket", text);
+		    "address \"%s\": expected HOST:PORT or the path of a socket", text);
 	len = (size_t)(colon - text);
 	if (len >= 2 && text[0] == '[' && text[len - 1] == ']') {
 		text++;
@@ -122,15 +120,13 @@ out:
 }
 
 enum err
-net_address_parse(const char *text, struct net_address *ret_address,
-    struct diag *diag)
+net_address_parse(const char *text, struct net_address *ret_address, struct diag *diag)
 {
 	return parse_address(text, false, ret_address, diag);
 }
 
 enum err
-net_address_parse_remote(const char *text, struct net_address *ret_address,
-    struct diag *diag)
+net_address_parse_remote(const char *text, struct net_address *ret_address, struct diag *diag)
 {
 	return parse_address(text, true, ret_address, diag);
 }
@@ -145,16 +141,15 @@ const char *
 net_address_path(const struct net_address *address)
 {
 	return net_address_is_unix(address) ?
-	    ((const struct sockaddr_un *)&address->sockaddr)->sun_path : NULL;
+	    ((const struct sockaddr_un *)&address->sockaddr)->sun_path :
+	    NULL;
 }
 
 bool
 net_address_is_local(const struct net_address *address)
 {
-	const struct sockaddr_in *in =
-	    (const struct sockaddr_in *)&address->sockaddr;
-	const struct sockaddr_in6 *in6 =
-	    (const struct sockaddr_in6 *)&address->sockaddr;
+	const struct sockaddr_in *in = (const struct sockaddr_in *)&address->sockaddr;
+	const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)&address->sockaddr;
 
 	switch (address->sockaddr.ss_family) {
 	case AF_UNIX:
@@ -169,8 +164,7 @@ net_address_is_local(const struct net_address *address)
 }
 
 void
-net_address_format(const struct sockaddr *sockaddr,
-    char out[NET_ADDRESS_TEXT_MAX])
+net_address_format(const struct sockaddr *sockaddr, char out[NET_ADDRESS_TEXT_MAX])
 {
 	const struct sockaddr_in *in = (const struct sockaddr_in *)sockaddr;
 	const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)sockaddr;
@@ -179,18 +173,16 @@ net_address_format(const struct sockaddr *sockaddr,
 
 	switch (sockaddr->sa_family) {
 	case AF_UNIX:
-		snprintf(out, NET_ADDRESS_TEXT_MAX, "%.*s",
-		    (int)sizeof(un->sun_path), un->sun_path);
+		snprintf(out, NET_ADDRESS_TEXT_MAX, "%.*s", (int)sizeof(un->sun_path),
+		    un->sun_path);
 		break;
 	case AF_INET:
 		inet_ntop(AF_INET, &in->sin_addr, host, sizeof(host));
-		snprintf(out, NET_ADDRESS_TEXT_MAX, "%s:%u", host,
-		    ntohs(in->sin_port));
+		snprintf(out, NET_ADDRESS_TEXT_MAX, "%s:%u", host, ntohs(in->sin_port));
 		break;
 	case AF_INET6:
 		inet_ntop(AF_INET6, &in6->sin6_addr, host, sizeof(host));
-		snprintf(out, NET_ADDRESS_TEXT_MAX, "[%s]:%u", host,
-		    ntohs(in6->sin6_port));
+		snprintf(out, NET_ADDRESS_TEXT_MAX, "[%s]:%u", host, ntohs(in6->sin6_port));
 		break;
 	default:
 		snprintf(out, NET_ADDRESS_TEXT_MAX, "unknown");
@@ -198,15 +190,14 @@ net_address_format(const struct sockaddr *sockaddr,
 }
 
 bool
-net_address_is_same_host(const struct sockaddr_storage *a,
-    const struct sockaddr_storage *b)
+net_address_is_same_host(const struct sockaddr_storage *a, const struct sockaddr_storage *b)
 {
 	if (a->ss_family != b->ss_family)
 		return false;
 	if (a->ss_family == AF_INET6)
 		return memcmp(&((const struct sockaddr_in6 *)a)->sin6_addr,
-		    &((const struct sockaddr_in6 *)b)->sin6_addr,
-		    sizeof(struct in6_addr)) == 0;
+			   &((const struct sockaddr_in6 *)b)->sin6_addr,
+			   sizeof(struct in6_addr)) == 0;
 	return a->ss_family == AF_INET &&
 	    ((const struct sockaddr_in *)a)->sin_addr.s_addr ==
 	    ((const struct sockaddr_in *)b)->sin_addr.s_addr;
@@ -220,22 +211,20 @@ net_unix_clear(const char *path, int type, struct diag *diag)
 	int fd, status;
 
 	if (strlen(path) >= sizeof(un.sun_path))
-		return err_set(diag, ERR_LIMIT, "%s: socket path too long",
-		    path);
+		return err_set(diag, ERR_LIMIT, "%s: socket path too long", path);
 	memcpy(un.sun_path, path, strlen(path) + 1);
 	if (lstat(path, &st) != 0)
 		return OK;
 	if (!S_ISSOCK(st.st_mode))
-		return err_set(diag, ERR_EXISTS, "%s exists and is not a socket",
-		    path);
+		return err_set(diag, ERR_EXISTS, "%s exists and is not a socket", path);
 	fd = socket(AF_UNIX, type | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return err_errno(diag, "socket");
 	status = connect(fd, (const struct sockaddr *)&un, sizeof(un));
 	IGNORE_RESULT(close(fd));
 	if (status == 0)
-		return err_set(diag, ERR_EXISTS,
-		    "%s: another process is listening on this socket", path);
+		return err_set(diag, ERR_EXISTS, "%s: another process is listening on this socket",
+		    path);
 	if (unlink(path) != 0 && errno != ENOENT)
 		return err_errno(diag, path);
 	return OK;

@@ -21,13 +21,13 @@ struct net_address {
 
 /* Parses "127.0.0.1:7000", "[::1]:7000", "localhost:7000", "unix:/path" or
  * "/path". Other host names are not resolved. Returns ERR_INVAL. */
-MUST_CHECK enum err net_address_parse(const char *text,
-    struct net_address *ret_address, struct diag *diag);
+MUST_CHECK enum err net_address_parse(const char *text, struct net_address *ret_address,
+    struct diag *diag);
 
 /* Parses an address to connect to. It works like net_address_parse(), and also accepts
  * a DNS name, such as "ctl1.example:7000", which net_connect() resolves. */
-MUST_CHECK enum err net_address_parse_remote(const char *text,
-    struct net_address *ret_address, struct diag *diag);
+MUST_CHECK enum err net_address_parse_remote(const char *text, struct net_address *ret_address,
+    struct diag *diag);
 
 /* Returns true if `host` has only the characters of a DNS name or IPv4 address. */
 bool net_is_host_name(const char *host);
@@ -38,8 +38,7 @@ bool net_address_is_unix(const struct net_address *address);
 const char *net_address_path(const struct net_address *address);
 /* Removes a stale Unix socket at `path`. Returns ERR_EXISTS if a process
  * listens on it or the file is not a socket. */
-MUST_CHECK enum err net_unix_clear(const char *path, int type,
-    struct diag *diag);
+MUST_CHECK enum err net_unix_clear(const char *path, int type, struct diag *diag);
 /* Opens a nonblocking socket of `type`, bound to `address`. A stream socket also listens. A Unix
  * socket gets `mode` unless that is 0, and the caller must unlink it. Fails like
  * net_unix_clear(), or with ERR_IO. */
@@ -51,8 +50,6 @@ unsigned net_socket_port(int fd);
 bool net_address_is_local(const struct net_address *address);
 /* Returns true if both have one IP address, ignoring ports. Always false for
  * Unix sockets. */
-bool net_address_is_same_host(const struct sockaddr_storage *a,
-    const struct sockaddr_storage *b);
+bool net_address_is_same_host(const struct sockaddr_storage *a, const struct sockaddr_storage *b);
 /* Formats an address as "127.0.0.1:7000" or a path. */
-void net_address_format(const struct sockaddr *sockaddr,
-    char out[NET_ADDRESS_TEXT_MAX]);
+void net_address_format(const struct sockaddr *sockaddr, char out[NET_ADDRESS_TEXT_MAX]);

@@ -31,8 +31,9 @@ net_task_new(uv_loop_t *loop, net_fn *run, net_fn *done, void *data)
 {
 	struct net_task *task = mem_alloc(sizeof(*task));
 
-	*task = (struct net_task){ .run = run, .done = done, .data = data,
-		.pool = net_pool_new(loop, 1, 1) };
+	*task = (struct net_task){
+		.run = run, .done = done, .data = data, .pool = net_pool_new(loop, 1, 1)
+	};
 	return task;
 }
 

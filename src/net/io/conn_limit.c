@@ -33,24 +33,20 @@ conn_limit_mark_authenticated(struct conn_limit *limit, struct conn_slot *slot)
 	if (!slot->unauthenticated)
 		return;
 	slot->unauthenticated = false;
-	*(slot->newer != NULL ? &slot->newer->older : &limit->newest) =
-	    slot->older;
-	*(slot->older != NULL ? &slot->older->newer : &limit->oldest) =
-	    slot->newer;
+	*(slot->newer != NULL ? &slot->newer->older : &limit->newest) = slot->older;
+	*(slot->older != NULL ? &slot->older->newer : &limit->oldest) = slot->newer;
 	limit->n_unauthenticated--;
 }
 
 void
-conn_limit_add(struct conn_limit *limit, struct conn_slot *slot,
-    struct str host_name)
+conn_limit_add(struct conn_limit *limit, struct conn_slot *slot, struct str host_name)
 {
 	struct conn_host *host = map_get(&limit->hosts, host_name);
 
 	if (host == NULL) {
 		host = mem_zalloc(sizeof(*host));
 		host->name = mem_memdup0(host_name.p, host_name.len);
-		IGNORE_RESULT(map_put(&limit->hosts, str_from(host->name,
-		    host_name.len), host));
+		IGNORE_RESULT(map_put(&limit->hosts, str_from(host->name, host_name.len), host));
 	}
 	host->n++;
 	limit->n_all++;
@@ -78,8 +74,7 @@ conn_limit_remove(struct conn_limit *limit, struct conn_slot *slot)
 }
 
 void
-conn_limit_set_partial(struct conn_limit *limit, struct conn_slot *slot,
-    size_t partial)
+conn_limit_set_partial(struct conn_limit *limit, struct conn_slot *slot, size_t partial)
 {
 	limit->partial += partial - slot->partial;
 	slot->partial = partial;
@@ -89,8 +84,7 @@ bool
 conn_limit_exceeds_share(const struct conn_limit *limit, const struct conn_slot *slot,
     unsigned capacity)
 {
-	return slot->host->n >
-	    fair_share(capacity, limit->n_all - slot->host->n, limit->hosts.n);
+	return slot->host->n > fair_share(capacity, limit->n_all - slot->host->n, limit->hosts.n);
 }
 
 static bool
@@ -107,8 +101,7 @@ conn_limit_pick_victim(const struct conn_limit *limit, struct conn_slot *slot)
 	bool host_full = is_above(slot->host->n, limit->host_max);
 	struct conn_slot *first = NULL, *p;
 
-	if (!host_full &&
-	    !is_above(limit->n_unauthenticated, limit->unauthenticated_max) &&
+	if (!host_full && !is_above(limit->n_unauthenticated, limit->unauthenticated_max) &&
 	    !is_above(limit->n_all, limit->all_max))
 		return NULL;
 	for (p = limit->oldest; p != NULL; p = p->newer) {

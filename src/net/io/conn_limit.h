@@ -28,16 +28,13 @@ struct conn_limit { /* Zero-initialize and set the limits; 0 is unlimited. */
 void conn_limit_fini(struct conn_limit *limit);
 /* Adds a connection from `host_name`. It counts as unauthenticated if those are
  * limited. */
-void conn_limit_add(struct conn_limit *limit, struct conn_slot *slot,
-    struct str host_name);
+void conn_limit_add(struct conn_limit *limit, struct conn_slot *slot, struct str host_name);
 
 /* Releases a slot. Does nothing if it was never added. */
-void conn_limit_remove(struct conn_limit *limit,
-    struct conn_slot *slot);
+void conn_limit_remove(struct conn_limit *limit, struct conn_slot *slot);
 
 /* Marks the connection as authenticated, which exempts it from eviction. */
-void conn_limit_mark_authenticated(struct conn_limit *limit,
-    struct conn_slot *slot);
+void conn_limit_mark_authenticated(struct conn_limit *limit, struct conn_slot *slot);
 
 /* Returns true if the host of `slot`, which may stand for a region, holds more than its
  * fair_share() of `capacity`. */
@@ -45,12 +42,10 @@ bool conn_limit_exceeds_share(const struct conn_limit *limit, const struct conn_
     unsigned capacity);
 
 /* Sets the bytes that the connection buffers in incomplete frames. */
-void conn_limit_set_partial(struct conn_limit *limit, struct conn_slot *slot,
-    size_t partial);
+void conn_limit_set_partial(struct conn_limit *limit, struct conn_slot *slot, size_t partial);
 /* Returns the connection to evict so that `slot` fits, `slot` itself if no
  * other can be evicted, or NULL if all limits are met. */
-struct conn_slot *conn_limit_pick_victim(const struct conn_limit *limit,
-    struct conn_slot *slot);
+struct conn_slot *conn_limit_pick_victim(const struct conn_limit *limit, struct conn_slot *slot);
 
 /* An idle connection of a server that also evicts established ones, as HTTP and gRPC do. */
 struct idle_conn {

@@ -35,13 +35,12 @@ listener_readable(uv_poll_t *poll, int status, int events)
 	UNUSED(status);
 	UNUSED(events);
 	for (i = 0; i < LISTEN_BATCH; i++) {
-		ssize_t n = recv(listener->fd, listener->packet,
-		    sizeof(listener->packet), MSG_DONTWAIT);
+		ssize_t n = recv(listener->fd, listener->packet, sizeof(listener->packet),
+		    MSG_DONTWAIT);
 
 		if (n < 0)
 			return;
-		listener->fn(listener->owner,
-		    str_from(listener->packet, (size_t)n));
+		listener->fn(listener->owner, str_from(listener->packet, (size_t)n));
 	}
 }
 
@@ -64,14 +63,15 @@ datagram_parse_address(const char *text, bool insecure, struct net_address *addr
 	enum err e = net_address_parse(text, address, diag);
 
 	if (e == OK && !insecure && !net_address_is_local(address))
-		return err_set(diag, ERR_DENIED, "cannot listen on %s: not a "
-		    "loopback address; use --insecure to allow it", text);
+		return err_set(diag, ERR_DENIED,
+		    "cannot listen on %s: not a loopback address; use --insecure to allow it",
+		    text);
 	return e;
 }
 
 enum err
-datagram_open(uv_loop_t *loop, const char *text, bool insecure, datagram_fn *fn,
-    void *owner, struct datagram_listener **ret, struct diag *diag)
+datagram_open(uv_loop_t *loop, const char *text, bool insecure, datagram_fn *fn, void *owner,
+    struct datagram_listener **ret, struct diag *diag)
 {
 	struct datagram_listener *listener;
 	struct net_address address;
@@ -94,8 +94,7 @@ datagram_open(uv_loop_t *loop, const char *text, bool insecure, datagram_fn *fn,
 	IGNORE_RESULT(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size)));
 	MUST(uv_poll_init(loop, &listener->poll, listener->fd) == 0);
 	listener->poll.data = listener;
-	MUST(uv_poll_start(&listener->poll, UV_READABLE, listener_readable) ==
-	    0);
+	MUST(uv_poll_start(&listener->poll, UV_READABLE, listener_readable) == 0);
 	*ret = listener;
 	return OK;
 }

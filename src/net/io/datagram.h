@@ -10,9 +10,8 @@ typedef void datagram_fn(void *owner, struct str packet);
 
 /* Listens on `address`, a UDP HOST:PORT or "unix:PATH", and calls `fn` for each
  * datagram. Returns ERR_DENIED for a non-local address without `insecure`. */
-MUST_CHECK enum err datagram_open(uv_loop_t *loop, const char *address,
-    bool insecure, datagram_fn *fn, void *owner, struct datagram_listener **ret,
-    struct diag *diag);
+MUST_CHECK enum err datagram_open(uv_loop_t *loop, const char *address, bool insecure,
+    datagram_fn *fn, void *owner, struct datagram_listener **ret, struct diag *diag);
 
 /* Closes the listener asynchronously. Accepts NULL. */
 void datagram_close(struct datagram_listener *listener);

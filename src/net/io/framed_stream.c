@@ -47,10 +47,8 @@ on_closed(uv_handle_t *handle)
 	if (--stream->n_open != 0)
 		return;
 	if (!stream->quiet)
-		stream->ops->on_close(stream, stream->close_reason, &stream->diag,
-		    stream->data);
-	else if (stream->close_reason == ERR_DENIED &&
-	    stream->ops->on_auth_failure != NULL)
+		stream->ops->on_close(stream, stream->close_reason, &stream->diag, stream->data);
+	else if (stream->close_reason == ERR_DENIED && stream->ops->on_auth_failure != NULL)
 		stream->ops->on_auth_failure(&stream->diag, stream->data);
 	if (stream->listener != NULL) {
 		stream->listener->n_streams--;
@@ -75,8 +73,7 @@ net_stream_shut(struct net_stream *stream, enum err reason, const char *text)
 	stream->state = CLOSING;
 	stream->close_reason = reason;
 	if (reason != OK)
-		IGNORE_RESULT(err_set(&stream->diag, reason, "%s: %s", stream->peer,
-		    text));
+		IGNORE_RESULT(err_set(&stream->diag, reason, "%s: %s", stream->peer, text));
 	uv_close(&stream->h.handle, on_closed);
 	uv_close((uv_handle_t *)&stream->timer, on_closed);
 }
@@ -102,9 +99,8 @@ check_timeouts(struct net_stream *stream, uint64_t now)
 	    stream->throttled_at == 0 &&
 	    has_expired(now, stream->connect_at, config->connect_timeout_ms)) {
 		net_stream_shut(stream, ERR_TIMEOUT,
-		    stream->state == CONNECTING ?
-			"connection timed out" :
-			"authentication timed out");
+		    stream->state == CONNECTING ? "connection timed out" :
+						  "authentication timed out");
 		return;
 	}
 	if (stream->state <= HANDSHAKING)
@@ -114,16 +110,13 @@ check_timeouts(struct net_stream *stream, uint64_t now)
 		stream->write_at = now;
 	stream->left_before = left;
 	if (has_expired(now, stream->write_at, config->write_timeout_ms)) {
-		net_stream_shut(stream, ERR_TIMEOUT,
-		    "write timed out: the peer is not reading");
+		net_stream_shut(stream, ERR_TIMEOUT, "write timed out: the peer is not reading");
 		return;
 	}
 	if (stream->state == FINISHING)
 		return;
-	if (stream->in.len != 0 &&
-	    has_expired(now, stream->frame_at, config->frame_timeout_ms))
-		net_stream_shut(stream, ERR_TIMEOUT,
-		    "timed out in the middle of a frame");
+	if (stream->in.len != 0 && has_expired(now, stream->frame_at, config->frame_timeout_ms))
+		net_stream_shut(stream, ERR_TIMEOUT, "timed out in the middle of a frame");
 	else if (has_expired(now, stream->idle_at, config->idle_timeout_ms))
 		net_stream_shut(stream, ERR_TIMEOUT, "idle timeout");
 }
@@ -148,8 +141,7 @@ on_poll(uv_timer_t *timer)
 		return;
 	check_timeouts(stream, uv_now(timer->loop));
 	if (stream->state != CLOSING)
-		timer_start(stream,
-		    stream->throttled_at != 0 ? HANDSHAKE_WINDOW_MS : UINT64_MAX);
+		timer_start(stream, stream->throttled_at != 0 ? HANDSHAKE_WINDOW_MS : UINT64_MAX);
 }
 
 /* Arms the timer for a quarter of the shortest timeout, or for `first_ms` if
@@ -160,7 +152,8 @@ timer_start(struct net_stream *stream, uint64_t first_ms)
 	const struct net_stream_config *config = &stream->config;
 	const unsigned limits[] = {
 		stream->state <= HANDSHAKING || stream->slot.unauthenticated ?
-			config->connect_timeout_ms : 0,
+		    config->connect_timeout_ms :
+		    0,
 		config->frame_timeout_ms,
 		config->idle_timeout_ms,
 		config->write_timeout_ms,
@@ -171,8 +164,7 @@ timer_start(struct net_stream *stream, uint64_t first_ms)
 		if (limits[i] != 0 && (shortest == 0 || limits[i] < shortest))
 			shortest = limits[i];
 	if (shortest != 0)
-		first_ms = MIN(first_ms,
-		    MIN(MAX(shortest / 4, TICK_MIN_MS), TICK_MAX_MS));
+		first_ms = MIN(first_ms, MIN(MAX(shortest / 4, TICK_MIN_MS), TICK_MAX_MS));
 	if (stream->batch.len != 0)
 		first_ms = 0;
 	if (first_ms != UINT64_MAX)
@@ -191,8 +183,7 @@ out_free(struct write_request *out)
 static void
 on_written(uv_write_t *write, int status)
 {
-	struct write_request *out = CONTAINER_OF(write, struct write_request,
-	    write);
+	struct write_request *out = CONTAINER_OF(write, struct write_request, write);
 	struct net_stream *stream = out->stream;
 
 	stream->queued -= out->bytes.len;
@@ -266,11 +257,10 @@ find_frame(struct net_stream *stream, size_t at, struct str *ret)
 		return false;
 	memcpy(&len, p, sizeof(len));
 	len = ntohl(len);
-	if (len > (stream->config.anonymous_frame_max != 0 &&
-	    stream->slot.unauthenticated ? stream->config.anonymous_frame_max :
-	    stream->config.frame_max)) {
-		net_stream_shut(stream, ERR_LIMIT,
-		    "received a frame that is too long");
+	if (len > (stream->config.anonymous_frame_max != 0 && stream->slot.unauthenticated ?
+			  stream->config.anonymous_frame_max :
+			  stream->config.frame_max)) {
+		net_stream_shut(stream, ERR_LIMIT, "received a frame that is too long");
 		return false;
 	}
 	*ret = str_from(p + NET_FRAME_HEADER, len);
@@ -290,14 +280,13 @@ parse(struct net_stream *stream)
 	while (stream->state == OPENED && find_frame(stream, at, &frame)) {
 		stream->idle_at = uv_now(stream->timer.loop);
 		stream->frame_at = stream->idle_at;
-		stream->ops->on_frame(stream, (const unsigned char *)frame.p,
-		    frame.len, stream->data);
+		stream->ops->on_frame(stream, (const unsigned char *)frame.p, frame.len,
+		    stream->data);
 		at = (size_t)(frame.p - stream->in.data) + frame.len;
 	}
 	stream->parsing = false;
 	if (at != 0) {
-		memmove(stream->in.data, stream->in.data + at,
-		    stream->in.len - at);
+		memmove(stream->in.data, stream->in.data + at, stream->in.len - at);
 		stream->in.len -= at;
 	}
 	/* Release the memory that a large frame needed. */
@@ -310,8 +299,7 @@ static void
 on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buf)
 {
 	struct net_stream *stream = handle->data;
-	struct buf *to = stream->config.pki == NULL ? &stream->in :
-	    &stream->raw;
+	struct buf *to = stream->config.pki == NULL ? &stream->in : &stream->raw;
 
 	UNUSED(suggested);
 	buf_reserve(to, NET_READ_SIZE);
@@ -341,13 +329,12 @@ process_tls(struct net_stream *stream)
 	enum err e;
 
 	if (stream->session == NULL) {
-		stream->session = pki_session_new(stream->config.pki,
-		    stream->listener == NULL);
+		stream->session = pki_session_new(stream->config.pki, stream->listener == NULL);
 		if (stream->config.anonymous_frame_max != 0)
 			pki_session_allow_anonymous(stream->session, NULL);
 	}
-	e = pki_session_read(stream->session, stream->raw.data, stream->raw.len,
-	    &stream->in, &out, &diag);
+	e = pki_session_read(stream->session, stream->raw.data, stream->raw.len, &stream->in, &out,
+	    &diag);
 	buf_clear(&stream->raw);
 	IGNORE_RESULT(out.len != 0 && write_raw(stream, &out) != OK);
 	buf_fini(&out);
@@ -357,16 +344,14 @@ process_tls(struct net_stream *stream)
 		/* Any excess is TLS's own output, such as key updates. */
 		net_stream_shut(stream, ERR_LIMIT,
 		    "the peer requests TLS output but does not read it");
-	else if (stream->state == HANDSHAKING &&
-	    pki_session_is_open(stream->session))
+	else if (stream->state == HANDSHAKING && pki_session_is_open(stream->session))
 		mark_open(stream);
 }
 
 bool
 handshake_budget_allows(struct handshake_budget *budget, uint64_t now_ms)
 {
-	const int64_t share_ns = HANDSHAKE_WINDOW_MS * NS_PER_MS *
-	    LIMIT_HANDSHAKE_SHARE / 100;
+	const int64_t share_ns = HANDSHAKE_WINDOW_MS * NS_PER_MS * LIMIT_HANDSHAKE_SHARE / 100;
 
 	if (now_ms - budget->since_ms >= HANDSHAKE_WINDOW_MS)
 		*budget = (struct handshake_budget){ .since_ms = now_ms };
@@ -392,16 +377,15 @@ static void
 step_handshake(struct net_stream *stream)
 {
 	struct net_listener *listener = stream->listener;
-	struct handshake_budget *budget = listener->config.handshake_budget !=
-		NULL ?
+	struct handshake_budget *budget = listener->config.handshake_budget != NULL ?
 	    listener->config.handshake_budget :
 	    &listener->handshake_budget;
 	uint64_t now = uv_now(stream->timer.loop);
 	int64_t start_ns = clock_mono_ns();
 
 	if (stream->throttled_at != 0 && peer_has_closed(stream)) {
-		net_stream_shut(stream, ERR_CLOSED, "closed the connection "
-		    "while its handshake was queued");
+		net_stream_shut(stream, ERR_CLOSED,
+		    "closed the connection while its handshake was queued");
 		return;
 	}
 	if (!handshake_budget_allows(budget, now)) {
@@ -431,9 +415,8 @@ on_read(uv_stream_t *handle, ssize_t n, const uv_buf_t *buf)
 		return;
 	if (n == UV_EOF) {
 		net_stream_shut(stream, ERR_CLOSED,
-		    stream->in.len == 0 ?
-			"closed the connection" :
-			"closed the connection in the middle of a frame");
+		    stream->in.len == 0 ? "closed the connection" :
+					  "closed the connection in the middle of a frame");
 		return;
 	}
 	if (n < 0) {
@@ -506,9 +489,8 @@ ignore_sigpipe(void)
 }
 
 struct net_stream *
-net_stream_new(uv_loop_t *loop, bool is_unix,
-    const struct net_stream_config *config, const struct net_stream_ops *ops,
-    void *data)
+net_stream_new(uv_loop_t *loop, bool is_unix, const struct net_stream_config *config,
+    const struct net_stream_ops *ops, void *data)
 {
 	struct net_stream *stream = mem_zalloc(sizeof(*stream));
 
@@ -533,8 +515,7 @@ net_stream_new(uv_loop_t *loop, bool is_unix,
 static void
 connect_tcp(struct net_stream *stream, const struct sockaddr *address)
 {
-	int status = uv_tcp_connect(&stream->connect, &stream->h.tcp, address,
-	    on_connect);
+	int status = uv_tcp_connect(&stream->connect, &stream->h.tcp, address, on_connect);
 
 	if (status != 0)
 		net_stream_shut(stream, ERR_IO, uv_strerror(status));
@@ -555,8 +536,8 @@ on_resolved(const struct sockaddr *address, const char *error, void *data)
 
 enum err
 net_connect(uv_loop_t *loop, const struct net_address *address,
-    const struct net_stream_config *config, const struct net_stream_ops *ops,
-    void *data, struct net_stream **ret_stream, struct diag *diag)
+    const struct net_stream_config *config, const struct net_stream_ops *ops, void *data,
+    struct net_stream **ret_stream, struct diag *diag)
 {
 	bool is_unix = net_address_is_unix(address);
 	struct net_stream *stream;
@@ -576,8 +557,8 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
 	}
 	if (!address->is_name)
 		connect_tcp(stream, (const struct sockaddr *)&address->sockaddr);
-	else if (net_lookup_start(loop, address, on_resolved, stream, &stream->lookup,
-	    &cause) != OK)
+	else if (net_lookup_start(loop, address, on_resolved, stream, &stream->lookup, &cause) !=
+	    OK)
 		net_stream_shut(stream, ERR_NOTFOUND, cause.text);
 	return OK;
 }
@@ -585,8 +566,7 @@ net_connect(uv_loop_t *loop, const struct net_address *address,
 /* -- Public interface ------------------------------------------------------ */
 
 enum err
-net_stream_sendv(struct net_stream *stream, const struct str parts[],
-    size_t n_parts)
+net_stream_sendv(struct net_stream *stream, const struct str parts[], size_t n_parts)
 {
 	bool starts_batch = stream->batch.len == 0;
 	size_t len = 0;
@@ -667,8 +647,7 @@ void
 net_stream_mark_authenticated(struct net_stream *stream)
 {
 	if (stream->listener != NULL)
-		conn_limit_mark_authenticated(&stream->listener->limit,
-		    &stream->slot);
+		conn_limit_mark_authenticated(&stream->listener->limit, &stream->slot);
 	if (stream->state == OPENED)
 		timer_start(stream, UINT64_MAX);
 }
@@ -682,16 +661,15 @@ net_stream_is_tls(const struct net_stream *stream)
 const struct pki_identity *
 net_stream_identity(const struct net_stream *stream)
 {
-	return stream->session == NULL ||
-	    pki_session_peer(stream->session) == NULL ? NULL :
+	return stream->session == NULL || pki_session_peer(stream->session) == NULL ?
+	    NULL :
 	    pki_peer_identity(pki_session_peer(stream->session));
 }
 
 enum err
 net_stream_recheck(const struct net_stream *stream, struct diag *diag)
 {
-	return net_stream_identity(stream) == NULL ? OK :
-	    pki_session_check(stream->session, diag);
+	return net_stream_identity(stream) == NULL ? OK : pki_session_check(stream->session, diag);
 }
 
 void
@@ -703,8 +681,8 @@ net_stream_set_idle_timeout(struct net_stream *stream, unsigned ms)
 }
 
 enum err
-net_stream_credentials(const struct net_stream *stream, uid_t *ret_uid,
-    gid_t *ret_gid, pid_t *ret_pid)
+net_stream_credentials(const struct net_stream *stream, uid_t *ret_uid, gid_t *ret_gid,
+    pid_t *ret_pid)
 {
 	struct ucred cred;
 	socklen_t len = sizeof(cred);

@@ -57,14 +57,14 @@ struct net_stream_config {
 struct net_stream_ops {
 	void (*on_open)(struct net_stream *stream, void *data); /* may be NULL */
 	/* Delivers a frame. `bytes` is valid only during the call. */
-	void (*on_frame)(struct net_stream *stream, const unsigned char *bytes,
-	    size_t len, void *data);
+	void (*on_frame)(struct net_stream *stream, const unsigned char *bytes, size_t len,
+	    void *data);
 	/* Called after a write completes and frees queue space. May be NULL. */
 	void (*on_sent)(struct net_stream *stream, void *data);
 	/* `reason` is OK if the owner closed the stream and ERR_CLOSED at EOF.
 	 * Any other code is an error that `diag` describes. */
-	void (*on_close)(struct net_stream *stream, enum err reason,
-	    const struct diag *diag, void *data);
+	void (*on_close)(struct net_stream *stream, enum err reason, const struct diag *diag,
+	    void *data);
 	/* Called with the listener's data when an accepted peer fails TLS
 	 * authentication. May be NULL. */
 	void (*on_auth_failure)(const struct diag *diag, void *data);
@@ -73,19 +73,17 @@ struct net_stream_ops {
 /* Starts connecting. Returns ERR_INVAL for an empty address; other errors
  * arrive through on_close. `ops` and `data` are borrowed until then. A DNS name
  * is resolved for each call, and ERR_NOTFOUND means that this failed. */
-MUST_CHECK enum err net_connect(uv_loop_t *loop,
-    const struct net_address *address, const struct net_stream_config *config,
-    const struct net_stream_ops *ops, void *data,
+MUST_CHECK enum err net_connect(uv_loop_t *loop, const struct net_address *address,
+    const struct net_stream_config *config, const struct net_stream_ops *ops, void *data,
     struct net_stream **ret_stream, struct diag *diag);
 
 /* Queues a copy of one frame. Returns ERR_BUSY if that would exceed `send_max`,
  * ERR_LIMIT if it exceeds `frame_max`, and ERR_CLOSED if the stream is not
  * open. */
-MUST_CHECK enum err net_stream_send(struct net_stream *stream,
-    const void *bytes, size_t len);
+MUST_CHECK enum err net_stream_send(struct net_stream *stream, const void *bytes, size_t len);
 /* Works like net_stream_send() for the concatenation of `parts`. */
-MUST_CHECK enum err net_stream_sendv(struct net_stream *stream,
-    const struct str parts[], size_t n_parts);
+MUST_CHECK enum err net_stream_sendv(struct net_stream *stream, const struct str parts[],
+    size_t n_parts);
 
 /* Returns the bytes in the send queue, including headers. */
 size_t net_stream_queued(const struct net_stream *stream);
@@ -113,14 +111,13 @@ void net_stream_mark_authenticated(struct net_stream *stream);
 const struct pki_identity *net_stream_identity(const struct net_stream *stream);
 /* Revalidates the peer's certificate on a long-lived stream. Returns ERR_DENIED
  * if it has expired or its CA is no longer trusted. */
-MUST_CHECK enum err net_stream_recheck(const struct net_stream *stream,
-    struct diag *diag);
+MUST_CHECK enum err net_stream_recheck(const struct net_stream *stream, struct diag *diag);
 /* Changes the idle timeout, for example after authentication. */
 void net_stream_set_idle_timeout(struct net_stream *stream, unsigned ms);
 /* Returns the peer credentials (SO_PEERCRED) of a Unix socket, or
  * ERR_UNSUPPORTED for TCP. */
-MUST_CHECK enum err net_stream_credentials(const struct net_stream *stream,
-    uid_t *ret_uid, gid_t *ret_gid, pid_t *ret_pid);
+MUST_CHECK enum err net_stream_credentials(const struct net_stream *stream, uid_t *ret_uid,
+    gid_t *ret_gid, pid_t *ret_pid);
 /* Returns the peer's address for use in messages. */
 const char *net_stream_peer(const struct net_stream *stream);
 
@@ -153,9 +150,8 @@ struct net_listener_config {
  * socket is replaced, and a live one gives ERR_EXISTS. Returns ERR_DENIED for a
  * non-loopback address without `pki` or `insecure`, and ERR_IO if binding
  * fails. */
-MUST_CHECK enum err net_listen(uv_loop_t *loop,
-    const struct net_address *address, const struct net_listener_config *config,
-    const struct net_stream_ops *ops, void *data,
+MUST_CHECK enum err net_listen(uv_loop_t *loop, const struct net_address *address,
+    const struct net_listener_config *config, const struct net_stream_ops *ops, void *data,
     struct net_listener **ret_listener, struct diag *diag);
 /* Returns the ERR_DENIED that net_listen() would, without binding. */
 MUST_CHECK enum err net_listen_check(const struct net_address *address,

@@ -59,8 +59,7 @@ struct net_listener {
 
 /* Creates an unconnected stream, which is closed like any other. */
 struct net_stream *net_stream_new(uv_loop_t *loop, bool is_unix,
-    const struct net_stream_config *config, const struct net_stream_ops *ops,
-    void *data);
+    const struct net_stream_config *config, const struct net_stream_ops *ops, void *data);
 /* Starts the handshake or opens the stream once its socket is connected. */
 void net_stream_connected(struct net_stream *stream);
 /* Starts closing the stream. Only the first reason is kept. */

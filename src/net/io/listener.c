@@ -21,10 +21,8 @@ format_peer(struct net_stream *stream, const struct net_listener *listener)
 	int len = sizeof(peer);
 
 	if (net_address_is_unix(&listener->address) ||
-	    uv_tcp_getpeername(&stream->h.tcp, (struct sockaddr *)&peer,
-		&len) != 0)
-		memcpy(stream->peer, listener->address.text,
-		    sizeof(stream->peer));
+	    uv_tcp_getpeername(&stream->h.tcp, (struct sockaddr *)&peer, &len) != 0)
+		memcpy(stream->peer, listener->address.text, sizeof(stream->peer));
 	else
 		net_address_format((struct sockaddr *)&peer, stream->peer);
 }
@@ -43,11 +41,10 @@ admit_connection(struct net_listener *listener, struct net_stream *stream)
 		host.len = (size_t)(colon - stream->peer);
 	conn_limit_add(&listener->limit, &stream->slot, host);
 	while (stream->state != CLOSING &&
-	    (victim = conn_limit_pick_victim(&listener->limit,
-		 &stream->slot)) != NULL)
-		net_stream_shut(CONTAINER_OF(victim, struct net_stream, slot),
-		    ERR_BUSY, victim == &stream->slot ? "too many connections" :
-			"evicted to make room for a new connection");
+	    (victim = conn_limit_pick_victim(&listener->limit, &stream->slot)) != NULL)
+		net_stream_shut(CONTAINER_OF(victim, struct net_stream, slot), ERR_BUSY,
+		    victim == &stream->slot ? "too many connections" :
+					      "evicted to make room for a new connection");
 }
 
 static void
@@ -58,9 +55,8 @@ on_connection(uv_stream_t *handle, int status)
 
 	if (status != 0 || listener->closing)
 		return; /* libuv retries the accept. */
-	stream = net_stream_new(handle->loop,
-	    net_address_is_unix(&listener->address), &listener->config.stream,
-	    listener->ops, listener->data);
+	stream = net_stream_new(handle->loop, net_address_is_unix(&listener->address),
+	    &listener->config.stream, listener->ops, listener->data);
 	stream->listener = listener;
 	stream->connect_at = uv_now(handle->loop);
 	stream->quiet = true;
@@ -88,8 +84,7 @@ bind_unix(struct net_listener *listener, struct diag *diag)
 		return e;
 	status = uv_pipe_bind(&listener->h.pipe, path);
 	if (status != 0)
-		return err_set(diag, ERR_IO, "bind %s: %s", path,
-		    uv_strerror(status));
+		return err_set(diag, ERR_IO, "bind %s: %s", path, uv_strerror(status));
 	/* No client can connect before listen(), so this is not racy. */
 	if (chmod(path, mode == 0 ? 0600 : mode) != 0)
 		return err_errno(diag, path);
@@ -109,19 +104,18 @@ enum err
 net_listen_check(const struct net_address *address, const struct net_listener_config *config,
     struct diag *diag)
 {
-	if (!net_address_is_local(address) && config->stream.pki == NULL &&
-	    !config->insecure)
+	if (!net_address_is_local(address) && config->stream.pki == NULL && !config->insecure)
 		return err_set(diag, ERR_DENIED,
-		    "%s is not a loopback address: listening on it requires "
-		    "certificates (--pki-dir FOLDER)",
+		    "%s is not a loopback address: listening on it requires certificates "
+		    "(--pki-dir FOLDER)",
 		    address->text);
 	return OK;
 }
 
 enum err
 net_listen(uv_loop_t *loop, const struct net_address *address,
-    const struct net_listener_config *config, const struct net_stream_ops *ops,
-    void *data, struct net_listener **ret_listener, struct diag *diag)
+    const struct net_listener_config *config, const struct net_stream_ops *ops, void *data,
+    struct net_listener **ret_listener, struct diag *diag)
 {
 	struct net_listener *listener;
 	enum err e = net_listen_check(address, config, diag);
@@ -134,11 +128,9 @@ net_listen(uv_loop_t *loop, const struct net_address *address,
 	listener->ops = ops;
 	listener->data = data;
 	listener->address = *address;
-	listener->limit = (struct conn_limit){
-		.unauthenticated_max = config->unauthenticated_max,
+	listener->limit = (struct conn_limit){ .unauthenticated_max = config->unauthenticated_max,
 		.all_max = config->streams_max,
-		.host_max = config->host_max
-	};
+		.host_max = config->host_max };
 	if (net_address_is_unix(address)) {
 		uv_pipe_init(loop, &listener->h.pipe, 0);
 		listener->h.handle.data = listener;
@@ -146,18 +138,17 @@ net_listen(uv_loop_t *loop, const struct net_address *address,
 	} else {
 		uv_tcp_init(loop, &listener->h.tcp);
 		listener->h.handle.data = listener;
-		status = uv_tcp_bind(&listener->h.tcp,
-		    (const struct sockaddr *)&address->sockaddr, 0);
+		status = uv_tcp_bind(&listener->h.tcp, (const struct sockaddr *)&address->sockaddr,
+		    0);
 		if (status != 0)
 			e = err_set(diag, ERR_IO, "bind %s: %s", address->text,
 			    uv_strerror(status));
 	}
 	if (e == OK) {
-		status = uv_listen(&listener->h.stream, NET_BACKLOG,
-		    on_connection);
+		status = uv_listen(&listener->h.stream, NET_BACKLOG, on_connection);
 		if (status != 0)
-			e = err_set(diag, ERR_IO, "listen on %s: %s",
-			    address->text, uv_strerror(status));
+			e = err_set(diag, ERR_IO, "listen on %s: %s", address->text,
+			    uv_strerror(status));
 	}
 	if (e != OK) {
 		listener->closing = true;

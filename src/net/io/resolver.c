@@ -67,8 +67,7 @@ thread_run(void *data)
 }
 
 static enum err
-thread_start(struct lookup_thread *thread, struct str host, const char *port,
-    struct diag *diag)
+thread_start(struct lookup_thread *thread, struct str host, const char *port, struct diag *diag)
 {
 	struct lookup_request request = { "", "" };
 	int fds[2];
@@ -113,8 +112,8 @@ thread_release(struct lookup_thread *thread)
 }
 
 enum err
-net_resolve(const char *host, const char *port, int64_t deadline_ns,
-    struct net_addresses *ret, struct diag *diag)
+net_resolve(const char *host, const char *port, int64_t deadline_ns, struct net_addresses *ret,
+    struct diag *diag)
 {
 	struct lookup_thread thread = { .fd = -1 };
 	enum err e = thread_start(&thread, str_from_c(host), port, diag);
@@ -144,14 +143,14 @@ on_result(uv_poll_t *handle, int status, int events)
 
 	UNUSED(status);
 	UNUSED(events);
-	lookup->fn(error != NULL ? NULL :
-	    (struct sockaddr *)&found.items[rng_os_u64() % found.n], error, lookup->data);
+	lookup->fn(error != NULL ? NULL : (struct sockaddr *)&found.items[rng_os_u64() % found.n],
+	    error, lookup->data);
 	net_lookup_cancel(lookup);
 }
 
 enum err
-net_lookup_start(uv_loop_t *loop, const struct net_address *address, net_lookup_fn *fn,
-    void *data, struct net_lookup **ret_lookup, struct diag *diag)
+net_lookup_start(uv_loop_t *loop, const struct net_address *address, net_lookup_fn *fn, void *data,
+    struct net_lookup **ret_lookup, struct diag *diag)
 {
 	struct str host = str_from(address->text, strcspn(address->text, ":"));
 	struct lookup_thread thread = { .fd = -1 };

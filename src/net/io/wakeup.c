@@ -21,8 +21,7 @@ on_readable(uv_poll_t *poll, int status, int events)
 }
 
 void
-wakeup_init(struct wakeup *wakeup, uv_loop_t *loop,
-    void (*fn)(struct wakeup *wakeup), void *data)
+wakeup_init(struct wakeup *wakeup, uv_loop_t *loop, void (*fn)(struct wakeup *wakeup), void *data)
 {
 	wakeup->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	MUST(wakeup->fd >= 0);

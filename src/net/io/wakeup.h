@@ -19,8 +19,8 @@ struct wakeup {
 };
 
 /* Initializes a wakeup that calls `fn` on `loop`. Call this on the loop's thread. */
-void wakeup_init(struct wakeup *wakeup, uv_loop_t *loop,
-    void (*fn)(struct wakeup *wakeup), void *data);
+void wakeup_init(struct wakeup *wakeup, uv_loop_t *loop, void (*fn)(struct wakeup *wakeup),
+    void *data);
 /* Schedules the callback, from any thread. Earlier writes are visible to it,
  * and several signals may coalesce into one call. */
 void wakeup_signal(struct wakeup *wakeup);

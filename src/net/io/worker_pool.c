@@ -239,8 +239,7 @@ net_pool_new(uv_loop_t *loop, unsigned n_threads, unsigned queue_max)
 	pthread_mutex_init(&pool->lock, NULL);
 	pthread_cond_init(&pool->wake, NULL);
 	for (unsigned i = 0; i < n_threads; i++) {
-		int status = pthread_create(&pool->threads[i], NULL,
-		    pool_thread, pool);
+		int status = pthread_create(&pool->threads[i], NULL, pool_thread, pool);
 
 		assert(status == 0);
 		UNUSED(status);
@@ -282,8 +281,7 @@ tenant_new(struct net_pool *pool, struct str name)
 }
 
 enum err
-net_pool_submit_for(struct net_pool *pool, struct str name, net_fn *run, net_fn *done,
-    void *data)
+net_pool_submit_for(struct net_pool *pool, struct str name, net_fn *run, net_fn *done, void *data)
 {
 	struct tenant *tenant = map_get(&pool->tenants, name);
 	struct job *job;
@@ -291,9 +289,10 @@ net_pool_submit_for(struct net_pool *pool, struct str name, net_fn *run, net_fn 
 	if (pool->stopping)
 		return ERR_CLOSED;
 	/* Any number of tenants may still arrive, and each gets room for one job. */
-	if (pool->n_tenant_jobs == NET_POOL_QUEUE_MAX || (tenant != NULL &&
-	    tenant->n_jobs >= fair_share(pool->queue_max,
-	    pool->n_tenant_jobs - tenant->n_jobs, pool->queue_max)))
+	if (pool->n_tenant_jobs == NET_POOL_QUEUE_MAX ||
+	    (tenant != NULL &&
+		tenant->n_jobs >= fair_share(pool->queue_max, pool->n_tenant_jobs - tenant->n_jobs,
+				      pool->queue_max)))
 		return ERR_BUSY;
 	if (tenant == NULL)
 		tenant = tenant_new(pool, name);
@@ -345,8 +344,10 @@ void
 net_loop_set_low_latency(void)
 {
 	struct kernel_sched_attr attr = { .size = sizeof(attr),
-		.policy = SCHED_OTHER, .flags = KERNEL_RESET_ON_FORK,
-		.nice = getpriority(PRIO_PROCESS, 0), .runtime = LOOP_SLICE_NS };
+		.policy = SCHED_OTHER,
+		.flags = KERNEL_RESET_ON_FORK,
+		.nice = getpriority(PRIO_PROCESS, 0),
+		.runtime = LOOP_SLICE_NS };
 
 	IGNORE_RESULT(syscall(SYS_sched_setattr, 0, &attr, 0));
 }

@@ -35,18 +35,16 @@ struct net_pool;
 
 /* Starts 1 to NET_POOL_THREADS_MAX threads, with room for 1 to
  * NET_POOL_QUEUE_MAX jobs. */
-struct net_pool *net_pool_new(uv_loop_t *loop, unsigned n_threads,
-    unsigned queue_max);
+struct net_pool *net_pool_new(uv_loop_t *loop, unsigned n_threads, unsigned queue_max);
 /* Runs `run(data)` on a worker and then `done(data)` on the loop. Returns
  * ERR_BUSY if the queue is full, or ERR_CLOSED during shutdown. */
-MUST_CHECK enum err net_pool_submit(struct net_pool *pool, net_fn *run,
-    net_fn *done, void *data);
+MUST_CHECK enum err net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data);
 /* Submits a job as net_pool_submit() does, with fair queuing. The jobs of one `tenant`,
  * such as a region, run in order and one at a time, and tenants take turns. Returns
  * ERR_BUSY if the tenant has filled its share of the queue. Jobs with a tenant and jobs
  * without one each have room for `queue_max`. */
-MUST_CHECK enum err net_pool_submit_for(struct net_pool *pool, struct str tenant,
-    net_fn *run, net_fn *done, void *data);
+MUST_CHECK enum err net_pool_submit_for(struct net_pool *pool, struct str tenant, net_fn *run,
+    net_fn *done, void *data);
 /* Finishes all queued jobs, calls their `done` callbacks and joins the threads.
  * Accepts NULL. */
 void net_pool_close(struct net_pool *pool);

@@ -27,8 +27,7 @@ static const struct layout {
 enum { RSA_BITS_MIN = 2048 };
 
 enum err
-pki_path_in(const char *folder, const char *name, char out[PKI_PATH_BYTES],
-    struct diag *diag)
+pki_path_in(const char *folder, const char *name, char out[PKI_PATH_BYTES], struct diag *diag)
 {
 	if (snprintf(out, PKI_PATH_BYTES, "%s/%s", folder, name) < PKI_PATH_BYTES)
 		return OK;
@@ -89,8 +88,8 @@ credentials_free(struct credentials *c)
 }
 
 enum err
-pki_read_file(const char *folder, const char *name, char path[PKI_PATH_BYTES],
-    struct buf *text, struct diag *diag)
+pki_read_file(const char *folder, const char *name, char path[PKI_PATH_BYTES], struct buf *text,
+    struct diag *diag)
 {
 	enum err e = pki_path_in(folder, name, path, diag);
 
@@ -102,8 +101,8 @@ pki_read_file(const char *folder, const char *name, char path[PKI_PATH_BYTES],
 }
 
 enum err
-pki_read_private(const char *folder, const char *name,
-    char path[PKI_PATH_BYTES], struct buf *text, struct diag *diag)
+pki_read_private(const char *folder, const char *name, char path[PKI_PATH_BYTES], struct buf *text,
+    struct diag *diag)
 {
 	enum err e = pki_path_in(folder, name, path, diag);
 
@@ -113,8 +112,7 @@ pki_read_private(const char *folder, const char *name,
 }
 
 static MUST_CHECK enum err
-load_ca(struct credentials *c, const char *folder, const char *name,
-    struct diag *diag)
+load_ca(struct credentials *c, const char *folder, const char *name, struct diag *diag)
 {
 	STACK_OF(X509) *certs = NULL;
 	char path[PKI_PATH_BYTES];
@@ -130,8 +128,7 @@ load_ca(struct credentials *c, const char *folder, const char *name,
 }
 
 static MUST_CHECK enum err
-load_key(struct credentials *c, const char *folder, const char *name,
-    struct diag *diag)
+load_key(struct credentials *c, const char *folder, const char *name, struct diag *diag)
 {
 	char path[PKI_PATH_BYTES];
 	enum err e = pki_read_private(folder, name, path, &c->key, diag);
@@ -141,9 +138,8 @@ load_key(struct credentials *c, const char *folder, const char *name,
 	if (e == OK && EVP_PKEY_is_a(c->pkey, "RSA") &&
 	    (EVP_PKEY_get_bits(c->pkey) < RSA_BITS_MIN ||
 		EVP_PKEY_get_size(c->pkey) > PKI_SIGNATURE_MAX))
-		e = err_at(diag, ERR_UNSUPPORTED, path, 0, 0,
-		    "an RSA key must have %d to %d bits", RSA_BITS_MIN,
-		    8 * PKI_SIGNATURE_MAX);
+		e = err_at(diag, ERR_UNSUPPORTED, path, 0, 0, "an RSA key must have %d to %d bits",
+		    RSA_BITS_MIN, 8 * PKI_SIGNATURE_MAX);
 	return e;
 }
 
@@ -178,21 +174,17 @@ load_cert(struct credentials *c, const char *folder, const char *name,
 		add_der(&c->chain, sk_X509_value(certs, i));
 	/* OpenSSL would send the leaf twice if it stayed in the chain. */
 	cert = sk_X509_shift(certs);
-	if (c->chain.len > PKI_CHAIN_MAX ||
-	    sk_X509_num(certs) >= PKI_CHAIN_CERTS_MAX)
+	if (c->chain.len > PKI_CHAIN_MAX || sk_X509_num(certs) >= PKI_CHAIN_CERTS_MAX)
 		e = err_set(&cause, ERR_LIMIT, "too many certificates");
 	else if (X509_check_private_key(cert, c->pkey) != 1)
-		e = err_set(&cause, ERR_INVAL, "the certificate does not match "
-		    "the private key");
+		e = err_set(&cause, ERR_INVAL, "the certificate does not match the private key");
 	else if (pki_cert_identity(cert, ret_self, &cause) != OK)
 		e = ERR_INVAL;
-	else if (pki_cert_verify(c->store, cert, certs,
-		     X509_V_FLAG_NO_CHECK_TIME, &c->from_ns, &c->until_ns,
-		     &cause) != OK)
+	else if (pki_cert_verify(c->store, cert, certs, X509_V_FLAG_NO_CHECK_TIME, &c->from_ns,
+		     &c->until_ns, &cause) != OK)
 		e = ERR_INVAL;
 	else
-		MUST(SSL_CTX_use_cert_and_key(c->tls, cert, c->pkey, certs,
-			 1) == 1);
+		MUST(SSL_CTX_use_cert_and_key(c->tls, cert, c->pkey, certs, 1) == 1);
 	ERR_clear_error();
 	X509_free(cert);
 	sk_X509_pop_free(certs, X509_free);
@@ -286,9 +278,10 @@ pki_prepare_reload(struct pki *pki, struct diag *diag)
 	pki_identity_write(&self, new_uri);
 	if (strcmp(old_uri, new_uri) != 0) {
 		credentials_free(c);
-		return err_set(diag, ERR_CONFLICT, "%s now holds the "
-		    "certificate of %s, but this program runs as %s: restart "
-		    "it to change its identity", pki->folder, new_uri, old_uri);
+		return err_set(diag, ERR_CONFLICT,
+		    "%s now holds the certificate of %s, but this program runs as %s: restart it "
+		    "to change its identity",
+		    pki->folder, new_uri, old_uri);
 	}
 	credentials_free(pki->next);
 	pki->next = c;
@@ -342,8 +335,7 @@ pki_has_host(const struct pki *pki, struct str host)
 {
 	X509 *cert = SSL_CTX_get0_certificate(pki->current->tls);
 
-	return host.len != 0 &&
-	    X509_check_host(cert, host.p, host.len, 0, NULL) == 1;
+	return host.len != 0 && X509_check_host(cert, host.p, host.len, 0, NULL) == 1;
 }
 
 bool

@@ -69,11 +69,11 @@ add_names(X509 *cert, const struct cert_spec *spec, struct diag *diag)
 		}
 		string = ASN1_IA5STRING_new();
 		MUST(string != NULL && ASN1_STRING_set(string, text, -1) == 1);
-		GENERAL_NAME_set0_value(name, i == 0 ? GEN_URI : GEN_DNS,
-		    string);
+		GENERAL_NAME_set0_value(name, i == 0 ? GEN_URI : GEN_DNS, string);
 		if (i > 0 && !pki_is_domain_name(str_from_c(text)))
-			e = err_set(diag, ERR_INVAL, "\"%s\" is not an IP "
-			    "address or a host name (a-z, 0-9, '-', '.')", text);
+			e = err_set(diag, ERR_INVAL,
+			    "\"%s\" is not an IP address or a host name (a-z, 0-9, '-', '.')",
+			    text);
 	}
 	MUST(X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1);
 	GENERAL_NAMES_free(names);
@@ -91,8 +91,7 @@ set_serial(X509 *cert, int64_t issued_ns)
 	buf_add_u32(&serial, SERIAL_MAGIC);
 	buf_add_u64(&serial, (uint64_t)issued_ns);
 	buf_add_u64(&serial, rng_os_u64());
-	MUST(ASN1_STRING_set(X509_get_serialNumber(cert), serial.data,
-	    SERIAL_BYTES) == 1);
+	MUST(ASN1_STRING_set(X509_get_serialNumber(cert), serial.data, SERIAL_BYTES) == 1);
 	buf_fini(&serial);
 }
 
@@ -102,8 +101,7 @@ pki_cert_issued_ns(const X509 *cert, int64_t fallback_ns)
 	const ASN1_INTEGER *serial = X509_get0_serialNumber(cert);
 	const unsigned char *bytes = ASN1_STRING_get0_data(serial);
 
-	if (ASN1_STRING_length(serial) != SERIAL_BYTES ||
-	    bytes_get_u32(bytes) != SERIAL_MAGIC)
+	if (ASN1_STRING_length(serial) != SERIAL_BYTES || bytes_get_u32(bytes) != SERIAL_MAGIC)
 		return fallback_ns;
 	return (int64_t)bytes_get_u64(bytes + sizeof(uint32_t));
 }
@@ -112,8 +110,9 @@ pki_cert_issued_ns(const X509 *cert, int64_t fallback_ns)
 static const char *
 basic_constraints(const struct cert_spec *spec)
 {
-	return !spec->is_ca ? "critical,CA:FALSE" : spec->issuer == NULL ?
-	    "critical,CA:TRUE,pathlen:1" : "critical,CA:TRUE,pathlen:0";
+	return !spec->is_ca	 ? "critical,CA:FALSE" :
+	    spec->issuer == NULL ? "critical,CA:TRUE,pathlen:1" :
+				   "critical,CA:TRUE,pathlen:0";
 }
 
 /* Sets the validity period, ending no later than the issuer's. */
@@ -126,15 +125,12 @@ set_times(X509 *cert, const struct cert_spec *spec)
 	MUST(ASN1_TIME_set(X509_getm_notBefore(cert), now - BACKDATE_S) != NULL &&
 	    ASN1_TIME_set(X509_getm_notAfter(cert), until) != NULL);
 	if (spec->issuer != NULL &&
-	    ASN1_TIME_compare(X509_get0_notAfter(cert),
-		X509_get0_notAfter(spec->issuer)) > 0)
-		MUST(X509_set1_notAfter(cert,
-			 X509_get0_notAfter(spec->issuer)) == 1);
+	    ASN1_TIME_compare(X509_get0_notAfter(cert), X509_get0_notAfter(spec->issuer)) > 0)
+		MUST(X509_set1_notAfter(cert, X509_get0_notAfter(spec->issuer)) == 1);
 }
 
 static MUST_CHECK enum err
-create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert,
-    struct diag *diag)
+create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert, struct diag *diag)
 {
 	bool is_ca = spec->is_ca, self_signed = spec->issuer == NULL;
 	X509 *cert = X509_new(), *issuer = self_signed ? cert : spec->issuer;
@@ -143,35 +139,30 @@ create_cert(const struct cert_spec *spec, EVP_PKEY *key, X509 **ret_cert,
 
 	MUST(cert != NULL && X509_set_version(cert, X509_VERSION_3) == 1 &&
 	    X509_set_pubkey(cert, key) == 1);
-	set_serial(cert, spec->renewed != NULL ? spec->renewed->issued_ns :
-	    clock_wall_ns());
+	set_serial(cert, spec->renewed != NULL ? spec->renewed->issued_ns : clock_wall_ns());
 	set_times(cert, spec);
 	subject = X509_get_subject_name(cert);
-	MUST(X509_NAME_add_entry_by_txt(subject, "O", MBSTRING_ASC,
-		 (const unsigned char *)"regent", -1, -1, 0) == 1 &&
+	MUST(X509_NAME_add_entry_by_txt(subject, "O", MBSTRING_ASC, (const unsigned char *)"regent",
+		 -1, -1, 0) == 1 &&
 	    X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC,
 		(const unsigned char *)spec->label, -1, -1, 0) == 1 &&
 	    X509_set_issuer_name(cert, X509_get_subject_name(issuer)) == 1);
-	add_extension(cert, issuer, NID_basic_constraints,
-	    basic_constraints(spec));
-	add_extension(cert, issuer, NID_key_usage, is_ca ?
-		"critical,keyCertSign,cRLSign" : "critical,digitalSignature");
+	add_extension(cert, issuer, NID_basic_constraints, basic_constraints(spec));
+	add_extension(cert, issuer, NID_key_usage,
+	    is_ca ? "critical,keyCertSign,cRLSign" : "critical,digitalSignature");
 	if (!is_ca)
-		add_extension(cert, issuer, NID_ext_key_usage,
-		    "serverAuth,clientAuth");
+		add_extension(cert, issuer, NID_ext_key_usage, "serverAuth,clientAuth");
 	add_extension(cert, issuer, NID_subject_key_identifier, "hash");
 	/* A root needs none (RFC 5280, 4.2.1.1), and OpenSSL 3.0 would write an
 	 * empty one, which other libraries refuse to parse. */
 	if (!self_signed)
-		add_extension(cert, issuer, NID_authority_key_identifier,
-		    "keyid");
+		add_extension(cert, issuer, NID_authority_key_identifier, "keyid");
 	e = add_names(cert, spec, diag);
 	if (e != OK) {
 		X509_free(cert);
 		return e;
 	}
-	MUST(X509_sign(cert, self_signed ? key : spec->issuer_key, EVP_sha256()) >
-	    0);
+	MUST(X509_sign(cert, self_signed ? key : spec->issuer_key, EVP_sha256()) > 0);
 	*ret_cert = cert;
 	return OK;
 }
@@ -183,13 +174,11 @@ pki_exists_in(const char *folder, const char *name)
 {
 	char path[PKI_PATH_BYTES];
 
-	return pki_path_in(folder, name, path, NULL) == OK &&
-	    access(path, F_OK) == 0;
+	return pki_path_in(folder, name, path, NULL) == OK && access(path, F_OK) == 0;
 }
 
 static MUST_CHECK enum err
-write_in(const char *folder, const char *name, const void *p, size_t len,
-    struct diag *diag)
+write_in(const char *folder, const char *name, const void *p, size_t len, struct diag *diag)
 {
 	char path[PKI_PATH_BYTES];
 	enum err e = pki_path_in(folder, name, path, diag);
@@ -210,18 +199,17 @@ write_bio(const char *folder, const char *name, BIO *bio, struct diag *diag)
 }
 
 enum err
-pki_write_key(const char *folder, const char *name, EVP_PKEY *key,
-    struct diag *diag)
+pki_write_key(const char *folder, const char *name, EVP_PKEY *key, struct diag *diag)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
-	MUST(bio != NULL && PEM_write_bio_PKCS8PrivateKey(bio, key, NULL, NULL,
-		0, NULL, NULL) == 1);
+	MUST(bio != NULL &&
+	    PEM_write_bio_PKCS8PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) == 1);
 	return write_bio(folder, name, bio, diag);
 }
 
 static BIO *
-certs_to_bio(STACK_OF(X509) * certs)
+certs_to_bio(STACK_OF(X509) *certs)
 {
 	BIO *bio = BIO_new(BIO_s_mem());
 
@@ -232,16 +220,15 @@ certs_to_bio(STACK_OF(X509) * certs)
 }
 
 enum err
-pki_write_certs(const char *folder, const char *name, STACK_OF(X509) * certs,
-    struct diag *diag)
+pki_write_certs(const char *folder, const char *name, STACK_OF(X509) *certs, struct diag *diag)
 {
 	return write_bio(folder, name, certs_to_bio(certs), diag);
 }
 
 /* Writes the key first, so that the new certificate never appears with the old key. */
 static MUST_CHECK enum err
-write_pair(const char *folder, const char *key_name, EVP_PKEY *key,
-    const char *cert_name, X509 *cert, struct diag *diag)
+write_pair(const char *folder, const char *key_name, EVP_PKEY *key, const char *cert_name,
+    X509 *cert, struct diag *diag)
 {
 	STACK_OF(X509) *certs = sk_X509_new_null();
 	enum err e = pki_write_key(folder, key_name, key, diag);
@@ -254,27 +241,24 @@ write_pair(const char *folder, const char *key_name, EVP_PKEY *key,
 }
 
 enum err
-pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
-    struct diag *diag)
+pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns, struct diag *diag)
 {
 	char uri[PKI_URI_MAX], label[LABEL_BYTES + 1];
-	struct cert_spec spec = { .uri = uri, .label = label,
-		.valid_ns = valid_ns, .is_ca = true };
+	struct cert_spec spec = { .uri = uri, .label = label, .valid_ns = valid_ns, .is_ca = true };
 	EVP_PKEY *key;
 	X509 *cert;
 	enum err e;
 
 	if (!pki_is_domain_name(str_from_c(cluster)))
-		return err_set(diag, ERR_INVAL, "invalid cluster name \"%s\": "
-		    "use at most %d of a-z, 0-9, '-', '.' and '_'", cluster,
-		    PKI_CLUSTER_BYTES);
+		return err_set(diag, ERR_INVAL,
+		    "invalid cluster name \"%s\": use at most %d of a-z, 0-9, '-', '.' and '_'",
+		    cluster, PKI_CLUSTER_BYTES);
 	e = file_make_dirs(folder, diag);
 	if (e != OK)
 		return e;
 	if (pki_exists_in(folder, CA_CERT) || pki_exists_in(folder, CA_KEY))
-		return err_at(diag, ERR_EXISTS, folder, 0, 0, "a CA already "
-		    "exists here, and replacing it would invalidate its "
-		    "certificates");
+		return err_at(diag, ERR_EXISTS, folder, 0, 0,
+		    "a CA already exists here, and replacing it would invalidate its certificates");
 	snprintf(uri, sizeof(uri), "spiffe://%s", cluster);
 	snprintf(label, sizeof(label), "authority of %s", cluster);
 	key = EVP_EC_gen("P-256");
@@ -291,7 +275,7 @@ pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
 /* A loaded CA certificate and key. */
 struct authority {
 	struct buf cert_text, key_text;
-	STACK_OF(X509) * certs;
+	STACK_OF(X509) *certs;
 	EVP_PKEY *key;
 	char uri[PKI_URI_MAX];
 	const char *cluster; /* points into `uri` */
@@ -301,8 +285,7 @@ static void
 authority_fini(struct authority *authority)
 {
 	if (authority->key_text.data != NULL)
-		OPENSSL_cleanse(authority->key_text.data,
-		    authority->key_text.cap);
+		OPENSSL_cleanse(authority->key_text.data, authority->key_text.cap);
 	buf_fini(&authority->key_text);
 	buf_fini(&authority->cert_text);
 	sk_X509_pop_free(authority->certs, X509_free);
@@ -316,28 +299,22 @@ authority_read(const char *folder, const char *cert_name, const char *key_name,
 	char path[PKI_PATH_BYTES];
 	enum err e;
 
-	e = pki_read_private(folder, key_name, path, &authority->key_text,
-	    diag);
+	e = pki_read_private(folder, key_name, path, &authority->key_text, diag);
 	if (e == OK)
-		e = pki_read_key(path, &authority->key_text, &authority->key,
-		    diag);
+		e = pki_read_key(path, &authority->key_text, &authority->key, diag);
 	if (e == OK)
-		e = pki_read_file(folder, cert_name, path,
-		    &authority->cert_text, diag);
+		e = pki_read_file(folder, cert_name, path, &authority->cert_text, diag);
 	if (e == OK)
-		e = pki_read_certs(path, &authority->cert_text,
-		    &authority->certs, diag);
+		e = pki_read_certs(path, &authority->cert_text, &authority->certs, diag);
 	if (e != OK)
 		return e;
-	if (X509_check_private_key(sk_X509_value(authority->certs, 0),
-		authority->key) != 1)
-		return err_at(diag, ERR_INVAL, path, 0, 0, "the first "
-		    "certificate does not match the key in %s", key_name);
-	if (pki_cert_uri(sk_X509_value(authority->certs, 0), authority->uri,
-		diag) != OK ||
+	if (X509_check_private_key(sk_X509_value(authority->certs, 0), authority->key) != 1)
+		return err_at(diag, ERR_INVAL, path, 0, 0,
+		    "the first certificate does not match the key in %s", key_name);
+	if (pki_cert_uri(sk_X509_value(authority->certs, 0), authority->uri, diag) != OK ||
 	    !str_starts_with(str_from_c(authority->uri), STR("spiffe://")))
-		return err_at(diag, ERR_INVAL, path, 0, 0, "not a cluster CA: "
-		    "create one with regent auth ca init");
+		return err_at(diag, ERR_INVAL, path, 0, 0,
+		    "not a cluster CA: create one with regent auth ca init");
 	authority->cluster = authority->uri + strlen("spiffe://");
 	return OK;
 }
@@ -348,9 +325,10 @@ root_read(const char *folder, struct authority *root, struct diag *diag)
 {
 	enum err e = authority_read(folder, CA_CERT, CA_KEY, root, diag);
 
-	return e != OK || pki_is_domain_name(str_from_c(root->cluster)) ? e :
-	    err_at(diag, ERR_INVAL, folder, 0, 0, "not a cluster CA: create "
-	    "one with regent auth ca init");
+	return e != OK || pki_is_domain_name(str_from_c(root->cluster)) ?
+	    e :
+	    err_at(diag, ERR_INVAL, folder, 0, 0,
+		"not a cluster CA: create one with regent auth ca init");
 }
 
 /* Refuses to overwrite the certificate of a different identity. */
@@ -363,22 +341,21 @@ check_owner(const char *folder, const char *uri, struct diag *diag)
 	struct buf text = { 0 };
 	enum err e = OK;
 
-	if (pki_exists_in(folder, name) &&
-	    pki_read_file(folder, name, path, &text, NULL) == OK &&
+	if (pki_exists_in(folder, name) && pki_read_file(folder, name, path, &text, NULL) == OK &&
 	    pki_read_certs(path, &text, &certs, NULL) == OK &&
 	    pki_cert_uri(sk_X509_value(certs, 0), existing_uri, NULL) == OK &&
 	    strcmp(existing_uri, uri) != 0)
-		e = err_at(diag, ERR_EXISTS, path, 0, 0, "this certificate "
-		    "belongs to %s: use a separate directory for each "
-		    "identity", existing_uri);
+		e = err_at(diag, ERR_EXISTS, path, 0, 0,
+		    "this certificate belongs to %s: use a separate directory for each identity",
+		    existing_uri);
 	sk_X509_pop_free(certs, X509_free);
 	buf_fini(&text);
 	return e;
 }
 
 static MUST_CHECK enum err
-issue(const struct authority *authority, struct cert_spec *spec,
-    const char *folder, struct diag *diag)
+issue(const struct authority *authority, struct cert_spec *spec, const char *folder,
+    struct diag *diag)
 {
 	EVP_PKEY *key = EVP_EC_gen("P-256");
 	X509 *cert = NULL;
@@ -391,8 +368,8 @@ issue(const struct authority *authority, struct cert_spec *spec,
 	if (e == OK)
 		e = file_make_dirs(folder, diag);
 	if (e == OK)
-		e = write_in(folder, "ca.pem", authority->cert_text.data,
-		    authority->cert_text.len, diag);
+		e = write_in(folder, "ca.pem", authority->cert_text.data, authority->cert_text.len,
+		    diag);
 	if (e == OK)
 		e = write_pair(folder, "key.pem", key, "cert.pem", cert, diag);
 	X509_free(cert);
@@ -401,29 +378,28 @@ issue(const struct authority *authority, struct cert_spec *spec,
 }
 
 enum err
-pki_issue(const char *authority_folder, const char *name,
-    const char *const hosts[], size_t n_hosts, int64_t valid_ns,
-    const char *folder, struct diag *diag)
+pki_issue(const char *authority_folder, const char *name, const char *const hosts[], size_t n_hosts,
+    int64_t valid_ns, const char *folder, struct diag *diag)
 {
 	struct authority authority = { 0 };
 	char uri[PKI_URI_MAX + 1], label[LABEL_BYTES + 1];
 	struct pki_identity identity;
-	struct cert_spec spec = { .uri = uri, .label = label, .hosts = hosts,
-		.n_hosts = n_hosts, .valid_ns = valid_ns };
+	struct cert_spec spec = {
+		.uri = uri, .label = label, .hosts = hosts, .n_hosts = n_hosts, .valid_ns = valid_ns
+	};
 	enum err e;
 
 	if (n_hosts > PKI_HOSTS_MAX)
-		return err_set(diag, ERR_LIMIT,
-		    "more than %d host names", PKI_HOSTS_MAX);
+		return err_set(diag, ERR_LIMIT, "more than %d host names", PKI_HOSTS_MAX);
 	e = root_read(authority_folder, &authority, diag);
 	if (e == OK) {
-		snprintf(uri, sizeof(uri), "spiffe://%s/%s", authority.cluster,
-		    name);
+		snprintf(uri, sizeof(uri), "spiffe://%s/%s", authority.cluster, name);
 		snprintf(label, sizeof(label), "%s", name);
 		e = pki_identity_parse(str_from_c(uri), &identity, NULL);
 		if (e != OK)
-			e = err_set(diag, e, "invalid name \"%s\": expected "
-			    "member/NUMBER, agent/REGION/ID or operator/NAME",
+			e = err_set(diag, e,
+			    "invalid name \"%s\": expected member/NUMBER, agent/REGION/ID or "
+			    "operator/NAME",
 			    name);
 	}
 	if (e == OK)
@@ -437,13 +413,12 @@ pki_issue(const char *authority_folder, const char *name,
 /* -- Agent issuers --------------------------------------------------------- */
 
 enum err
-pki_issuer_new(const char *authority_folder, const char *region,
-    int64_t valid_ns, const char *folder, struct diag *diag)
+pki_issuer_new(const char *authority_folder, const char *region, int64_t valid_ns,
+    const char *folder, struct diag *diag)
 {
 	struct authority root = { 0 };
 	char uri[2 * PKI_URI_MAX], label[LABEL_BYTES + 1];
-	struct cert_spec spec = { .uri = uri, .label = label,
-		.valid_ns = valid_ns, .is_ca = true };
+	struct cert_spec spec = { .uri = uri, .label = label, .valid_ns = valid_ns, .is_ca = true };
 	EVP_PKEY *key = EVP_EC_gen("P-256");
 	X509 *cert = NULL;
 	enum err e = root_read(authority_folder, &root, diag);
@@ -453,13 +428,13 @@ pki_issuer_new(const char *authority_folder, const char *region,
 		e = name_check(NAME_ID, str_from_c(region), "region", diag);
 	if (e == OK && X509_get_pathlen(sk_X509_value(root.certs, 0)) == 0)
 		e = err_at(diag, ERR_UNSUPPORTED, authority_folder, 0, 0,
-		    "this CA does not allow intermediate CAs: create a new one "
-		    "with regent auth ca init");
+		    "this CA does not allow intermediate CAs: create a new one with regent auth ca "
+		    "init");
 	if (e == OK) {
-		snprintf(uri, sizeof(uri), "%s/agent%s%s", root.uri,
-		    region == NULL ? "" : "/", region == NULL ? "" : region);
-		snprintf(label, sizeof(label), "issuer of agents%s%s",
-		    region == NULL ? "" : " in ", region == NULL ? "" : region);
+		snprintf(uri, sizeof(uri), "%s/agent%s%s", root.uri, region == NULL ? "" : "/",
+		    region == NULL ? "" : region);
+		snprintf(label, sizeof(label), "issuer of agents%s%s", region == NULL ? "" : " in ",
+		    region == NULL ? "" : region);
 		spec.issuer = sk_X509_value(root.certs, 0);
 		spec.issuer_key = root.key;
 		e = create_cert(&spec, key, &cert, diag);
@@ -467,8 +442,7 @@ pki_issuer_new(const char *authority_folder, const char *region,
 	if (e == OK)
 		e = file_make_dirs(folder, diag);
 	if (e == OK)
-		e = write_pair(folder, ISSUER_KEY, key, PKI_ISSUER_CERT, cert,
-		    diag);
+		e = write_pair(folder, ISSUER_KEY, key, PKI_ISSUER_CERT, cert, diag);
 	X509_free(cert);
 	EVP_PKEY_free(key);
 	authority_fini(&root);
@@ -505,18 +479,17 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 	struct authority issuer = { 0 };
 	struct pki_identity identity = { .kind = PKI_AGENT };
 	char uri[PKI_URI_MAX], label[LABEL_BYTES + 1];
-	struct cert_spec spec = { .uri = uri, .label = label,
-		.valid_ns = valid_ns, .renewed = renewed };
+	struct cert_spec spec = {
+		.uri = uri, .label = label, .valid_ns = valid_ns, .renewed = renewed
+	};
 	X509_REQ *request = NULL;
 	X509 *cert = NULL;
 	enum err e = pki_read_request(request_text, &request, diag);
 
 	if (e == OK)
-		e = authority_read(pki->folder, PKI_ISSUER_CERT, ISSUER_KEY,
-		    &issuer, diag);
+		e = authority_read(pki->folder, PKI_ISSUER_CERT, ISSUER_KEY, &issuer, diag);
 	if (e == OK) {
-		snprintf(identity.cluster, sizeof(identity.cluster), "%s",
-		    pki->self.cluster);
+		snprintf(identity.cluster, sizeof(identity.cluster), "%s", pki->self.cluster);
 		snprintf(identity.region, sizeof(identity.region), "%s", region);
 		snprintf(identity.name, sizeof(identity.name), "%s", agent);
 		pki_identity_write(&identity, uri);
@@ -524,20 +497,21 @@ pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
 		spec.issuer = sk_X509_value(issuer.certs, 0);
 		spec.issuer_key = issuer.key;
 		if (!pki_is_below(uri, issuer.uri))
-			e = err_set(diag, ERR_DENIED, "this member's issuer "
-			    "covers %s and cannot issue %s", issuer.uri, uri);
+			e = err_set(diag, ERR_DENIED,
+			    "this member's issuer covers %s and cannot issue %s", issuer.uri, uri);
 		else if (deny_list_has_cert(pki->deny_list, spec.issuer))
-			e = err_set(diag, ERR_DENIED, "this member's issuer was "
-			    "revoked: replace it with regent auth issuer init");
+			e = err_set(diag, ERR_DENIED,
+			    "this member's issuer was revoked: replace it with regent auth issuer "
+			    "init");
 	}
 	if (e == OK)
-		e = create_cert(&spec, X509_REQ_get0_pubkey(request), &cert,
-		    diag);
+		e = create_cert(&spec, X509_REQ_get0_pubkey(request), &cert, diag);
 	if (e == OK)
 		pki_cert_key(cert, identity.key);
 	if (e == OK && renewed != NULL && strcmp(identity.key, renewed->key) != 0)
-		e = err_set(diag, ERR_DENIED, "a renewal must keep the key of the "
-		    "current certificate: enroll again to change the key");
+		e = err_set(diag, ERR_DENIED,
+		    "a renewal must keep the key of the current certificate: enroll again to "
+		    "change the key");
 	if (e == OK)
 		add_chain(cert, &issuer, certificate);
 	X509_free(cert);

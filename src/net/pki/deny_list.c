@@ -46,8 +46,7 @@ pki_subject_is_valid(struct str subject)
 	bool valid;
 
 	if (n != 0)
-		return n == 1 ||
-		    (n <= 2 * SERIAL_BYTES_MAX && subject.p[strlen(SERIAL)] != '0');
+		return n == 1 || (n <= 2 * SERIAL_BYTES_MAX && subject.p[strlen(SERIAL)] != '0');
 	if (count_digits(subject, STR(KEY)) == 2 * SHA256_SIZE)
 		return true;
 	buf_add_c(&uri, "spiffe://cluster/");
@@ -58,8 +57,7 @@ pki_subject_is_valid(struct str subject)
 }
 
 enum err
-pki_subject_from_serial(const char *text, char out[PKI_SUBJECT_MAX],
-    struct diag *diag)
+pki_subject_from_serial(const char *text, char out[PKI_SUBJECT_MAX], struct diag *diag)
 {
 	char subject[PKI_SUBJECT_MAX] = SERIAL;
 	const char *at = text + (strncasecmp(text, "0x", 2) == 0 ? 2 : 0);
@@ -71,9 +69,10 @@ pki_subject_from_serial(const char *text, char out[PKI_SUBJECT_MAX],
 		if (*at != ':')
 			subject[n++] = (char)tolower((unsigned char)*at);
 	if (!pki_subject_is_valid(str_from(subject, n)))
-		return err_set(diag, ERR_INVAL, "invalid serial number \"%s\": "
-		    "expected at most %d hexadecimal digits, as printed by "
-		    "openssl x509 -noout -serial", text, 2 * SERIAL_BYTES_MAX);
+		return err_set(diag, ERR_INVAL,
+		    "invalid serial number \"%s\": expected at most %d hexadecimal digits, as "
+		    "printed by openssl x509 -noout -serial",
+		    text, 2 * SERIAL_BYTES_MAX);
 	memcpy(out, subject, sizeof(subject));
 	return OK;
 }
@@ -109,8 +108,8 @@ get_subjects(const X509 *cert)
 }
 
 enum err
-pki_subject_from_file(const char *path, struct arena *arena,
-    const char **ret_subject, const char **ret_description, struct diag *diag)
+pki_subject_from_file(const char *path, struct arena *arena, const char **ret_subject,
+    const char **ret_description, struct diag *diag)
 {
 	char uri[PKI_URI_MAX] = "no identity";
 	struct cert_subjects subjects;
@@ -190,8 +189,7 @@ pki_deny_list_is_valid(struct value entries)
 		const struct value_pair *entry = &entries.pairs[i];
 
 		if (entry->key.tag != VALUE_STRING ||
-		    !pki_subject_is_valid(value_str(entry->key)) ||
-		    !value_is_number(entry->val) ||
+		    !pki_subject_is_valid(value_str(entry->key)) || !value_is_number(entry->val) ||
 		    !value_to_int64(entry->val, &time_ns))
 			return false;
 	}
@@ -233,8 +231,7 @@ is_listed(const struct deny_list *list, const char *subject, int64_t issued_ns)
 	struct value time = value_get(list->entries, value_string_c(subject));
 	int64_t time_ns;
 
-	return value_defined(time) && value_to_int64(time, &time_ns) &&
-	    issued_ns <= time_ns;
+	return value_defined(time) && value_to_int64(time, &time_ns) && issued_ns <= time_ns;
 }
 
 bool
@@ -257,8 +254,8 @@ is_revoked(const struct deny_list *list, const struct pki_peer *peer)
 		if (deny_list_has_cert(list, sk_X509_value(peer->chain, i)))
 			return true;
 	pki_identity_write(&peer->identity, uri);
-	return is_listed(list, uri + strlen("spiffe:///") +
-	    strlen(peer->identity.cluster), peer->identity.issued_ns);
+	return is_listed(list, uri + strlen("spiffe:///") + strlen(peer->identity.cluster),
+	    peer->identity.issued_ns);
 }
 
 enum err
@@ -276,6 +273,6 @@ pki_peer_check_revoked(struct pki_peer *peer, struct diag *diag)
 	if (!revoked)
 		return OK;
 	pki_identity_write(&peer->identity, uri);
-	return err_set(diag, ERR_DENIED, PKI_VERIFY_FAILED "the certificate of %s "
-	    "was revoked", uri);
+	return err_set(diag, ERR_DENIED, PKI_VERIFY_FAILED "the certificate of %s was revoked",
+	    uri);
 }

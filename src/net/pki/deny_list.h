@@ -21,8 +21,8 @@ bool pki_subject_is_valid(struct str subject);
 
 /* Converts a hexadecimal serial number, with optional colons or 0x, to a subject.
  * Returns ERR_INVAL for other text. */
-MUST_CHECK enum err pki_subject_from_serial(const char *text,
-    char out[PKI_SUBJECT_MAX], struct diag *diag);
+MUST_CHECK enum err pki_subject_from_serial(const char *text, char out[PKI_SUBJECT_MAX],
+    struct diag *diag);
 
 /* Returns the key subject of the first certificate in a PEM file, and its URI and
  * serial number as a description. Both are in `arena`. Errors name the file. */

@@ -33,8 +33,7 @@ token_key(const unsigned char secret[PKI_SECRET_SIZE])
 	EVP_PKEY *key;
 
 	sha256_bytes(secret, PKI_SECRET_SIZE, seed);
-	key = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, seed,
-	    sizeof(seed));
+	key = EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, NULL, seed, sizeof(seed));
 	OPENSSL_cleanse(seed, sizeof(seed));
 	MUST(key != NULL);
 	return key;
@@ -58,8 +57,7 @@ void
 pki_token_write(const struct pki_token *token, char out[PKI_TOKEN_HEX])
 {
 	hex_encode(token->secret, PKI_SECRET_SIZE, out);
-	hex_encode(token->fingerprint, PKI_FINGERPRINT_SIZE,
-	    out + 2 * PKI_SECRET_SIZE);
+	hex_encode(token->fingerprint, PKI_FINGERPRINT_SIZE, out + 2 * PKI_SECRET_SIZE);
 }
 
 enum err
@@ -68,22 +66,20 @@ pki_token_read(struct str text, struct pki_token *ret, struct diag *diag)
 	struct pki_token token;
 
 	if (text.len == PKI_TOKEN_HEX - 1 &&
-	    hex_decode(str_from(text.p, 2 * PKI_SECRET_SIZE), token.secret,
-		PKI_SECRET_SIZE) == OK &&
-	    hex_decode(str_from(text.p + 2 * PKI_SECRET_SIZE,
-			   2 * PKI_FINGERPRINT_SIZE),
+	    hex_decode(str_from(text.p, 2 * PKI_SECRET_SIZE), token.secret, PKI_SECRET_SIZE) ==
+		OK &&
+	    hex_decode(str_from(text.p + 2 * PKI_SECRET_SIZE, 2 * PKI_FINGERPRINT_SIZE),
 		token.fingerprint, PKI_FINGERPRINT_SIZE) == OK) {
 		*ret = token;
 		return OK;
 	}
-	return err_set(diag, ERR_INVAL, "invalid join token: it must end with "
-	    "%d hexadecimal digits", PKI_TOKEN_HEX - 1);
+	return err_set(diag, ERR_INVAL,
+	    "invalid join token: it must end with %d hexadecimal digits", PKI_TOKEN_HEX - 1);
 }
 
 /* Builds the signed message, which binds the CSR to the region and the agent. */
 static void
-add_message(const char *region, const char *agent, struct str request,
-    struct buf *out)
+add_message(const char *region, const char *agent, struct str request, struct buf *out)
 {
 	buf_printf(out, "enrol %s/%s", region, agent);
 	buf_add_byte(out, '\0');
@@ -91,8 +87,8 @@ add_message(const char *region, const char *agent, struct str request,
 }
 
 void
-pki_token_sign(const struct pki_token *token, const char *region,
-    const char *agent, struct str request, char out[PKI_TOKEN_SIGNATURE_HEX])
+pki_token_sign(const struct pki_token *token, const char *region, const char *agent,
+    struct str request, char out[PKI_TOKEN_SIGNATURE_HEX])
 {
 	unsigned char bytes[PKI_TOKEN_SIGNATURE_SIZE];
 	EVP_PKEY *key = token_key(token->secret);
@@ -101,10 +97,9 @@ pki_token_sign(const struct pki_token *token, const char *region,
 	struct buf message = { 0 };
 
 	add_message(region, agent, request, &message);
-	MUST(ctx != NULL &&
-	    EVP_DigestSignInit(ctx, NULL, NULL, NULL, key) == 1 &&
-	    EVP_DigestSign(ctx, bytes, &len,
-		(const unsigned char *)message.data, message.len) == 1);
+	MUST(ctx != NULL && EVP_DigestSignInit(ctx, NULL, NULL, NULL, key) == 1 &&
+	    EVP_DigestSign(ctx, bytes, &len, (const unsigned char *)message.data, message.len) ==
+		1);
 	hex_encode(bytes, len, out);
 	buf_fini(&message);
 	EVP_MD_CTX_free(ctx);
@@ -112,8 +107,8 @@ pki_token_sign(const struct pki_token *token, const char *region,
 }
 
 enum err
-pki_proof_check(struct str proof, const char *region, const char *agent,
-    struct str request, struct str signature, struct diag *diag)
+pki_proof_check(struct str proof, const char *region, const char *agent, struct str request,
+    struct str signature, struct diag *diag)
 {
 	unsigned char public[PKI_PROOF_SIZE], bytes[PKI_TOKEN_SIGNATURE_SIZE];
 	struct buf message = { 0 };
@@ -125,20 +120,17 @@ pki_proof_check(struct str proof, const char *region, const char *agent,
 	    hex_decode(signature, bytes, sizeof(bytes)) != OK)
 		return err_set(diag, ERR_DENIED, "the join token does not match");
 	add_message(region, agent, request, &message);
-	key = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, public,
-	    sizeof(public));
+	key = EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, NULL, public, sizeof(public));
 	ctx = EVP_MD_CTX_new();
 	MUST(ctx != NULL);
-	ok = key != NULL &&
-	    EVP_DigestVerifyInit(ctx, NULL, NULL, NULL, key) == 1 &&
-	    EVP_DigestVerify(ctx, bytes, sizeof(bytes),
-		(const unsigned char *)message.data, message.len) == 1;
+	ok = key != NULL && EVP_DigestVerifyInit(ctx, NULL, NULL, NULL, key) == 1 &&
+	    EVP_DigestVerify(ctx, bytes, sizeof(bytes), (const unsigned char *)message.data,
+		message.len) == 1;
 	EVP_MD_CTX_free(ctx);
 	EVP_PKEY_free(key);
 	buf_fini(&message);
 	ERR_clear_error();
-	return ok ? OK : err_set(diag, ERR_DENIED,
-	    "the join token does not match");
+	return ok ? OK : err_set(diag, ERR_DENIED, "the join token does not match");
 }
 
 /* -- Certificate signing requests ------------------------------------------ */
@@ -169,8 +161,7 @@ add_request(EVP_PKEY *key, struct buf *out)
 	char *text = NULL;
 	long len;
 
-	MUST(request != NULL && bio != NULL &&
-	    X509_REQ_set_pubkey(request, key) == 1 &&
+	MUST(request != NULL && bio != NULL && X509_REQ_set_pubkey(request, key) == 1 &&
 	    X509_REQ_sign(request, key, EVP_sha256()) > 0 &&
 	    PEM_write_bio_X509_REQ(bio, request) == 1);
 	len = BIO_get_mem_data(bio, &text);
@@ -228,8 +219,7 @@ pki_renewal_request(const struct pki *pki, struct buf *request)
 /* Returns the CA with the pinned fingerprint, or NULL. The other certificates
  * are untrusted. */
 static X509 *
-find_pinned(STACK_OF(X509) * certs,
-    const unsigned char fingerprint[PKI_FINGERPRINT_SIZE])
+find_pinned(STACK_OF(X509) *certs, const unsigned char fingerprint[PKI_FINGERPRINT_SIZE])
 {
 	unsigned char digest[EVP_MAX_MD_SIZE];
 	unsigned len;
@@ -245,8 +235,7 @@ find_pinned(STACK_OF(X509) * certs,
 }
 
 static MUST_CHECK enum err
-read_text(struct str text, const char *label, STACK_OF(X509) * *ret,
-    struct diag *diag)
+read_text(struct str text, const char *label, STACK_OF(X509) **ret, struct diag *diag)
 {
 	const struct buf copy = { (char *)text.p, text.len, text.len };
 
@@ -257,8 +246,8 @@ read_text(struct str text, const char *label, STACK_OF(X509) * *ret,
 
 /* Checks that the certificate is trusted and matches the key, region and agent. */
 static MUST_CHECK enum err
-check_issued_cert(STACK_OF(X509) * certs, STACK_OF(X509) * trusted, EVP_PKEY *key,
-    const char *region, const char *agent, struct diag *diag)
+check_issued_cert(STACK_OF(X509) *certs, STACK_OF(X509) *trusted, EVP_PKEY *key, const char *region,
+    const char *agent, struct diag *diag)
 {
 	X509_STORE *store = X509_STORE_new();
 	X509 *cert = sk_X509_value(certs, 0);
@@ -266,19 +255,17 @@ check_issued_cert(STACK_OF(X509) * certs, STACK_OF(X509) * trusted, EVP_PKEY *ke
 	int64_t from, until;
 	enum err e;
 
-	MUST(store != NULL &&
-	    X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN) == 1);
+	MUST(store != NULL && X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN) == 1);
 	for (int i = 0; i < sk_X509_num(trusted); i++)
-		MUST(X509_STORE_add_cert(store, sk_X509_value(trusted, i)) ==
-		    1);
+		MUST(X509_STORE_add_cert(store, sk_X509_value(trusted, i)) == 1);
 	e = pki_cert_verify(store, cert, certs, 0, &from, &until, diag);
 	if (e == OK)
 		e = pki_cert_identity(cert, &identity, diag);
-	if (e == OK && (X509_check_private_key(cert, key) != 1 ||
-	    identity.kind != PKI_AGENT || strcmp(identity.region, region) != 0 ||
-	    strcmp(identity.name, agent) != 0))
-		e = err_set(diag, ERR_DENIED, "the received certificate is for "
-		    "a different agent or key");
+	if (e == OK &&
+	    (X509_check_private_key(cert, key) != 1 || identity.kind != PKI_AGENT ||
+		strcmp(identity.region, region) != 0 || strcmp(identity.name, agent) != 0))
+		e = err_set(diag, ERR_DENIED,
+		    "the received certificate is for a different agent or key");
 	X509_STORE_free(store);
 	ERR_clear_error();
 	return e;
@@ -288,8 +275,8 @@ check_issued_cert(STACK_OF(X509) * certs, STACK_OF(X509) * trusted, EVP_PKEY *ke
  * complete. */
 enum err
 pki_install_certificate(const char *folder, const char *region, const char *agent,
-    const struct pki_token *token, struct str certificate,
-    struct str authorities, struct diag *diag)
+    const struct pki_token *token, struct str certificate, struct str authorities,
+    struct diag *diag)
 {
 	STACK_OF(X509) *certs = NULL, *trusted = NULL;
 	STACK_OF(X509) *pinned_only = sk_X509_new_null();
@@ -303,26 +290,23 @@ pki_install_certificate(const char *folder, const char *region, const char *agen
 	/* The whole chain is stored, so reject certificates that an attacker
 	 * may have appended. */
 	if (e == OK && sk_X509_num(certs) != 2)
-		e = err_set(diag, ERR_DENIED, "expected exactly a certificate "
-		    "and its issuer");
+		e = err_set(diag, ERR_DENIED, "expected exactly a certificate and its issuer");
 	if (e == OK)
 		e = read_text(authorities, "authorities", &trusted, diag);
 	if (e == OK && token != NULL) {
 		pinned = find_pinned(trusted, token->fingerprint);
 		if (pinned == NULL)
-			e = err_set(diag, ERR_DENIED, "the server belongs to a "
-			    "different cluster than the join token, or its CA "
-			    "certificate has changed: create a new token");
+			e = err_set(diag, ERR_DENIED,
+			    "the server belongs to a different cluster than the join token, or its "
+			    "CA certificate has changed: create a new token");
 		else
 			MUST(sk_X509_push(pinned_only, pinned) > 0);
 	}
 	if (e == OK)
-		e = check_issued_cert(certs,
-		    token == NULL ? trusted : pinned_only, key, region, agent,
-		    diag);
+		e = check_issued_cert(certs, token == NULL ? trusted : pinned_only, key, region,
+		    agent, diag);
 	if (e == OK)
-		e = pki_write_certs(folder, "ca.pem",
-		    token == NULL ? trusted : pinned_only, diag);
+		e = pki_write_certs(folder, "ca.pem", token == NULL ? trusted : pinned_only, diag);
 	if (e == OK)
 		e = pki_write_certs(folder, "cert.pem", certs, diag);
 	sk_X509_free(pinned_only);
@@ -334,7 +318,8 @@ pki_install_certificate(const char *folder, const char *region, const char *agen
 
 /* -- Inspecting the current certificate ------------------------------------ */
 
-static STACK_OF(X509) * own_certs(const struct pki *pki)
+static STACK_OF(X509) *
+own_certs(const struct pki *pki)
 {
 	STACK_OF(X509) *certs = NULL;
 
@@ -356,13 +341,14 @@ pki_is_enrolled(const struct pki *pki)
 	return enrolled;
 }
 
-STACK_OF(X509) * pki_own_chain(const struct pki *pki)
+STACK_OF(X509) *
+pki_own_chain(const struct pki *pki)
 {
 	STACK_OF(X509) *certs = own_certs(pki), *chain;
 	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
 
-	MUST(ctx != NULL && X509_STORE_CTX_init(ctx, pki->current->store,
-		sk_X509_value(certs, 0), certs) == 1);
+	MUST(ctx != NULL &&
+	    X509_STORE_CTX_init(ctx, pki->current->store, sk_X509_value(certs, 0), certs) == 1);
 	X509_STORE_CTX_set_flags(ctx, X509_V_FLAG_NO_CHECK_TIME);
 	MUST(X509_verify_cert(ctx) == 1); /* verified at load time */
 	chain = X509_STORE_CTX_get1_chain(ctx);
@@ -373,15 +359,14 @@ STACK_OF(X509) * pki_own_chain(const struct pki *pki)
 }
 
 void
-pki_authority_fingerprint(const struct pki *pki,
-    unsigned char out[PKI_FINGERPRINT_SIZE])
+pki_authority_fingerprint(const struct pki *pki, unsigned char out[PKI_FINGERPRINT_SIZE])
 {
 	STACK_OF(X509) *chain = pki_own_chain(pki);
 	unsigned char digest[EVP_MAX_MD_SIZE];
 	unsigned len;
 
-	MUST(X509_digest(sk_X509_value(chain, sk_X509_num(chain) - 1),
-		EVP_sha256(), digest, &len) == 1);
+	MUST(X509_digest(sk_X509_value(chain, sk_X509_num(chain) - 1), EVP_sha256(), digest,
+		 &len) == 1);
 	memcpy(out, digest, PKI_FINGERPRINT_SIZE);
 	sk_X509_pop_free(chain, X509_free);
 }

@@ -13,8 +13,7 @@ struct pki_proxy {
 };
 
 enum err
-pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret,
-    struct diag *diag)
+pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret, struct diag *diag)
 {
 	STACK_OF(X509) *certs = NULL;
 	struct pki_proxy *proxy;
@@ -30,8 +29,7 @@ pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret,
 	proxy = mem_zalloc(sizeof(*proxy));
 	proxy->name = mem_strdup(name);
 	proxy->store = pki_store_new(certs);
-	MUST(X509_STORE_set_purpose(proxy->store, X509_PURPOSE_SSL_CLIENT) ==
-	    1);
+	MUST(X509_STORE_set_purpose(proxy->store, X509_PURPOSE_SSL_CLIENT) == 1);
 	sk_X509_pop_free(certs, X509_free);
 	*ret = proxy;
 	return OK;
@@ -57,20 +55,17 @@ has_common_name(X509 *cert, const char *name)
 	bool matches;
 	int len;
 
-	if (at < 0 ||
-	    X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0)
+	if (at < 0 || X509_NAME_get_index_by_NID(subject, NID_commonName, at) >= 0)
 		return false;
-	len = ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(
-	    X509_NAME_get_entry(subject, at)));
-	matches = len >= 0 && str_eq_c(str_from((const char *)text, (size_t)len),
-	    name);
+	len = ASN1_STRING_to_UTF8(&text,
+	    X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
+	matches = len >= 0 && str_eq_c(str_from((const char *)text, (size_t)len), name);
 	OPENSSL_free(text);
 	return matches;
 }
 
 enum err
-pki_proxy_check(const struct pki_proxy *proxy, struct str chain,
-    struct diag *diag)
+pki_proxy_check(const struct pki_proxy *proxy, struct str chain, struct diag *diag)
 {
 	STACK_OF(X509) *certs = sk_X509_new_null();
 	int64_t from, until;
@@ -81,12 +76,11 @@ pki_proxy_check(const struct pki_proxy *proxy, struct str chain,
 	e = pki_read_chain(chain, certs, diag);
 	if (e == OK) {
 		cert = sk_X509_shift(certs);
-		e = pki_cert_verify(proxy->store, cert, certs, 0, &from, &until,
-		    diag);
+		e = pki_cert_verify(proxy->store, cert, certs, 0, &from, &until, diag);
 	}
 	if (e == OK && !has_common_name(cert, proxy->name))
-		e = err_set(diag, ERR_DENIED, "the certificate does not belong "
-		    "to the front proxy %s", proxy->name);
+		e = err_set(diag, ERR_DENIED,
+		    "the certificate does not belong to the front proxy %s", proxy->name);
 	X509_free(cert);
 	sk_X509_pop_free(certs, X509_free);
 	ERR_clear_error();

@@ -11,8 +11,7 @@
 static struct str
 next_part(struct str *rest)
 {
-	const char *slash = rest->len == 0 ? NULL :
-	    memchr(rest->p, '/', rest->len);
+	const char *slash = rest->len == 0 ? NULL : memchr(rest->p, '/', rest->len);
 	struct str part = *rest;
 
 	if (slash == NULL) {
@@ -35,8 +34,8 @@ pki_is_domain_name(struct str name)
 	for (size_t i = 0; i < name.len; i++) {
 		char c = name.p[i];
 
-		if (!(c >= 'a' && c <= 'z') && !(c >= '0' && c <= '9') &&
-		    c != '-' && c != '.' && c != '_')
+		if (!(c >= 'a' && c <= 'z') && !(c >= '0' && c <= '9') && c != '-' && c != '.' &&
+		    c != '_')
 			return false;
 	}
 	return true;
@@ -45,8 +44,7 @@ pki_is_domain_name(struct str name)
 static bool
 read_name(struct str part, char out[NAME_ID_BYTES + 1])
 {
-	if (!name_is_valid(NAME_ID, part) || str_eq_c(part, ".") ||
-	    str_eq_c(part, ".."))
+	if (!name_is_valid(NAME_ID, part) || str_eq_c(part, ".") || str_eq_c(part, ".."))
 		return false;
 	memcpy(out, part.p, part.len);
 	out[part.len] = '\0';
@@ -76,8 +74,7 @@ read_uri(struct str uri, struct pki_identity *identity)
 	kind = next_part(&uri);
 	if (str_eq_c(kind, "member")) {
 		identity->kind = PKI_MEMBER;
-		return read_member(next_part(&uri), &identity->member) &&
-		    uri.len == 0;
+		return read_member(next_part(&uri), &identity->member) && uri.len == 0;
 	}
 	if (str_eq_c(kind, "agent")) {
 		identity->kind = PKI_AGENT;
@@ -85,13 +82,12 @@ read_uri(struct str uri, struct pki_identity *identity)
 		    read_name(next_part(&uri), identity->name) && uri.len == 0;
 	}
 	identity->kind = PKI_OPERATOR;
-	return str_eq_c(kind, "operator") &&
-	    read_name(next_part(&uri), identity->name) && uri.len == 0;
+	return str_eq_c(kind, "operator") && read_name(next_part(&uri), identity->name) &&
+	    uri.len == 0;
 }
 
 enum err
-pki_identity_parse(struct str uri, struct pki_identity *ret_identity,
-    struct diag *diag)
+pki_identity_parse(struct str uri, struct pki_identity *ret_identity, struct diag *diag)
 {
 	struct pki_identity identity = { 0 };
 	char printable[80];
@@ -104,9 +100,10 @@ pki_identity_parse(struct str uri, struct pki_identity *ret_identity,
 	for (size_t i = 0; i < n; i++)
 		printable[i] = uri.p[i] > ' ' && uri.p[i] <= '~' ? uri.p[i] : '?';
 	printable[n] = '\0';
-	return err_set(diag, ERR_INVAL, "invalid identity \"%s\": expected "
-	    "spiffe://CLUSTER/member/NUMBER, /agent/REGION/ID or "
-	    "/operator/NAME", printable);
+	return err_set(diag, ERR_INVAL,
+	    "invalid identity \"%s\": expected spiffe://CLUSTER/member/NUMBER, /agent/REGION/ID or "
+	    "/operator/NAME",
+	    printable);
 }
 
 void
@@ -116,16 +113,16 @@ pki_identity_write(const struct pki_identity *identity, char out[PKI_URI_MAX])
 
 	switch (identity->kind) {
 	case PKI_MEMBER:
-		n = snprintf(out, PKI_URI_MAX, SCHEME "%s/member/%" PRIu64,
-		    identity->cluster, identity->member);
+		n = snprintf(out, PKI_URI_MAX, SCHEME "%s/member/%" PRIu64, identity->cluster,
+		    identity->member);
 		break;
 	case PKI_AGENT:
-		n = snprintf(out, PKI_URI_MAX, SCHEME "%s/agent/%s/%s",
-		    identity->cluster, identity->region, identity->name);
+		n = snprintf(out, PKI_URI_MAX, SCHEME "%s/agent/%s/%s", identity->cluster,
+		    identity->region, identity->name);
 		break;
 	case PKI_OPERATOR:
-		n = snprintf(out, PKI_URI_MAX, SCHEME "%s/operator/%s",
-		    identity->cluster, identity->name);
+		n = snprintf(out, PKI_URI_MAX, SCHEME "%s/operator/%s", identity->cluster,
+		    identity->name);
 		break;
 	}
 	assert(n > 0 && n < PKI_URI_MAX);

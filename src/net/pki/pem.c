@@ -27,8 +27,8 @@ no_password(char *out, int size, int writes, void *data)
 }
 
 enum err
-pki_read_certs(const char *path, const struct buf *text,
-    STACK_OF(X509) * *ret_certs, struct diag *diag)
+pki_read_certs(const char *path, const struct buf *text, STACK_OF(X509) **ret_certs,
+    struct diag *diag)
 {
 	BIO *bio = BIO_new_mem_buf(text->data, (int)text->len);
 	STACK_OF(X509) *certs = sk_X509_new_null();
@@ -47,14 +47,12 @@ pki_read_certs(const char *path, const struct buf *text,
 		return OK;
 	}
 	sk_X509_pop_free(certs, X509_free);
-	return err_at(diag, ERR_INVAL, path, 0, 0, "cannot read PEM "
-	    "certificates: %s",
+	return err_at(diag, ERR_INVAL, path, 0, 0, "cannot read PEM certificates: %s",
 	    pki_openssl_error());
 }
 
 enum err
-pki_read_key(const char *path, struct buf *text, EVP_PKEY **ret_key,
-    struct diag *diag)
+pki_read_key(const char *path, struct buf *text, EVP_PKEY **ret_key, struct diag *diag)
 {
 	BIO *bio = BIO_new_mem_buf(text->data, (int)text->len);
 	EVP_PKEY *key;
@@ -64,8 +62,7 @@ pki_read_key(const char *path, struct buf *text, EVP_PKEY **ret_key,
 	BIO_free(bio);
 	if (key == NULL)
 		return err_at(diag, ERR_INVAL, path, 0, 0,
-		    "cannot read an unencrypted PEM private key: %s",
-		    pki_openssl_error());
+		    "cannot read an unencrypted PEM private key: %s", pki_openssl_error());
 	if (!EVP_PKEY_is_a(key, "EC") && !EVP_PKEY_is_a(key, "RSA")) {
 		EVP_PKEY_free(key);
 		return err_at(diag, ERR_UNSUPPORTED, path, 0, 0,
@@ -89,14 +86,13 @@ pki_read_request(struct str text, X509_REQ **ret, struct diag *diag)
 		BIO_free(bio);
 	}
 	key = request == NULL ? NULL : X509_REQ_get0_pubkey(request);
-	if (key != NULL && EVP_PKEY_is_a(key, "EC") &&
-	    EVP_PKEY_get_bits(key) == 256 &&
+	if (key != NULL && EVP_PKEY_is_a(key, "EC") && EVP_PKEY_get_bits(key) == 256 &&
 	    X509_REQ_verify(request, key) == 1) {
 		*ret = request;
 		return OK;
 	}
 	X509_REQ_free(request);
 	ERR_clear_error();
-	return err_set(diag, ERR_INVAL, "invalid certificate signing request: "
-	    "expected PEM, signed with its own P-256 key");
+	return err_set(diag, ERR_INVAL,
+	    "invalid certificate signing request: expected PEM, signed with its own P-256 key");
 }

@@ -53,11 +53,10 @@ struct pki_identity {
 };
 
 /* Parses a SPIFFE ID in one of the three forms, or returns ERR_INVAL. */
-MUST_CHECK enum err pki_identity_parse(struct str uri,
-    struct pki_identity *ret_identity, struct diag *diag);
+MUST_CHECK enum err pki_identity_parse(struct str uri, struct pki_identity *ret_identity,
+    struct diag *diag);
 /* Formats the identity as a NUL-terminated SPIFFE ID. */
-void pki_identity_write(const struct pki_identity *identity,
-    char out[PKI_URI_MAX]);
+void pki_identity_write(const struct pki_identity *identity, char out[PKI_URI_MAX]);
 
 /* -- Credentials ----------------------------------------------------------- */
 
@@ -67,13 +66,11 @@ struct pki;
  * cert-manager (ca.crt, tls.crt, tls.key) or SPIRE (bundle.pem, svid.pem,
  * svid_key.pem). Errors name the file. An expired certificate is accepted,
  * because it may be rotated soon; see pki_until_ns(). */
-MUST_CHECK enum err pki_open(const char *folder, struct pki **ret_pki,
-    struct diag *diag);
+MUST_CHECK enum err pki_open(const char *folder, struct pki **ret_pki, struct diag *diag);
 /* Loads only the CAs of `folder`, for a client that has no certificate. The
  * result serves only for pki_session_new(), and accepts peers of any cluster
  * that those CAs have signed. */
-MUST_CHECK enum err pki_open_anonymous(const char *folder, struct pki **ret_pki,
-    struct diag *diag);
+MUST_CHECK enum err pki_open_anonymous(const char *folder, struct pki **ret_pki, struct diag *diag);
 /* Returns true if `folder` contains a certificate under a supported name. */
 bool pki_has_certificate(const char *folder);
 
@@ -145,8 +142,7 @@ const struct pki_identity *pki_peer_identity(const struct pki_peer *peer);
 int64_t pki_peer_until_ns(const struct pki_peer *peer);
 /* Returns ERR_DENIED if the peer has since expired, been revoked or lost its CA. This
  * is cheap enough for every message, because only a change repeats the work. */
-MUST_CHECK enum err pki_peer_check(const struct pki *pki, struct pki_peer *peer,
-    struct diag *diag);
+MUST_CHECK enum err pki_peer_check(const struct pki *pki, struct pki_peer *peer, struct diag *diag);
 /* Returns ERR_DENIED if the deny list matches the peer. Thread-safe. */
 MUST_CHECK enum err pki_peer_check_revoked(struct pki_peer *peer, struct diag *diag);
 
@@ -158,12 +154,12 @@ struct pki_proxy;
 
 /* Loads the proxy's CA from the PEM file `path`. `name` is the required common
  * name. Errors name the file. */
-MUST_CHECK enum err pki_proxy_open(const char *path, const char *name,
-    struct pki_proxy **ret_proxy, struct diag *diag);
+MUST_CHECK enum err pki_proxy_open(const char *path, const char *name, struct pki_proxy **ret_proxy,
+    struct diag *diag);
 void pki_proxy_free(struct pki_proxy *proxy); /* Accepts NULL. */
 /* Verifies that an untrusted DER chain belongs to the proxy, or returns ERR_DENIED. */
-MUST_CHECK enum err pki_proxy_check(const struct pki_proxy *proxy,
-    struct str chain, struct diag *diag);
+MUST_CHECK enum err pki_proxy_check(const struct pki_proxy *proxy, struct str chain,
+    struct diag *diag);
 
 /* -- TLS sessions ---------------------------------------------------------- */
 
@@ -186,19 +182,16 @@ void pki_session_allow_anonymous(struct pki_session *session, const char *protoc
 /* Processes received bytes. Appends decrypted data to `plain` and bytes to send
  * to `out`; after an error, `out` holds the alert. Returns ERR_DENIED if either
  * side rejects the other, or ERR_CLOSED after close_notify. */
-MUST_CHECK enum err pki_session_read(struct pki_session *session,
-    const void *bytes, size_t len, struct buf *plain, struct buf *out,
-    struct diag *diag);
+MUST_CHECK enum err pki_session_read(struct pki_session *session, const void *bytes, size_t len,
+    struct buf *plain, struct buf *out, struct diag *diag);
 /* Returns true once the handshake is complete. */
 bool pki_session_is_open(const struct pki_session *session);
 /* Encrypts `bytes` and appends the records to `out`. The session must be open. */
-void pki_session_write(struct pki_session *session, const void *bytes,
-    size_t len, struct buf *out);
+void pki_session_write(struct pki_session *session, const void *bytes, size_t len, struct buf *out);
 /* Returns the peer, or NULL during the handshake or without a client certificate. */
 struct pki_peer *pki_session_peer(const struct pki_session *session);
 /* Calls pki_peer_check() for the session's peer, which must exist. */
-MUST_CHECK enum err pki_session_check(struct pki_session *session,
-    struct diag *diag);
+MUST_CHECK enum err pki_session_check(struct pki_session *session, struct diag *diag);
 
 /* -- Sessions on other threads --------------------------------------------- */
 
@@ -212,29 +205,27 @@ struct ssl_ctx_st *pki_context_ref(const struct pki *pki);
 
 /* Creates a session that owns `bio` and is independent of any `struct pki`. The caller
  * reads and writes with OpenSSL, and must not call pki_session_check(). */
-struct pki_session *pki_session_on_bio(struct ssl_ctx_st *context,
-    struct bio_st *bio, bool is_client);
+struct pki_session *pki_session_on_bio(struct ssl_ctx_st *context, struct bio_st *bio,
+    bool is_client);
 
 /* Returns the session's OpenSSL connection. */
 struct ssl_st *pki_session_ssl(const struct pki_session *session);
 
 /* Describes a result of SSL_get_error(). Returns ERR_CLOSED or ERR_DENIED. */
-enum err pki_session_error(struct pki_session *session, int ssl_error,
-    struct diag *diag);
+enum err pki_session_error(struct pki_session *session, int ssl_error, struct diag *diag);
 
 /* -- Certificate authority ------------------------------------------------- */
 
 /* Creates a root CA as ca.pem and ca-key.pem in `folder`. Returns ERR_EXISTS if
  * there is one. */
-MUST_CHECK enum err pki_authority_new(const char *folder, const char *cluster,
-    int64_t valid_ns, struct diag *diag);
+MUST_CHECK enum err pki_authority_new(const char *folder, const char *cluster, int64_t valid_ns,
+    struct diag *diag);
 /* Issues or renews a certificate and key for `name` ("member/2", "agent/eu/n1",
  * "operator/ann") in `folder`. `hosts` are DNS names and IP addresses for
  * clients that check them. Returns ERR_EXISTS if `folder` holds another
  * identity. */
-MUST_CHECK enum err pki_issue(const char *authority, const char *name,
-    const char *const hosts[], size_t n_hosts, int64_t valid_ns,
-    const char *folder, struct diag *diag);
+MUST_CHECK enum err pki_issue(const char *authority, const char *name, const char *const hosts[],
+    size_t n_hosts, int64_t valid_ns, const char *folder, struct diag *diag);
 
 /* -- Agent enrollment ------------------------------------------------------ */
 
@@ -243,24 +234,23 @@ MUST_CHECK enum err pki_issue(const char *authority, const char *name,
 /* Creates an intermediate CA for agents as issuer.pem and issuer-key.pem in a
  * member's `folder`. A NULL `region` covers all regions. Returns
  * ERR_UNSUPPORTED if the root forbids intermediates. */
-MUST_CHECK enum err pki_issuer_new(const char *authority, const char *region,
-    int64_t valid_ns, const char *folder, struct diag *diag);
+MUST_CHECK enum err pki_issuer_new(const char *authority, const char *region, int64_t valid_ns,
+    const char *folder, struct diag *diag);
 /* Returns true if the program's directory has an agent issuer. */
 bool pki_has_issuer(const struct pki *pki);
 /* Computes the truncated SHA-256 fingerprint of the program's trust anchor. */
-void pki_authority_fingerprint(const struct pki *pki,
-    unsigned char out[PKI_FINGERPRINT_SIZE]);
+void pki_authority_fingerprint(const struct pki *pki, unsigned char out[PKI_FINGERPRINT_SIZE]);
 /* Signs the CSR of an agent that the caller has authenticated, and appends the
  * PEM chain. Returns ERR_INVAL for a bad CSR, ERR_DENIED if the issuer does not
  * cover the agent, or ERR_NOTFOUND without an issuer. `renewed` is the peer that
  * renews its certificate, or NULL. A renewal must keep the key and inherits the time
  * of issue, so that it cannot escape a revocation. */
-MUST_CHECK enum err pki_issue_agent(const struct pki *pki, const char *region,
-    const char *agent, struct str request, int64_t valid_ns,
-    const struct pki_identity *renewed, struct buf *certificate, struct diag *diag);
+MUST_CHECK enum err pki_issue_agent(const struct pki *pki, const char *region, const char *agent,
+    struct str request, int64_t valid_ns, const struct pki_identity *renewed,
+    struct buf *certificate, struct diag *diag);
 /* Computes the SHA-256 of a CSR's public key, or returns ERR_INVAL. */
-MUST_CHECK enum err pki_request_key(struct str request,
-    char ret[SHA256_HEX_SIZE], struct diag *diag);
+MUST_CHECK enum err pki_request_key(struct str request, char ret[SHA256_HEX_SIZE],
+    struct diag *diag);
 
 /* A one-time join token: a secret and the pinned CA fingerprint. */
 struct pki_token {
@@ -274,20 +264,17 @@ void pki_token_new(struct pki_token *token, char ret_proof[PKI_PROOF_HEX]);
 void pki_token_write(const struct pki_token *token, char out[PKI_TOKEN_HEX]);
 
 /* Parses a hexadecimal token, or returns ERR_INVAL. */
-MUST_CHECK enum err pki_token_read(struct str text, struct pki_token *ret,
-    struct diag *diag);
+MUST_CHECK enum err pki_token_read(struct str text, struct pki_token *ret, struct diag *diag);
 /* Signs an agent's CSR with the token's secret. */
-void pki_token_sign(const struct pki_token *token, const char *region,
-    const char *agent, struct str request, char out[PKI_TOKEN_SIGNATURE_HEX]);
+void pki_token_sign(const struct pki_token *token, const char *region, const char *agent,
+    struct str request, char out[PKI_TOKEN_SIGNATURE_HEX]);
 /* Verifies a pki_token_sign() signature against the stored `proof`, or returns
  * ERR_DENIED. */
-MUST_CHECK enum err pki_proof_check(struct str proof, const char *region,
-    const char *agent, struct str request, struct str signature,
-    struct diag *diag);
+MUST_CHECK enum err pki_proof_check(struct str proof, const char *region, const char *agent,
+    struct str request, struct str signature, struct diag *diag);
 
 /* Appends a PEM CSR for the key in `folder`, generating the key if needed. */
-MUST_CHECK enum err pki_request(const char *folder, struct buf *request,
-    struct diag *diag);
+MUST_CHECK enum err pki_request(const char *folder, struct buf *request, struct diag *diag);
 /* Appends a PEM CSR for the key that is in use. */
 void pki_renewal_request(const struct pki *pki, struct buf *request);
 /* Verifies an issued certificate and stores it in `folder` for pki_open(). With

@@ -29,8 +29,7 @@ enum { RECORD_MAX = 16 << 10 /* plaintext bytes per record */ };
 static int
 verify(X509_STORE_CTX *ctx, void *deny_list)
 {
-	SSL *ssl = X509_STORE_CTX_get_ex_data(ctx,
-	    SSL_get_ex_data_X509_STORE_CTX_idx());
+	SSL *ssl = X509_STORE_CTX_get_ex_data(ctx, SSL_get_ex_data_X509_STORE_CTX_idx());
 	struct pki_session *session = SSL_get_app_data(ssl);
 	X509 *own = SSL_get_certificate(ssl); /* NULL after pki_open_anonymous() */
 	struct pki_identity self;
@@ -38,16 +37,16 @@ verify(X509_STORE_CTX *ctx, void *deny_list)
 	/* Other threads use the peer, so a second handshake must not replace it. */
 	return session->peer == NULL &&
 	    (own == NULL || pki_cert_identity(own, &self, &session->rejection) == OK) &&
-	    pki_peer_verify(ctx, own == NULL ? NULL : self.cluster, deny_list,
-		&session->peer, &session->rejection) == OK;
+	    pki_peer_verify(ctx, own == NULL ? NULL : self.cluster, deny_list, &session->peer,
+		&session->rejection) == OK;
 }
 
 /* The slot in which a context holds its reference to the deny list. */
 static int deny_list_index;
 
 static void
-release_deny_list(void *context, void *deny_list, CRYPTO_EX_DATA *data, int index,
-    long number, void *arg)
+release_deny_list(void *context, void *deny_list, CRYPTO_EX_DATA *data, int index, long number,
+    void *arg)
 {
 	UNUSED(context);
 	UNUSED(data);
@@ -60,8 +59,7 @@ release_deny_list(void *context, void *deny_list, CRYPTO_EX_DATA *data, int inde
 static void
 reserve_deny_list_index(void)
 {
-	deny_list_index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL,
-	    release_deny_list);
+	deny_list_index = SSL_CTX_get_ex_new_index(0, NULL, NULL, NULL, release_deny_list);
 }
 
 /* Selects the application protocol (ALPN, RFC 7301). */
@@ -91,16 +89,13 @@ pki_tls_new(X509_STORE *store, struct deny_list *deny_list)
 	static CRYPTO_ONCE once = CRYPTO_ONCE_STATIC_INIT;
 	SSL_CTX *tls = SSL_CTX_new(TLS_method());
 
-	MUST(tls != NULL &&
-	    SSL_CTX_set_min_proto_version(tls, TLS1_3_VERSION) == 1 &&
-	    SSL_CTX_set1_groups_list(tls, GROUPS) == 1 &&
-	    SSL_CTX_set_num_tickets(tls, 0) == 1);
+	MUST(tls != NULL && SSL_CTX_set_min_proto_version(tls, TLS1_3_VERSION) == 1 &&
+	    SSL_CTX_set1_groups_list(tls, GROUPS) == 1 && SSL_CTX_set_num_tickets(tls, 0) == 1);
 	SSL_CTX_set1_cert_store(tls, store);
 	/* A resumed session would skip verify(), and so the deny list. */
 	SSL_CTX_set_session_cache_mode(tls, SSL_SESS_CACHE_OFF);
 	SSL_CTX_set_max_cert_list(tls, PKI_CHAIN_MAX);
-	SSL_CTX_set_verify(tls,
-	    SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+	SSL_CTX_set_verify(tls, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
 	MUST(CRYPTO_THREAD_run_once(&once, reserve_deny_list_index) == 1 &&
 	    SSL_CTX_set_ex_data(tls, deny_list_index, deny_list_ref(deny_list)) == 1);
 	SSL_CTX_set_cert_verify_callback(tls, verify, deny_list);
@@ -136,8 +131,8 @@ session_new(SSL_CTX *context, BIO *in, BIO *out, bool is_client)
 struct pki_session *
 pki_session_new(struct pki *pki, bool is_client)
 {
-	struct pki_session *session = session_new(pki->current->tls,
-	    BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()), is_client);
+	struct pki_session *session = session_new(pki->current->tls, BIO_new(BIO_s_mem()),
+	    BIO_new(BIO_s_mem()), is_client);
 
 	session->pki = pki;
 	return session;
@@ -221,18 +216,17 @@ pki_session_error(struct pki_session *session, int ssl_error, struct diag *diag)
 	if (session->rejection.code != OK)
 		return err_set(diag, ERR_DENIED, "%s", session->rejection.text);
 	if (reason >= SSL_AD_REASON_OFFSET)
-		return err_set(diag, ERR_DENIED, "the peer rejected our "
-		    "certificate: %s",
+		return err_set(diag, ERR_DENIED, "the peer rejected our certificate: %s",
 		    SSL_alert_desc_string_long(reason - SSL_AD_REASON_OFFSET));
 	return err_set(diag, ERR_DENIED, "%s: %s",
-	    SSL_is_init_finished(session->ssl) ?
-		"received a corrupt TLS record" :
-		"TLS 1.3 handshake failed", pki_openssl_error());
+	    SSL_is_init_finished(session->ssl) ? "received a corrupt TLS record" :
+						 "TLS 1.3 handshake failed",
+	    pki_openssl_error());
 }
 
 enum err
-pki_session_read(struct pki_session *session, const void *bytes, size_t len,
-    struct buf *plain, struct buf *out, struct diag *diag)
+pki_session_read(struct pki_session *session, const void *bytes, size_t len, struct buf *plain,
+    struct buf *out, struct diag *diag)
 {
 	enum err e = OK;
 	int n, ssl_error;
@@ -242,8 +236,7 @@ pki_session_read(struct pki_session *session, const void *bytes, size_t len,
 	MUST(len == 0 || BIO_write(session->in, bytes, (int)len) == (int)len);
 	do {
 		buf_reserve(plain, RECORD_MAX);
-		n = SSL_read(session->ssl, plain->data + plain->len,
-		    RECORD_MAX);
+		n = SSL_read(session->ssl, plain->data + plain->len, RECORD_MAX);
 		if (n > 0)
 			plain->len += (size_t)n;
 	} while (n > 0);
@@ -256,8 +249,7 @@ pki_session_read(struct pki_session *session, const void *bytes, size_t len,
 }
 
 void
-pki_session_write(struct pki_session *session, const void *bytes, size_t len,
-    struct buf *out)
+pki_session_write(struct pki_session *session, const void *bytes, size_t len, struct buf *out)
 {
 	assert(pki_session_is_open(session) && len <= INT32_MAX);
 	ERR_clear_error();

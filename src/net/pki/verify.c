@@ -17,12 +17,11 @@
 #include "net/pki/internal.h"
 
 X509_STORE *
-pki_store_new(STACK_OF(X509) * certs)
+pki_store_new(STACK_OF(X509) *certs)
 {
 	X509_STORE *store = X509_STORE_new();
 
-	MUST(store != NULL &&
-	    X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN) == 1);
+	MUST(store != NULL && X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN) == 1);
 	for (int i = 0; i < sk_X509_num(certs); i++)
 		MUST(X509_STORE_add_cert(store, sk_X509_value(certs, i)) == 1);
 	return store;
@@ -33,8 +32,7 @@ pki_store_new(STACK_OF(X509) * certs)
 enum err
 pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag)
 {
-	GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name,
-	    NULL, NULL);
+	GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
 	struct str uri = { 0 };
 	unsigned n_uris = 0;
 
@@ -58,23 +56,23 @@ pki_cert_uri(X509 *cert, char out[PKI_URI_MAX], struct diag *diag)
 	}
 	GENERAL_NAMES_free(names);
 	ERR_clear_error();
-	return uri.len != 0 ? OK : err_set(diag, ERR_DENIED,
-	    "the certificate has %s identity (a URI spiffe://CLUSTER/...)",
-	    n_uris == 0 ? "no" : n_uris == 1 ? "no usable" : "more than one");
+	return uri.len != 0 ? OK :
+			      err_set(diag, ERR_DENIED,
+				  "the certificate has %s identity (a URI spiffe://CLUSTER/...)",
+				  n_uris == 0	  ? "no" :
+				      n_uris == 1 ? "no usable" :
+						    "more than one");
 }
 
 enum err
-pki_cert_identity(X509 *cert, struct pki_identity *ret_identity,
-    struct diag *diag)
+pki_cert_identity(X509 *cert, struct pki_identity *ret_identity, struct diag *diag)
 {
 	char uri[PKI_URI_MAX];
 	enum err e = pki_cert_uri(cert, uri, diag);
 
 	if (e == OK && X509_check_ca(cert) != 0)
-		e = err_set(diag, ERR_DENIED,
-		    "a CA certificate cannot be used as an identity");
-	if (e == OK &&
-	    pki_identity_parse(str_from_c(uri), ret_identity, diag) != OK)
+		e = err_set(diag, ERR_DENIED, "a CA certificate cannot be used as an identity");
+	if (e == OK && pki_identity_parse(str_from_c(uri), ret_identity, diag) != OK)
 		e = ERR_DENIED;
 	return e;
 }
@@ -142,7 +140,7 @@ pki_is_below(const char *uri, const char *issuer)
 
 /* Checks that the leaf's identity is below the path of every CA in the chain. */
 static MUST_CHECK enum err
-check_names(const STACK_OF(X509) * chain, struct diag *diag)
+check_names(const STACK_OF(X509) *chain, struct diag *diag)
 {
 	char uri[PKI_URI_MAX], issuer[PKI_URI_MAX];
 	const char *host;
@@ -155,27 +153,24 @@ check_names(const STACK_OF(X509) * chain, struct diag *diag)
 			continue;
 		if (pki_cert_uri(sk_X509_value(chain, 0), uri, diag) != OK ||
 		    !pki_is_below(uri, issuer))
-			return err_set(diag, ERR_DENIED, PKI_VERIFY_FAILED
-			    "%s may not issue it", issuer);
+			return err_set(diag, ERR_DENIED, PKI_VERIFY_FAILED "%s may not issue it",
+			    issuer);
 	}
 	return OK;
 }
 
 enum err
-pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
-    struct diag *diag)
+pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns, struct diag *diag)
 {
 	int64_t from = 0, until = INT64_MAX;
-	const STACK_OF(X509) * chain;
+	const STACK_OF(X509) *chain;
 
 	if (X509_verify_cert(ctx) != 1)
 		return err_set(diag, ERR_DENIED, PKI_VERIFY_FAILED "%s",
-		    X509_verify_cert_error_string(
-			X509_STORE_CTX_get_error(ctx)));
+		    X509_verify_cert_error_string(X509_STORE_CTX_get_error(ctx)));
 	chain = X509_STORE_CTX_get0_chain(ctx);
 	if (check_names(chain, diag) != OK) {
-		X509_STORE_CTX_set_error(ctx,
-		    X509_V_ERR_APPLICATION_VERIFICATION);
+		X509_STORE_CTX_set_error(ctx, X509_V_ERR_APPLICATION_VERIFICATION);
 		return ERR_DENIED;
 	}
 	for (int i = 0; i < sk_X509_num(chain); i++) {
@@ -190,9 +185,8 @@ pki_ctx_verify(X509_STORE_CTX *ctx, int64_t *ret_from_ns, int64_t *ret_until_ns,
 }
 
 enum err
-pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) * others,
-    unsigned long flags, int64_t *ret_from_ns, int64_t *ret_until_ns,
-    struct diag *diag)
+pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) *others, unsigned long flags,
+    int64_t *ret_from_ns, int64_t *ret_until_ns, struct diag *diag)
 {
 	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
 	enum err e;
@@ -208,8 +202,8 @@ pki_cert_verify(X509_STORE *store, X509 *cert, STACK_OF(X509) * others,
 /* -- Peers ----------------------------------------------------------------- */
 
 enum err
-pki_peer_verify(X509_STORE_CTX *ctx, const char *cluster,
-    struct deny_list *deny_list, struct pki_peer **ret_peer, struct diag *diag)
+pki_peer_verify(X509_STORE_CTX *ctx, const char *cluster, struct deny_list *deny_list,
+    struct pki_peer **ret_peer, struct diag *diag)
 {
 	X509 *cert = X509_STORE_CTX_get0_cert(ctx);
 	struct pki_identity identity;
@@ -221,17 +215,17 @@ pki_peer_verify(X509_STORE_CTX *ctx, const char *cluster,
 		return e;
 	e = pki_cert_identity(cert, &identity, diag);
 	if (e == OK && cluster != NULL && strcmp(cluster, identity.cluster) != 0)
-		e = err_set(diag, ERR_DENIED, "the certificate is for the "
-		    "cluster %s, not %s", identity.cluster, cluster);
+		e = err_set(diag, ERR_DENIED, "the certificate is for the cluster %s, not %s",
+		    identity.cluster, cluster);
 	if (e != OK) {
 		X509_STORE_CTX_set_error(ctx, X509_V_ERR_APPLICATION_VERIFICATION);
 		return e;
 	}
 	pki_cert_key(cert, identity.key);
-	identity.issued_ns = pki_cert_issued_ns(cert,
-	    pki_time_ns(X509_get0_notBefore(cert)));
+	identity.issued_ns = pki_cert_issued_ns(cert, pki_time_ns(X509_get0_notBefore(cert)));
 	peer = mem_alloc(sizeof(*peer));
-	*peer = (struct pki_peer){ .identity = identity, .until_ns = until,
+	*peer = (struct pki_peer){ .identity = identity,
+		.until_ns = until,
 		.chain = X509_STORE_CTX_get1_chain(ctx),
 		.deny_list = deny_list_ref(deny_list) };
 	MUST(peer->chain != NULL);
@@ -268,32 +262,30 @@ pki_peer_until_ns(const struct pki_peer *peer)
 }
 
 enum err
-pki_read_chain(struct str chain, STACK_OF(X509) * certs, struct diag *diag)
+pki_read_chain(struct str chain, STACK_OF(X509) *certs, struct diag *diag)
 {
 	const unsigned char *at = (const unsigned char *)chain.p;
 	const unsigned char *end = at + chain.len;
 
 	if (chain.len == 0 || chain.len > PKI_CHAIN_MAX)
-		return err_set(diag, ERR_DENIED, "the certificate chain is "
-		    "empty or exceeds %d bytes", PKI_CHAIN_MAX);
+		return err_set(diag, ERR_DENIED,
+		    "the certificate chain is empty or exceeds %d bytes", PKI_CHAIN_MAX);
 	while (at < end) {
 		X509 *cert = d2i_X509(NULL, &at, end - at);
 
 		if (cert == NULL)
-			return err_set(diag, ERR_DENIED,
-			    "cannot parse the certificate: %s",
+			return err_set(diag, ERR_DENIED, "cannot parse the certificate: %s",
 			    pki_openssl_error());
 		MUST(sk_X509_push(certs, cert) > 0);
 		if (sk_X509_num(certs) > PKI_CHAIN_CERTS_MAX)
-			return err_set(diag, ERR_DENIED,
-			    "more than %d certificates", PKI_CHAIN_CERTS_MAX);
+			return err_set(diag, ERR_DENIED, "more than %d certificates",
+			    PKI_CHAIN_CERTS_MAX);
 	}
 	return OK;
 }
 
 enum err
-pki_peer_new(const struct pki *pki, struct str chain,
-    struct pki_peer **ret_peer, struct diag *diag)
+pki_peer_new(const struct pki *pki, struct str chain, struct pki_peer **ret_peer, struct diag *diag)
 {
 	STACK_OF(X509) *certs = sk_X509_new_null();
 	X509_STORE_CTX *ctx = X509_STORE_CTX_new();
@@ -303,11 +295,10 @@ pki_peer_new(const struct pki *pki, struct str chain,
 	e = pki_read_chain(chain, certs, diag);
 	if (e == OK) {
 		/* OpenSSL sets the same purpose in its own handshakes. */
-		MUST(X509_STORE_CTX_init(ctx, pki->current->store,
-		    sk_X509_value(certs, 0), certs) == 1 &&
+		MUST(X509_STORE_CTX_init(ctx, pki->current->store, sk_X509_value(certs, 0),
+			 certs) == 1 &&
 		    X509_STORE_CTX_set_purpose(ctx, X509_PURPOSE_SSL_CLIENT) == 1);
-		e = pki_peer_verify(ctx, pki->self.cluster, pki->deny_list,
-		    ret_peer, diag);
+		e = pki_peer_verify(ctx, pki->self.cluster, pki->deny_list, ret_peer, diag);
 	}
 	if (e == OK)
 		(*ret_peer)->checked_at_load = pki->loads;
@@ -323,11 +314,10 @@ pki_peer_check(const struct pki *pki, struct pki_peer *peer, struct diag *diag)
 	int64_t from, until;
 	enum err e = pki_peer_check_revoked(peer, diag);
 
-	if (e != OK || (peer->checked_at_load == pki->loads &&
-	    clock_wall_ns() < peer->until_ns))
+	if (e != OK || (peer->checked_at_load == pki->loads && clock_wall_ns() < peer->until_ns))
 		return e;
-	e = pki_cert_verify(pki->current->store, sk_X509_value(peer->chain, 0),
-	    peer->chain, 0, &from, &until, diag);
+	e = pki_cert_verify(pki->current->store, sk_X509_value(peer->chain, 0), peer->chain, 0,
+	    &from, &until, diag);
 	if (e == OK)
 		peer->checked_at_load = pki->loads;
 	return e;

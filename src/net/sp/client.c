@@ -81,8 +81,7 @@ struct sp_client {
 /* -- Addresses ------------------------------------------------------------- */
 
 enum err
-sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
-    struct diag *diag)
+sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local, struct diag *diag)
 {
 	const char *colon = text.len == 0 ? NULL : memrchr(text.p, ':', text.len);
 	struct str host = text;
@@ -97,12 +96,10 @@ sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
 	}
 	valid = valid && port >= 1 && port <= UINT16_MAX && host.len <= HOST_MAX;
 	IGNORE_RESULT(snprintf(name, sizeof(name), STR_FMT, STR_ARG(host)));
-	IGNORE_RESULT(snprintf(address, sizeof(address), "%s:%u", name,
-	    (unsigned)(uint16_t)port));
+	IGNORE_RESULT(snprintf(address, sizeof(address), "%s:%u", name, (unsigned)(uint16_t)port));
 	if (!valid || (name[0] != '[' && !net_is_host_name(name)))
 		goto invalid;
-	if (net_address_parse(address, &numeric, NULL) == OK &&
-	    !net_address_is_unix(&numeric)) {
+	if (net_address_parse(address, &numeric, NULL) == OK && !net_address_is_unix(&numeric)) {
 		net_address_format((const struct sockaddr *)&numeric.sockaddr, out);
 		*ret_local = net_address_is_local(&numeric);
 		return OK;
@@ -113,9 +110,10 @@ sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
 	*ret_local = false;
 	return OK;
 invalid:
-	return err_set(diag, ERR_INVAL, "invalid address \"" STR_FMT "\": expected "
-	    "HOST or HOST:PORT, such as ctl1.example:%d or [::1]:%d", STR_ARG(text),
-	    SP_DEFAULT_PORT, SP_DEFAULT_PORT);
+	return err_set(diag, ERR_INVAL,
+	    "invalid address \"" STR_FMT
+	    "\": expected HOST or HOST:PORT, such as ctl1.example:%d or [::1]:%d",
+	    STR_ARG(text), SP_DEFAULT_PORT, SP_DEFAULT_PORT);
 }
 
 /* -- Connection attempts --------------------------------------------------- */
@@ -169,7 +167,7 @@ on_pipe_event(nng_pipe pipe, nng_pipe_ev event, void *data)
 		task_barrier_wait();
 	}
 	pthread_mutex_lock(&client->mutex);
-	LIST_FOREACH(dial, &client->dials, link) {
+	LIST_FOREACH (dial, &client->dials, link) {
 		if (dial->dialer.id == dialer_id) {
 			dial->pipe_id = pipe.id;
 		} else if (dial->pipe_id == pipe.id) {
@@ -196,16 +194,15 @@ schedule_redial(struct sp_client *client, int result)
 	else if (status->connected)
 		error = "the connection was closed";
 	else if (result == 0)
-		error = client->pki != NULL ? "the connection was closed during the "
-		    "handshake" : "the connection was closed; the controller may "
-		    "require a certificate (--pki-dir)";
-	else if (result == NNG_ETIMEDOUT || result == NNG_ECLOSED ||
-	    result == NNG_ECANCELED)
+		error = client->pki != NULL ?
+		    "the connection was closed during the handshake" :
+		    "the connection was closed; the controller may require a certificate "
+		    "(--pki-dir)";
+	else if (result == NNG_ETIMEDOUT || result == NNG_ECLOSED || result == NNG_ECANCELED)
 		error = "no response";
 	else if (result == NNG_EADDRINVAL)
 		error = "cannot resolve the host name";
-	*status = (struct sp_client_status){
-		.reachable = result == 0 && !status->connected };
+	*status = (struct sp_client_status){ .reachable = result == 0 && !status->connected };
 	IGNORE_RESULT(snprintf(status->error, sizeof(status->error), "%s", error));
 	net_timer_start(client->redial_timer, backoff_jitter(wait_ms / 2, wait_ms), 0);
 	client->backoff_ms = MIN(BACKOFF_FACTOR * wait_ms, (unsigned)BACKOFF_MAX_MS);
@@ -220,8 +217,7 @@ start_dial(void *data)
 	pthread_attr_t attributes;
 	int rv;
 
-	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s%s", client->address,
-	    client->path));
+	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s%s", client->address, client->path));
 	dial->client = client;
 	dial->deadline_ns = clock_mono_ns() + DIAL_TIMEOUT_MS * NS_PER_MS;
 	rv = nng_dialer_create(&dial->dialer, client->socket, url);
@@ -285,7 +281,7 @@ expire_dials(void *owner)
 	struct sp_client *client = owner;
 	struct dial *dial;
 
-	LIST_FOREACH(dial, &client->dials, link) {
+	LIST_FOREACH (dial, &client->dials, link) {
 		bool expired;
 
 		pthread_mutex_lock(&client->mutex);
@@ -377,8 +373,7 @@ on_operation_event(struct sp_event *event)
 	else
 		sp_endpoint_retire(operation->client->endpoint, &operation->request);
 	mark_connected(operation->client, nng_msg_get_pipe(msg));
-	operation->on_message(operation->arg,
-	    str_from(nng_msg_body(msg), nng_msg_len(msg)));
+	operation->on_message(operation->arg, str_from(nng_msg_body(msg), nng_msg_len(msg)));
 	nng_msg_free(msg);
 }
 
@@ -406,8 +401,7 @@ get_operation(struct sp_client *client, sp_message_fn *on_message, void *arg)
 }
 
 enum err
-sp_client_request(struct sp_client *client, struct str bytes,
-    sp_message_fn *on_response, void *arg)
+sp_client_request(struct sp_client *client, struct str bytes, sp_message_fn *on_response, void *arg)
 {
 	struct operation *operation = get_operation(client, on_response, arg);
 	nng_msg *msg;
@@ -428,13 +422,12 @@ sp_client_request(struct sp_client *client, struct str bytes,
 static void
 set_path(struct sp_client *client, enum sp_route route, const char *feed)
 {
-	IGNORE_RESULT(snprintf(client->path, sizeof(client->path), "%s%s",
-	    sp_route_path(route), feed));
+	IGNORE_RESULT(snprintf(client->path, sizeof(client->path), "%s%s", sp_route_path(route),
+	    feed));
 }
 
 static struct sp_client *
-client_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route,
-    const char *region)
+client_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route, const char *region)
 {
 	struct sp_client *client = mem_zalloc(sizeof(*client));
 
@@ -444,15 +437,13 @@ client_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route,
 	MUST(pthread_mutex_init(&client->mutex, NULL) == 0);
 	client->dials_changed.fn = on_dials_changed;
 	client->redial_timer = net_timer_new(loop, start_dial, client);
-	client->endpoint = sp_endpoint_new(loop, pki, &(struct sp_endpoint_config){
-		.on_tick = expire_dials, .owner = client });
+	client->endpoint = sp_endpoint_new(loop, pki,
+	    &(struct sp_endpoint_config){ .on_tick = expire_dials, .owner = client });
 	client->tls = tls_engine_config_new(client->endpoint);
 	MUST((client->is_subscriber ? nng_sub0_open(&client->socket) :
-	    nng_req0_open(&client->socket)) == 0);
-	MUST(nng_pipe_notify(client->socket, NNG_PIPE_EV_ADD_PRE, on_pipe_event,
-	    client) == 0);
-	MUST(nng_pipe_notify(client->socket, NNG_PIPE_EV_REM_POST, on_pipe_event,
-	    client) == 0);
+				      nng_req0_open(&client->socket)) == 0);
+	MUST(nng_pipe_notify(client->socket, NNG_PIPE_EV_ADD_PRE, on_pipe_event, client) == 0);
+	MUST(nng_pipe_notify(client->socket, NNG_PIPE_EV_REM_POST, on_pipe_event, client) == 0);
 	return client;
 }
 
@@ -492,7 +483,7 @@ close_dialers(struct sp_client *client)
 
 	if (pause == NULL)
 		return;
-	LIST_FOREACH(dial, &client->dials, link) {
+	LIST_FOREACH (dial, &client->dials, link) {
 		IGNORE_RESULT(nng_dialer_close(dial->dialer));
 		if (!dial->joined)
 			MUST(pthread_join(dial->thread, NULL) == 0);
@@ -550,7 +541,8 @@ sp_check_library(struct diag *diag)
 	snprintf(built, sizeof(built), "%d.%d.", NNG_MAJOR_VERSION, NNG_MINOR_VERSION);
 	if (str_starts_with(str_from_c(nng_version()), str_from_c(built)))
 		return OK;
-	return err_set(diag, ERR_UNSUPPORTED, "nng %s is loaded, but this program was built for "
-	    "%sx: install that version, or a build of Regent for this system", nng_version(),
-	    built);
+	return err_set(diag, ERR_UNSUPPORTED,
+	    "nng %s is loaded, but this program was built for %sx: install that version, or a "
+	    "build of Regent for this system",
+	    nng_version(), built);
 }

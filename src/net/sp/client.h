@@ -24,13 +24,13 @@ typedef void sp_message_fn(void *arg, struct str bytes);
 
 /* Normalizes "HOST", "HOST:PORT" or "[IPV6]:PORT" to HOST:PORT, and sets `*ret_local`
  * for a loopback address. Host names are not resolved. Returns ERR_INVAL. */
-MUST_CHECK enum err sp_address_parse(struct str text, char out[SP_ADDRESS_MAX],
-    bool *ret_local, struct diag *diag);
+MUST_CHECK enum err sp_address_parse(struct str text, char out[SP_ADDRESS_MAX], bool *ret_local,
+    struct diag *diag);
 
 /* Creates an unconnected subscriber to the feed of `region`. Borrows `pki`, which is
  * NULL for plaintext. */
-struct sp_client *sp_subscriber_new(uv_loop_t *loop, const struct pki *pki,
-    const char *region, sp_message_fn *on_publication, void *arg);
+struct sp_client *sp_subscriber_new(uv_loop_t *loop, const struct pki *pki, const char *region,
+    sp_message_fn *on_publication, void *arg);
 
 /* Selects another feed (sp_feed_name()) for the next sp_client_dial(). Publications of the
  * previous one may still arrive after that. */
@@ -38,8 +38,7 @@ void sp_subscriber_set_feed(struct sp_client *client, const char *feed);
 
 /* Creates an unconnected client of SP_RPC or SP_REPORT. Borrows `pki`, which is NULL
  * for plaintext. */
-struct sp_client *sp_requester_new(uv_loop_t *loop, const struct pki *pki,
-    enum sp_route route);
+struct sp_client *sp_requester_new(uv_loop_t *loop, const struct pki *pki, enum sp_route route);
 
 /* Closes the client. No callback runs after this. Accepts NULL. */
 void sp_client_close(struct sp_client *client);

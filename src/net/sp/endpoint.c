@@ -124,7 +124,7 @@ static struct conn_list *
 pause_list(struct sp_conn *conn)
 {
 	return conn->pause == SP_PAUSE_HANDSHAKE ? &conn->endpoint->handshakes :
-	    &conn->endpoint->paused;
+						   &conn->endpoint->paused;
 }
 
 static void
@@ -185,7 +185,7 @@ close_marked(struct sp_endpoint *endpoint)
 	struct sp_conn *conn;
 
 	endpoint->has_evictions = false;
-	TAILQ_FOREACH(conn, &endpoint->conns, link)
+	TAILQ_FOREACH (conn, &endpoint->conns, link)
 		if (conn->closing)
 			close_conn(conn, NULL);
 }
@@ -193,8 +193,7 @@ close_marked(struct sp_endpoint *endpoint)
 static bool
 is_within_quota(const struct sp_conn *conn)
 {
-	return conn->n_requests < LIMIT_CONNECTION_REQUESTS &&
-	    conn->paid_ns <= clock_mono_ns();
+	return conn->n_requests < LIMIT_CONNECTION_REQUESTS && conn->paid_ns <= clock_mono_ns();
 }
 
 /* Restarts the idle timeout. A server's subscribers send nothing. */
@@ -235,8 +234,7 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 	conn->idle_deadline_ns = after_ms(LIMIT_FIRST_REQUEST_MS);
 	conn->probe_ns = after_ms((int64_t)(rng_os_u64() % PROBE_MS));
 	IGNORE_RESULT(sp_stream_peer_host(stream, conn->host));
-	conn->host_bucket = (unsigned)(hash_bytes(conn->host, strlen(conn->host)) %
-	    HOST_BUCKETS);
+	conn->host_bucket = (unsigned)(hash_bytes(conn->host, strlen(conn->host)) % HOST_BUCKETS);
 	pthread_mutex_lock(&endpoint->mutex);
 	wait_for_descriptors(endpoint);
 	tls = endpoint->tls;
@@ -248,8 +246,10 @@ sp_conn_add(struct sp_conn *conn, struct sp_endpoint *endpoint, nng_stream *stre
 	while (!conn->closing &&
 	    (victim = conn_limit_pick_victim(&endpoint->limit, &conn->slot)) != NULL) {
 		limit_reached(endpoint->limit.n_all > endpoint->limit.all_max ?
-		    LIMIT_ID_AGENT_CONNECTIONS : endpoint->limit.n_unauthenticated >
-		    LIMIT_PENDING_CONNECTIONS ? LIMIT_ID_PENDING_CONNECTIONS : LIMIT_ID_HOST_SHARE);
+			LIMIT_ID_AGENT_CONNECTIONS :
+			endpoint->limit.n_unauthenticated > LIMIT_PENDING_CONNECTIONS ?
+			LIMIT_ID_PENDING_CONNECTIONS :
+			LIMIT_ID_HOST_SHARE);
 		/* The new connection has no read to abort yet. Its first one fails. */
 		if (victim == &conn->slot)
 			mark_closing(conn, "too many connections");
@@ -322,8 +322,7 @@ sp_conn_take_turn(struct sp_conn *conn, bool needs_handshake)
 	pthread_mutex_lock(&endpoint->mutex);
 	conn->slot.received = true;
 	granted = !needs_handshake || conn->handshake_granted ||
-	    (TAILQ_EMPTY(&endpoint->handshakes) &&
-	    endpoint->handshakes_paid_ns <= clock_mono_ns());
+	    (TAILQ_EMPTY(&endpoint->handshakes) && endpoint->handshakes_paid_ns <= clock_mono_ns());
 	conn->handshake_granted = false;
 	if (granted && !conn->handshake_started && !conn->closing)
 		renew_slot(conn);
@@ -344,8 +343,7 @@ sp_conn_charge_handshake(struct sp_conn *conn, int64_t cpu_ns)
 	struct handshake_turns *turns = endpoint->turns;
 
 	pthread_mutex_lock(&endpoint->mutex);
-	charge(&endpoint->handshakes_paid_ns, cpu_ns, LIMIT_HANDSHAKE_SHARE,
-	    HANDSHAKE_BURST_MS);
+	charge(&endpoint->handshakes_paid_ns, cpu_ns, LIMIT_HANDSHAKE_SHARE, HANDSHAKE_BURST_MS);
 	conn->handshake_cpu_ns += cpu_ns;
 	turns->host_step[conn->host_bucket] = ++turns->n_steps;
 	turns->region_step[turns->host_region[conn->host_bucket]] = turns->n_steps;
@@ -364,8 +362,7 @@ sp_conn_set_peer(struct sp_conn *conn, struct pki_peer *peer)
 }
 
 enum err
-sp_conn_authorize(struct sp_conn *conn, const struct ws_upgrade *upgrade,
-    struct diag *diag)
+sp_conn_authorize(struct sp_conn *conn, const struct ws_upgrade *upgrade, struct diag *diag)
 {
 	enum err e = OK;
 
@@ -404,7 +401,8 @@ sp_conn_admit_message(struct sp_conn *conn)
 		e = ERR_CLOSED;
 	} else if (!is_within_quota(conn)) {
 		limit_reached(conn->n_requests >= LIMIT_CONNECTION_REQUESTS ?
-		    LIMIT_ID_CONNECTION_REQUESTS : LIMIT_ID_CONNECTION_SHARE);
+			LIMIT_ID_CONNECTION_REQUESTS :
+			LIMIT_ID_CONNECTION_SHARE);
 		pause_conn(conn, SP_PAUSE_QUOTA);
 		e = ERR_BUSY;
 	}
@@ -418,7 +416,7 @@ evict_largest_partial(struct sp_endpoint *endpoint, struct sp_conn *largest)
 {
 	struct sp_conn *conn;
 
-	TAILQ_FOREACH(conn, &endpoint->conns, link)
+	TAILQ_FOREACH (conn, &endpoint->conns, link)
 		if (conn->slot.partial > largest->slot.partial)
 			largest = conn;
 	limit_reached(LIMIT_ID_PARTIAL_BYTES);
@@ -473,9 +471,9 @@ reserve_agent_slot(struct sp_conn *conn, struct diag *diag)
 	if (conn_limit_pick_victim(limit, &conn->agent_slot) == NULL)
 		return OK;
 	limit_reached(LIMIT_ID_CONNECTIONS_PER_AGENT);
-	return err_set(diag, ERR_LIMIT, "agent/%s/%s has more than %d connections "
-	    "to %s%s: give each agent its own certificate", conn->identity.region,
-	    conn->identity.name, LIMIT_CONNECTIONS_PER_AGENT,
+	return err_set(diag, ERR_LIMIT,
+	    "agent/%s/%s has more than %d connections to %s%s: give each agent its own certificate",
+	    conn->identity.region, conn->identity.name, LIMIT_CONNECTIONS_PER_AGENT,
 	    sp_route_path(conn->upgrade.route), conn->upgrade.feed);
 }
 
@@ -485,16 +483,17 @@ reserve_region_slot(struct sp_conn *conn, struct diag *diag)
 	struct sp_endpoint *endpoint = conn->endpoint;
 	struct str region = str_from_c(conn->identity.region);
 
-	endpoint->turns->host_region[conn->host_bucket] =
-	    (uint16_t)(1 + hash_bytes(region.p, region.len) % (HOST_BUCKETS - 1));
+	endpoint->turns->host_region[conn->host_bucket] = (uint16_t)(1 +
+	    hash_bytes(region.p, region.len) % (HOST_BUCKETS - 1));
 	conn_limit_add(&endpoint->region_limit, &conn->region_slot, region);
 	if (!conn_limit_exceeds_share(&endpoint->region_limit, &conn->region_slot,
-	    endpoint->limit.all_max))
+		endpoint->limit.all_max))
 		return OK;
 	conn_limit_remove(&endpoint->region_limit, &conn->region_slot);
 	limit_reached_in(LIMIT_ID_AGENT_CONNECTIONS, region);
-	return err_set(diag, ERR_LIMIT, "region %s has used its share of the agent port's %u "
-	    "connections: stop unused agents, or raise the controller's open-file limit",
+	return err_set(diag, ERR_LIMIT,
+	    "region %s has used its share of the agent port's %u connections: stop unused agents, "
+	    "or raise the controller's open-file limit",
 	    region.p, endpoint->limit.all_max);
 }
 
@@ -545,8 +544,7 @@ resume(struct sp_conn *conn)
  * waited longest goes first, and within it the address that has (hierarchical stochastic
  * fair queuing). Within an address, started handshakes go first. */
 static bool
-goes_before(const struct handshake_turns *turns, const struct sp_conn *a,
-    const struct sp_conn *b)
+goes_before(const struct handshake_turns *turns, const struct sp_conn *a, const struct sp_conn *b)
 {
 	uint64_t step_a = turns->region_step[turns->host_region[a->host_bucket]];
 	uint64_t step_b = turns->region_step[turns->host_region[b->host_bucket]];
@@ -555,8 +553,7 @@ goes_before(const struct handshake_turns *turns, const struct sp_conn *a,
 		step_a = turns->host_step[a->host_bucket];
 		step_b = turns->host_step[b->host_bucket];
 	}
-	return step_a != step_b ? step_a < step_b :
-	    a->handshake_started && !b->handshake_started;
+	return step_a != step_b ? step_a < step_b : a->handshake_started && !b->handshake_started;
 }
 
 /* Returns the queued handshake whose turn it is, or the oldest of several. */
@@ -565,7 +562,7 @@ pick_handshake(struct sp_endpoint *endpoint)
 {
 	struct sp_conn *conn, *best = TAILQ_FIRST(&endpoint->handshakes);
 
-	TAILQ_FOREACH(conn, &endpoint->handshakes, pause_link)
+	TAILQ_FOREACH (conn, &endpoint->handshakes, pause_link)
 		if (goes_before(endpoint->turns, conn, best))
 			best = conn;
 	return best;
@@ -577,7 +574,7 @@ resume_next(struct sp_endpoint *endpoint)
 {
 	struct sp_conn *conn;
 
-	TAILQ_FOREACH(conn, &endpoint->paused, pause_link) {
+	TAILQ_FOREACH (conn, &endpoint->paused, pause_link) {
 		if (conn->pause == SP_PAUSE_AUTHORIZATION || is_within_quota(conn)) {
 			resume(conn);
 			return true;
@@ -656,9 +653,9 @@ find_timeout(const struct sp_conn *conn, int64_t now_ns, int64_t wall_ns)
 {
 	if (has_passed(conn->idle_deadline_ns, now_ns)) {
 		limit_reached(conn->pipe_id == 0 ? LIMIT_ID_FIRST_REQUEST_MS :
-		    LIMIT_ID_AGENT_IDLE_MS);
+						   LIMIT_ID_AGENT_IDLE_MS);
 		return conn->pipe_id == 0 ? "timed out during the handshake" :
-		    "timed out waiting for a message";
+					    "timed out waiting for a message";
 	}
 	if (has_passed(conn->message_deadline_ns, now_ns)) {
 		limit_reached(LIMIT_ID_MESSAGE_MS);
@@ -668,8 +665,7 @@ find_timeout(const struct sp_conn *conn, int64_t now_ns, int64_t wall_ns)
 		limit_reached(LIMIT_ID_WRITE_MS);
 		return "timed out because the peer does not read";
 	}
-	return conn->expires_wall_ns <= wall_ns ?
-	    "the peer's certificate has expired" : NULL;
+	return conn->expires_wall_ns <= wall_ns ? "the peer's certificate has expired" : NULL;
 }
 
 /* nng's WebSocket layer reads ahead. If that read fails while the protocol has no
@@ -697,10 +693,9 @@ sweep(void *data)
 	struct sp_conn *conn;
 
 	pthread_mutex_lock(&endpoint->mutex);
-	TAILQ_FOREACH(conn, &endpoint->conns, link) {
+	TAILQ_FOREACH (conn, &endpoint->conns, link) {
 		const char *timeout = find_timeout(conn, now_ns, wall_ns);
-		bool ended = conn->closing ||
-		    has_passed(conn->drain_deadline_ns, now_ns);
+		bool ended = conn->closing || has_passed(conn->drain_deadline_ns, now_ns);
 
 		if (conn->closing && conn->pipe_id != 0)
 			close_pipe(conn);
@@ -709,8 +704,7 @@ sweep(void *data)
 			conn->probe_ns = now_ns + PROBE_MS * NS_PER_MS;
 			ended = !sp_stream_peer_host(conn->stream, host);
 		}
-		if (!ended && conn->peer != NULL &&
-		    pki_peer_check_revoked(conn->peer, &diag) != OK)
+		if (!ended && conn->peer != NULL && pki_peer_check_revoked(conn->peer, &diag) != OK)
 			close_conn(conn, diag.text);
 		else if (ended || timeout != NULL)
 			close_conn(conn, ended ? NULL : timeout);
@@ -722,8 +716,7 @@ sweep(void *data)
 }
 
 struct sp_endpoint *
-sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
-    const struct sp_endpoint_config *config)
+sp_endpoint_new(uv_loop_t *loop, const struct pki *pki, const struct sp_endpoint_config *config)
 {
 	struct sp_endpoint *endpoint = mem_zalloc(sizeof(*endpoint));
 	unsigned max = fd_budget_share(FD_AGENT_PORT, LIMIT_AGENT_CONNECTIONS);
@@ -738,8 +731,8 @@ sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
 	TAILQ_INIT(&endpoint->paused);
 	STAILQ_INIT(&endpoint->events);
 	if (is_server(endpoint)) {
-		IGNORE_RESULT(snprintf(endpoint->address, sizeof(endpoint->address),
-		    "%s", config->address));
+		IGNORE_RESULT(snprintf(endpoint->address, sizeof(endpoint->address), "%s",
+		    config->address));
 		endpoint->config.address = endpoint->address;
 		endpoint->limit = (struct conn_limit){ .all_max = max,
 			.unauthenticated_max = LIMIT_PENDING_CONNECTIONS,
@@ -773,7 +766,7 @@ sp_endpoint_disconnect(struct sp_endpoint *endpoint, bool gradually)
 	struct sp_conn *conn;
 
 	pthread_mutex_lock(&endpoint->mutex);
-	TAILQ_FOREACH(conn, &endpoint->conns, link) {
+	TAILQ_FOREACH (conn, &endpoint->conns, link) {
 		if (!gradually)
 			mark_closing(conn, NULL);
 		else if (conn->drain_deadline_ns == 0)
@@ -820,8 +813,7 @@ sp_endpoint_get_peer(struct sp_endpoint *endpoint, uint32_t pipe_id,
 }
 
 void
-sp_endpoint_close_pipe(struct sp_endpoint *endpoint, uint32_t pipe_id,
-    const char *error)
+sp_endpoint_close_pipe(struct sp_endpoint *endpoint, uint32_t pipe_id, const char *error)
 {
 	struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
 
@@ -836,14 +828,13 @@ sp_endpoint_charge(struct sp_endpoint *endpoint, uint32_t pipe_id, int64_t cost_
 	struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
 
 	if (conn != NULL)
-		charge(&conn->paid_ns, cost_ns, LIMIT_CONNECTION_SHARE,
-		    CONNECTION_BURST_MS);
+		charge(&conn->paid_ns, cost_ns, LIMIT_CONNECTION_SHARE, CONNECTION_BURST_MS);
 	pthread_mutex_unlock(&endpoint->mutex);
 }
 
 void
-sp_endpoint_respond(struct sp_endpoint *endpoint, uint32_t pipe_id, nng_ctx context,
-    nng_aio *aio, nng_msg *msg)
+sp_endpoint_respond(struct sp_endpoint *endpoint, uint32_t pipe_id, nng_ctx context, nng_aio *aio,
+    nng_msg *msg)
 {
 	struct sp_conn *conn = lock_pipe(endpoint, pipe_id);
 
@@ -899,7 +890,7 @@ sp_endpoint_post_as(struct sp_endpoint *endpoint, struct sp_event *event, enum s
 		STAILQ_INSERT_TAIL(&endpoint->events, event, link);
 		if (urgency == SP_URGENT || !TAILQ_EMPTY(&endpoint->paused) ||
 		    (urgency == SP_BATCHED &&
-		    (!endpoint->is_polling || ++endpoint->n_batched >= BATCH_MAX)))
+			(!endpoint->is_polling || ++endpoint->n_batched >= BATCH_MAX)))
 			wakeup_signal(&endpoint->wakeup);
 	}
 	pthread_mutex_unlock(&endpoint->mutex);
@@ -974,8 +965,7 @@ sp_endpoint_close(struct sp_endpoint *endpoint, void (*teardown)(void *owner))
 	uv_close((uv_handle_t *)&endpoint->wakeup.poll, on_wakeup_closed);
 
 	endpoint->teardown = teardown;
-	MUST(pthread_create(&thread, NULL, run_teardown,
-	    sp_endpoint_ref(endpoint)) == 0);
+	MUST(pthread_create(&thread, NULL, run_teardown, sp_endpoint_ref(endpoint)) == 0);
 	MUST(clock_gettime(CLOCK_REALTIME, &until) == 0);
 	until.tv_sec += atomic_load(&deadlocked) ? 0 : TEARDOWN_S;
 	if (pthread_timedjoin_np(thread, NULL, &until) != 0) {

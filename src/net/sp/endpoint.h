@@ -53,8 +53,7 @@ struct sp_conn {
 	int64_t expires_wall_ns; /* end of the peer's certificate */
 	/* Monotonic times; 0 if they do not apply. */
 	int64_t paused_ns, paid_ns, probe_ns;
-	int64_t idle_deadline_ns, message_deadline_ns, write_deadline_ns,
-	    drain_deadline_ns;
+	int64_t idle_deadline_ns, message_deadline_ns, write_deadline_ns, drain_deadline_ns;
 };
 
 /* A callback for the loop, embedded in its subject. */
@@ -93,8 +92,7 @@ struct sp_endpoint *sp_endpoint_new(uv_loop_t *loop, const struct pki *pki,
 void sp_endpoint_close(struct sp_endpoint *endpoint, void (*teardown)(void *owner));
 
 /* Uses the current credentials of `pki` for new connections. */
-void sp_endpoint_set_credentials(struct sp_endpoint *endpoint,
-    const struct pki *pki);
+void sp_endpoint_set_credentials(struct sp_endpoint *endpoint, const struct pki *pki);
 
 /* Closes all current connections, at once or slowly enough for the handshakes of the
  * returning peers. */
@@ -109,18 +107,16 @@ bool sp_endpoint_get_peer(struct sp_endpoint *endpoint, uint32_t pipe_id,
     struct pki_identity *ret_identity, bool *ret_authenticated);
 
 /* Closes a pipe's connection, and records `error` unless it is NULL. */
-void sp_endpoint_close_pipe(struct sp_endpoint *endpoint, uint32_t pipe_id,
-    const char *error);
+void sp_endpoint_close_pipe(struct sp_endpoint *endpoint, uint32_t pipe_id, const char *error);
 
 /* Charges `cost_ns` of loop time to a pipe, whose reading pauses while it is above
  * LIMIT_CONNECTION_SHARE. */
-void sp_endpoint_charge(struct sp_endpoint *endpoint, uint32_t pipe_id,
-    int64_t cost_ns);
+void sp_endpoint_charge(struct sp_endpoint *endpoint, uint32_t pipe_id, int64_t cost_ns);
 
 /* Sends a response to a pipe's request through its REP context, and takes `msg` even
  * if the operation fails. */
-void sp_endpoint_respond(struct sp_endpoint *endpoint, uint32_t pipe_id,
-    nng_ctx context, nng_aio *aio, nng_msg *msg);
+void sp_endpoint_respond(struct sp_endpoint *endpoint, uint32_t pipe_id, nng_ctx context,
+    nng_aio *aio, nng_msg *msg);
 
 /* Records that one request of a pipe is finished, so that another may be read. */
 void sp_endpoint_release(struct sp_endpoint *endpoint, uint32_t pipe_id);
@@ -184,8 +180,8 @@ void sp_conn_set_peer(struct sp_conn *conn, struct pki_peer *peer);
 
 /* Asks the loop to authorize `upgrade`. Returns ERR_BUSY and pauses the connection
  * until the result is known. */
-MUST_CHECK enum err sp_conn_authorize(struct sp_conn *conn,
-    const struct ws_upgrade *upgrade, struct diag *diag);
+MUST_CHECK enum err sp_conn_authorize(struct sp_conn *conn, const struct ws_upgrade *upgrade,
+    struct diag *diag);
 
 /* Records that nng has made the connection a pipe. */
 void sp_conn_set_pipe(struct sp_conn *conn, nng_pipe pipe);

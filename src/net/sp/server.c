@@ -113,15 +113,14 @@ on_pipe_event(nng_pipe pipe, nng_pipe_ev event, void *data)
 /* Attaches a socket to a path. All listeners of an address share one HTTP server
  * inside nng, which the first one configures. Returns nng's error. */
 static int
-listen_on(struct sp_server *server, nng_socket socket, enum sp_route route,
-    struct feed *feed)
+listen_on(struct sp_server *server, nng_socket socket, enum sp_route route, struct feed *feed)
 {
 	nng_listener listener;
 	char url[URL_MAX];
 	int rv;
 
-	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s:%d%s%s", server->host,
-	    server->port, sp_route_path(route), feed == NULL ? "" : feed->name));
+	IGNORE_RESULT(snprintf(url, sizeof(url), "wss://%s:%d%s%s", server->host, server->port,
+	    sp_route_path(route), feed == NULL ? "" : feed->name));
 	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_ADD_PRE, on_pipe_event, feed) == 0);
 	MUST(nng_pipe_notify(socket, NNG_PIPE_EV_REM_POST, on_pipe_event, feed) == 0);
 	rv = nng_listener_create(&listener, socket, url);
@@ -131,8 +130,7 @@ listen_on(struct sp_server *server, nng_socket socket, enum sp_route route,
 		rv = nng_listener_set_size(listener, NNG_OPT_RECVMAXSZ,
 		    feed != NULL ? WS_CONTROL_PAYLOAD_MAX : WS_MESSAGE_MAX);
 	if (rv == 0)
-		rv = nng_listener_set_size(listener, NNG_OPT_WS_RECVMAXFRAME,
-		    WS_MESSAGE_MAX);
+		rv = nng_listener_set_size(listener, NNG_OPT_WS_RECVMAXFRAME, WS_MESSAGE_MAX);
 	if (rv == 0 && !server->listening)
 		rv = nng_listener_set_ptr(listener, NNG_OPT_TLS_CONFIG, server->tls);
 	if (rv == 0 && !server->listening)
@@ -140,8 +138,7 @@ listen_on(struct sp_server *server, nng_socket socket, enum sp_route route,
 	if (rv == 0)
 		rv = nng_listener_start(listener, 0);
 	if (rv == 0 && server->port == 0)
-		rv = nng_listener_get_int(listener, NNG_OPT_TCP_BOUND_PORT,
-		    &server->port);
+		rv = nng_listener_get_int(listener, NNG_OPT_TCP_BOUND_PORT, &server->port);
 	server->listening |= rv == 0;
 	return rv;
 }
@@ -158,9 +155,9 @@ raise_backlog(const char *address)
 		int listening = 0;
 
 		if (getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listening,
-		    &(socklen_t){ sizeof(listening) }) != 0 || !listening ||
-		    getsockname(fd, (struct sockaddr *)&bound,
-		    &(socklen_t){ sizeof(bound) }) != 0)
+			&(socklen_t){ sizeof(listening) }) != 0 ||
+		    !listening ||
+		    getsockname(fd, (struct sockaddr *)&bound, &(socklen_t){ sizeof(bound) }) != 0)
 			continue;
 		net_address_format((struct sockaddr *)&bound, text);
 		if (strcmp(text, address) == 0)
@@ -179,8 +176,9 @@ on_aio_done(void *data)
 
 	/* A request that has been answered only has to release its quota. */
 	sp_endpoint_post_as(server->endpoint, &request->event,
-	    request->state == REQUEST_SENDING ? SP_DEFERRED :
-	    request->responder == &server->report ? SP_BATCHED : SP_URGENT);
+	    request->state == REQUEST_SENDING	      ? SP_DEFERRED :
+		request->responder == &server->report ? SP_BATCHED :
+							SP_URGENT);
 }
 
 static void on_request_event(struct sp_event *event);
@@ -221,7 +219,9 @@ static nng_msg *
 take_message(struct sp_request *request)
 {
 	return (request->state == REQUEST_RECEIVING || request->state == REQUEST_WAITING) &&
-	    nng_aio_result(request->aio) == 0 ? nng_aio_get_msg(request->aio) : NULL;
+		nng_aio_result(request->aio) == 0 ?
+	    nng_aio_get_msg(request->aio) :
+	    NULL;
 }
 
 /* Requests outlive their connection, so the limit per connection alone would let an
@@ -262,7 +262,8 @@ acquire_slot(struct responder *responder, struct region_requests *region)
 {
 	if (region != NULL) {
 		if (region->n_handling >= fair_share(LIMIT_PORT_REQUESTS,
-		    responder->n_handling - region->n_handling, LIMIT_PORT_REQUESTS))
+					      responder->n_handling - region->n_handling,
+					      LIMIT_PORT_REQUESTS))
 			return false;
 		region->n_handling++;
 	}
@@ -289,8 +290,7 @@ release_slot(struct sp_request *request)
 	if (region == NULL)
 		return;
 	region->n_handling--;
-	while ((next = STAILQ_FIRST(&region->waiting)) != NULL &&
-	    acquire_slot(responder, region)) {
+	while ((next = STAILQ_FIRST(&region->waiting)) != NULL && acquire_slot(responder, region)) {
 		STAILQ_REMOVE_HEAD(&region->waiting, link);
 		region->waiting_bytes -= waiting_size(next);
 		sp_endpoint_post(responder->server->endpoint, &next->event);
@@ -314,8 +314,7 @@ admit_request(struct sp_request *request, const struct pki_identity *peer)
 	}
 	region = peer == NULL ? NULL : get_or_add_region(responder, peer->region);
 	request->region = region;
-	if ((region == NULL || STAILQ_EMPTY(&region->waiting)) &&
-	    acquire_slot(responder, region))
+	if ((region == NULL || STAILQ_EMPTY(&region->waiting)) && acquire_slot(responder, region))
 		return REQUEST_HANDLING;
 	limit_reached_in(LIMIT_ID_PORT_REQUESTS, str_from_c(region->name));
 	if (region->waiting_bytes + waiting_size(request) > LIMIT_WAITING_BYTES) {
@@ -341,22 +340,19 @@ handle_request(struct sp_request *request, nng_msg *msg)
 	struct pki_identity peer;
 
 	request->pipe_id = nng_msg_get_pipe(msg).id;
-	if (!sp_endpoint_get_peer(server->endpoint, request->pipe_id, &peer,
-	    &authenticated)) {
+	if (!sp_endpoint_get_peer(server->endpoint, request->pipe_id, &peer, &authenticated)) {
 		if (resumed)
 			release_slot(request);
 		request->state = REQUEST_IDLE;
 		return;
 	}
 	request->state = resumed ? REQUEST_HANDLING :
-	    admit_request(request, authenticated ? &peer : NULL);
+				   admit_request(request, authenticated ? &peer : NULL);
 	if (request->state != REQUEST_HANDLING)
 		return;
-	responder->on_request(server->config.owner, request,
-	    authenticated ? &peer : NULL,
+	responder->on_request(server->config.owner, request, authenticated ? &peer : NULL,
 	    str_from(nng_msg_body(msg), nng_msg_len(msg)));
-	sp_endpoint_charge(server->endpoint, request->pipe_id,
-	    clock_thread_ns() - begin_ns);
+	sp_endpoint_charge(server->endpoint, request->pipe_id, clock_thread_ns() - begin_ns);
 }
 
 static void
@@ -393,8 +389,8 @@ sp_respond(struct sp_request *request, struct str bytes)
 }
 
 static int
-responder_open(struct responder *responder, struct sp_server *server,
-    enum sp_route route, sp_request_fn *on_request)
+responder_open(struct responder *responder, struct sp_server *server, enum sp_route route,
+    sp_request_fn *on_request)
 {
 	int rv = nng_rep0_open(&responder->socket);
 
@@ -450,12 +446,12 @@ sp_server_open_feed(struct sp_server *server, struct str name, struct diag *diag
 	IGNORE_RESULT(map_put(&server->feeds, str_from_c(feed->name), feed));
 	rv = nng_pub0_open(&feed->socket);
 	if (rv == 0)
-		rv = nng_socket_set_int(feed->socket, NNG_OPT_SENDBUF,
-		    LIMIT_SUBSCRIBER_QUEUE);
+		rv = nng_socket_set_int(feed->socket, NNG_OPT_SENDBUF, LIMIT_SUBSCRIBER_QUEUE);
 	if (rv == 0)
 		rv = listen_on(server, feed->socket, SP_FEED, feed);
-	return rv == 0 ? OK : err_set(diag, ERR_IO, "cannot open the feed "
-	    "%s: %s", feed->name, nng_strerror(rv));
+	return rv == 0 ?
+	    OK :
+	    err_set(diag, ERR_IO, "cannot open the feed %s: %s", feed->name, nng_strerror(rv));
 }
 
 const char *
@@ -496,8 +492,8 @@ sp_publish(struct sp_server *server, struct str name, struct str bytes)
 		return OK;
 	publication = mem_alloc(sizeof(*publication));
 	*publication = (struct publication){ feed->socket, sp_message_new(bytes) };
-	if (net_pool_submit_for(server->publisher, sp_feed_region(name), send_publication,
-	    mem_free, publication) == OK)
+	if (net_pool_submit_for(server->publisher, sp_feed_region(name), send_publication, mem_free,
+		publication) == OK)
 		return OK;
 	limit_reached(LIMIT_ID_PUBLISH_QUEUE);
 	nng_msg_free(publication->msg);
@@ -509,8 +505,8 @@ sp_publish(struct sp_server *server, struct str name, struct str bytes)
 
 /* Decides who may connect to which path. This is the only such check. */
 static enum err
-authorize(void *owner, const struct pki_identity *peer,
-    const struct ws_upgrade *upgrade, struct diag *diag)
+authorize(void *owner, const struct pki_identity *peer, const struct ws_upgrade *upgrade,
+    struct diag *diag)
 {
 	struct sp_server *server = owner;
 	struct str feed = str_from_c(upgrade->feed), region = sp_feed_region(feed);
@@ -523,12 +519,14 @@ authorize(void *owner, const struct pki_identity *peer,
 	if (upgrade->route != SP_FEED)
 		return OK;
 	if (peer != NULL && !str_eq_c(region, peer->region))
-		return err_set(diag, ERR_DENIED, "agent/%s/%s may not read the feed "
-		    "of region " STR_FMT, peer->region, peer->name, STR_ARG(region));
+		return err_set(diag, ERR_DENIED,
+		    "agent/%s/%s may not read the feed of region " STR_FMT, peer->region,
+		    peer->name, STR_ARG(region));
 	if (!map_has(&server->feeds, feed) && server->feeds.n >= LIMIT_FEEDS) {
 		limit_reached(LIMIT_ID_FEEDS);
-		return err_set(diag, ERR_LIMIT, "%d feeds are open: create region " STR_FMT
-		    " before subscribing to it", LIMIT_FEEDS, STR_ARG(region));
+		return err_set(diag, ERR_LIMIT,
+		    "%d feeds are open: create region " STR_FMT " before subscribing to it",
+		    LIMIT_FEEDS, STR_ARG(region));
 	}
 	return sp_server_open_feed(server, feed, diag);
 }
@@ -540,8 +538,8 @@ report_rejections(void *owner)
 	struct sp_endpoint_status status = sp_endpoint_take_status(server->endpoint);
 
 	if (status.n_errors != 0 && server->config.on_rejected != NULL)
-		server->config.on_rejected(server->config.owner, status.n_errors,
-		    status.host, status.error);
+		server->config.on_rejected(server->config.owner, status.n_errors, status.host,
+		    status.error);
 }
 
 /* Writes the normalized IP:PORT of the configured address to `out`. */
@@ -553,11 +551,13 @@ parse_address(const struct sp_server_config *config, char out[NET_ADDRESS_TEXT_M
 
 	if (net_address_parse(config->address, &address, NULL) != OK ||
 	    net_address_is_unix(&address))
-		return err_set(diag, ERR_INVAL, "invalid address \"%s\": expected "
-		    "IP:PORT, such as 0.0.0.0:7410", config->address);
+		return err_set(diag, ERR_INVAL,
+		    "invalid address \"%s\": expected IP:PORT, such as 0.0.0.0:7410",
+		    config->address);
 	if (!net_address_is_local(&address) && config->pki == NULL && !config->insecure)
-		return err_set(diag, ERR_DENIED, "%s is not a loopback address: set "
-		    "--pki-dir, or --insecure to listen without encryption",
+		return err_set(diag, ERR_DENIED,
+		    "%s is not a loopback address: set --pki-dir, or --insecure to listen without "
+		    "encryption",
 		    config->address);
 	net_address_format((const struct sockaddr *)&address.sockaddr, out);
 	return OK;
@@ -572,8 +572,8 @@ sp_server_check(const struct sp_server_config *config, struct diag *diag)
 }
 
 enum err
-sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
-    struct sp_server **ret, struct diag *diag)
+sp_server_open(uv_loop_t *loop, const struct sp_server_config *config, struct sp_server **ret,
+    struct diag *diag)
 {
 	char address[NET_ADDRESS_TEXT_MAX], *colon;
 	struct sp_server *server;
@@ -585,8 +585,10 @@ sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
 	server = mem_zalloc(sizeof(*server));
 	server->config = *config;
 	server->endpoint = sp_endpoint_new(loop, config->pki,
-	    &(struct sp_endpoint_config){ .address = address, .authorize = authorize,
-		.on_tick = report_rejections, .owner = server });
+	    &(struct sp_endpoint_config){ .address = address,
+		.authorize = authorize,
+		.on_tick = report_rejections,
+		.owner = server });
 	server->tls = tls_engine_config_new(server->endpoint);
 	if (config->pki != NULL)
 		server->trusted_cas = mem_strdup(pki_pem(config->pki).ca);
@@ -596,12 +598,10 @@ sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
 	server->port = atoi(colon + 1);
 	rv = responder_open(&server->rpc, server, SP_RPC, config->on_rpc);
 	if (rv == 0)
-		rv = responder_open(&server->report, server, SP_REPORT,
-		    config->on_report);
+		rv = responder_open(&server->report, server, SP_REPORT, config->on_report);
 	if (rv != 0) {
 		sp_server_close(server);
-		return err_set(diag, ERR_IO, "cannot listen on %s: %s", address,
-		    nng_strerror(rv));
+		return err_set(diag, ERR_IO, "cannot listen on %s: %s", address, nng_strerror(rv));
 	}
 	raise_backlog(address);
 	*ret = server;

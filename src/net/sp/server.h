@@ -20,8 +20,8 @@ struct sp_request;
 
 /* Receives a request, which the owner must answer once with sp_respond(). `peer` is
  * NULL without credentials. It and `bytes` are valid only during the call. */
-typedef void sp_request_fn(void *owner, struct sp_request *request,
-    const struct pki_identity *peer, struct str bytes);
+typedef void sp_request_fn(void *owner, struct sp_request *request, const struct pki_identity *peer,
+    struct str bytes);
 
 struct sp_server_config {
 	const char *address; /* IP:PORT; port 0 picks a free one */
@@ -30,8 +30,7 @@ struct sp_server_config {
 	sp_request_fn *on_rpc, *on_report;
 	/* Reports, at most once per second, that `count` connections were rejected or
 	 * broke a limit, with the latest one's peer and reason. May be NULL. */
-	void (*on_rejected)(void *owner, unsigned count, const char *host,
-	    const char *error);
+	void (*on_rejected)(void *owner, unsigned count, const char *host, const char *error);
 	void *owner;
 };
 
@@ -40,9 +39,8 @@ MUST_CHECK enum err sp_server_check(const struct sp_server_config *config, struc
 
 /* Starts listening. Returns ERR_INVAL for a malformed address, ERR_DENIED for remote
  * plaintext without `insecure`, and ERR_IO if binding fails. */
-MUST_CHECK enum err sp_server_open(uv_loop_t *loop,
-    const struct sp_server_config *config, struct sp_server **ret,
-    struct diag *diag);
+MUST_CHECK enum err sp_server_open(uv_loop_t *loop, const struct sp_server_config *config,
+    struct sp_server **ret, struct diag *diag);
 
 /* Closes the server and invalidates its unanswered requests. Accepts NULL. */
 void sp_server_close(struct sp_server *server);
@@ -57,16 +55,15 @@ unsigned sp_server_port(const struct sp_server *server);
 /* Opens the feed `name`, if it is not open. A subscriber also opens its feed, but
  * only this function is exempt from LIMIT_FEEDS. Feeds stay open until the server
  * closes. Returns ERR_IO if nng fails. */
-MUST_CHECK enum err sp_server_open_feed(struct sp_server *server,
-    struct str name, struct diag *diag);
+MUST_CHECK enum err sp_server_open_feed(struct sp_server *server, struct str name,
+    struct diag *diag);
 
 /* Returns the next feed that has subscribers, or NULL. Start with `*cursor` at 0. */
 const char *sp_server_next_feed(const struct sp_server *server, size_t *cursor);
 
 /* Publishes at most SP_MESSAGE_MAX bytes to a feed's subscribers, without blocking.
  * Returns ERR_BUSY if it was dropped because LIMIT_PUBLISH_QUEUE was reached. */
-MUST_CHECK enum err sp_publish(struct sp_server *server, struct str name,
-    struct str bytes);
+MUST_CHECK enum err sp_publish(struct sp_server *server, struct str name, struct str bytes);
 
 /* Sends at most SP_MESSAGE_MAX bytes as the response, and ends the request. */
 void sp_respond(struct sp_request *request, struct str bytes);

@@ -59,7 +59,7 @@ arrive(void *data)
 		pthread_cond_broadcast(&barrier->complete);
 	while (barrier->n_arrived < TASK_THREADS &&
 	    pthread_cond_clockwait(&barrier->complete, &barrier->mutex, CLOCK_MONOTONIC,
-	    &barrier->deadline) == 0)
+		&barrier->deadline) == 0)
 		;
 	pthread_mutex_unlock(&barrier->mutex);
 }

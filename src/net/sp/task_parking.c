@@ -41,7 +41,8 @@ park(void *data)
 void
 task_parking_start(void)
 {
-	long n_threads = NNG_MINOR_VERSION != 5 ? 0 :
+	long n_threads = NNG_MINOR_VERSION != 5 ?
+	    0 :
 	    MIN(THREADS_PER_CPU * sysconf(_SC_NPROCESSORS_ONLN), (long)THREADS_MAX);
 
 	for (long i = 0; i < n_threads - 1; i++) {

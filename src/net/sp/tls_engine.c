@@ -153,8 +153,7 @@ tls_result(nng_tls_engine_conn *c, int result)
 		return NNG_EAGAIN;
 	e = pki_session_error(c->session, error, &diag);
 	ERR_clear_error();
-	return fail(c, e == ERR_CLOSED || error == SSL_ERROR_SYSCALL ? NULL :
-	    diag.text);
+	return fail(c, e == ERR_CLOSED || error == SSL_ERROR_SYSCALL ? NULL : diag.text);
 }
 
 static int
@@ -163,8 +162,7 @@ plain_read(nng_tls_engine_conn *c, void *bytes, size_t *len)
 	if (c->session == NULL)
 		return tcp_read(c, bytes, len);
 	ERR_clear_error();
-	return tls_result(c, SSL_read_ex(pki_session_ssl(c->session), bytes, *len,
-	    len));
+	return tls_result(c, SSL_read_ex(pki_session_ssl(c->session), bytes, *len, len));
 }
 
 static int
@@ -173,8 +171,7 @@ plain_write(nng_tls_engine_conn *c, const void *bytes, size_t *len)
 	if (c->session == NULL)
 		return tcp_write(c, bytes, len);
 	ERR_clear_error();
-	return tls_result(c, SSL_write_ex(pki_session_ssl(c->session), bytes, *len,
-	    len));
+	return tls_result(c, SSL_write_ex(pki_session_ssl(c->session), bytes, *len, len));
 }
 
 static void
@@ -188,8 +185,9 @@ create_session(nng_tls_engine_conn *c)
 	c->session = pki_session_on_bio(c->context, bio, c->address == NULL);
 	if (c->address != NULL) /* Stock nng 1.5 clients lack TLS 1.3. */
 		pki_session_allow_12(c->session);
-	SSL_set_mode(pki_session_ssl(c->session), SSL_MODE_ENABLE_PARTIAL_WRITE |
-	    SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS);
+	SSL_set_mode(pki_session_ssl(c->session),
+	    SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
+		SSL_MODE_RELEASE_BUFFERS);
 }
 
 static int
@@ -205,8 +203,8 @@ tls_handshake(nng_tls_engine_conn *c)
 	rv = tls_result(c, SSL_do_handshake(pki_session_ssl(c->session)));
 	if (c->address != NULL)
 		sp_conn_charge_handshake(&c->conn, clock_thread_ns() - begin_ns);
-	if (rv == NNG_EAGAIN && BIO_number_read(SSL_get_rbio(pki_session_ssl(c->session))) >
-	    HANDSHAKE_BYTES_MAX)
+	if (rv == NNG_EAGAIN &&
+	    BIO_number_read(SSL_get_rbio(pki_session_ssl(c->session))) > HANDSHAKE_BYTES_MAX)
 		return fail(c, "the TLS handshake is too long");
 	if (rv != 0)
 		return rv;
@@ -254,14 +252,16 @@ static int
 reject_upgrade(nng_tls_engine_conn *c, const struct diag *diag)
 {
 	const char *status = diag->code == ERR_DENIED ? "403 Forbidden" :
-	    diag->code == ERR_NOTFOUND ? "404 Not Found" :
-	    diag->code == ERR_LIMIT ? "429 Too Many Requests" :
-	    diag->code == ERR_INVAL ? "400 Bad Request" : "503 Service Unavailable";
+	    diag->code == ERR_NOTFOUND		      ? "404 Not Found" :
+	    diag->code == ERR_LIMIT		      ? "429 Too Many Requests" :
+	    diag->code == ERR_INVAL		      ? "400 Bad Request" :
+							"503 Service Unavailable";
 	size_t len;
 	int rv;
 
 	buf_clear(&c->http);
-	buf_printf(&c->http, "HTTP/1.1 %s\r\nConnection: close\r\n"
+	buf_printf(&c->http,
+	    "HTTP/1.1 %s\r\nConnection: close\r\n"
 	    "Content-Type: text/plain\r\nContent-Length: %zu\r\n"
 	    "Regent-Error: %s\r\n\r\n%s\n",
 	    status, strlen(diag->text) + 1, diag->text, diag->text);
@@ -408,8 +408,8 @@ recv_frames(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 		return rv;
 	if (*len == 0)
 		return fail(c, NULL);
-	if (ws_scan(&c->scanner, str_from((const char *)bytes, *len), clock_mono_ns(),
-	    &complete, &diag) != OK)
+	if (ws_scan(&c->scanner, str_from((const char *)bytes, *len), clock_mono_ns(), &complete,
+		&diag) != OK)
 		return fail(c, diag.code == ERR_CLOSED ? NULL : diag.text);
 	return sp_conn_on_read(&c->conn, c->scanner.partial, complete) ? 0 : fail(c, NULL);
 }
@@ -424,7 +424,7 @@ conn_recv(nng_tls_engine_conn *c, uint8_t *bytes, size_t *len)
 	if (c->phase == PHASE_FRAMES)
 		return recv_frames(c, bytes, len);
 	return c->phase == PHASE_ACCEPT ? recv_acceptance(c, bytes, len) :
-	    recv_upgrade(c, bytes, len);
+					  recv_upgrade(c, bytes, len);
 }
 
 /* nng sends a frame's header and payload separately. Joining them halves the TLS
@@ -547,8 +547,7 @@ tls_engine_attach_pipe(nng_pipe pipe)
 	bool verified;
 
 	verified_conn = NULL;
-	if (nng_pipe_get_bool(pipe, NNG_OPT_TLS_VERIFIED, &verified) == 0 &&
-	    verified_conn != NULL)
+	if (nng_pipe_get_bool(pipe, NNG_OPT_TLS_VERIFIED, &verified) == 0 && verified_conn != NULL)
 		sp_conn_set_pipe(&verified_conn->conn, pipe);
 }
 
@@ -590,15 +589,22 @@ disable_openssl_cleanup(void)
 static void
 register_engine(void)
 {
-	static nng_tls_engine_config_ops config_ops = {
-		.size = sizeof(nng_tls_engine_config), .init = config_init,
-		.fini = config_fini, .server = config_server_name };
-	static nng_tls_engine_conn_ops conn_ops = {
-		.size = sizeof(nng_tls_engine_conn), .init = conn_init,
-		.fini = conn_fini, .close = conn_close, .handshake = conn_handshake,
-		.recv = conn_recv, .send = conn_send, .verified = conn_verified };
+	static nng_tls_engine_config_ops config_ops = { .size = sizeof(nng_tls_engine_config),
+		.init = config_init,
+		.fini = config_fini,
+		.server = config_server_name };
+	static nng_tls_engine_conn_ops conn_ops = { .size = sizeof(nng_tls_engine_conn),
+		.init = conn_init,
+		.fini = conn_fini,
+		.close = conn_close,
+		.handshake = conn_handshake,
+		.recv = conn_recv,
+		.send = conn_send,
+		.verified = conn_verified };
 	static const nng_tls_engine engine = { .version = NNG_TLS_ENGINE_VERSION,
-		.config_ops = &config_ops, .conn_ops = &conn_ops, .name = "openssl",
+		.config_ops = &config_ops,
+		.conn_ops = &conn_ops,
+		.name = "openssl",
 		.description = OPENSSL_VERSION_TEXT };
 	nng_tls_config *config;
 
@@ -622,8 +628,9 @@ tls_engine_config_new(struct sp_endpoint *endpoint)
 
 	MUST(pthread_once(&once, register_engine) == 0);
 	configured_endpoint = endpoint;
-	MUST(nng_tls_config_alloc(&config, sp_endpoint_address(endpoint) != NULL ?
-	    NNG_TLS_MODE_SERVER : NNG_TLS_MODE_CLIENT) == 0);
+	MUST(nng_tls_config_alloc(&config,
+		 sp_endpoint_address(endpoint) != NULL ? NNG_TLS_MODE_SERVER :
+							 NNG_TLS_MODE_CLIENT) == 0);
 	configured_endpoint = NULL;
 	return config;
 }

@@ -47,8 +47,7 @@ find_header(struct str headers, const char *name)
 	while (headers.len != 0) {
 		struct str line = next_line(&headers);
 
-		if (line.len <= len || line.p[len] != ':' ||
-		    strncasecmp(line.p, name, len) != 0)
+		if (line.len <= len || line.p[len] != ':' || strncasecmp(line.p, name, len) != 0)
 			continue;
 		line = str_from(line.p + len + 1, line.len - len - 1);
 		while (line.len != 0 && (line.p[0] == ' ' || line.p[0] == '\t'))
@@ -87,15 +86,13 @@ parse_path(struct str path, struct ws_upgrade *upgrade)
 	struct str prefix = str_from_c(routes[SP_FEED].path), feed, region;
 
 	if (!str_starts_with(path, prefix)) {
-		upgrade->route = str_eq_c(path, routes[SP_RPC].path) ? SP_RPC :
-		    SP_REPORT;
+		upgrade->route = str_eq_c(path, routes[SP_RPC].path) ? SP_RPC : SP_REPORT;
 		return str_eq_c(path, routes[upgrade->route].path);
 	}
 	feed = str_from(path.p + prefix.len, path.len - prefix.len);
 	region = sp_feed_region(feed);
 	/* nng would resolve dot segments to another path. */
-	if (!name_is_valid(NAME_ID, region) || str_eq_c(region, ".") ||
-	    str_eq_c(region, ".."))
+	if (!name_is_valid(NAME_ID, region) || str_eq_c(region, ".") || str_eq_c(region, ".."))
 		return false;
 	upgrade->route = SP_FEED;
 	memcpy(upgrade->feed, feed.p, feed.len);
@@ -106,7 +103,7 @@ static bool
 parse_key(struct str key, struct ws_upgrade *upgrade)
 {
 	static const char base64[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-	    "abcdefghijklmnopqrstuvwxyz0123456789+/=";
+				     "abcdefghijklmnopqrstuvwxyz0123456789+/=";
 
 	if (key.len != WS_KEY_BYTES)
 		return false;
@@ -124,21 +121,19 @@ parse_headers(struct str headers, const char *address, struct ws_upgrade *upgrad
 
 	if (!str_eq_c(find_header(headers, "Sec-WebSocket-Version"), "13") ||
 	    !parse_key(find_header(headers, "Sec-WebSocket-Key"), upgrade))
-		return err_set(diag, ERR_INVAL, "expected a WebSocket upgrade "
-		    "request, version 13");
+		return err_set(diag, ERR_INVAL, "expected a WebSocket upgrade request, version 13");
 	if (offered.len == 0 || str_find(offered, str_from_c(subprotocol), 0) < 0)
 		return err_set(diag, ERR_INVAL, "%s%s requires the subprotocol %s",
 		    routes[upgrade->route].path, upgrade->feed, subprotocol);
 	/* Some client libraries send the server's own address as their origin. */
 	upgrade->cross_origin = origin.p != NULL &&
 	    !(origin.len == strlen("http://") + strlen(address) &&
-	    str_ends_with(origin, str_from_c(address)));
+		str_ends_with(origin, str_from_c(address)));
 	return OK;
 }
 
 enum err
-ws_upgrade_parse(struct str request, const char *address, struct ws_upgrade *ret,
-    struct diag *diag)
+ws_upgrade_parse(struct str request, const char *address, struct ws_upgrade *ret, struct diag *diag)
 {
 	const struct str method = STR("GET "), version = STR(" HTTP/1.1");
 	ptrdiff_t end = str_find(request, STR("\r\n\r\n"), 0);
@@ -152,18 +147,18 @@ ws_upgrade_parse(struct str request, const char *address, struct ws_upgrade *ret
 		return ERR_BUSY;
 	if (end < 0) {
 		limit_reached(LIMIT_ID_UPGRADE_BYTES);
-		return err_set(diag, ERR_INVAL, "the upgrade request exceeds %d "
-		    "bytes", LIMIT_UPGRADE_BYTES);
+		return err_set(diag, ERR_INVAL, "the upgrade request exceeds %d bytes",
+		    LIMIT_UPGRADE_BYTES);
 	}
 	if ((size_t)end + 4 != request.len)
 		return err_set(diag, ERR_INVAL, "data follows the upgrade request");
 	line = next_line(&request);
 	if (line.len < method.len + version.len || !str_ends_with(line, version))
 		return err_set(diag, ERR_INVAL, "expected an HTTP/1.1 request");
-	if (!parse_path(str_from(line.p + method.len,
-	    line.len - method.len - version.len), &upgrade))
-		return err_set(diag, ERR_NOTFOUND, "unknown path: this port serves "
-		    "/feed/REGION, /rpc and /report");
+	if (!parse_path(str_from(line.p + method.len, line.len - method.len - version.len),
+		&upgrade))
+		return err_set(diag, ERR_NOTFOUND,
+		    "unknown path: this port serves /feed/REGION, /rpc and /report");
 	e = parse_headers(request, address, &upgrade, diag);
 	if (e == OK)
 		*ret = upgrade;
@@ -171,10 +166,10 @@ ws_upgrade_parse(struct str request, const char *address, struct ws_upgrade *ret
 }
 
 void
-ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address,
-    struct buf *out)
+ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address, struct buf *out)
 {
-	buf_printf(out, "GET %s%s HTTP/1.1\r\n"
+	buf_printf(out,
+	    "GET %s%s HTTP/1.1\r\n"
 	    "Host: %s\r\n"
 	    "Connection: Upgrade\r\n"
 	    "Upgrade: websocket\r\n"
@@ -196,7 +191,8 @@ ws_upgrade_accept(struct str request, struct buf *out)
 	IGNORE_RESULT(snprintf(text, sizeof(text), STR_FMT ACCEPT_GUID, STR_ARG(key)));
 	SHA1((const unsigned char *)text, strlen(text), digest);
 	EVP_EncodeBlock(accept, digest, sizeof(digest));
-	buf_printf(out, "HTTP/1.1 101 Switching Protocols\r\n"
+	buf_printf(out,
+	    "HTTP/1.1 101 Switching Protocols\r\n"
 	    "Connection: Upgrade\r\n"
 	    "Upgrade: websocket\r\n"
 	    "Sec-WebSocket-Accept: %s\r\n"
@@ -244,14 +240,13 @@ ws_scanner_wanted(const struct ws_scanner *scanner)
 		return (size_t)scanner->payload_left;
 	if (scanner->n_header < 2)
 		return 2 - scanner->n_header;
-	return 2 + length_bytes(scanner->header) +
-	    (scanner->header[1] & FRAME_MASKED ? 4 : 0) - scanner->n_header;
+	return 2 + length_bytes(scanner->header) + (scanner->header[1] & FRAME_MASKED ? 4 : 0) -
+	    scanner->n_header;
 }
 
 /* nng queues a pong for every ping, without limit. */
 static enum err
-count_control_frame(struct ws_scanner *scanner, uint64_t len, int64_t now_ns,
-    struct diag *diag)
+count_control_frame(struct ws_scanner *scanner, uint64_t len, int64_t now_ns, struct diag *diag)
 {
 	if (len > WS_CONTROL_PAYLOAD_MAX)
 		return err_set(diag, ERR_INVAL, "a control frame is too long");
@@ -261,8 +256,8 @@ count_control_frame(struct ws_scanner *scanner, uint64_t len, int64_t now_ns,
 	}
 	if (++scanner->n_control > LIMIT_CONTROL_FRAMES) {
 		limit_reached(LIMIT_ID_CONTROL_FRAMES);
-		return err_set(diag, ERR_LIMIT, "more than %d control frames per "
-		    "second", LIMIT_CONTROL_FRAMES);
+		return err_set(diag, ERR_LIMIT, "more than %d control frames per second",
+		    LIMIT_CONTROL_FRAMES);
 	}
 	return OK;
 }
@@ -272,13 +267,12 @@ static enum err
 count_data_frame(struct ws_scanner *scanner, uint64_t len, struct diag *diag)
 {
 	if (len > WS_MESSAGE_MAX - scanner->message_declared)
-		return err_set(diag, ERR_LIMIT, "a message exceeds %d bytes",
-		    SP_MESSAGE_MAX);
+		return err_set(diag, ERR_LIMIT, "a message exceeds %d bytes", SP_MESSAGE_MAX);
 	scanner->message_declared += (size_t)len;
 	if (++scanner->n_fragments > LIMIT_MESSAGE_FRAGMENTS) {
 		limit_reached(LIMIT_ID_MESSAGE_FRAGMENTS);
-		return err_set(diag, ERR_LIMIT, "a message has more than %d "
-		    "fragments", LIMIT_MESSAGE_FRAGMENTS);
+		return err_set(diag, ERR_LIMIT, "a message has more than %d fragments",
+		    LIMIT_MESSAGE_FRAGMENTS);
 	}
 	return OK;
 }
@@ -299,8 +293,8 @@ begin_payload(struct ws_scanner *scanner, int64_t now_ns, struct diag *diag)
 }
 
 enum err
-ws_scan(struct ws_scanner *scanner, struct str bytes, int64_t now_ns,
-    bool *ret_complete, struct diag *diag)
+ws_scan(struct ws_scanner *scanner, struct str bytes, int64_t now_ns, bool *ret_complete,
+    struct diag *diag)
 {
 	bool complete = false;
 
@@ -319,8 +313,7 @@ ws_scan(struct ws_scanner *scanner, struct str bytes, int64_t now_ns,
 			return e;
 	}
 	if (ws_scanner_wanted(scanner) == 0) { /* The frame has ended. */
-		complete = (scanner->header[0] & (FRAME_FINAL | FRAME_CONTROL)) ==
-		    FRAME_FINAL;
+		complete = (scanner->header[0] & (FRAME_FINAL | FRAME_CONTROL)) == FRAME_FINAL;
 		scanner->n_header = 0;
 		if (complete)
 			scanner->message_declared = scanner->n_fragments = 0;

@@ -54,8 +54,7 @@ MUST_CHECK enum err ws_upgrade_parse(struct str request, const char *address,
 /* Appends the canonical form of a request, which nng receives in place of the
  * original. nng 1.5 overruns a buffer on a percent escape in the path (nng issue
  * 1595), and routes a request only if its Host header names the listener. */
-void ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address,
-    struct buf *out);
+void ws_upgrade_write(const struct ws_upgrade *upgrade, const char *address, struct buf *out);
 
 /* Appends the response that accepts `request`, a complete upgrade request of nng. */
 void ws_upgrade_accept(struct str request, struct buf *out);
@@ -83,5 +82,5 @@ size_t ws_scanner_wanted(const struct ws_scanner *scanner);
 /* Scans 1 to ws_scanner_wanted() bytes, and sets `*ret_complete` if they end a
  * message. `now_ns` is monotonic. Returns ERR_LIMIT or ERR_INVAL if the
  * connection must be closed, and ERR_CLOSED at the header of a close frame. */
-MUST_CHECK enum err ws_scan(struct ws_scanner *scanner, struct str bytes,
-    int64_t now_ns, bool *ret_complete, struct diag *diag);
+MUST_CHECK enum err ws_scan(struct ws_scanner *scanner, struct str bytes, int64_t now_ns,
+    bool *ret_complete, struct diag *diag);

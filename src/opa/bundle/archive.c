@@ -23,8 +23,8 @@ fail(struct archive *a, const char *path, struct diag *diag)
 }
 
 static MUST_CHECK enum err
-read_content(struct archive *a, struct bundle_files *files, const char *path,
-    struct buf *content, struct diag *diag)
+read_content(struct archive *a, struct bundle_files *files, const char *path, struct buf *content,
+    struct diag *diag)
 {
 	for (;;) {
 		char chunk[CHUNK];
@@ -35,8 +35,7 @@ read_content(struct archive *a, struct bundle_files *files, const char *path,
 			return fail(a, path, diag);
 		if (n == 0)
 			return OK;
-		e = bundle_files_grow(files, path, content->len, (size_t)n,
-		    diag);
+		e = bundle_files_grow(files, path, content->len, (size_t)n, diag);
 		if (e != OK)
 			return e;
 		buf_add(content, chunk, (size_t)n);
@@ -44,23 +43,19 @@ read_content(struct archive *a, struct bundle_files *files, const char *path,
 }
 
 static MUST_CHECK enum err
-read_entry(struct archive *a, struct archive_entry *entry,
-    struct bundle_files *files, struct buf *content, struct diag *diag)
+read_entry(struct archive *a, struct archive_entry *entry, struct bundle_files *files,
+    struct buf *content, struct diag *diag)
 {
 	const char *name = archive_entry_pathname(entry), *path;
 	enum err e;
 
 	if (name == NULL)
-		return err_set(diag, ERR_REFUSED,
-		    "the archive has an entry without a name");
-	if (archive_entry_filetype(entry) == AE_IFDIR &&
-	    archive_entry_hardlink(entry) == NULL)
+		return err_set(diag, ERR_REFUSED, "the archive has an entry without a name");
+	if (archive_entry_filetype(entry) == AE_IFDIR && archive_entry_hardlink(entry) == NULL)
 		return OK;
-	if (archive_entry_filetype(entry) != AE_IFREG ||
-	    archive_entry_hardlink(entry) != NULL)
+	if (archive_entry_filetype(entry) != AE_IFREG || archive_entry_hardlink(entry) != NULL)
 		return err_at(diag, ERR_REFUSED, name, 0, 0,
-		    "not a regular file or directory: links and devices are "
-		    "not allowed");
+		    "not a regular file or directory: links and devices are not allowed");
 	if (name[0] == '/') /* `opa build` writes paths with a leading slash. */
 		name++;
 	e = bundle_files_begin(files, name, &path, diag);
@@ -88,8 +83,7 @@ read_entries(struct archive *a, struct bundle_files *files, struct diag *diag)
 		if (status != ARCHIVE_OK && status != ARCHIVE_WARN)
 			e = fail(a, NULL, diag);
 		else if (n >= BUNDLE_ENTRIES_MAX)
-			e = err_set(diag, ERR_LIMIT,
-			    "the archive has more than %d entries",
+			e = err_set(diag, ERR_LIMIT, "the archive has more than %d entries",
 			    BUNDLE_ENTRIES_MAX);
 		else
 			e = read_entry(a, entry, files, &content, diag);
@@ -105,8 +99,7 @@ bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag)
 	enum err e;
 
 	if (bytes.len > BUNDLE_ARCHIVE_BYTES_MAX)
-		return err_set(diag, ERR_LIMIT,
-		    "the archive is larger than %d bytes",
+		return err_set(diag, ERR_LIMIT, "the archive is larger than %d bytes",
 		    BUNDLE_ARCHIVE_BYTES_MAX);
 	a = archive_read_new();
 	if (a == NULL)
@@ -114,12 +107,12 @@ bundle_unpack(struct bundle_files *files, struct str bytes, struct diag *diag)
 	/* Append exactly one gzip filter. A filter that is merely enabled would
 	 * be applied recursively to nested streams. */
 	if ((str_starts_with(bytes, STR(GZIP_MARK)) &&
-	    archive_read_append_filter(a, ARCHIVE_FILTER_GZIP) != ARCHIVE_OK) ||
+		archive_read_append_filter(a, ARCHIVE_FILTER_GZIP) != ARCHIVE_OK) ||
 	    archive_read_support_format_tar(a) != ARCHIVE_OK ||
 	    /* Also read past the end-of-archive marker, so that no entry escapes
 	     * validation. */
-	    archive_read_set_format_option(a, "tar",
-	    "read_concatenated_archives", "1") != ARCHIVE_OK ||
+	    archive_read_set_format_option(a, "tar", "read_concatenated_archives", "1") !=
+		ARCHIVE_OK ||
 	    archive_read_open_memory(a, bytes.p, bytes.len) != ARCHIVE_OK)
 		e = fail(a, NULL, diag);
 	else
@@ -155,7 +148,7 @@ write_file(struct archive *a, const struct bundle_file *file)
 	 * bytes unchanged. */
 	ok = archive_write_header(a, entry) >= ARCHIVE_WARN &&
 	    archive_write_data(a, file->content.p, file->content.len) ==
-	    (la_ssize_t)file->content.len;
+		(la_ssize_t)file->content.len;
 	archive_entry_free(entry);
 	return ok;
 }
@@ -163,8 +156,7 @@ write_file(struct archive *a, const struct bundle_file *file)
 /* The output is reproducible: the files are already sorted, and no timestamp,
  * owner or host name is written. */
 enum err
-bundle_pack(const struct bundle_files *files, struct buf *out,
-    struct diag *diag)
+bundle_pack(const struct bundle_files *files, struct buf *out, struct diag *diag)
 {
 	struct archive *a;
 	enum err e = OK;
@@ -175,10 +167,8 @@ bundle_pack(const struct bundle_files *files, struct buf *out,
 		abort();
 	ok = archive_write_add_filter_gzip(a) == ARCHIVE_OK &&
 	    archive_write_set_format_pax_restricted(a) == ARCHIVE_OK &&
-	    archive_write_set_filter_option(a, "gzip", "timestamp", NULL) ==
-	    ARCHIVE_OK &&
-	    archive_write_set_filter_option(a, "gzip", "compression-level",
-	    "9") == ARCHIVE_OK &&
+	    archive_write_set_filter_option(a, "gzip", "timestamp", NULL) == ARCHIVE_OK &&
+	    archive_write_set_filter_option(a, "gzip", "compression-level", "9") == ARCHIVE_OK &&
 	    /* Do not pad the last block with zeros after the gzip stream. */
 	    archive_write_set_bytes_in_last_block(a, 1) == ARCHIVE_OK &&
 	    archive_write_open(a, out, NULL, append, NULL) == ARCHIVE_OK;
@@ -187,8 +177,7 @@ bundle_pack(const struct bundle_files *files, struct buf *out,
 	ok = ok && archive_write_close(a) == ARCHIVE_OK;
 	if (!ok)
 		e = err_set(diag, ERR_IO, "cannot pack the bundle: %s",
-		    archive_error_string(a) == NULL ? "unknown" :
-		    archive_error_string(a));
+		    archive_error_string(a) == NULL ? "unknown" : archive_error_string(a));
 	archive_write_free(a);
 	return e;
 }

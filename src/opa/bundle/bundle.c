@@ -23,14 +23,12 @@ is_test(const char *path)
 }
 
 static MUST_CHECK enum err
-add_sources(const struct bundle_files *files, struct bundle *bundle,
-    struct diag *diag)
+add_sources(const struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 {
 	struct rego_globs *globs = rego_globs_new();
-	struct rego_source *sources = arena_array(files->arena,
-	    files->list.n + 1, sizeof(*sources));
-	bool *stated = arena_array(files->arena, files->list.n + 1,
-	    sizeof(*stated));
+	struct rego_source *sources = arena_array(files->arena, files->list.n + 1,
+	    sizeof(*sources));
+	bool *stated = arena_array(files->arena, files->list.n + 1, sizeof(*stated));
 	enum err e = OK;
 	size_t n = 0;
 
@@ -38,15 +36,14 @@ add_sources(const struct bundle_files *files, struct bundle *bundle,
 		for (size_t i = 0; i < files->list.n && e == OK; i++) {
 			const struct bundle_file *file = &files->list.items[i];
 
-			if (file->kind != BUNDLE_REGO ||
-			    is_test(file->path) != (tests == 1))
+			if (file->kind != BUNDLE_REGO || is_test(file->path) != (tests == 1))
 				continue;
 			sources[n] = (struct rego_source){
 				.file = file->path,
 				.text = file->content,
 			};
-			e = bundle_rego_version(bundle, globs, file->path,
-			    &sources[n].version, &stated[n], diag);
+			e = bundle_rego_version(bundle, globs, file->path, &sources[n].version,
+			    &stated[n], diag);
 			n++;
 		}
 		if (tests == 0)
@@ -63,8 +60,7 @@ add_sources(const struct bundle_files *files, struct bundle *bundle,
 static MUST_CHECK enum err
 record_files(struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 {
-	const char **data = arena_array(files->arena, files->list.n,
-	    sizeof(*data));
+	const char **data = arena_array(files->arena, files->list.n, sizeof(*data));
 	enum err e = OK;
 
 	bundle->data_files = data;
@@ -74,10 +70,9 @@ record_files(struct bundle_files *files, struct bundle *bundle, struct diag *dia
 
 		if (file->kind == BUNDLE_JSON || file->kind == BUNDLE_YAML)
 			data[bundle->n_data_files++] = file->path;
-		if (file->kind == BUNDLE_SIGNATURES &&
-		    strchr(file->path, '/') == NULL)
-			e = value_from_json(files->arena, file->content,
-			    &json_limits_default, &bundle->signatures, diag);
+		if (file->kind == BUNDLE_SIGNATURES && strchr(file->path, '/') == NULL)
+			e = value_from_json(files->arena, file->content, &json_limits_default,
+			    &bundle->signatures, diag);
 	}
 	return e;
 }
@@ -88,30 +83,29 @@ static const struct bundle_options default_options = { .unverified = true };
 /* Checks that manifest, patch and signature files are at the bundle root. A
  * signature that is not verified may be anywhere. */
 static MUST_CHECK enum err
-check_root_files(const struct bundle_files *files,
-    const struct bundle_options *options, struct diag *diag)
+check_root_files(const struct bundle_files *files, const struct bundle_options *options,
+    struct diag *diag)
 {
 	for (size_t i = 0; i < files->list.n; i++) {
 		const struct bundle_file *file = &files->list.items[i];
 
 		if (strchr(file->path, '/') == NULL ||
-		    !(file->kind == BUNDLE_MANIFEST ||
-		    file->kind == BUNDLE_PATCH ||
-		    (file->kind == BUNDLE_SIGNATURES && !options->unverified)))
+		    !(file->kind == BUNDLE_MANIFEST || file->kind == BUNDLE_PATCH ||
+			(file->kind == BUNDLE_SIGNATURES && !options->unverified)))
 			continue;
-		return err_set(diag, ERR_REFUSED,
-		    "bundle file \"%s\" must be at the bundle root",
-		    files->where == NULL ? file->path :
-		    load_clean_path(files->arena, arena_printf(files->arena,
-		    "%s/%s/%s", files->where,
-		    files->root == NULL ? "" : files->root, file->path)));
+		return err_set(diag, ERR_REFUSED, "bundle file \"%s\" must be at the bundle root",
+		    files->where == NULL ?
+			file->path :
+			load_clean_path(files->arena,
+			    arena_printf(files->arena, "%s/%s/%s", files->where,
+				files->root == NULL ? "" : files->root, file->path)));
 	}
 	return OK;
 }
 
 static MUST_CHECK enum err
-build(struct bundle_files *files, const struct bundle_options *options,
-    struct bundle *ret, struct diag *diag)
+build(struct bundle_files *files, const struct bundle_options *options, struct bundle *ret,
+    struct diag *diag)
 {
 	struct bundle bundle = {
 		.folder = files->root == NULL ? "" : files->root,
@@ -119,8 +113,7 @@ build(struct bundle_files *files, const struct bundle_options *options,
 	enum err e;
 
 	if (files->list.n > 0)
-		qsort(files->list.items, files->list.n,
-		    sizeof(*files->list.items), by_path);
+		qsort(files->list.items, files->list.n, sizeof(*files->list.items), by_path);
 	e = check_root_files(files, options, diag);
 	if (e == OK && !options->unverified)
 		e = bundle_verify(files, options->verifier, diag);
@@ -131,12 +124,13 @@ build(struct bundle_files *files, const struct bundle_options *options,
 	if (e == OK)
 		e = bundle_patch_read(files, &bundle, diag);
 	if (e == OK && value_defined(bundle.patch) && !options->delta)
-		e = err_set(diag, ERR_REFUSED, "a delta bundle is not accepted "
-		    "here: expected policies and data, not patch.json");
+		e = err_set(diag, ERR_REFUSED,
+		    "a delta bundle is not accepted here: expected policies and data, not "
+		    "patch.json");
 	/* A signature cannot cover the data that the patch is applied to. */
 	if (e == OK && value_defined(bundle.patch) && options->verifier != NULL)
-		e = err_set(diag, ERR_REFUSED, "delta bundles do not support "
-		    "signature verification");
+		e = err_set(diag, ERR_REFUSED,
+		    "delta bundles do not support signature verification");
 	if (e == OK)
 		e = bundle_data_read(files, &bundle, diag);
 	if (e != OK)
@@ -148,8 +142,8 @@ build(struct bundle_files *files, const struct bundle_options *options,
 	if (e != OK)
 		return e;
 	if (files->list.n == 0 && !options->empty)
-		return err_set(diag, ERR_REFUSED, "the bundle is empty: it "
-		    "contains no .rego, data or .manifest file");
+		return err_set(diag, ERR_REFUSED,
+		    "the bundle is empty: it contains no .rego, data or .manifest file");
 	*ret = bundle;
 	return OK;
 }
@@ -158,8 +152,7 @@ static MUST_CHECK enum err
 read_archive(struct arena *arena, const char *where, struct str bytes,
     const struct bundle_options *options, struct bundle *ret, struct diag *diag)
 {
-	struct bundle_files files = { .arena = arena,
-		.all = !options->unverified, .where = where };
+	struct bundle_files files = { .arena = arena, .all = !options->unverified, .where = where };
 	enum err e;
 
 	e = bundle_unpack(&files, bytes, diag);
@@ -177,23 +170,24 @@ bundle_read_archive_with(struct arena *arena, struct str bytes,
 }
 
 enum err
-bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret,
-    struct diag *diag)
+bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret, struct diag *diag)
 {
 	return read_archive(arena, NULL, bytes, &default_options, ret, diag);
 }
 
 /* Reads a directory and leaves the verified contents in `files`. */
 static MUST_CHECK enum err
-read_dir(struct arena *arena, const char *path,
-    const struct bundle_options *options, struct bundle_files *files,
-    struct bundle *ret, struct diag *diag)
+read_dir(struct arena *arena, const char *path, const struct bundle_options *options,
+    struct bundle_files *files, struct bundle *ret, struct diag *diag)
 {
 	enum err e;
 
-	*files = (struct bundle_files){ .arena = arena, .where = path,
-		.ignore = options->ignore, .n_ignore = options->n_ignore,
-		.all = !options->unverified, .links = options->links };
+	*files = (struct bundle_files){ .arena = arena,
+		.where = path,
+		.ignore = options->ignore,
+		.n_ignore = options->n_ignore,
+		.all = !options->unverified,
+		.links = options->links };
 	e = bundle_walk(files, path, diag);
 	return e == OK ? build(files, options, ret, diag) : e;
 }
@@ -207,8 +201,7 @@ is_dir(const char *path)
 }
 
 enum err
-bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret,
-    struct diag *diag)
+bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret, struct diag *diag)
 {
 	struct bundle_files files;
 	enum err e = read_dir(arena, path, &default_options, &files, ret, diag);
@@ -218,15 +211,14 @@ bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret,
 }
 
 enum err
-bundle_read_path(struct arena *arena, const char *path, struct bundle *ret,
-    struct diag *diag)
+bundle_read_path(struct arena *arena, const char *path, struct bundle *ret, struct diag *diag)
 {
 	return bundle_read_with(arena, path, &default_options, ret, diag);
 }
 
 enum err
-bundle_read_with(struct arena *arena, const char *path,
-    const struct bundle_options *options, struct bundle *ret, struct diag *diag)
+bundle_read_with(struct arena *arena, const char *path, const struct bundle_options *options,
+    struct bundle *ret, struct diag *diag)
 {
 	struct bundle_files files = { 0 };
 	struct buf bytes = { 0 };
@@ -245,8 +237,8 @@ bundle_read_with(struct arena *arena, const char *path,
 }
 
 static MUST_CHECK enum err
-pack_dir(struct arena *arena, const char *path,
-    const struct bundle_options *options, struct buf *out, struct diag *diag)
+pack_dir(struct arena *arena, const char *path, const struct bundle_options *options,
+    struct buf *out, struct diag *diag)
 {
 	struct bundle_files files;
 	struct bundle bundle;
@@ -265,8 +257,8 @@ pack_dir(struct arena *arena, const char *path,
 }
 
 enum err
-bundle_pack_path(const char *path, const struct bundle_options *options,
-    struct buf *out, struct diag *diag)
+bundle_pack_path(const char *path, const struct bundle_options *options, struct buf *out,
+    struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	size_t before = out->len;
@@ -279,8 +271,8 @@ bundle_pack_path(const char *path, const struct bundle_options *options,
 		e = file_read(path, BUNDLE_ARCHIVE_BYTES_MAX, out, diag);
 		if (e == OK && !options->unverified)
 			e = read_archive(arena, path,
-			    str_from(out->data + before, out->len - before),
-			    options, &bundle, diag);
+			    str_from(out->data + before, out->len - before), options, &bundle,
+			    diag);
 	}
 	if (e != OK)
 		out->len = before;
@@ -315,8 +307,7 @@ read_all(struct bundle_files *files, const char *path, struct diag *diag)
 
 /* Returns the name of the working directory's ancestor `n` levels up. */
 static MUST_CHECK enum err
-parent_name(struct arena *arena, size_t n, const char *path, const char **ret,
-    struct diag *diag)
+parent_name(struct arena *arena, size_t n, const char *path, const char **ret, struct diag *diag)
 {
 	char cwd[BUNDLE_PATH_MAX * 2], *slash;
 
@@ -326,35 +317,34 @@ parent_name(struct arena *arena, size_t n, const char *path, const char **ret,
 		*slash = '\0';
 	slash = strrchr(cwd, '/');
 	if (slash == NULL)
-		return err_set(diag, ERR_REFUSED, "bundle %s: path resolves to "
-		    "the filesystem root, which has no name to use in the "
-		    "merged bundle", path);
+		return err_set(diag, ERR_REFUSED,
+		    "bundle %s: path resolves to the filesystem root, which has no name to use in "
+		    "the merged bundle",
+		    path);
 	*ret = arena_strdup(arena, slash + 1);
 	return OK;
 }
 
 enum err
-bundle_assign_prefix(struct arena *arena, struct bundle_prefixes *prefixes,
-    const char *path, const char **ret, struct diag *diag)
+bundle_assign_prefix(struct arena *arena, struct bundle_prefixes *prefixes, const char *path,
+    const char **ret, struct diag *diag)
 {
 	const char *prefix = load_clean_path(arena, path), *name;
 	size_t up = 0;
 	enum err e;
 
-	for (; strncmp(prefix, "..", 2) == 0 &&
-	    (prefix[2] == '/' || prefix[2] == '\0'); up++)
+	for (; strncmp(prefix, "..", 2) == 0 && (prefix[2] == '/' || prefix[2] == '\0'); up++)
 		prefix += 2 + (prefix[2] == '/');
 	if (up > 0) {
 		e = parent_name(arena, up, path, &name, diag);
 		if (e != OK)
 			return e;
-		prefix = load_clean_path(arena,
-		    arena_printf(arena, "%s/%s", name, prefix));
+		prefix = load_clean_path(arena, arena_printf(arena, "%s/%s", name, prefix));
 	}
 	for (size_t i = 0; i < prefixes->list.n; i += 2)
 		if (strcmp(prefixes->list.items[i + 1], prefix) == 0)
-			return err_set(diag, ERR_REFUSED, "bundles \"%s\" and "
-			    "\"%s\" would both be placed under \"%s\"",
+			return err_set(diag, ERR_REFUSED,
+			    "bundles \"%s\" and \"%s\" would both be placed under \"%s\"",
 			    prefixes->list.items[i], path, prefix);
 	avec_push(arena, &prefixes->list, path);
 	avec_push(arena, &prefixes->list, prefix);
@@ -363,8 +353,8 @@ bundle_assign_prefix(struct arena *arena, struct bundle_prefixes *prefixes,
 }
 
 enum err
-bundle_sign_paths(const char *const *paths, size_t n,
-    const struct bundle_signer *signer, struct buf *out, struct diag *diag)
+bundle_sign_paths(const char *const *paths, size_t n, const struct bundle_signer *signer,
+    struct buf *out, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct bundle_files all = { .arena = arena };
@@ -376,13 +366,11 @@ bundle_sign_paths(const char *const *paths, size_t n,
 		const char *prefix = ".";
 
 		if (n > 1)
-			e = bundle_assign_prefix(arena, &prefixes, paths[i],
-			    &prefix, diag);
+			e = bundle_assign_prefix(arena, &prefixes, paths[i], &prefix, diag);
 		if (e == OK)
 			e = read_all(&one, paths[i], diag);
 		if (e == OK && one.list.n > 0)
-			qsort(one.list.items, one.list.n,
-			    sizeof(*one.list.items), by_walk);
+			qsort(one.list.items, one.list.n, sizeof(*one.list.items), by_walk);
 		for (size_t k = 0; k < one.list.n && e == OK; k++) {
 			struct bundle_file file = one.list.items[k];
 
@@ -413,16 +401,14 @@ add_manifest(struct value manifest, struct buf *out)
 		if (v == NULL || (v->tag == VALUE_OBJECT && v->len == 0) ||
 		    value_eq(*v, value_bool(false)))
 			continue;
-		buf_printf(out, "%s\"%s\":",
-		    out->data[out->len - 1] == '{' ? "" : ",", order[i]);
+		buf_printf(out, "%s\"%s\":", out->data[out->len - 1] == '{' ? "" : ",", order[i]);
 		value_to_json(*v, JSON_HTML_ESCAPE, out);
 	}
 	buf_add_c(out, "}\n");
 }
 
 static MUST_CHECK enum err
-add_file(struct bundle_files *files, const char *path, struct buf *content,
-    struct diag *diag)
+add_file(struct bundle_files *files, const char *path, struct buf *content, struct diag *diag)
 {
 	const char *checked;
 	enum err e = bundle_files_begin(files, path, &checked, diag);
@@ -436,8 +422,7 @@ add_file(struct bundle_files *files, const char *path, struct buf *content,
 }
 
 enum err
-bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out,
-    struct diag *diag)
+bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct bundle_files files = { .arena = arena, .all = true };
@@ -461,8 +446,7 @@ bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out,
 
 /* Adds the files in the order in which the signature lists them. */
 static MUST_CHECK enum err
-add_parts(const struct bundle_parts *parts, struct bundle_files *files,
-    struct diag *diag)
+add_parts(const struct bundle_parts *parts, struct bundle_files *files, struct diag *diag)
 {
 	struct buf content = { 0 };
 	enum err e = OK;
@@ -481,8 +465,7 @@ add_parts(const struct bundle_parts *parts, struct bundle_files *files,
 		e = add_file(files, ".manifest", &content, diag);
 	}
 	if (e == OK && parts->signer != NULL) {
-		e = bundle_signatures(files, true, parts->signer, &content,
-		    diag);
+		e = bundle_signatures(files, true, parts->signer, &content, diag);
 		if (e == OK)
 			e = add_file(files, ".signatures.json", &content, diag);
 	}
@@ -508,8 +491,7 @@ by_kind(const void *a, const void *b)
 }
 
 enum err
-bundle_write(const struct bundle_parts *parts, struct buf *out,
-    struct diag *diag)
+bundle_write(const struct bundle_parts *parts, struct buf *out, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	struct bundle_files files = { .arena = arena, .all = true };
@@ -518,8 +500,7 @@ bundle_write(const struct bundle_parts *parts, struct buf *out,
 
 	e = add_parts(parts, &files, diag);
 	if (e == OK) {
-		qsort(files.list.items, files.list.n, sizeof(*files.list.items),
-		    by_kind);
+		qsort(files.list.items, files.list.n, sizeof(*files.list.items), by_kind);
 		e = bundle_pack(&files, out, diag);
 	}
 	if (e != OK)
@@ -537,13 +518,12 @@ bundle_has_external(const struct bundle *bundle)
 }
 
 struct bundle
-bundle_with_external(struct arena *arena, const struct bundle *bundle,
-    struct value external)
+bundle_with_external(struct arena *arena, const struct bundle *bundle, struct value external)
 {
 	struct bundle with = *bundle;
 
 	if (external.tag == VALUE_OBJECT && external.len != 0)
-		with.data = value_object_with(arena, bundle->data,
-		    value_string_c("external"), external);
+		with.data = value_object_with(arena, bundle->data, value_string_c("external"),
+		    external);
 	return with;
 }

@@ -89,18 +89,17 @@ struct bundle_options {
  * ERR_LIMIT if it is too large. Returns ERR_REFUSED for path traversal, links,
  * devices, duplicate paths, conflicting data, data outside the roots, or a
  * delta bundle. */
-MUST_CHECK enum err bundle_read_dir(struct arena *arena, const char *path,
-    struct bundle *ret, struct diag *diag);
-/* Like bundle_read_dir(), for the bytes of a .tar.gz, which are not retained. */
-MUST_CHECK enum err bundle_read_archive(struct arena *arena, struct str bytes,
-    struct bundle *ret, struct diag *diag);
-/* Like bundle_read_archive(), with explicit options. */
-MUST_CHECK enum err bundle_read_archive_with(struct arena *arena,
-    struct str bytes, const struct bundle_options *options, struct bundle *ret,
+MUST_CHECK enum err bundle_read_dir(struct arena *arena, const char *path, struct bundle *ret,
     struct diag *diag);
+/* Like bundle_read_dir(), for the bytes of a .tar.gz, which are not retained. */
+MUST_CHECK enum err bundle_read_archive(struct arena *arena, struct str bytes, struct bundle *ret,
+    struct diag *diag);
+/* Like bundle_read_archive(), with explicit options. */
+MUST_CHECK enum err bundle_read_archive_with(struct arena *arena, struct str bytes,
+    const struct bundle_options *options, struct bundle *ret, struct diag *diag);
 /* Like bundle_read_dir(), for a directory or a .tar.gz file. */
-MUST_CHECK enum err bundle_read_path(struct arena *arena, const char *path,
-    struct bundle *ret, struct diag *diag);
+MUST_CHECK enum err bundle_read_path(struct arena *arena, const char *path, struct bundle *ret,
+    struct diag *diag);
 /* Like bundle_read_path(), with explicit options. */
 MUST_CHECK enum err bundle_read_with(struct arena *arena, const char *path,
     const struct bundle_options *options, struct bundle *ret, struct diag *diag);
@@ -109,26 +108,25 @@ MUST_CHECK enum err bundle_read_with(struct arena *arena, const char *path,
  * root, `*ret_root`. Returns their number. The outputs are valid only if it is
  * nonzero. */
 size_t bundle_list_outside_root(struct arena *arena, const char *path,
-    const struct bundle_options *options, const char **ret_root,
-    const char *const **ret);
+    const struct bundle_options *options, const char **ret_root, const char *const **ret);
 
 /* Applies a delta bundle's operations to the object `*data`. The result shares
  * memory with `*data` and `patch`. Returns ERR_NOTFOUND for a missing path, and
  * ERR_LIMIT if too much is copied. */
-MUST_CHECK enum err bundle_patch(struct arena *arena, struct value patch,
-    struct value *data, struct diag *diag);
+MUST_CHECK enum err bundle_patch(struct arena *arena, struct value patch, struct value *data,
+    struct diag *diag);
 
 /* Appends the bundle at `path` as a .tar.gz. Each file is read once, so the
  * output is exactly what was validated. An archive is copied as is, and parsed
  * only to verify its signature. A directory is packed reproducibly, without its
  * signature, which also covers files that are left out. */
-MUST_CHECK enum err bundle_pack_path(const char *path,
-    const struct bundle_options *options, struct buf *out, struct diag *diag);
+MUST_CHECK enum err bundle_pack_path(const char *path, const struct bundle_options *options,
+    struct buf *out, struct diag *diag);
 
 /* Appends a reproducible .tar.gz of exactly these files, without parsing them.
  * Returns ERR_REFUSED for an unsafe path, or ERR_LIMIT; `out` is then unchanged. */
-MUST_CHECK enum err bundle_pack_files(const struct rego_source *list, size_t n,
-    struct buf *out, struct diag *diag);
+MUST_CHECK enum err bundle_pack_files(const struct rego_source *list, size_t n, struct buf *out,
+    struct diag *diag);
 
 /* The subdirectories assigned to bundles that are being merged. */
 struct bundle_prefixes {
@@ -136,12 +134,10 @@ struct bundle_prefixes {
 };
 /* Assigns a bundle its prefix in the merged bundle: "a/b" for "./a/b",
  * "PARENT/b" for "../b". Returns ERR_REFUSED if the prefix is taken. */
-MUST_CHECK enum err bundle_assign_prefix(struct arena *arena,
-    struct bundle_prefixes *prefixes, const char *path, const char **ret,
-    struct diag *diag);
+MUST_CHECK enum err bundle_assign_prefix(struct arena *arena, struct bundle_prefixes *prefixes,
+    const char *path, const char **ret, struct diag *diag);
 /* Returns the path of a file in the merged bundle, allocated in `arena`. */
-const char *bundle_path_in(struct arena *arena, const char *prefix,
-    const char *file);
+const char *bundle_path_in(struct arena *arena, const char *prefix, const char *file);
 
 /* The contents of a bundle to write. */
 struct bundle_parts {
@@ -155,8 +151,8 @@ struct bundle_parts {
 };
 /* Appends a .tar.gz with the layout of `opa build`. The output is reproducible
  * unless the signature algorithm is randomized. On error, `out` is unchanged. */
-MUST_CHECK enum err bundle_write(const struct bundle_parts *parts,
-    struct buf *out, struct diag *diag);
+MUST_CHECK enum err bundle_write(const struct bundle_parts *parts, struct buf *out,
+    struct diag *diag);
 /* Appends the .signatures.json for all files of the bundles at `paths`. File
  * names are relative to the bundle root. With several bundles, each gets its
  * prefix from bundle_assign_prefix(). */
@@ -167,16 +163,16 @@ MUST_CHECK enum err bundle_sign_paths(const char *const *paths, size_t n,
 bool bundle_has_external(const struct bundle *bundle);
 /* Returns a shallow copy with the operators' documents as data.external, unless
  * `external` is undefined or empty. */
-struct bundle bundle_with_external(struct arena *arena,
-    const struct bundle *bundle, struct value external);
+struct bundle bundle_with_external(struct arena *arena, const struct bundle *bundle,
+    struct value external);
 
 /* Returns true if `path` ("a/b/c") is at or below one of the roots. */
 bool bundle_covers(const struct bundle *bundle, const char *path);
 /* Like bundle_covers(), for a package reference such as data.a["b c"]. */
 bool bundle_covers_package(const struct bundle *bundle, const char *package);
 /* Finds the first rule outside the bundle's roots. Returns false if there is none. */
-bool bundle_find_unowned_rule(const struct bundle *bundle,
-    const struct rego_policy *policy, struct rego_rule_info *ret);
+bool bundle_find_unowned_rule(const struct bundle *bundle, const struct rego_policy *policy,
+    struct rego_rule_info *ret);
 /* X(ident, entry, rule, type): the decision rules of each entry point. An entry
  * point's package must define at least one of them. `type` is the required
  * result type, or ANY if it differs between requests and circuits. */

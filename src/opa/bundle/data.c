@@ -54,8 +54,7 @@ nest(struct arena *arena, const char *path, struct value v)
 }
 
 static MUST_CHECK enum err
-parse(struct arena *arena, const struct bundle_file *file, struct value *ret,
-    struct diag *diag)
+parse(struct arena *arena, const struct bundle_file *file, struct value *ret, struct diag *diag)
 {
 	/* Leave depth for the enclosing directories. */
 	struct json_limits limits = {
@@ -66,17 +65,14 @@ parse(struct arena *arena, const struct bundle_file *file, struct value *ret,
 	struct value v;
 	enum err e;
 
-	e = file->kind == BUNDLE_YAML ?
-	    yaml_to_data(arena, file->content, &v, &inner) :
-	    value_from_json(arena, file->content, &limits, &v, &inner);
+	e = file->kind == BUNDLE_YAML ? yaml_to_data(arena, file->content, &v, &inner) :
+					value_from_json(arena, file->content, &limits, &v, &inner);
 	if (e != OK)
-		return err_at(diag, e, file->path, inner.row, inner.col, "%s",
-		    inner.text);
+		return err_at(diag, e, file->path, inner.row, inner.col, "%s", inner.text);
 	v = nest(arena, file->path, v);
 	if (v.tag != VALUE_OBJECT)
 		return err_at(diag, ERR_REFUSED, file->path, 1, 1,
-		    "the root of data must be an object, not %s",
-		    value_type_name(v));
+		    "the root of data must be an object, not %s", value_type_name(v));
 	*ret = v;
 	return OK;
 }
@@ -87,8 +83,7 @@ leads_to_root(const struct bundle *bundle, struct str path)
 	for (size_t i = 0; i < bundle->n_roots; i++) {
 		struct str root = str_from_c(bundle->roots[i]);
 
-		if (path.len == 0 ||
-		    (str_starts_with(root, path) && root.p[path.len] == '/'))
+		if (path.len == 0 || (str_starts_with(root, path) && root.p[path.len] == '/'))
 			return true;
 	}
 	return false;
@@ -117,8 +112,7 @@ find_outside_roots(const struct bundle *bundle, struct value v, struct buf *path
 }
 
 enum err
-bundle_data_read(const struct bundle_files *files, struct bundle *bundle,
-    struct diag *diag)
+bundle_data_read(const struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 {
 	struct value data = value_object_from(NULL, 0);
 	struct buf path = { 0 };
@@ -144,8 +138,7 @@ bundle_data_read(const struct bundle_files *files, struct bundle *bundle,
 		buf_clear(&path);
 		if (e == OK && find_outside_roots(bundle, v, &path))
 			e = err_at(diag, ERR_REFUSED, file->path, 0, 0,
-			    "data/%s is outside the manifest's roots",
-			    buf_cstr(&path));
+			    "data/%s is outside the manifest's roots", buf_cstr(&path));
 	}
 	buf_fini(&path);
 	if (e == OK)

@@ -15,8 +15,7 @@
 static MUST_CHECK enum err
 refuse(struct diag *diag, uint32_t i, const char *reason)
 {
-	return err_at(diag, ERR_REFUSED, PATCH, 0, 0, "operation %u: %s",
-	    (unsigned)i + 1, reason);
+	return err_at(diag, ERR_REFUSED, PATCH, 0, 0, "operation %u: %s", (unsigned)i + 1, reason);
 }
 
 /* Returns the operation's path without leading and trailing slashes. */
@@ -36,8 +35,7 @@ operation_path(struct value operation)
 }
 
 static MUST_CHECK enum err
-check(struct arena *arena, const struct bundle *bundle, uint32_t i,
-    struct diag *diag)
+check(struct arena *arena, const struct bundle *bundle, uint32_t i, struct diag *diag)
 {
 	struct value operation = bundle->patch.items[i];
 	const struct value *op, *path;
@@ -50,8 +48,7 @@ check(struct arena *arena, const struct bundle *bundle, uint32_t i,
 	path = value_object_get_c(operation, "path");
 	if (op == NULL || op->tag != VALUE_STRING)
 		return refuse(diag, i, "field \"op\" is missing");
-	if (!str_eq_c(value_str(*op), "upsert") &&
-	    !str_eq_c(value_str(*op), "replace") &&
+	if (!str_eq_c(value_str(*op), "upsert") && !str_eq_c(value_str(*op), "replace") &&
 	    !str_eq_c(value_str(*op), "remove"))
 		return refuse(diag, i, "op is not upsert, replace or remove");
 	if (path == NULL || path->tag != VALUE_STRING)
@@ -66,14 +63,12 @@ check(struct arena *arena, const struct bundle *bundle, uint32_t i,
 	if (memchr(s.p, '\0', s.len) != NULL)
 		return refuse(diag, i, "the path has a forbidden character");
 	if (!bundle_covers(bundle, arena_strndup(arena, s.p, s.len)))
-		return refuse(diag, i,
-		    "the manifest's roots do not permit its path");
+		return refuse(diag, i, "the manifest's roots do not permit its path");
 	return OK;
 }
 
 enum err
-bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
-    struct diag *diag)
+bundle_patch_read(const struct bundle_files *files, struct bundle *bundle, struct diag *diag)
 {
 	/* Leave depth for the documents that will enclose a value. */
 	const struct json_limits limits = {
@@ -88,18 +83,18 @@ bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
 	bundle->patch = VALUE_UNDEF;
 	for (size_t i = 0; i < files->list.n; i++)
 		if (files->list.items[i].kind == BUNDLE_PATCH &&
-		    value_from_json(files->arena,
-		    files->list.items[i].content, &limits, &root, &inner) != OK)
-			return err_at(diag, ERR_SYNTAX, PATCH, inner.row,
-			    inner.col, "%s", inner.text);
-	list = value_object_get_c(root.tag == VALUE_OBJECT ? root :
-	    value_object_from(NULL, 0), "data");
+		    value_from_json(files->arena, files->list.items[i].content, &limits, &root,
+			&inner) != OK)
+			return err_at(diag, ERR_SYNTAX, PATCH, inner.row, inner.col, "%s",
+			    inner.text);
+	list = value_object_get_c(root.tag == VALUE_OBJECT ? root : value_object_from(NULL, 0),
+	    "data");
 	/* A bundle without operations is a snapshot bundle. */
 	if (list == NULL || list->tag != VALUE_ARRAY || list->len == 0)
 		return OK;
 	if (list->len > BUNDLE_PATCHES_MAX)
-		return err_at(diag, ERR_LIMIT, PATCH, 0, 0,
-		    "the patch has more than %d operations", BUNDLE_PATCHES_MAX);
+		return err_at(diag, ERR_LIMIT, PATCH, 0, 0, "the patch has more than %d operations",
+		    BUNDLE_PATCHES_MAX);
 	bundle->patch = *list;
 	for (uint32_t i = 0; i < list->len && e == OK; i++)
 		e = check(files->arena, bundle, i, diag);
@@ -107,9 +102,8 @@ bundle_patch_read(const struct bundle_files *files, struct bundle *bundle,
 		if (files->list.items[i].kind == BUNDLE_REGO ||
 		    files->list.items[i].kind == BUNDLE_JSON ||
 		    files->list.items[i].kind == BUNDLE_YAML)
-			e = err_at(diag, ERR_REFUSED,
-			    files->list.items[i].path, 0, 0, "delta bundle "
-			    "expected to contain only a patch file");
+			e = err_at(diag, ERR_REFUSED, files->list.items[i].path, 0, 0,
+			    "delta bundle expected to contain only a patch file");
 	return e;
 }
 
@@ -148,9 +142,10 @@ static MUST_CHECK enum err
 count(struct patcher *p, size_t bytes)
 {
 	p->copied += bytes;
-	return p->copied <= BUNDLE_PATCH_COPY_MAX ? OK : err_set(p->diag,
-	    ERR_LIMIT, "the operations copy more than %d bytes",
-	    BUNDLE_PATCH_COPY_MAX);
+	return p->copied <= BUNDLE_PATCH_COPY_MAX ?
+	    OK :
+	    err_set(p->diag, ERR_LIMIT, "the operations copy more than %d bytes",
+		BUNDLE_PATCH_COPY_MAX);
 }
 
 static MUST_CHECK enum err apply(struct patcher *p, struct value *v);
@@ -183,8 +178,8 @@ apply_object(struct patcher *p, struct str token, struct value *v)
 		*v = value_object_with(p->arena, *v, key, child);
 		return OK;
 	}
-	at = (size_t)((const struct value_pair *)(const void *)
-	    ((const char *)found - offsetof(struct value_pair, val)) -
+	at = (size_t)((const struct value_pair *)(const void *)((const char *)found -
+			  offsetof(struct value_pair, val)) -
 	    v->pairs);
 	pairs = arena_array(p->arena, v->len, sizeof(*pairs));
 	for (size_t i = 0; i < v->len; i++)
@@ -264,8 +259,7 @@ apply(struct patcher *p, struct value *v)
 }
 
 enum err
-bundle_patch(struct arena *arena, struct value patch, struct value *data,
-    struct diag *diag)
+bundle_patch(struct arena *arena, struct value patch, struct value *data, struct diag *diag)
 {
 	struct patcher p = { .arena = arena, .diag = diag };
 	struct value result = *data;
@@ -277,8 +271,8 @@ bundle_patch(struct arena *arena, struct value patch, struct value *data,
 		const struct value *v = value_object_get_c(operation, "value");
 
 		p.op = str_eq_c(value_str(*op), "upsert") ? OP_UPSERT :
-		    str_eq_c(value_str(*op), "remove") ? OP_REMOVE :
-		    OP_REPLACE;
+		    str_eq_c(value_str(*op), "remove")	  ? OP_REMOVE :
+							    OP_REPLACE;
 		p.path = operation_path(operation);
 		p.value = v == NULL ? VALUE_NIL : *v;
 		e = apply(&p, &result);

@@ -11,12 +11,11 @@
 #include "opa/bundle/files.h"
 #include "rego/tool.h"
 
-static MUST_CHECK enum err walk(struct bundle_files *files, const char *dir,
-    const char *prefix, unsigned depth, struct diag *diag);
+static MUST_CHECK enum err walk(struct bundle_files *files, const char *dir, const char *prefix,
+    unsigned depth, struct diag *diag);
 
 static MUST_CHECK enum err
-read_one(struct bundle_files *files, const char *full, const char *relative,
-    struct diag *diag)
+read_one(struct bundle_files *files, const char *full, const char *relative, struct diag *diag)
 {
 	struct buf content = { 0 };
 	const char *path;
@@ -38,8 +37,7 @@ read_one(struct bundle_files *files, const char *full, const char *relative,
 /* Returns true if a special file has the name of a bundle file or links to a
  * directory. */
 static bool
-affects_bundle(const struct bundle_files *files, const char *full,
-    const char *relative)
+affects_bundle(const struct bundle_files *files, const char *full, const char *relative)
 {
 	struct stat st;
 
@@ -59,8 +57,7 @@ leads_to_file(const char *link)
  * the bundle, and the kubelet's link to a directory. Other directory links could form
  * cycles, and links to hidden files could publish secrets. */
 static int
-entry_stat(const struct bundle_files *files, const char *dir, const char *full,
-    struct stat *ret)
+entry_stat(const struct bundle_files *files, const char *dir, const char *full, struct stat *ret)
 {
 	char target[PATH_MAX], top[PATH_MAX];
 	struct stat st;
@@ -84,8 +81,8 @@ entry_stat(const struct bundle_files *files, const char *dir, const char *full,
 }
 
 static enum err
-visit(void *arg, const char *dir, const char *prefix, const char *name,
-    unsigned depth, struct diag *diag)
+visit(void *arg, const char *dir, const char *prefix, const char *name, unsigned depth,
+    struct diag *diag)
 {
 	struct bundle_files *files = arg;
 	const char *full = arena_printf(files->arena, "%s/%s", dir, name);
@@ -104,8 +101,7 @@ visit(void *arg, const char *dir, const char *prefix, const char *name,
 		return OK;
 	if (!S_ISREG(st.st_mode))
 		return err_at(diag, ERR_REFUSED, relative, 0, 0,
-		    "not a regular file or directory: links and devices are "
-		    "not allowed");
+		    "not a regular file or directory: links and devices are not allowed");
 	return read_one(files, full, relative, diag);
 }
 
@@ -120,22 +116,20 @@ is_ignored(const struct bundle_files *files, const char *name)
 	return !files->all && bundle_is_hidden(name);
 }
 
-typedef enum err entry_fn(void *arg, const char *dir, const char *prefix,
-    const char *name, unsigned depth, struct diag *diag);
+typedef enum err entry_fn(void *arg, const char *dir, const char *prefix, const char *name,
+    unsigned depth, struct diag *diag);
 
 /* Calls `fn` for each entry that is not ignored, stopping at the first error. */
 static MUST_CHECK enum err
-each_entry(const struct bundle_files *files, const char *path,
-    const char *prefix, unsigned depth, entry_fn *fn, void *arg,
-    struct diag *diag)
+each_entry(const struct bundle_files *files, const char *path, const char *prefix, unsigned depth,
+    entry_fn *fn, void *arg, struct diag *diag)
 {
 	struct dirent *entry;
 	enum err e = OK;
 	DIR *dir;
 
 	if (depth > BUNDLE_PATH_DEPTH_MAX)
-		return err_at(diag, ERR_LIMIT, prefix, 0, 0,
-		    "directories nest too deeply");
+		return err_at(diag, ERR_LIMIT, prefix, 0, 0, "directories nest too deeply");
 	dir = opendir(path);
 	if (dir == NULL)
 		return err_errno(diag, path);
@@ -147,8 +141,8 @@ each_entry(const struct bundle_files *files, const char *path,
 }
 
 static enum err
-walk(struct bundle_files *files, const char *path, const char *prefix,
-    unsigned depth, struct diag *diag)
+walk(struct bundle_files *files, const char *path, const char *prefix, unsigned depth,
+    struct diag *diag)
 {
 	return each_entry(files, path, prefix, depth, visit, files, diag);
 }
@@ -172,13 +166,13 @@ is_source(const char *name)
 	return false;
 }
 
-static MUST_CHECK enum err find_manifests(struct manifests *found,
-    const char *path, const char *prefix, unsigned depth, struct diag *diag);
+static MUST_CHECK enum err find_manifests(struct manifests *found, const char *path,
+    const char *prefix, unsigned depth, struct diag *diag);
 
 /* Examines only names, because files outside the bundle root must not be read. */
 static enum err
-scan_entry(void *arg, const char *dir, const char *prefix, const char *name,
-    unsigned depth, struct diag *diag)
+scan_entry(void *arg, const char *dir, const char *prefix, const char *name, unsigned depth,
+    struct diag *diag)
 {
 	struct manifests *found = arg;
 	struct arena *arena = found->files->arena;
@@ -198,31 +192,27 @@ scan_entry(void *arg, const char *dir, const char *prefix, const char *name,
 }
 
 static enum err
-find_manifests(struct manifests *found, const char *path, const char *prefix,
-    unsigned depth, struct diag *diag)
+find_manifests(struct manifests *found, const char *path, const char *prefix, unsigned depth,
+    struct diag *diag)
 {
-	return each_entry(found->files, path, prefix, depth, scan_entry, found,
-	    diag);
+	return each_entry(found->files, path, prefix, depth, scan_entry, found, diag);
 }
 
 static int
 compare_names(const void *a, const void *b)
 {
-	return bundle_walk_cmp(*(const char *const *)a,
-	    *(const char *const *)b);
+	return bundle_walk_cmp(*(const char *const *)a, *(const char *const *)b);
 }
 
 static const char *
 manifest_in(struct arena *arena, const char *path, const char *folder)
 {
-	return load_clean_path(arena,
-	    arena_printf(arena, "%s/%s/.manifest", path, folder));
+	return load_clean_path(arena, arena_printf(arena, "%s/%s/.manifest", path, folder));
 }
 
 /* Finds the directory under `path` that contains the manifest. */
 static MUST_CHECK enum err
-find_root(const struct bundle_files *files, const char *path, const char **ret,
-    struct diag *diag)
+find_root(const struct bundle_files *files, const char *path, const char **ret, struct diag *diag)
 {
 	struct manifests found = { .files = files };
 	const char **folders;
@@ -232,10 +222,9 @@ find_root(const struct bundle_files *files, const char *path, const char **ret,
 		return e;
 	folders = found.folders.items;
 	if (found.folders.n > 1) {
-		qsort(folders, found.folders.n, sizeof(*folders),
-		    compare_names);
-		return err_set(diag, ERR_REFUSED, "bundle read failed: bundle "
-		    "contains manifest files in multiple directories: "
+		qsort(folders, found.folders.n, sizeof(*folders), compare_names);
+		return err_set(diag, ERR_REFUSED,
+		    "bundle read failed: bundle contains manifest files in multiple directories: "
 		    "\"%s\" and \"%s\"",
 		    manifest_in(files->arena, path, folders[0]),
 		    manifest_in(files->arena, path, folders[1]));
@@ -246,17 +235,18 @@ find_root(const struct bundle_files *files, const char *path, const char **ret,
 
 size_t
 bundle_list_outside_root(struct arena *arena, const char *path,
-    const struct bundle_options *options, const char **ret_root,
-    const char *const **ret)
+    const struct bundle_options *options, const char **ret_root, const char *const **ret)
 {
-	const struct bundle_files files = { .arena = arena, .directory = path,
-		.ignore = options->ignore, .n_ignore = options->n_ignore };
+	const struct bundle_files files = { .arena = arena,
+		.directory = path,
+		.ignore = options->ignore,
+		.n_ignore = options->n_ignore };
 	struct manifests found = { .files = &files };
 	const char *root;
 	size_t n = 0, len;
 
-	if (find_manifests(&found, path, "", 0, NULL) != OK ||
-	    found.folders.n != 1 || found.folders.items[0][0] == '\0')
+	if (find_manifests(&found, path, "", 0, NULL) != OK || found.folders.n != 1 ||
+	    found.folders.items[0][0] == '\0')
 		return 0; /* Reading the bundle reports any error. */
 	root = found.folders.items[0];
 	len = strlen(root);
@@ -268,10 +258,8 @@ bundle_list_outside_root(struct arena *arena, const char *path,
 			    arena_printf(arena, "%s/%s", path, file));
 	}
 	if (n > 0)
-		qsort(found.sources.items, n, sizeof(*found.sources.items),
-		    compare_names);
-	*ret_root = load_clean_path(arena,
-	    arena_printf(arena, "%s/%s", path, root));
+		qsort(found.sources.items, n, sizeof(*found.sources.items), compare_names);
+	*ret_root = load_clean_path(arena, arena_printf(arena, "%s/%s", path, root));
 	*ret = found.sources.items;
 	return n;
 }
@@ -288,8 +276,8 @@ bundle_walk(struct bundle_files *files, const char *path, struct diag *diag)
 	if (e != OK)
 		return e;
 	files->root = root;
-	e = walk(files, root[0] == '\0' ? path :
-	    arena_printf(files->arena, "%s/%s", path, root), "", 0, diag);
+	e = walk(files, root[0] == '\0' ? path : arena_printf(files->arena, "%s/%s", path, root),
+	    "", 0, diag);
 	/* The files could be from two versions of a ConfigMap. */
 	if (e == OK && file_stamp(volume, 0) != stamp)
 		return err_set(diag, ERR_BUSY, "%s was updated while it was read: try again", path);

@@ -23,8 +23,7 @@ base_name(const char *path)
 const char *
 bundle_path_in(struct arena *arena, const char *prefix, const char *file)
 {
-	const char *path = load_clean_path(arena,
-	    arena_printf(arena, "%s/%s", prefix, file));
+	const char *path = load_clean_path(arena, arena_printf(arena, "%s/%s", prefix, file));
 
 	return path + (path[0] == '/');
 }
@@ -61,8 +60,7 @@ bundle_walk_cmp(const char *a, const char *b)
 {
 	while (*a != '\0' && *a == *b)
 		a++, b++;
-	return (*a == '/' ? 1 : (unsigned char)*a) -
-	    (*b == '/' ? 1 : (unsigned char)*b);
+	return (*a == '/' ? 1 : (unsigned char)*a) - (*b == '/' ? 1 : (unsigned char)*b);
 }
 
 /* Returns true if any component of the path is hidden. */
@@ -107,8 +105,8 @@ path_error(struct str path)
 	for (size_t i = 0; i <= path.len; i++) {
 		struct str part;
 
-		if (i < path.len && ((unsigned char)path.p[i] < 0x20 ||
-		    path.p[i] == '\\' || path.p[i] == 0x7f))
+		if (i < path.len &&
+		    ((unsigned char)path.p[i] < 0x20 || path.p[i] == '\\' || path.p[i] == 0x7f))
 			return "the path has a forbidden character";
 		if (i < path.len && path.p[i] != '/')
 			continue;
@@ -116,8 +114,7 @@ path_error(struct str path)
 		if (str_eq_c(part, ".."))
 			return "the path points outside the bundle";
 		if (part.len == 0 || str_eq_c(part, "."))
-			return begin == 0 ? "the path is absolute" :
-			    "the path is not normalized";
+			return begin == 0 ? "the path is absolute" : "the path is not normalized";
 		if (++depth > BUNDLE_PATH_DEPTH_MAX)
 			return "the path has too many components";
 		begin = i + 1;
@@ -126,8 +123,8 @@ path_error(struct str path)
 }
 
 enum err
-bundle_files_begin(struct bundle_files *files, const char *path,
-    const char **ret_path, struct diag *diag)
+bundle_files_begin(struct bundle_files *files, const char *path, const char **ret_path,
+    struct diag *diag)
 {
 	const char *error;
 	char *copy;
@@ -138,35 +135,32 @@ bundle_files_begin(struct bundle_files *files, const char *path,
 	if (error != NULL)
 		return err_at(diag, ERR_REFUSED, path, 0, 0, "%s", error);
 	if (files->paths.n >= BUNDLE_FILES_MAX)
-		return err_set(diag, ERR_LIMIT,
-		    "the bundle has more than %d files", BUNDLE_FILES_MAX);
+		return err_set(diag, ERR_LIMIT, "the bundle has more than %d files",
+		    BUNDLE_FILES_MAX);
 	copy = arena_strdup(files->arena, path);
 	if (map_has(&files->paths, str_from_c(copy)))
-		return err_at(diag, ERR_REFUSED, path, 0, 0,
-		    "duplicate path in the bundle");
+		return err_at(diag, ERR_REFUSED, path, 0, 0, "duplicate path in the bundle");
 	IGNORE_RESULT(map_put(&files->paths, str_from_c(copy), copy));
 	*ret_path = copy;
 	return OK;
 }
 
 enum err
-bundle_files_grow(struct bundle_files *files, const char *path, size_t len,
-    size_t more, struct diag *diag)
+bundle_files_grow(struct bundle_files *files, const char *path, size_t len, size_t more,
+    struct diag *diag)
 {
 	if (more > BUNDLE_FILE_BYTES_MAX - len)
-		return err_at(diag, ERR_LIMIT, path, 0, 0,
-		    "the file is larger than %d bytes", BUNDLE_FILE_BYTES_MAX);
+		return err_at(diag, ERR_LIMIT, path, 0, 0, "the file is larger than %d bytes",
+		    BUNDLE_FILE_BYTES_MAX);
 	if (more > BUNDLE_BYTES_MAX - files->bytes)
 		return err_set(diag, ERR_LIMIT,
-		    "the bundle's files are larger than %d bytes in total",
-		    BUNDLE_BYTES_MAX);
+		    "the bundle's files are larger than %d bytes in total", BUNDLE_BYTES_MAX);
 	files->bytes += more;
 	return OK;
 }
 
 void
-bundle_files_add(struct bundle_files *files, const char *path,
-    struct str content)
+bundle_files_add(struct bundle_files *files, const char *path, struct str content)
 {
 	struct bundle_file file = {
 		.path = path,
@@ -175,7 +169,6 @@ bundle_files_add(struct bundle_files *files, const char *path,
 
 	if (file.kind == BUNDLE_OTHER && !files->all)
 		return;
-	file.content = str_from(arena_strndup(files->arena, content.p,
-	    content.len), content.len);
+	file.content = str_from(arena_strndup(files->arena, content.p, content.len), content.len);
 	avec_push(files->arena, &files->list, file);
 }

@@ -65,8 +65,8 @@ bundle_covers_package(const struct bundle *bundle, const char *package)
 			while (package[len] != '"')
 				len += 1 + (package[len] == '\\');
 			len += 2;
-			if (value_from_json(arena, str_from(package + 1,
-			    len - 2), &json_limits_default, &name, NULL) == OK)
+			if (value_from_json(arena, str_from(package + 1, len - 2),
+				&json_limits_default, &name, NULL) == OK)
 				buf_add_str(&path, value_str(name));
 		}
 		package += len;
@@ -78,8 +78,8 @@ bundle_covers_package(const struct bundle *bundle, const char *package)
 }
 
 bool
-bundle_find_unowned_rule(const struct bundle *bundle,
-    const struct rego_policy *policy, struct rego_rule_info *ret)
+bundle_find_unowned_rule(const struct bundle *bundle, const struct rego_policy *policy,
+    struct rego_rule_info *ret)
 {
 	size_t n = rego_policy_n_rules(policy);
 
@@ -88,7 +88,7 @@ bundle_find_unowned_rule(const struct bundle *bundle,
 
 		if (bundle_covers_package(bundle, rule.package) ||
 		    (strcmp(rule.file, REGO_DEFAULT_POLICY_FILE) == 0 &&
-		    strcmp(rule.package, "data." REGO_DEFAULT_POLICY_PACKAGE) == 0))
+			strcmp(rule.package, "data." REGO_DEFAULT_POLICY_PACKAGE) == 0))
 			continue;
 		*ret = rule;
 		return true;
@@ -124,8 +124,7 @@ static MUST_CHECK enum err
 read_roots(struct arena *arena, struct bundle *bundle, struct diag *diag)
 {
 	static const char *const all[] = { "" };
-	const struct value *roots = value_object_get_c(bundle->manifest,
-	    "roots");
+	const struct value *roots = value_object_get_c(bundle->manifest, "roots");
 	const char **list;
 
 	bundle->roots = all;
@@ -140,15 +139,12 @@ read_roots(struct arena *arena, struct bundle *bundle, struct diag *diag)
 	for (uint32_t i = 0; i < roots->len; i++) {
 		if (roots->items[i].tag != VALUE_STRING ||
 		    memchr(roots->items[i].text, '\0', roots->items[i].len))
-			return refuse(diag, "roots must be an array of strings",
-			    "");
+			return refuse(diag, "roots must be an array of strings", "");
 		list[i] = trim_slashes(arena, roots->items[i]);
 		for (uint32_t k = 0; k < i; k++)
-			if (roots_is_below(list[i], list[k]) ||
-			    roots_is_below(list[k], list[i]))
+			if (roots_is_below(list[i], list[k]) || roots_is_below(list[k], list[i]))
 				return refuse(diag, "roots overlap",
-				    arena_printf(arena, "\"%s\" and \"%s\"",
-				    list[k], list[i]));
+				    arena_printf(arena, "\"%s\" and \"%s\"", list[k], list[i]));
 	}
 	bundle->roots = list;
 	bundle->n_roots = roots->len;
@@ -168,34 +164,27 @@ is_version(struct value v)
 static MUST_CHECK enum err
 check_versions(const struct bundle *bundle, struct diag *diag)
 {
-	const struct value *version = value_object_get_c(bundle->manifest,
-	    "rego_version");
-	const struct value *files = value_object_get_c(bundle->manifest,
-	    "file_rego_versions");
+	const struct value *version = value_object_get_c(bundle->manifest, "rego_version");
+	const struct value *files = value_object_get_c(bundle->manifest, "file_rego_versions");
 
 	if (version != NULL && !is_version(*version))
 		return refuse(diag, "rego_version must be 0, 1 or 2", "");
 	if (files == NULL)
 		return OK;
 	if (files->tag != VALUE_OBJECT || files->len > BUNDLE_GLOBS_MAX)
-		return refuse(diag, "file_rego_versions must be an object of "
-		    "patterns", "");
+		return refuse(diag, "file_rego_versions must be an object of patterns", "");
 	for (uint32_t i = 0; i < files->len; i++)
 		if (!is_version(files->pairs[i].val))
-			return refuse(diag, "file_rego_versions: a version "
-			    "must be 0, 1 or 2", "");
+			return refuse(diag, "file_rego_versions: a version must be 0, 1 or 2", "");
 	return OK;
 }
 
 enum err
-bundle_rego_version(const struct bundle *bundle, struct rego_globs *globs,
-    const char *path, enum rego_version *ret, bool *ret_stated,
-    struct diag *diag)
+bundle_rego_version(const struct bundle *bundle, struct rego_globs *globs, const char *path,
+    enum rego_version *ret, bool *ret_stated, struct diag *diag)
 {
-	const struct value *version = value_object_get_c(bundle->manifest,
-	    "rego_version");
-	const struct value *files = value_object_get_c(bundle->manifest,
-	    "file_rego_versions");
+	const struct value *version = value_object_get_c(bundle->manifest, "rego_version");
+	const struct value *files = value_object_get_c(bundle->manifest, "file_rego_versions");
 	char full[BUNDLE_PATH_MAX + 2];
 	int64_t number = REGO_V1;
 	bool found = false;
@@ -205,8 +194,8 @@ bundle_rego_version(const struct bundle *bundle, struct rego_globs *globs,
 	for (uint32_t i = 0; files != NULL && i < files->len && !found; i++) {
 		struct diag inner = { 0 };
 
-		if (rego_globs_match(globs, value_str(files->pairs[i].key),
-		    str_from_c(full), &found, &inner) != OK)
+		if (rego_globs_match(globs, value_str(files->pairs[i].key), str_from_c(full),
+			&found, &inner) != OK)
 			return refuse(diag, "file_rego_versions", inner.text);
 		if (found)
 			version = &files->pairs[i].val;
@@ -230,8 +219,7 @@ parse_entry(struct arena *arena, struct value v)
 	char *text;
 	bool start = true;
 
-	if (str_starts_with(s, STR("data.")) ||
-	    str_starts_with(s, STR("data/"))) {
+	if (str_starts_with(s, STR("data.")) || str_starts_with(s, STR("data/"))) {
 		s.p += 5;
 		s.len -= 5;
 	}
@@ -241,9 +229,9 @@ parse_entry(struct arena *arena, struct value v)
 	for (char *p = text + 5; *p != '\0'; p++) {
 		if (*p == '/')
 			*p = '.';
-		if (*p == '.' ? start : !(*p == '_' ||
-		    ((*p | 0x20) >= 'a' && (*p | 0x20) <= 'z') ||
-		    (!start && *p >= '0' && *p <= '9')))
+		if (*p == '.' ? start :
+				!(*p == '_' || ((*p | 0x20) >= 'a' && (*p | 0x20) <= 'z') ||
+				    (!start && *p >= '0' && *p <= '9')))
 			return NULL;
 		start = *p == '.';
 	}
@@ -267,7 +255,7 @@ static const struct {
 #define X(ident, entry, rule, type) { offsetof(struct bundle, entry), rule },
 	BUNDLE_DECIDING_RULES(X)
 #undef X
-	{ offsetof(struct bundle, request), "allow" },
+	    { offsetof(struct bundle, request), "allow" },
 	{ offsetof(struct bundle, request), "deny" },
 	{ offsetof(struct bundle, request), "reason" },
 };
@@ -293,16 +281,15 @@ read_entries(struct arena *arena, struct bundle *bundle, struct diag *diag)
 	if (regent.tag != VALUE_OBJECT)
 		return refuse(diag, "metadata.regent must be an object", "");
 	for (size_t i = 0; i < ARRAY_LEN(entries); i++) {
-		const struct value *v = value_object_get_c(regent,
-		    entries[i].key);
+		const struct value *v = value_object_get_c(regent, entries[i].key);
 
 		if (v == NULL)
 			continue;
-		*entry_at(bundle,
-		    i) = v->tag != VALUE_STRING ? NULL : parse_entry(arena, *v);
+		*entry_at(bundle, i) = v->tag != VALUE_STRING ? NULL : parse_entry(arena, *v);
 		if (*entry_at(bundle, i) == NULL)
-			return refuse(diag, "metadata.regent: expected the "
-			    "path of a package or rule", entries[i].key);
+			return refuse(diag,
+			    "metadata.regent: expected the path of a package or rule",
+			    entries[i].key);
 	}
 	if (bundle->request == NULL) /* Defaults to the circuit entry point. */
 		bundle->request = bundle->circuit;
@@ -341,12 +328,11 @@ check_key(struct value key, struct diag *diag)
 		if (str_eq_c(value_str(key), entries[i].key))
 			return OK;
 		if (str_distance(value_str(key), str_from_c(entries[i].key)) <
-		    str_distance(value_str(key),
-			str_from_c(entries[nearest].key)))
+		    str_distance(value_str(key), str_from_c(entries[nearest].key)))
 			nearest = i;
 	}
-	return err_at(diag, ERR_REFUSED, MANIFEST, 0, 0, "metadata.regent has "
-	    "an unknown key \"" STR_FMT "\": did you mean \"%s\"?",
+	return err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
+	    "metadata.regent has an unknown key \"" STR_FMT "\": did you mean \"%s\"?",
 	    STR_ARG(value_str(key)), entries[nearest].key);
 }
 
@@ -362,8 +348,7 @@ is_rule(const struct rego_policy *policy, const char *path)
 }
 
 static bool
-has_rule(const struct rego_policy *policy, const char *package,
-    const char *name)
+has_rule(const struct rego_policy *policy, const char *package, const char *name)
 {
 	struct buf path = { 0 };
 	bool has;
@@ -377,16 +362,15 @@ has_rule(const struct rego_policy *policy, const char *package,
 /* Returns true if the package defines a decision rule of the entry point.
  * Otherwise `ret` lists the expected names. */
 static bool
-has_decision_rule(const struct rego_policy *policy, size_t entry,
-    const char *package, struct buf *ret)
+has_decision_rule(const struct rego_policy *policy, size_t entry, const char *package,
+    struct buf *ret)
 {
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		if (rules[i].at != entries[entry].at)
 			continue;
 		if (has_rule(policy, package, rules[i].name))
 			return true;
-		buf_printf(ret, "%s%s", ret->len > 0 ? ", " : "",
-		    rules[i].name);
+		buf_printf(ret, "%s%s", ret->len > 0 ? ", " : "", rules[i].name);
 	}
 	return false;
 }
@@ -395,8 +379,7 @@ has_decision_rule(const struct rego_policy *policy, size_t entry,
  * object of decisions. If its package has decision rules, the author most
  * likely meant the package, since OPA is usually queried by rule. */
 static MUST_CHECK enum err
-check_rule(const struct rego_policy *policy, size_t entry, const char *path,
-    struct diag *diag)
+check_rule(const struct rego_policy *policy, size_t entry, const char *path, struct diag *diag)
 {
 	struct buf package = { 0 }, names = { 0 };
 	enum err e = OK;
@@ -404,8 +387,7 @@ check_rule(const struct rego_policy *policy, size_t entry, const char *path,
 	buf_add(&package, path, (size_t)(strrchr(path, '.') - path));
 	if (has_decision_rule(policy, entry, buf_cstr(&package), &names))
 		e = err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
-		    "metadata.regent.%s refers to the rule %s: specify its "
-		    "package, %s",
+		    "metadata.regent.%s refers to the rule %s: specify its package, %s",
 		    entries[entry].key, path, buf_cstr(&package));
 	buf_fini(&package);
 	buf_fini(&names);
@@ -413,8 +395,7 @@ check_rule(const struct rego_policy *policy, size_t entry, const char *path,
 }
 
 static MUST_CHECK enum err
-check_entry(const struct rego_policy *policy, size_t entry, const char *path,
-    struct diag *diag)
+check_entry(const struct rego_policy *policy, size_t entry, const char *path, struct diag *diag)
 {
 	const char *nearest;
 	struct buf names = { 0 };
@@ -423,9 +404,8 @@ check_entry(const struct rego_policy *policy, size_t entry, const char *path,
 	if (!rego_policy_has_path(policy, path)) {
 		nearest = nearest_path(policy, path);
 		return err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
-		    "metadata.regent.%s refers to %s, but there is no such "
-		    "package or rule%s%s%s", entries[entry].key, path,
-		    nearest == NULL ? "" : ": did you mean ",
+		    "metadata.regent.%s refers to %s, but there is no such package or rule%s%s%s",
+		    entries[entry].key, path, nearest == NULL ? "" : ": did you mean ",
 		    nearest == NULL ? "" : nearest, nearest == NULL ? "" : "?");
 	}
 	if (has_decision_rule(policy, entry, path, &names))
@@ -434,15 +414,15 @@ check_entry(const struct rego_policy *policy, size_t entry, const char *path,
 		e = check_rule(policy, entry, path, diag);
 	else
 		e = err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
-		    "metadata.regent.%s refers to %s, which has none of the "
-		    "rules %s", entries[entry].key, path, buf_cstr(&names));
+		    "metadata.regent.%s refers to %s, which has none of the rules %s",
+		    entries[entry].key, path, buf_cstr(&names));
 	buf_fini(&names);
 	return e;
 }
 
 enum err
-bundle_check_entries(const struct bundle *bundle,
-    const struct rego_policy *policy, struct diag *diag)
+bundle_check_entries(const struct bundle *bundle, const struct rego_policy *policy,
+    struct diag *diag)
 {
 	struct value regent = value_path_c(bundle->manifest, regent_path);
 	struct bundle copy = *bundle;
@@ -468,8 +448,8 @@ parse(const struct bundle_files *files, struct value *ret, struct diag *diag)
 	*ret = value_object_from(NULL, 0);
 	for (size_t i = 0; i < files->list.n; i++)
 		if (files->list.items[i].kind == BUNDLE_MANIFEST)
-			e = value_from_json(files->arena,
-			    files->list.items[i].content, NULL, ret, diag);
+			e = value_from_json(files->arena, files->list.items[i].content, NULL, ret,
+			    diag);
 	if (e != OK && diag != NULL)
 		memcpy(diag->file, MANIFEST, sizeof(MANIFEST));
 	if (e == OK && ret->tag != VALUE_OBJECT)
@@ -478,8 +458,7 @@ parse(const struct bundle_files *files, struct value *ret, struct diag *diag)
 }
 
 enum err
-bundle_manifest_read(const struct bundle_files *files, struct bundle *ret,
-    struct diag *diag)
+bundle_manifest_read(const struct bundle_files *files, struct bundle *ret, struct diag *diag)
 {
 	const struct value *revision, *metadata;
 	enum err e;
@@ -493,8 +472,7 @@ bundle_manifest_read(const struct bundle_files *files, struct bundle *ret,
 		return refuse(diag, "revision must be a string", "");
 	if (metadata != NULL && metadata->tag != VALUE_OBJECT)
 		return refuse(diag, "metadata must be an object", "");
-	ret->revision = revision == NULL ? "" :
-	    copy_string(files->arena, *revision);
+	ret->revision = revision == NULL ? "" : copy_string(files->arena, *revision);
 	e = read_roots(files->arena, ret, diag);
 	if (e == OK)
 		e = check_versions(ret, diag);

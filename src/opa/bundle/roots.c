@@ -13,8 +13,7 @@ roots_add(struct arena *arena, struct root_claims *claims, const char *path,
     const struct bundle *bundle)
 {
 	for (size_t i = 0; i < bundle->n_roots; i++)
-		avec_push(arena, &claims->list,
-		    ((struct root_claim){ path, bundle->roots[i] }));
+		avec_push(arena, &claims->list, ((struct root_claim){ path, bundle->roots[i] }));
 }
 
 /* -- Conflicts -- */
@@ -24,8 +23,8 @@ roots_is_below(const char *inner, const char *outer)
 {
 	size_t len = strlen(outer);
 
-	return len == 0 || (strncmp(inner, outer, len) == 0 &&
-	    (inner[len] == '\0' || inner[len] == '/'));
+	return len == 0 ||
+	    (strncmp(inner, outer, len) == 0 && (inner[len] == '\0' || inner[len] == '/'));
 }
 
 static bool
@@ -51,11 +50,9 @@ join(struct arena *arena, struct names *names)
 	struct buf text = { 0 };
 
 	if (names->list.n > 0)
-		qsort(names->list.items, names->list.n,
-		    sizeof(*names->list.items), str_sort_c);
+		qsort(names->list.items, names->list.n, sizeof(*names->list.items), str_sort_c);
 	for (size_t i = 0; i < names->list.n; i++)
-		buf_printf(&text, "%s%s", i > 0 ? ", " : "",
-		    names->list.items[i]);
+		buf_printf(&text, "%s%s", i > 0 ? ", " : "", names->list.items[i]);
 	return buf_move(arena, &text).p;
 }
 
@@ -63,11 +60,9 @@ static const char *
 describe(struct arena *arena, const char *a, const char *b)
 {
 	if (strcmp(a, b) == 0)
-		return arena_printf(arena, "root %s is in multiple bundles",
-		    a);
-	return strcmp(a, b) < 0 ?
-	    arena_printf(arena, "%s overlaps %s", a, b) :
-	    arena_printf(arena, "%s overlaps %s", b, a);
+		return arena_printf(arena, "root %s is in multiple bundles", a);
+	return strcmp(a, b) < 0 ? arena_printf(arena, "%s overlaps %s", a, b) :
+				  arena_printf(arena, "%s overlaps %s", b, a);
 }
 
 const char *
@@ -87,21 +82,20 @@ roots_conflict(struct arena *arena, const struct root_claims *claims)
 				continue;
 			add_name(arena, &bundles, a->bundle);
 			add_name(arena, &bundles, b->bundle);
-			add_name(arena, &conflicts,
-			    describe(arena, a->root, b->root));
+			add_name(arena, &conflicts, describe(arena, a->root, b->root));
 		}
 	}
 	if (bundles.list.n == 0)
 		return NULL;
 	if (unrooted.list.n > 0)
-		return arena_printf(arena, "bundles [%s] have overlapping "
-		    "roots and cannot be activated simultaneously because "
-		    "bundle(s) [%s] specify empty root paths ('') which "
-		    "overlap with any other bundle root",
+		return arena_printf(arena,
+		    "bundles [%s] have overlapping roots and cannot be activated simultaneously "
+		    "because bundle(s) [%s] specify empty root paths ('') which overlap with any "
+		    "other bundle root",
 		    join(arena, &bundles), join(arena, &unrooted));
-	return arena_printf(arena, "detected overlapping roots in manifests "
-	    "for these bundles: [%s] (%s)", join(arena, &bundles),
-	    join(arena, &conflicts));
+	return arena_printf(arena,
+	    "detected overlapping roots in manifests for these bundles: [%s] (%s)",
+	    join(arena, &bundles), join(arena, &conflicts));
 }
 
 const char *
@@ -109,12 +103,10 @@ roots_overlap(struct arena *arena, const struct root_claims *claims)
 {
 	for (size_t i = 0; i < claims->list.n; i++)
 		for (size_t k = i + 1; k < claims->list.n; k++)
-			if (overlaps(&claims->list.items[i],
-			    &claims->list.items[k]))
-				return arena_printf(arena, "manifest has "
-				    "overlapped roots: '%s' and '%s'",
-				    claims->list.items[i].root,
-				    claims->list.items[k].root);
+			if (overlaps(&claims->list.items[i], &claims->list.items[k]))
+				return arena_printf(arena,
+				    "manifest has overlapped roots: '%s' and '%s'",
+				    claims->list.items[i].root, claims->list.items[k].root);
 	return NULL;
 }
 
@@ -124,13 +116,12 @@ roots_warn_above(struct arena *arena, const char *const *paths, size_t n,
 {
 	for (size_t i = 0; i < n; i++) {
 		const char *root, *const *files;
-		size_t n_files = bundle_list_outside_root(arena, paths[i],
-		    options, &root, &files);
+		size_t n_files = bundle_list_outside_root(arena, paths[i], options, &root, &files);
 
 		if (n_files > 0)
-			buf_printf(out, "Warning: bundle \"%s\" is rooted at "
-			    "\"%s\", which contains its manifest. These files "
-			    "are not included in the bundle:\n",
+			buf_printf(out,
+			    "Warning: bundle \"%s\" is rooted at \"%s\", which contains its "
+			    "manifest. These files are not included in the bundle:\n",
 			    paths[i], root);
 		for (size_t k = 0; k < n_files; k++)
 			buf_printf(out, "  %s\n", files[k]);
@@ -155,8 +146,7 @@ remove_path(struct arena *arena, struct value doc, const char *path)
 	if (old == NULL)
 		return doc;
 	if (path[len] == '/')
-		return value_object_with(arena, doc, key,
-		    remove_path(arena, *old, path + len + 1));
+		return value_object_with(arena, doc, key, remove_path(arena, *old, path + len + 1));
 	pairs = arena_array(arena, doc.len, sizeof(*pairs));
 	for (uint32_t i = 0; i < doc.len; i++)
 		if (!value_eq(doc.pairs[i].key, key))

@@ -17,15 +17,13 @@ struct root_claims {
 bool roots_is_below(const char *inner, const char *outer);
 
 /* Adds a bundle's roots to `claims`, borrowing the strings. */
-void roots_add(struct arena *arena, struct root_claims *claims,
-    const char *path, const struct bundle *bundle);
+void roots_add(struct arena *arena, struct root_claims *claims, const char *path,
+    const struct bundle *bundle);
 /* Returns OPA's message for bundles that cannot be active together, or NULL if
  * no roots overlap. */
-const char *roots_conflict(struct arena *arena,
-    const struct root_claims *claims);
+const char *roots_conflict(struct arena *arena, const struct root_claims *claims);
 /* Returns OPA's message for the first overlap between bundles being merged, or NULL. */
-const char *roots_overlap(struct arena *arena,
-    const struct root_claims *claims);
+const char *roots_overlap(struct arena *arena, const struct root_claims *claims);
 
 /* Appends a warning for each directory with policy or data files outside its
  * bundle root. */
@@ -34,5 +32,4 @@ void roots_warn_above(struct arena *arena, const char *const *paths, size_t n,
 
 /* Merges the bundle's data into `data`, an object or undefined, replacing
  * everything under the bundle's roots. */
-struct value roots_put(struct arena *arena, struct value data,
-    const struct bundle *bundle);
+struct value roots_put(struct arena *arena, struct value data, const struct bundle *bundle);

@@ -37,8 +37,8 @@ add_files(const struct bundle_files *files, struct buf *out, struct diag *diag)
 
 /* Writes the JWT payload with sorted keys, inserting "files" among the claims. */
 static MUST_CHECK enum err
-add_payload(const struct bundle_files *files,
-    const struct bundle_signer *signer, struct buf *out, struct diag *diag)
+add_payload(const struct bundle_files *files, const struct bundle_signer *signer, struct buf *out,
+    struct diag *diag)
 {
 	const struct value files_key = value_string_c("files");
 	struct value claims = signer->claims;
@@ -48,18 +48,15 @@ add_payload(const struct bundle_files *files,
 	if (!value_defined(claims))
 		claims = signer->key_id == NULL ?
 		    value_object_from(NULL, 0) :
-		    value_object_with(files->arena, VALUE_UNDEF,
-			value_string_c("keyid"),
+		    value_object_with(files->arena, VALUE_UNDEF, value_string_c("keyid"),
 			value_string_c(signer->key_id));
 	if (value_object_get(claims, files_key) != NULL)
-		return err_set(diag, ERR_REFUSED,
-		    "the claims must not contain \"files\"");
+		return err_set(diag, ERR_REFUSED, "the claims must not contain \"files\"");
 	buf_add_byte(out, '{');
 	for (bool done = false; e == OK && (i < claims.len || !done);) {
 		if (out->data[out->len - 1] != '{')
 			buf_add_byte(out, ',');
-		if (!done && (i == claims.len ||
-		    value_cmp(claims.pairs[i].key, files_key) > 0)) {
+		if (!done && (i == claims.len || value_cmp(claims.pairs[i].key, files_key) > 0)) {
 			buf_add_c(out, "\"files\":");
 			e = add_files(files, out, diag);
 			done = true;
@@ -87,8 +84,8 @@ add_header(const struct bundle_signer *signer, struct buf *out)
 }
 
 static MUST_CHECK enum err
-add_token(const struct bundle_files *files, const struct bundle_signer *signer,
-    struct buf *out, struct diag *diag)
+add_token(const struct bundle_files *files, const struct bundle_signer *signer, struct buf *out,
+    struct diag *diag)
 {
 	const struct jws_alg *alg = jws_alg_find(str_from_c(signer->alg));
 	struct buf part = { 0 };
@@ -96,8 +93,7 @@ add_token(const struct bundle_files *files, const struct bundle_signer *signer,
 	enum err e;
 
 	if (alg == NULL)
-		return err_set(diag, ERR_REFUSED,
-		    "unknown signature algorithm: %s", signer->alg);
+		return err_set(diag, ERR_REFUSED, "unknown signature algorithm: %s", signer->alg);
 	add_header(signer, &part);
 	jws_encode(buf_str(&part), out);
 	buf_add_byte(out, '.');
@@ -106,8 +102,8 @@ add_token(const struct bundle_files *files, const struct bundle_signer *signer,
 	if (e == OK) {
 		jws_encode(buf_str(&part), out);
 		buf_clear(&part);
-		e = jws_sign(alg, signer->key,
-		    str_from(out->data + from, out->len - from), &part, diag);
+		e = jws_sign(alg, signer->key, str_from(out->data + from, out->len - from), &part,
+		    diag);
 	}
 	if (e == OK) {
 		buf_add_byte(out, '.');
@@ -118,16 +114,15 @@ add_token(const struct bundle_files *files, const struct bundle_signer *signer,
 }
 
 enum err
-bundle_signatures(const struct bundle_files *files, bool plugin,
-    const struct bundle_signer *signer, struct buf *out, struct diag *diag)
+bundle_signatures(const struct bundle_files *files, bool plugin, const struct bundle_signer *signer,
+    struct buf *out, struct diag *diag)
 {
 	size_t before = out->len;
 	enum err e;
 
 	buf_add_c(out, "{\n \"signatures\": [\n  \"");
 	e = add_token(files, signer, out, diag);
-	buf_printf(out, "\"\n ]%s\n}",
-	    plugin ? ",\n \"plugin\": \"_default\"" : "");
+	buf_printf(out, "\"\n ]%s\n}", plugin ? ",\n \"plugin\": \"_default\"" : "");
 	if (e != OK)
 		out->len = before;
 	return e;

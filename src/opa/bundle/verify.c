@@ -15,8 +15,7 @@
 #define SIGNATURES ".signatures.json"
 
 static MUST_CHECK enum err
-find(const struct bundle_files *files, const struct bundle_file **ret,
-    struct diag *diag)
+find(const struct bundle_files *files, const struct bundle_file **ret, struct diag *diag)
 {
 	const struct bundle_file *found = NULL;
 
@@ -26,8 +25,8 @@ find(const struct bundle_files *files, const struct bundle_file **ret,
 		if (file->kind != BUNDLE_SIGNATURES)
 			continue;
 		if (found != NULL)
-			return err_set(diag, ERR_REFUSED, "bundle contains "
-			    "multiple signatures files: \"%s\" and \"%s\"",
+			return err_set(diag, ERR_REFUSED,
+			    "bundle contains multiple signatures files: \"%s\" and \"%s\"",
 			    found->path, file->path);
 		found = file;
 	}
@@ -37,21 +36,18 @@ find(const struct bundle_files *files, const struct bundle_file **ret,
 
 /* Reads a string field, or "" if it is absent. */
 static MUST_CHECK enum err
-get_string(struct value object, const char *key, struct str *ret,
-    struct diag *diag)
+get_string(struct value object, const char *key, struct str *ret, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(object, key);
 
 	if (v != NULL && v->tag != VALUE_STRING)
-		return err_set(diag, ERR_REFUSED,
-		    SIGNATURES ": %s must be a string", key);
+		return err_set(diag, ERR_REFUSED, SIGNATURES ": %s must be a string", key);
 	*ret = v == NULL ? STR("") : value_str(*v);
 	return OK;
 }
 
 static MUST_CHECK enum err
-read_token(struct arena *arena, const struct bundle_file *file, struct str *ret,
-    struct diag *diag)
+read_token(struct arena *arena, const struct bundle_file *file, struct str *ret, struct diag *diag)
 {
 	const struct value *list;
 	struct diag inner = { 0 };
@@ -60,26 +56,24 @@ read_token(struct arena *arena, const struct bundle_file *file, struct str *ret,
 	enum err e;
 
 	if (value_from_json(arena, file->content, NULL, &root, &inner) != OK)
-		return err_at(diag, ERR_SYNTAX, SIGNATURES, inner.row,
-		    inner.col, "%s", inner.text);
+		return err_at(diag, ERR_SYNTAX, SIGNATURES, inner.row, inner.col, "%s", inner.text);
 	if (root.tag != VALUE_OBJECT)
 		return err_set(diag, ERR_REFUSED, SIGNATURES ": not an object");
 	e = get_string(root, "plugin", &plugin, diag);
 	if (e != OK)
 		return e;
 	if (plugin.len > 0 && !str_eq_c(plugin, "_default"))
-		return err_set(diag, ERR_REFUSED,
-		    "no verifier exists under id " STR_FMT, STR_ARG(plugin));
+		return err_set(diag, ERR_REFUSED, "no verifier exists under id " STR_FMT,
+		    STR_ARG(plugin));
 	list = value_object_get_c(root, "signatures");
 	if (list == NULL || list->tag != VALUE_ARRAY || list->len == 0)
 		return err_set(diag, ERR_REFUSED,
 		    SIGNATURES ": missing JWT (expected exactly one)");
 	if (list->len > 1)
-		return err_set(diag, ERR_REFUSED, SIGNATURES
-		    ": multiple JWTs not supported (expected exactly one)");
-	if (list->items[0].tag != VALUE_STRING)
 		return err_set(diag, ERR_REFUSED,
-		    SIGNATURES ": the JWT must be a string");
+		    SIGNATURES ": multiple JWTs not supported (expected exactly one)");
+	if (list->items[0].tag != VALUE_STRING)
+		return err_set(diag, ERR_REFUSED, SIGNATURES ": the JWT must be a string");
 	*ret = value_str(list->items[0]);
 	return OK;
 }
@@ -87,8 +81,8 @@ read_token(struct arena *arena, const struct bundle_file *file, struct str *ret,
 /* Splits a compact JWS. The signed input is the header and payload with the dot
  * between them. */
 static MUST_CHECK enum err
-split(struct str token, struct str *ret_signed, struct str *ret_payload,
-    struct str *ret_signature, struct diag *diag)
+split(struct str token, struct str *ret_signed, struct str *ret_payload, struct str *ret_signature,
+    struct diag *diag)
 {
 	ptrdiff_t first = str_find(token, STR("."), 0), second = -1;
 
@@ -98,39 +92,33 @@ split(struct str token, struct str *ret_signed, struct str *ret_payload,
 		return err_set(diag, ERR_REFUSED,
 		    "failed to split compact JWT: expected three parts");
 	*ret_signed = str_from(token.p, (size_t)second);
-	*ret_payload = str_from(token.p + first + 1,
-	    (size_t)(second - first - 1));
-	*ret_signature = str_from(token.p + second + 1,
-	    token.len - (size_t)second - 1);
+	*ret_payload = str_from(token.p + first + 1, (size_t)(second - first - 1));
+	*ret_signature = str_from(token.p + second + 1, token.len - (size_t)second - 1);
 	return OK;
 }
 
 static MUST_CHECK enum err
-check_signature(const struct bundle_verifier *verifier, struct str input,
-    struct str signature, struct diag *diag)
+check_signature(const struct bundle_verifier *verifier, struct str input, struct str signature,
+    struct diag *diag)
 {
 	const struct jws_alg *alg = jws_alg_find(str_from_c(verifier->alg));
 	struct buf bytes = { 0 };
 	enum err e;
 
 	if (alg == NULL)
-		return err_set(diag, ERR_REFUSED,
-		    "unknown signature algorithm: %s", verifier->alg);
+		return err_set(diag, ERR_REFUSED, "unknown signature algorithm: %s", verifier->alg);
 	if (jws_decode(signature, &bytes) != OK)
-		e = err_set(diag, ERR_REFUSED,
-		    "failed to base64 decode JWT signature");
+		e = err_set(diag, ERR_REFUSED, "failed to base64 decode JWT signature");
 	else
-		e = jws_verify(alg, verifier->key, input, buf_str(&bytes),
-		    diag);
+		e = jws_verify(alg, verifier->key, input, buf_str(&bytes), diag);
 	buf_fini(&bytes);
 	return e;
 }
 
 /* Verifies the token's signature and scope, and returns its payload. */
 static MUST_CHECK enum err
-read_payload(struct arena *arena, struct str token,
-    const struct bundle_verifier *verifier, struct value *ret,
-    struct diag *diag)
+read_payload(struct arena *arena, struct str token, const struct bundle_verifier *verifier,
+    struct value *ret, struct diag *diag)
 {
 	struct str input, encoded, signature, scope;
 	const char *expected = verifier->scope == NULL ? "" : verifier->scope;
@@ -143,14 +131,14 @@ read_payload(struct arena *arena, struct str token,
 	if (e != OK)
 		return e;
 	e = check_signature(verifier, input, signature, diag);
-	for (const struct bundle_verifier *other = verifier->alternative;
-	    e != OK && other != NULL; other = other->alternative)
+	for (const struct bundle_verifier *other = verifier->alternative; e != OK && other != NULL;
+	     other = other->alternative)
 		e = check_signature(other, input, signature, diag);
-	if (e == OK && (jws_decode(encoded, &text) != OK ||
-	    value_from_json(arena, buf_str(&text), NULL, &payload, &inner) !=
-	    OK || payload.tag != VALUE_OBJECT))
-		e = err_set(diag, ERR_REFUSED,
-		    "failed to decode JWT payload: %s", inner.text);
+	if (e == OK &&
+	    (jws_decode(encoded, &text) != OK ||
+		value_from_json(arena, buf_str(&text), NULL, &payload, &inner) != OK ||
+		payload.tag != VALUE_OBJECT))
+		e = err_set(diag, ERR_REFUSED, "failed to decode JWT payload: %s", inner.text);
 	buf_fini(&text);
 	if (e == OK)
 		e = get_string(payload, "scope", &scope, diag);
@@ -170,8 +158,9 @@ read_list(struct value payload, struct map *list, struct diag *diag)
 	if (files == NULL || files->tag == VALUE_NULL)
 		return OK;
 	if (files->tag != VALUE_ARRAY || files->len > BUNDLE_ENTRIES_MAX)
-		return err_set(diag, ERR_REFUSED, "the signature's \"files\" "
-		    "must be a list of at most %d entries", BUNDLE_ENTRIES_MAX);
+		return err_set(diag, ERR_REFUSED,
+		    "the signature's \"files\" must be a list of at most %d entries",
+		    BUNDLE_ENTRIES_MAX);
 	for (uint32_t i = 0; i < files->len; i++) {
 		const struct value *file = &files->items[i];
 		struct str name;
@@ -179,8 +168,7 @@ read_list(struct value payload, struct map *list, struct diag *diag)
 
 		if (file->tag != VALUE_OBJECT)
 			return err_set(diag, ERR_REFUSED,
-			    "an entry of the signature's \"files\" is not an "
-			    "object");
+			    "an entry of the signature's \"files\" is not an object");
 		e = get_string(*file, "name", &name, diag);
 		if (e != OK)
 			return e;
@@ -199,8 +187,8 @@ is_excluded(const struct bundle_verifier *verifier, const char *name)
 }
 
 static MUST_CHECK enum err
-check_file(struct arena *arena, const struct bundle_file *file,
-    const struct map *list, struct diag *diag)
+check_file(struct arena *arena, const struct bundle_file *file, const struct map *list,
+    struct diag *diag)
 {
 	const char *name = file->path;
 	const struct value *entry = map_get(list, str_from_c(name));
@@ -209,21 +197,19 @@ check_file(struct arena *arena, const struct bundle_file *file,
 	enum err e;
 
 	if (entry == NULL)
-		return err_set(diag, ERR_REFUSED,
-		    "file %s not included in bundle signature", name);
+		return err_set(diag, ERR_REFUSED, "file %s not included in bundle signature", name);
 	e = get_string(*entry, "hash", &hash, diag);
 	if (e == OK)
 		e = get_string(*entry, "algorithm", &alg, diag);
 	if (e == OK && alg.len == 0)
-		e = err_set(diag, ERR_REFUSED,
-		    "no hashing algorithm provided for file %s", name);
+		e = err_set(diag, ERR_REFUSED, "no hashing algorithm provided for file %s", name);
 	if (e == OK)
 		e = bundle_digest(arena, file, alg, &digest, diag);
-	if (e == OK && (hash.len != digest.len ||
-	    strncasecmp(hash.p, digest.data, digest.len) != 0))
+	if (e == OK &&
+	    (hash.len != digest.len || strncasecmp(hash.p, digest.data, digest.len) != 0))
 		e = err_set(diag, ERR_REFUSED,
-		    "%s: digest mismatch (want: " STR_FMT ", got: " STR_FMT ")",
-		    name, STR_ARG(hash), STR_ARG(buf_str(&digest)));
+		    "%s: digest mismatch (want: " STR_FMT ", got: " STR_FMT ")", name,
+		    STR_ARG(hash), STR_ARG(buf_str(&digest)));
 	buf_fini(&digest);
 	return e;
 }
@@ -250,16 +236,17 @@ check_files(const struct bundle_files *files, struct map *list,
 	}
 	left = map_next(list, &at);
 	if (e == OK && left != NULL)
-		e = err_set(diag, ERR_REFUSED, "file(s) [" STR_FMT
-		    "] specified in bundle signatures but not found in the "
-		    "target bundle", STR_ARG(left->key));
+		e = err_set(diag, ERR_REFUSED,
+		    "file(s) [" STR_FMT
+		    "] specified in bundle signatures but not found in the target bundle",
+		    STR_ARG(left->key));
 	arena_free(arena);
 	return e;
 }
 
 enum err
-bundle_verify(const struct bundle_files *files,
-    const struct bundle_verifier *verifier, struct diag *diag)
+bundle_verify(const struct bundle_files *files, const struct bundle_verifier *verifier,
+    struct diag *diag)
 {
 	const struct bundle_file *file;
 	struct map list = { 0 };
@@ -273,11 +260,9 @@ bundle_verify(const struct bundle_files *files,
 	if (file == NULL && verifier == NULL)
 		return OK;
 	if (file == NULL)
-		return err_set(diag, ERR_REFUSED,
-		    "bundle missing " SIGNATURES " file");
+		return err_set(diag, ERR_REFUSED, "bundle missing " SIGNATURES " file");
 	if (verifier == NULL)
-		return err_set(diag, ERR_REFUSED,
-		    "verification key not provided");
+		return err_set(diag, ERR_REFUSED, "verification key not provided");
 	e = read_token(files->arena, file, &token, diag);
 	if (e == OK)
 		e = read_payload(files->arena, token, verifier, &payload, diag);

@@ -19,8 +19,7 @@ enum {
  * at most PIPE_BUF bytes do not block once poll() reports room. They end with a
  * line if possible, so that another log on the same stream cannot split an event. */
 static enum err
-write_all(const struct file_sink *sink, int fd, struct str text,
-    struct diag *diag)
+write_all(const struct file_sink *sink, int fd, struct str text, struct diag *diag)
 {
 	struct pollfd ready = { .fd = fd, .events = POLLOUT };
 
@@ -31,8 +30,7 @@ write_all(const struct file_sink *sink, int fd, struct str text,
 		ssize_t done;
 
 		if (n == 0 && atomic_load(sink->stopping))
-			return err_set(diag, ERR_TIMEOUT, "the reader of the "
-			    "log has stalled");
+			return err_set(diag, ERR_TIMEOUT, "the reader of the log has stalled");
 		if (n == 0 || (n < 0 && errno == EINTR))
 			continue;
 		done = write(fd, text.p, newline != NULL ? (size_t)(newline - text.p) + 1 : len);
@@ -45,8 +43,7 @@ write_all(const struct file_sink *sink, int fd, struct str text,
 }
 
 void
-file_sink_write(struct file_sink *sink, struct str events,
-    struct decision_log_counts *count)
+file_sink_write(struct file_sink *sink, struct str events, struct decision_log_counts *count)
 {
 	uint64_t n = spool_count(events);
 	struct diag diag = { 0 };
@@ -57,8 +54,8 @@ file_sink_write(struct file_sink *sink, struct str events,
 		return;
 	/* Without O_NONBLOCK, opening a FIFO that has no reader would block. */
 	if (sink->path != NULL)
-		fd = open(sink->path, O_WRONLY | O_APPEND | O_CREAT |
-		    O_CLOEXEC | O_NOCTTY | O_NONBLOCK, FILE_MODE);
+		fd = open(sink->path,
+		    O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NONBLOCK, FILE_MODE);
 	if (fd < 0)
 		e = err_errno(&diag, sink->path);
 	if (e == OK && sink->torn)
@@ -78,6 +75,5 @@ file_sink_write(struct file_sink *sink, struct str events,
 		return;
 	}
 	count->lost += n;
-	IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "%s",
-	    diag.text));
+	IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "%s", diag.text));
 }

@@ -18,14 +18,14 @@ http_sink_check(const struct decision_log_config *config, struct diag *diag)
 {
 	struct str to = str_from_c(config->to);
 
-	if (!str_starts_with(to, STR("http://")) &&
-	    !str_starts_with(to, STR("https://")))
-		return err_set(diag, ERR_INVAL, "%s-log: %.200s begins "
-		    "with neither http:// nor https://",
+	if (!str_starts_with(to, STR("http://")) && !str_starts_with(to, STR("https://")))
+		return err_set(diag, ERR_INVAL,
+		    "%s-log: %.200s begins with neither http:// nor https://",
 		    config->audit ? "audit" : "decision", config->to);
 	if (config->directory[0] == '\0')
-		return err_set(diag, ERR_INVAL, "decision-log: uploading to a "
-		    "collector requires a data directory for the spool");
+		return err_set(diag, ERR_INVAL,
+		    "decision-log: uploading to a collector requires a data directory for the "
+		    "spool");
 	return OK;
 }
 
@@ -45,22 +45,19 @@ upload_url(const struct decision_log_config *config)
 	}
 	if (str_ends_with(to, STR("/")))
 		to.len--;
-	buf_printf(&url, STR_FMT "%s%s", STR_ARG(to),
-	    resource[0] == '/' ? "" : "/", resource);
+	buf_printf(&url, STR_FMT "%s%s", STR_ARG(to), resource[0] == '/' ? "" : "/", resource);
 	buf_cstr(&url);
 	return buf_take(&url);
 }
 
 enum err
-http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
-    struct diag *diag)
+http_sink_open(struct http_sink *sink, const struct decision_log_config *config, struct diag *diag)
 {
 	struct buf spool = { 0 };
 	enum err e;
 
 	sink->url = upload_url(config);
-	sink->token = mem_strdup(config->token == NULL ? "" :
-	    config->token);
+	sink->token = mem_strdup(config->token == NULL ? "" : config->token);
 	sink->pki = mem_strdup(config->pki == NULL ? "" : config->pki);
 	sink->service = config->service;
 	sink->packed_max = config->upload_max != 0 ? config->upload_max : UPLOAD_BYTES;
@@ -70,11 +67,9 @@ http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
 	e = http_sink_check(config, diag);
 	if (e != OK)
 		return e;
-	buf_printf(&spool, "%s/%s", config->directory,
-	    config->audit ? "audit" : "decisions");
+	buf_printf(&spool, "%s/%s", config->directory, config->audit ? "audit" : "decisions");
 	e = spool_open(buf_cstr(&spool),
-	    MAX(config->spool_mib, (uint64_t)DECISION_LOG_SPOOL_MIN_MIB) << 20,
-	    &sink->spool, diag);
+	    MAX(config->spool_mib, (uint64_t)DECISION_LOG_SPOOL_MIN_MIB) << 20, &sink->spool, diag);
 	buf_fini(&spool);
 	return e;
 }
@@ -102,8 +97,7 @@ http_sink_has_work(struct http_sink *sink, uint64_t now_ms)
 	sink->acked = false;
 	/* A full batch is sent early, except during backoff. */
 	sink->needs_batch = !sink->in_flight && bytes > 0 &&
-	    (now_ms >= sink->due_ms ||
-	    (sink->failures == 0 && bytes > sink->text_max));
+	    (now_ms >= sink->due_ms || (sink->failures == 0 && bytes > sink->text_max));
 	return sink->needs_batch || sink->ack_pending;
 }
 
@@ -112,8 +106,9 @@ http_sink_schedule(struct http_sink *sink, bool succeeded, uint64_t now_ms)
 {
 	if (succeeded) {
 		sink->failures = 0;
-		sink->due_ms = sink->more ? now_ms : now_ms +
-		    backoff_jitter(sink->delay_min_ms, sink->delay_max_ms);
+		sink->due_ms = sink->more ?
+		    now_ms :
+		    now_ms + backoff_jitter(sink->delay_min_ms, sink->delay_max_ms);
 	} else {
 		uint64_t wait = backoff_delay(RETRY_MS,
 		    MAX(sink->delay_max_ms, (uint64_t)RETRY_MAX_MS), sink->failures++);
@@ -130,8 +125,7 @@ read_secrets(struct http_sink *sink, struct diag *diag)
 {
 	http_trust_find(&sink->trust, sink->pki);
 	buf_clear(&sink->authorization);
-	return sink->token[0] == '\0' ? OK :
-	    http_bearer(sink->token, &sink->authorization, diag);
+	return sink->token[0] == '\0' ? OK : http_bearer(sink->token, &sink->authorization, diag);
 }
 
 /* Builds a batch from as many of the oldest events as fit. The compression
@@ -158,24 +152,20 @@ build_batch(struct http_sink *sink, struct decision_log_counts *count)
 			continue;
 		}
 		count->lost++;
-		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "an "
-		    "event of %zu compressed bytes exceeds the upload limit",
-		    text.len));
+		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason),
+		    "an event of %zu compressed bytes exceeds the upload limit", text.len));
 		spool_ack(sink->spool);
 	}
 	sink->more = spool_bytes(sink->spool) > bytes;
-	if (sink->n > 0 && sink->more &&
-	    text.len <= sink->packed_max / 2)
-		sink->text_max = MIN(sink->text_max * 2,
-		    (size_t)DECISION_LOG_BATCH_MAX);
+	if (sink->n > 0 && sink->more && text.len <= sink->packed_max / 2)
+		sink->text_max = MIN(sink->text_max * 2, (size_t)DECISION_LOG_BATCH_MAX);
 	if (sink->n == 0)
 		buf_fini(&text);
 	sink->ready = text;
 }
 
 void
-http_sink_work(struct http_sink *sink, struct str events,
-    struct decision_log_counts *count)
+http_sink_work(struct http_sink *sink, struct str events, struct decision_log_counts *count)
 {
 	uint64_t lost = spool_lost(sink->spool);
 	struct diag diag = { 0 };
@@ -190,10 +180,8 @@ http_sink_work(struct http_sink *sink, struct str events,
 	lost = spool_lost(sink->spool) - lost;
 	count->lost += lost;
 	if (diag.code != OK)
-		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "%s",
-		    diag.text));
+		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason), "%s", diag.text));
 	else if (lost > 0)
 		IGNORE_RESULT(snprintf(count->reason, sizeof(count->reason),
-		    "the spool "
-		    "is full, or its files are damaged"));
+		    "the spool is full, or its files are damaged"));
 }

@@ -23,8 +23,7 @@ struct file_sink {
 };
 
 /* Writes newline-terminated events and updates `count`. Runs on the worker thread. */
-void file_sink_write(struct file_sink *sink, struct str events,
-    struct decision_log_counts *count);
+void file_sink_write(struct file_sink *sink, struct str events, struct decision_log_counts *count);
 
 /* Uploads one batch at a time. */
 struct http_sink {
@@ -54,8 +53,8 @@ MUST_CHECK enum err http_sink_check(const struct decision_log_config *config, st
 
 /* Initializes the sink and opens its spool. Returns ERR_INVAL for an invalid
  * URL or a missing directory. Call http_sink_close() even on failure. */
-MUST_CHECK enum err http_sink_open(struct http_sink *sink,
-    const struct decision_log_config *config, struct diag *diag);
+MUST_CHECK enum err http_sink_open(struct http_sink *sink, const struct decision_log_config *config,
+    struct diag *diag);
 
 /* Releases the sink. Spooled events stay on disk. */
 void http_sink_close(struct http_sink *sink);
@@ -63,8 +62,7 @@ void http_sink_close(struct http_sink *sink);
  * worker is idle. */
 bool http_sink_has_work(struct http_sink *sink, uint64_t now_ms);
 /* Spools new events and builds a batch if one is needed. Runs on the worker thread. */
-void http_sink_work(struct http_sink *sink, struct str events,
-    struct decision_log_counts *count);
+void http_sink_work(struct http_sink *sink, struct str events, struct decision_log_counts *count);
 /* Schedules the next upload after a success or a failure. Call it on the loop. */
 void http_sink_schedule(struct http_sink *sink, bool succeeded, uint64_t now_ms);
 

@@ -13,11 +13,9 @@ enum {
 };
 
 /* The audit log shares this code, but has its own metrics and messages. */
-#define LOG_METRIC(logger, name) \
-	((logger)->audit ? METRIC_AUDIT_##name : METRIC_DECISION_##name)
+#define LOG_METRIC(logger, name) ((logger)->audit ? METRIC_AUDIT_##name : METRIC_DECISION_##name)
 #define LOG_LINE(logger, level, fmt, ...) \
-	log_line(level, (logger)->audit ? "audit log " fmt : "decision log " fmt, \
-	    __VA_ARGS__)
+	log_line(level, (logger)->audit ? "audit log " fmt : "decision log " fmt, __VA_ARGS__)
 
 /* -- Adding events -- */
 
@@ -31,8 +29,7 @@ decision_log_count_lost(struct decision_logger *logger, const char *fmt, ...)
 	MUST(pthread_mutex_lock(&logger->lock) == 0);
 	missed->lost++;
 	if (missed->reason[0] == '\0')
-		IGNORE_RESULT(vsnprintf(missed->reason, sizeof(missed->reason),
-		    fmt, ap));
+		IGNORE_RESULT(vsnprintf(missed->reason, sizeof(missed->reason), fmt, ap));
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	va_end(ap);
 }
@@ -52,13 +49,10 @@ decision_log_add(struct decision_logger *logger, struct str event)
 	if (!fits)
 		limit_reached(LIMIT_ID_LOG_EVENTS);
 	if (!fits && event.len > DECISION_LOG_EVENT_MAX)
-		decision_log_count_lost(logger,
-		    "an event has %zu bytes, more than the "
-		    "limit of %d",
+		decision_log_count_lost(logger, "an event has %zu bytes, more than the limit of %d",
 		    event.len, DECISION_LOG_EVENT_MAX);
 	else if (!fits)
-		decision_log_count_lost(logger,
-		    "events arrive faster than they are written");
+		decision_log_count_lost(logger, "events arrive faster than they are written");
 }
 
 /* -- Worker thread -- */
@@ -77,31 +71,28 @@ work(void *data)
 	logger->missed = (struct decision_log_counts){ 0 };
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	if (logger->client == NULL)
-		file_sink_write(&logger->file_sink, buf_str(&logger->batch),
-		    &logger->count);
+		file_sink_write(&logger->file_sink, buf_str(&logger->batch), &logger->count);
 	else
-		http_sink_work(&logger->http_sink, buf_str(&logger->batch),
-		    &logger->count);
+		http_sink_work(&logger->http_sink, buf_str(&logger->batch), &logger->count);
 }
 
 /* -- Event loop -- */
 
 static void
-report_counts(struct decision_logger *logger,
-    const struct decision_log_counts *count)
+report_counts(struct decision_logger *logger, const struct decision_log_counts *count)
 {
 	uint64_t now_ms = uv_now(logger->loop);
 
 	metric_add(logger->metrics, LOG_METRIC(logger, EVENTS), "written", NULL,
 	    (double)count->written);
-	metric_add(logger->metrics, LOG_METRIC(logger, EVENTS), "lost", NULL,
-	    (double)count->lost);
+	metric_add(logger->metrics, LOG_METRIC(logger, EVENTS), "lost", NULL, (double)count->lost);
 	if (logger->client != NULL)
 		metric_set(logger->metrics, LOG_METRIC(logger, BYTES), NULL, NULL,
 		    (double)spool_bytes(logger->http_sink.spool));
 	logger->lost_since_warning += count->lost;
-	if (count->reason[0] == '\0' || (logger->last_warning_ms != 0 &&
-	    now_ms < logger->last_warning_ms + WARNING_INTERVAL_MS))
+	if (count->reason[0] == '\0' ||
+	    (logger->last_warning_ms != 0 &&
+		now_ms < logger->last_warning_ms + WARNING_INTERVAL_MS))
 		return;
 	LOG_LINE(logger, LOG_WARN, "events lost: error=%s count=%llu", count->reason,
 	    (unsigned long long)logger->lost_since_warning);
@@ -118,19 +109,19 @@ on_upload_done(void *data, const struct http_reply *reply)
 	struct http_sink *sink = &logger->http_sink;
 	bool accepted = reply->e == OK && reply->status / 100 == 2;
 
-	metric_add(logger->metrics, LOG_METRIC(logger, UPLOADS),
-	    accepted ? "ok" : "failed", NULL, 1);
+	metric_add(logger->metrics, LOG_METRIC(logger, UPLOADS), accepted ? "ok" : "failed", NULL,
+	    1);
 	if (accepted)
-		metric_add(logger->metrics, LOG_METRIC(logger, EVENTS), "written",
-		    NULL, (double)sink->n);
+		metric_add(logger->metrics, LOG_METRIC(logger, EVENTS), "written", NULL,
+		    (double)sink->n);
 	if (accepted && sink->failures > 0)
 		LOG_LINE(logger, LOG_INFO, "upload recovered: address=%s", sink->url);
 	else if (!accepted && sink->failures == 0 && reply->status != 0)
-		LOG_LINE(logger, LOG_WARN, "upload failed, will retry: address=%s "
-		    "status=%u", sink->url, reply->status);
+		LOG_LINE(logger, LOG_WARN, "upload failed, will retry: address=%s status=%u",
+		    sink->url, reply->status);
 	else if (!accepted && sink->failures == 0)
-		LOG_LINE(logger, LOG_WARN, "upload failed, will retry: address=%s "
-		    "error=%s", sink->url, reply->text);
+		LOG_LINE(logger, LOG_WARN, "upload failed, will retry: address=%s error=%s",
+		    sink->url, reply->text);
 	sink->in_flight = false;
 	sink->acked = accepted;
 	http_sink_schedule(sink, accepted, uv_now(logger->loop));
@@ -141,8 +132,8 @@ static void
 send_batch(struct decision_logger *logger)
 {
 	struct http_sink *sink = &logger->http_sink;
-	const char *headers[] = { "Content-Type: application/json",
-		"Content-Encoding: gzip", "Expect:", NULL, NULL };
+	const char *headers[] = { "Content-Type: application/json", "Content-Encoding: gzip",
+		"Expect:", NULL, NULL };
 	const struct http_call_options request = { .url = sink->url,
 		.body = buf_str(&sink->ready),
 		.headers = headers,
@@ -158,8 +149,7 @@ send_batch(struct decision_logger *logger)
 		headers[3] = buf_cstr(&sink->authorization);
 	sink->in_flight = true;
 	if (http_service_call(logger->client, sink->service, &request, &diag) != OK)
-		on_upload_done(logger, &(struct http_reply){ .e = diag.code,
-		    .text = diag.text });
+		on_upload_done(logger, &(struct http_reply){ .e = diag.code, .text = diag.text });
 	buf_fini(&sink->ready);
 }
 
@@ -175,8 +165,7 @@ on_work_done(void *data)
 	if (logger->http_sink.ready.len > 0)
 		send_batch(logger);
 	else /* The spool is empty or unreadable. */
-		http_sink_schedule(&logger->http_sink,
-		    spool_bytes(logger->http_sink.spool) == 0,
+		http_sink_schedule(&logger->http_sink, spool_bytes(logger->http_sink.spool) == 0,
 		    uv_now(logger->loop));
 }
 
@@ -192,11 +181,9 @@ poll_logger(void *data)
 	has_work = logger->waiting.len > 0 || logger->missed.lost > 0;
 	MUST(pthread_mutex_unlock(&logger->lock) == 0);
 	if (logger->client != NULL)
-		has_work |= http_sink_has_work(&logger->http_sink,
-		    uv_now(logger->loop));
+		has_work |= http_sink_has_work(&logger->http_sink, uv_now(logger->loop));
 	if (has_work)
-		logger->working = net_pool_submit(logger->pool, work, on_work_done,
-		    logger) == OK;
+		logger->working = net_pool_submit(logger->pool, work, on_work_done, logger) == OK;
 }
 
 /* -- Lifecycle -- */
@@ -260,8 +247,7 @@ decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,
 	logger->loop = loop;
 	logger->audit = config->audit;
 	logger->metrics = config->metrics;
-	logger->file_sink.stream = config->stream != 0 ? config->stream :
-						     STDOUT_FILENO;
+	logger->file_sink.stream = config->stream != 0 ? config->stream : STDOUT_FILENO;
 	logger->file_sink.stopping = &logger->stopping;
 	MUST(pthread_mutex_init(&logger->lock, NULL) == 0);
 	logger->pool = net_pool_new(loop, 1, 1);

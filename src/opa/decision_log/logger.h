@@ -53,13 +53,11 @@ struct decision_logger;
 struct decision_log_config decision_log_daemon_config(const struct decision_log_config *keys,
     const char *data_dir, struct metrics *metrics);
 /* Validates a collector's URL and token file, without opening the spool. */
-MUST_CHECK enum err decision_log_check(const struct decision_log_config *config,
-    struct diag *diag);
+MUST_CHECK enum err decision_log_check(const struct decision_log_config *config, struct diag *diag);
 /* Creates a logger. `*ret` is NULL if logging is disabled. Returns ERR_INVAL
  * for an invalid URL, or an error from opening the spool. */
-MUST_CHECK enum err decision_log_new(uv_loop_t *loop,
-    const struct decision_log_config *config, struct decision_logger **ret,
-    struct diag *diag);
+MUST_CHECK enum err decision_log_new(uv_loop_t *loop, const struct decision_log_config *config,
+    struct decision_logger **ret, struct diag *diag);
 /* Flushes queued events and stops. Spooled events are uploaded after the next
  * start, and events added later are discarded. Call it on the loop. Accepts
  * NULL. */
@@ -76,8 +74,8 @@ bool decision_log_drain(struct decision_logger *logger);
 void decision_log_add(struct decision_logger *logger, struct str event);
 /* Counts an event that could not be built as lost. The reason is logged at most
  * once per minute. Thread-safe. */
-void decision_log_count_lost(struct decision_logger *logger, const char *fmt,
-    ...) PRINTF_LIKE(2, 3);
+void decision_log_count_lost(struct decision_logger *logger, const char *fmt, ...)
+    PRINTF_LIKE(2, 3);
 
 /* Manual text and an example policy, shared by the programs that log decisions. */
 #define DECISION_LOG_MANUAL \

@@ -49,8 +49,7 @@ checksum(struct str event, char ret[SPOOL_SUM + 1])
 bool
 spool_line(struct str *text, struct str *ret_event)
 {
-	const char *end = text->len == 0 ? NULL :
-	    memchr(text->p, '\n', text->len);
+	const char *end = text->len == 0 ? NULL : memchr(text->p, '\n', text->len);
 	char sum[SPOOL_SUM + 1];
 	struct str line, event = STR("");
 
@@ -59,8 +58,7 @@ spool_line(struct str *text, struct str *ret_event)
 	line = str_from(text->p, (size_t)(end - text->p));
 	*text = str_from(end + 1, text->len - line.len - 1);
 	if (line.len > SPOOL_SUM + 1 && line.p[SPOOL_SUM] == ' ') {
-		event = str_from(line.p + SPOOL_SUM + 1,
-		    line.len - SPOOL_SUM - 1);
+		event = str_from(line.p + SPOOL_SUM + 1, line.len - SPOOL_SUM - 1);
 		checksum(event, sum);
 		if (memcmp(sum, line.p, SPOOL_SUM) != 0)
 			event = STR("");
@@ -82,18 +80,16 @@ spool_count(struct str text)
 /* -- Files -- */
 
 static void
-segment_path(const struct spool *spool, const struct segment *segment,
-    char path[PATH_BYTES])
+segment_path(const struct spool *spool, const struct segment *segment, char path[PATH_BYTES])
 {
 	IGNORE_RESULT(snprintf(path, PATH_BYTES, "%s/%012llu-%llu", spool->dir,
-	    (unsigned long long)segment->number,
-	    (unsigned long long)segment->offset));
+	    (unsigned long long)segment->number, (unsigned long long)segment->offset));
 }
 
 /* Appends up to `max` bytes of the segment, starting at `offset`. */
 static MUST_CHECK enum err
-read_at(const struct spool *spool, const struct segment *segment,
-    uint64_t offset, size_t max, struct buf *ret)
+read_at(const struct spool *spool, const struct segment *segment, uint64_t offset, size_t max,
+    struct buf *ret)
 {
 	char path[PATH_BYTES];
 	ssize_t n = 1;
@@ -135,8 +131,7 @@ evict_oldest(struct spool *spool)
 	const struct segment *segment = &spool->segments.items[0];
 	struct buf text = { 0 };
 
-	for (uint64_t at = segment->offset; at < segment->size;
-	    at += READ_BYTES) {
+	for (uint64_t at = segment->offset; at < segment->size; at += READ_BYTES) {
 		buf_clear(&text);
 		IGNORE_RESULT(read_at(spool, segment, at, READ_BYTES, &text));
 		spool->lost += spool_count(buf_str(&text));
@@ -165,8 +160,7 @@ find_segment(struct spool *spool, const char *name)
 	struct stat st;
 	int end = 0;
 
-	if (sscanf(name, "%12llu-%12llu%n", &number, &offset, &end) != 2 ||
-	    name[end] != '\0')
+	if (sscanf(name, "%12llu-%12llu%n", &number, &offset, &end) != 2 || name[end] != '\0')
 		return;
 	segment = (struct segment){ .number = number, .offset = offset };
 	segment_path(spool, &segment, path);
@@ -194,8 +188,7 @@ spool_open(const char *dir, uint64_t max, struct spool **ret, struct diag *diag)
 		return err_errno(diag, dir);
 	if (flock(dirfd(folder), LOCK_EX | LOCK_NB) != 0) {
 		closedir(folder);
-		return err_set(diag, ERR_BUSY, "%s: spool is locked by another "
-		    "process", dir);
+		return err_set(diag, ERR_BUSY, "%s: spool is locked by another process", dir);
 	}
 	spool = mem_zalloc(sizeof(*spool));
 	spool->folder = folder;
@@ -205,8 +198,8 @@ spool_open(const char *dir, uint64_t max, struct spool **ret, struct diag *diag)
 	while ((entry = readdir(folder)) != NULL)
 		find_segment(spool, entry->d_name);
 	if (spool->segments.n > 0) {
-		qsort(spool->segments.items, spool->segments.n,
-		    sizeof(*spool->segments.items), by_number);
+		qsort(spool->segments.items, spool->segments.n, sizeof(*spool->segments.items),
+		    by_number);
 		spool->next = vec_last(&spool->segments).number;
 	}
 	spool->next++;
@@ -231,8 +224,7 @@ spool_bytes(const struct spool *spool)
 	uint64_t bytes = 0;
 
 	for (size_t i = 0; i < spool->segments.n; i++)
-		bytes += spool->segments.items[i].size -
-		    spool->segments.items[i].offset;
+		bytes += spool->segments.items[i].size - spool->segments.items[i].offset;
 	return bytes;
 }
 
@@ -259,11 +251,9 @@ bytes_on_disk(const struct spool *spool)
 static struct segment *
 newest(struct spool *spool)
 {
-	uint64_t max = MIN(spool->max / SPOOL_PARTS,
-	    (uint64_t)SPOOL_SEGMENT_MAX);
+	uint64_t max = MIN(spool->max / SPOOL_PARTS, (uint64_t)SPOOL_SEGMENT_MAX);
 
-	if (spool->segments.n == 0 ||
-	    vec_last(&spool->segments).size >= max) {
+	if (spool->segments.n == 0 || vec_last(&spool->segments).size >= max) {
 		const struct segment next = { .number = spool->next++ };
 
 		vec_push(&spool->segments, next);
@@ -310,8 +300,7 @@ spool_add(struct spool *spool, struct str events, struct diag *diag)
 		buf_add_byte(&lines, '\n');
 	while (events.len > 0) {
 		const char *end = memchr(events.p, '\n', events.len);
-		size_t len = end == NULL ? events.len :
-					   (size_t)(end - events.p);
+		size_t len = end == NULL ? events.len : (size_t)(end - events.p);
 		char sum[SPOOL_SUM + 1];
 
 		checksum(str_from(events.p, len), sum);
@@ -322,11 +311,11 @@ spool_add(struct spool *spool, struct str events, struct diag *diag)
 		events = str_from(events.p + len, events.len - len);
 	}
 	if (lines.len > spool->max)
-		e = err_set(diag, ERR_LIMIT, "%zu bytes of events exceed the "
-		    "spool size", lines.len);
+		e = err_set(diag, ERR_LIMIT, "%zu bytes of events exceed the spool size",
+		    lines.len);
 	while (e == OK && spool->segments.n > 0 &&
 	    (bytes_on_disk(spool) + lines.len > spool->max ||
-	    spool->segments.n == SPOOL_SEGMENTS_MAX))
+		spool->segments.n == SPOOL_SEGMENTS_MAX))
 		evict_oldest(spool);
 	if (e == OK)
 		e = append(spool, buf_str(&lines), diag);
@@ -340,8 +329,7 @@ spool_add(struct spool *spool, struct str events, struct diag *diag)
 
 /* Appends events from `text` while they fit. Returns the bytes consumed. */
 static size_t
-collect_events(struct spool *spool, struct str text, size_t max, struct buf *ret,
-    size_t *n)
+collect_events(struct spool *spool, struct str text, size_t max, struct buf *ret, size_t *n)
 {
 	const char *begin = text.p;
 	struct str event, rest = text;
@@ -364,8 +352,8 @@ collect_events(struct spool *spool, struct str text, size_t max, struct buf *ret
 
 /* Peeks into one segment. A torn last line counts as consumed. */
 static MUST_CHECK enum err
-peek_segment(struct spool *spool, const struct segment *segment, size_t max,
-    struct buf *ret, size_t *n)
+peek_segment(struct spool *spool, const struct segment *segment, size_t max, struct buf *ret,
+    size_t *n)
 {
 	struct buf text = { 0 };
 	uint64_t left = segment->size - segment->offset;
@@ -397,8 +385,7 @@ spool_peek(struct spool *spool, size_t max, struct buf *ret)
 	size_t n = 0;
 
 	while (spool->segments.n > 0) {
-		enum err e = peek_segment(spool, &spool->segments.items[0],
-		    max, ret, &n);
+		enum err e = peek_segment(spool, &spool->segments.items[0], max, ret, &n);
 
 		/* A read error may be transient. */
 		if (n > 0 || (e != OK && e != ERR_NOTFOUND))

@@ -109,8 +109,9 @@ parse_header(struct arena *arena, struct str text, struct header *header)
 		struct str name = opa_cut(&text, '='), rest = name, value;
 		struct str base = opa_cut(&rest, '*'); /* RFC 2231 adds "name*" and "name*0". */
 		struct str *known = equals_nocase(base, "boundary") ? &header->boundary :
-		    equals_nocase(base, "charset") ? &header->charset :
-		    equals_nocase(base, "name") ? &header->name : NULL;
+		    equals_nocase(base, "charset")		    ? &header->charset :
+		    equals_nocase(base, "name")			    ? &header->name :
+								      NULL;
 
 		if (has_any(name, "\",; \t") || !cut_value(&text, &value))
 			return false;
@@ -203,7 +204,8 @@ cut_part_headers(struct arena *arena, struct str *part, struct header *dispositi
 		    has_any(name, " \t"))
 			return false;
 		known = equals_nocase(name, "content-disposition") ? disposition :
-		    equals_nocase(name, "content-type") ? type : NULL;
+		    equals_nocase(name, "content-type")		   ? type :
+								     NULL;
 		if (known != NULL && (known->type.p != NULL || !parse_header(arena, line, known)))
 			return false;
 		if (equals_nocase(name, "content-transfer-encoding") &&
@@ -245,8 +247,7 @@ parse_multipart(struct parser *parser, const struct header *type, struct str bod
 	    has_any(type->boundary, ",;") || envoy_trim(type->boundary).len != type->boundary.len ||
 	    type->has_other_parameters || type->name.p != NULL)
 		return invalid(parser, "Content-Type has no unambiguous boundary");
-	delimiter = str_from_c(arena_printf(parser->arena, "--" STR_FMT,
-	    STR_ARG(type->boundary)));
+	delimiter = str_from_c(arena_printf(parser->arena, "--" STR_FMT, STR_ARG(type->boundary)));
 	if (!cut_at(&body, delimiter, &part) ||
 	    (part.len != 0 && !str_ends_with(part, STR("\r\n"))))
 		return invalid(parser, "the first boundary is missing");
@@ -288,16 +289,15 @@ static bool
 is_framed(struct str type, struct str body)
 {
 	enum { PREFIX = 5, COMPRESSED = 1 };
-	static const char *const types[] = { "application/grpc+json",
-		"application/grpc-web+json", "application/connect+json", NULL };
+	static const char *const types[] = { "application/grpc+json", "application/grpc-web+json",
+		"application/connect+json", NULL };
 
 	return is_listed(type, types) && body.len > PREFIX && body.p[1] == 0 &&
 	    (body.p[0] == COMPRESSED || (body.p[0] == 0 && body.p[PREFIX] == '{'));
 }
 
 static enum err
-parse_complete(struct parser *parser, const struct envoy_request *request,
-    struct value *ret)
+parse_complete(struct parser *parser, const struct envoy_request *request, struct value *ret)
 {
 	struct str text = get_header(request, "content-type");
 	struct header type;
@@ -323,8 +323,8 @@ parse_complete(struct parser *parser, const struct envoy_request *request,
 }
 
 enum err
-envoy_parse_body(struct arena *arena, const struct envoy_request *request,
-    struct value *ret, bool *ret_truncated, struct diag *diag)
+envoy_parse_body(struct arena *arena, const struct envoy_request *request, struct value *ret,
+    bool *ret_truncated, struct diag *diag)
 {
 	struct parser parser = { .arena = arena, .diag = diag };
 	struct str length = get_header(request, "content-length");

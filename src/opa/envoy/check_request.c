@@ -72,8 +72,7 @@ read_attributes(struct str message, struct opa_envoy_route *ret)
 }
 
 enum err
-opa_envoy_decode_route(struct str message, struct opa_envoy_route *ret,
-    struct diag *diag)
+opa_envoy_decode_route(struct str message, struct opa_envoy_route *ret, struct diag *diag)
 {
 	struct opa_envoy_route request = { { 0 } };
 	struct proto in = proto_from(message);
@@ -95,9 +94,15 @@ opa_envoy_decode_route(struct str message, struct opa_envoy_route *ret,
 
 /* Descriptors of the messages in an AttributeContext, with their JSON field names. */
 enum type {
-	TEXT, NUMBER, MESSAGE,
-	TEXTS, STRUCTS, /* Maps. */
-	TARGET, HOST, BODY, HEADERS, /* These are also stored in the envoy_request. */
+	TEXT,
+	NUMBER,
+	MESSAGE,
+	TEXTS,
+	STRUCTS, /* Maps. */
+	TARGET,
+	HOST,
+	BODY,
+	HEADERS, /* These are also stored in the envoy_request. */
 };
 
 struct field {
@@ -108,46 +113,72 @@ struct field {
 };
 
 static const struct field socket_address[] = {
-	{ 1, "protocol", NUMBER }, { 2, "address", TEXT },
-	{ 3, "portValue", NUMBER }, { 4, "namedPort", TEXT },
-	{ 5, "resolverName", TEXT }, { 6, "ipv4Compat", NUMBER }, { 0 },
+	{ 1, "protocol", NUMBER },
+	{ 2, "address", TEXT },
+	{ 3, "portValue", NUMBER },
+	{ 4, "namedPort", TEXT },
+	{ 5, "resolverName", TEXT },
+	{ 6, "ipv4Compat", NUMBER },
+	{ 0 },
 };
 static const struct field pipe_address[] = {
-	{ 1, "path", TEXT }, { 2, "mode", NUMBER }, { 0 },
+	{ 1, "path", TEXT },
+	{ 2, "mode", NUMBER },
+	{ 0 },
 };
 static const struct field any_address[] = {
 	{ 1, "socketAddress", MESSAGE, socket_address },
-	{ 2, "pipe", MESSAGE, pipe_address }, { 0 },
+	{ 2, "pipe", MESSAGE, pipe_address },
+	{ 0 },
 };
 static const struct field peer[] = {
-	{ 1, "address", MESSAGE, any_address }, { 2, "service", TEXT },
-	{ 3, "labels", TEXTS }, { 4, "principal", TEXT },
-	{ 5, "certificate", TEXT }, { 0 },
+	{ 1, "address", MESSAGE, any_address },
+	{ 2, "service", TEXT },
+	{ 3, "labels", TEXTS },
+	{ 4, "principal", TEXT },
+	{ 5, "certificate", TEXT },
+	{ 0 },
 };
 static const struct field timestamp[] = {
-	{ 1, "seconds", NUMBER }, { 2, "nanos", NUMBER }, { 0 },
+	{ 1, "seconds", NUMBER },
+	{ 2, "nanos", NUMBER },
+	{ 0 },
 };
 static const struct field http[] = {
-	{ 1, "id", TEXT }, { 2, "method", TEXT }, { 3, "headers", HEADERS },
-	{ 4, "path", TARGET }, { 5, "host", HOST }, { 6, "scheme", TEXT },
-	{ 7, "query", TEXT }, { 8, "fragment", TEXT }, { 9, "size", NUMBER },
-	{ 10, "protocol", TEXT }, { 11, "body", BODY },
+	{ 1, "id", TEXT },
+	{ 2, "method", TEXT },
+	{ 3, "headers", HEADERS },
+	{ 4, "path", TARGET },
+	{ 5, "host", HOST },
+	{ 6, "scheme", TEXT },
+	{ 7, "query", TEXT },
+	{ 8, "fragment", TEXT },
+	{ 9, "size", NUMBER },
+	{ 10, "protocol", TEXT },
+	{ 11, "body", BODY },
 	/* With pack_as_bytes, raw_body is presented as "body" too. */
-	{ 12, "body", BODY }, { 0 },
+	{ 12, "body", BODY },
+	{ 0 },
 };
 static const struct field request[] = {
-	{ 1, "time", MESSAGE, timestamp }, { 2, "http", MESSAGE, http }, { 0 },
+	{ 1, "time", MESSAGE, timestamp },
+	{ 2, "http", MESSAGE, http },
+	{ 0 },
 };
 static const struct field metadata[] = {
-	{ 1, "filterMetadata", STRUCTS }, { 0 },
+	{ 1, "filterMetadata", STRUCTS },
+	{ 0 },
 };
 static const struct field tls_session[] = { { 1, "sni", TEXT }, { 0 } };
 static const struct field attributes[] = {
-	{ 1, "source", MESSAGE, peer }, { 2, "destination", MESSAGE, peer },
-	{ 4, "request", MESSAGE, request }, { 10, "contextExtensions", TEXTS },
+	{ 1, "source", MESSAGE, peer },
+	{ 2, "destination", MESSAGE, peer },
+	{ 4, "request", MESSAGE, request },
+	{ 10, "contextExtensions", TEXTS },
 	{ 11, "metadataContext", MESSAGE, metadata },
 	{ 12, "tlsSession", MESSAGE, tls_session },
-	{ 13, "routeMetadataContext", MESSAGE, metadata }, { 0 },
+	{ 13, "routeMetadataContext", MESSAGE, metadata },
+	{ 0 },
 };
 
 struct decoder {
@@ -267,8 +298,8 @@ read_header(struct decoder *d, struct str message, struct envoy_fields *headers)
 	if (d->e == OK && headers->n == ENVOY_HEADERS_MAX)
 		d->e = err_set(d->diag, ERR_LIMIT, "request has more than %d headers",
 		    ENVOY_HEADERS_MAX);
-	if (envoy_has_control(name) || envoy_has_control(value) ||
-	    envoy_contains(name, " ") || envoy_contains(name, "\t"))
+	if (envoy_has_control(name) || envoy_has_control(value) || envoy_contains(name, " ") ||
+	    envoy_contains(name, "\t"))
 		malformed(d, "a header contains an invalid character");
 	/* Surrounding whitespace is not part of the value (RFC 9110, section 5.5). */
 	pair.key = read_text(d, envoy_lowercase(d->arena, name));
@@ -280,8 +311,7 @@ read_header(struct decoder *d, struct str message, struct envoy_fields *headers)
 static struct value
 join_headers(struct arena *arena, const struct envoy_fields *headers)
 {
-	struct value_pair *pairs = arena_memdup(arena, headers->items,
-	    headers->n * sizeof(*pairs));
+	struct value_pair *pairs = arena_memdup(arena, headers->items, headers->n * sizeof(*pairs));
 	struct value object = value_object_from(pairs, headers->n);
 	struct buf text = { 0 };
 
@@ -322,8 +352,7 @@ read_headers(struct decoder *d, struct str message)
 	return headers.n == 0 ? VALUE_UNDEF : join_headers(d->arena, &headers);
 }
 
-static struct value read_message(struct decoder *d, const struct field *fields,
-    struct str message);
+static struct value read_message(struct decoder *d, const struct field *fields, struct str message);
 
 /* Returns the field's value, or undefined if the message lacks it. */
 static struct value
@@ -339,8 +368,9 @@ read_field(struct decoder *d, const struct field *field, struct str message)
 	if (field->type == HEADERS)
 		return d->request.headers = read_headers(d, message);
 	while (d->e == OK && proto_next(&in, &f)) {
-		if (f.tag != (field->type == NUMBER ?
-		    PROTO_NUMBER(field->number) : PROTO_BYTES(field->number)))
+		if (f.tag !=
+		    (field->type == NUMBER ? PROTO_NUMBER(field->number) :
+					     PROTO_BYTES(field->number)))
 			continue;
 		if (field->type == NUMBER) {
 			v = value_int((int64_t)f.n);
@@ -351,7 +381,7 @@ read_field(struct decoder *d, const struct field *field, struct str message)
 		} else if (field->type == TEXTS || field->type == STRUCTS) {
 			pair.key = read_entry(d, f.bytes, &value);
 			pair.val = field->type == TEXTS ? read_text(d, value) :
-			    read_struct(d, value, 0);
+							  read_struct(d, value, 0);
 			avec_push(d->arena, &pairs, pair);
 		} else if (field->type != BODY || f.bytes.len != 0) {
 			v = read_text(d, f.bytes);
@@ -391,9 +421,11 @@ envoy_decode_request(struct arena *arena, struct str message, struct envoy_reque
     struct diag *diag)
 {
 	static const struct field check[] = {
-		{ 1, "attributes", MESSAGE, attributes }, { 0 },
+		{ 1, "attributes", MESSAGE, attributes },
+		{ 0 },
 	};
-	struct decoder d = { .arena = arena, .diag = diag,
+	struct decoder d = { .arena = arena,
+		.diag = diag,
 		.request = { VALUE_UNDEF, VALUE_UNDEF, STR(""), STR(""), STR("") } };
 	struct value decoded = read_message(&d, check, message);
 
@@ -434,8 +466,7 @@ write_header(void *ctx, const char *name, const char *text)
 }
 
 struct str
-opa_envoy_encode_request(struct arena *arena, const struct http_request *from,
-    struct str target)
+opa_envoy_encode_request(struct arena *arena, const struct http_request *from, struct str target)
 {
 	struct buf out = { 0 };
 	struct transcoder t = { .out = &out };

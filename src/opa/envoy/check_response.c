@@ -56,13 +56,11 @@ is_metadata(struct value v, unsigned depth)
 }
 
 static bool
-add_field(struct arena *arena, struct opa_fields *fields, struct value name,
-    struct value value)
+add_field(struct arena *arena, struct opa_fields *fields, struct value name, struct value value)
 {
 	struct http_field field = { NULL, "" };
 
-	if (!is_field_text(name) || !is_field_text(value) ||
-	    fields->n == ENVOY_LIST_MAX)
+	if (!is_field_text(name) || !is_field_text(value) || fields->n == ENVOY_LIST_MAX)
 		return false;
 	field.name = arena_strndup(arena, name.text, name.len);
 	field.value = arena_strndup(arena, value.text, value.len);
@@ -91,32 +89,29 @@ read_fields(struct arena *arena, struct value v, struct opa_fields *fields)
 
 /* Reads an array of names, or fields given as an object or an array of objects. */
 static bool
-read_list(struct arena *arena, struct value v, bool names,
-    struct opa_fields *fields)
+read_list(struct arena *arena, struct value v, bool names, struct opa_fields *fields)
 {
 	bool ok = true;
 
 	if (v.tag != VALUE_ARRAY)
 		return !names && read_fields(arena, v, fields);
 	for (size_t i = 0; ok && i < v.len; i++)
-		ok = names ? add_field(arena, fields, v.items[i],
-		    value_string_c("")) : read_fields(arena, v.items[i], fields);
+		ok = names ? add_field(arena, fields, v.items[i], value_string_c("")) :
+			     read_fields(arena, v.items[i], fields);
 	return ok;
 }
 
 static enum err
 invalid_field(const char *name, struct diag *diag)
 {
-	return err_set(diag, ERR_INVAL, "the policy's %s has a wrong type or "
-	    "value", name);
+	return err_set(diag, ERR_INVAL, "the policy's %s has a wrong type or value", name);
 }
 
 enum err
-opa_envoy_parse_result(struct arena *arena, struct value decision,
-    struct opa_authz_result *ret, struct diag *diag)
+opa_envoy_parse_result(struct arena *arena, struct value decision, struct opa_authz_result *ret,
+    struct diag *diag)
 {
-	struct value allowed = value_is_bool(decision) ? decision :
-	    wire_get(decision, "allowed");
+	struct value allowed = value_is_bool(decision) ? decision : wire_get(decision, "allowed");
 	struct value status = wire_get(decision, "http_status");
 	struct value body = wire_get(decision, "body");
 	struct value metadata = wire_get(decision, "dynamic_metadata");
@@ -124,24 +119,21 @@ opa_envoy_parse_result(struct arena *arena, struct value decision,
 	int64_t n = result.status;
 
 	if (!value_is_bool(allowed))
-		return err_set(diag, ERR_INVAL, "the policy's result must be "
-		    "true, false or {\"allowed\": ...}");
+		return err_set(diag, ERR_INVAL,
+		    "the policy's result must be true, false or {\"allowed\": ...}");
 	result.denied = allowed.tag == VALUE_FALSE;
-	if (value_defined(status) && (!value_to_int64(status, &n) || n < 100 ||
-	    n > 599))
+	if (value_defined(status) && (!value_to_int64(status, &n) || n < 100 || n > 599))
 		return invalid_field("http_status", diag);
 	result.status = (unsigned)n;
 	if (value_defined(body) && body.tag != VALUE_STRING)
 		return invalid_field("body", diag);
 	result.body = value_defined(body) ? utf8_to_valid(arena, value_str(body)) : STR("");
-	if (value_defined(metadata) &&
-	    (metadata.tag != VALUE_OBJECT || !is_metadata(metadata, 0)))
+	if (value_defined(metadata) && (metadata.tag != VALUE_OBJECT || !is_metadata(metadata, 0)))
 		return invalid_field("dynamic_metadata", diag);
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
 		struct value v = wire_get(decision, lists[i].name);
 
-		if (value_defined(v) && !read_list(arena, v, lists[i].names,
-		    &result.lists[i]))
+		if (value_defined(v) && !read_list(arena, v, lists[i].names, &result.lists[i]))
 			return invalid_field(lists[i].name, diag);
 	}
 	*ret = result;
@@ -152,8 +144,10 @@ struct opa_authz_result
 opa_envoy_denial(enum err e)
 {
 	return (struct opa_authz_result){ .denied = true,
-		.status = e == ERR_SYNTAX ? 400 : e == ERR_LIMIT ? 413 :
-		    e == ERR_BUSY ? 429 : 403 };
+		.status = e == ERR_SYNTAX ? 400 :
+		    e == ERR_LIMIT	  ? 413 :
+		    e == ERR_BUSY	  ? 429 :
+					    403 };
 }
 
 /* -- Responses -------------------------------------------------------------- */
@@ -172,8 +166,7 @@ static const struct {
 };
 
 static void
-write_list(const struct opa_authz_result *ruling, enum opa_list list_id,
-    struct buf *out)
+write_list(const struct opa_authz_result *ruling, enum opa_list list_id, struct buf *out)
 {
 	const struct opa_fields *fields = &ruling->lists[list_id];
 
@@ -305,6 +298,5 @@ opa_envoy_timeout_ms(int64_t deadline_ns)
 {
 	enum { DEADLINE_PERCENT = 75 };
 
-	return (uint64_t)MAX(deadline_ns - clock_mono_ns(), 0) / NS_PER_MS *
-	    DEADLINE_PERCENT / 100;
+	return (uint64_t)MAX(deadline_ns - clock_mono_ns(), 0) / NS_PER_MS * DEADLINE_PERCENT / 100;
 }

@@ -34,8 +34,7 @@ static enum err
 build_input(struct arena *arena, struct str message, bool with_body, struct value *ret,
     struct diag *diag)
 {
-	struct value version = OBJECT(arena,
-	    { "encoding", value_string_c("protojson") },
+	struct value version = OBJECT(arena, { "encoding", value_string_c("protojson") },
 	    { "ext_authz", value_string_c("v3") });
 	struct value path = VALUE_NIL, query = VALUE_NIL, body = VALUE_UNDEF;
 	struct envoy_request request;
@@ -49,8 +48,7 @@ build_input(struct arena *arena, struct str message, bool with_body, struct valu
 	if (e == OK && with_body)
 		e = envoy_parse_body(arena, &request, &body, &truncated, diag);
 	if (e == OK)
-		*ret = OBJECT(arena,
-		    { "attributes", request.attributes }, { "parsed_path", path },
+		*ret = OBJECT(arena, { "attributes", request.attributes }, { "parsed_path", path },
 		    { "parsed_query", query }, { "parsed_body", body },
 		    { "truncated_body", with_body ? value_bool(truncated) : VALUE_UNDEF },
 		    { "version", version });
@@ -65,8 +63,7 @@ opa_envoy_parse_request(struct arena *arena, struct str message, struct value *r
 }
 
 enum err
-opa_envoy_parse_head(struct arena *arena, struct str message, struct value *ret,
-    struct diag *diag)
+opa_envoy_parse_head(struct arena *arena, struct str message, struct value *ret, struct diag *diag)
 {
 	return build_input(arena, message, false, ret, diag);
 }

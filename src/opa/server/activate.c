@@ -41,8 +41,9 @@ claim_roots(struct activation *a)
 		avec_push(a->arena, &bundles, *active);
 	}
 	roots_add(a->arena, &claims, a->name, a->bundle);
-	avec_push(a->arena, &bundles, ((struct opa_bundle){ a->name,
-	    a->bundle->revision, a->bundle->roots, a->bundle->n_roots }));
+	avec_push(a->arena, &bundles,
+	    ((struct opa_bundle){
+		a->name, a->bundle->revision, a->bundle->roots, a->bundle->n_roots }));
 	a->parts.bundles = bundles.items;
 	a->parts.n_bundles = bundles.n;
 	conflict = roots_conflict(a->arena, &claims);
@@ -69,8 +70,8 @@ apply_snapshot(struct activation *a)
 		avec_push(a->arena, &sources, a->bundle->sources[i]);
 	a->parts.sources = sources.items;
 	a->parts.n_sources = sources.n;
-	a->parts.data = roots_put(a->arena,
-	    roots_put(a->arena, a->snapshot->data, &a->previous), a->bundle);
+	a->parts.data = roots_put(a->arena, roots_put(a->arena, a->snapshot->data, &a->previous),
+	    a->bundle);
 	return OK;
 }
 
@@ -88,10 +89,8 @@ apply_delta(struct activation *a)
 {
 	struct diag diag = { 0 };
 
-	if (!covers_all(a->bundle, &a->previous) ||
-	    !covers_all(&a->previous, a->bundle))
-		return refuse(a, "a delta bundle needs an active bundle with "
-		    "the same roots");
+	if (!covers_all(a->bundle, &a->previous) || !covers_all(&a->previous, a->bundle))
+		return refuse(a, "a delta bundle needs an active bundle with the same roots");
 	a->parts.sources = a->snapshot->sources;
 	a->parts.n_sources = a->snapshot->n_sources;
 	a->parts.data = a->snapshot->data;
@@ -104,8 +103,7 @@ apply_delta(struct activation *a)
 static void
 record_manifest(struct activation *a, const char *etag)
 {
-	struct value all = opa_member(opa_member(a->snapshot->data, "system"),
-	    "bundles");
+	struct value all = opa_member(opa_member(a->snapshot->data, "system"), "bundles");
 	struct value system = opa_member(a->parts.data, "system");
 	struct value entry = VALUE_UNDEF;
 
@@ -117,11 +115,13 @@ record_manifest(struct activation *a, const char *etag)
 }
 
 enum err
-opa_activate(struct opa *opa, const char *name, const char *etag,
-    const struct bundle *bundle, struct rego_errors *errors)
+opa_activate(struct opa *opa, const char *name, const char *etag, const struct bundle *bundle,
+    struct rego_errors *errors)
 {
-	struct activation a = { .arena = errors->arena, .name = name,
-		.bundle = bundle, .previous.data = value_object_from(NULL, 0),
+	struct activation a = { .arena = errors->arena,
+		.name = name,
+		.bundle = bundle,
+		.previous.data = value_object_from(NULL, 0),
 		.errors = errors };
 	struct opa_snapshot *snapshot;
 	enum err e;
@@ -130,8 +130,7 @@ opa_activate(struct opa *opa, const char *name, const char *etag,
 	a.snapshot = snapshot = opa_snapshot_acquire(opa);
 	e = claim_roots(&a);
 	if (e == OK)
-		e = value_defined(bundle->patch) ? apply_delta(&a) :
-						   apply_snapshot(&a);
+		e = value_defined(bundle->patch) ? apply_delta(&a) : apply_snapshot(&a);
 	if (e == OK) {
 		record_manifest(&a, etag);
 		e = opa_snapshot_replace(opa, &a.parts, errors);

@@ -42,10 +42,8 @@ headers(struct exchange *x)
 	for (size_t i = 0; i < x->request->n_headers; i++) {
 		const struct opa_header *header = &x->request->headers[i];
 
-		if (header->name.len != 4 ||
-		    strncasecmp(header->name.p, "host", 4) != 0)
-			map = add(x->arena, map,
-			    canonical(x->arena, header->name), header->value);
+		if (header->name.len != 4 || strncasecmp(header->name.p, "host", 4) != 0)
+			map = add(x->arena, map, canonical(x->arena, header->name), header->value);
 	}
 	return map;
 }
@@ -80,8 +78,7 @@ read_body(struct exchange *x, struct value *ret)
 	struct diag diag = { 0 };
 
 	*ret = VALUE_UNDEF;
-	if (!str_eq_c(x->request->method, "POST") ||
-	    str_starts_with(x->path, STR("/v1/policies")))
+	if (!str_eq_c(x->request->method, "POST") || str_starts_with(x->path, STR("/v1/policies")))
 		return true;
 	if (exchange_document(x, ret, &diag) == OK)
 		return true;
@@ -98,22 +95,18 @@ build_input(struct exchange *x, struct value body)
 	size_t n = 0;
 
 	for (size_t i = 0; i < x->params.n; i++)
-		params = add(x->arena, params, value_string(
-		    x->params.items[i].name), x->params.items[i].value);
+		params = add(x->arena, params, value_string(x->params.items[i].name),
+		    x->params.items[i].value);
 	pairs[n++] = (struct value_pair){ value_string(STR("path")), path(x) };
 	pairs[n++] = (struct value_pair){ value_string(STR("method")),
 		value_string(x->request->method) };
 	pairs[n++] = (struct value_pair){ value_string(STR("params")), params };
-	pairs[n++] = (struct value_pair){ value_string(STR("headers")),
-		headers(x) };
+	pairs[n++] = (struct value_pair){ value_string(STR("headers")), headers(x) };
 	if (value_defined(body))
-		pairs[n++] = (struct value_pair){ value_string(STR("body")),
-			body };
-	if (x->opa->config.identifies &&
-	    str_starts_with(authorization, STR("Bearer ")))
+		pairs[n++] = (struct value_pair){ value_string(STR("body")), body };
+	if (x->opa->config.identifies && str_starts_with(authorization, STR("Bearer ")))
 		pairs[n++] = (struct value_pair){ value_string(STR("identity")),
-			value_string(str_from(authorization.p + 7,
-			    authorization.len - 7)) };
+			value_string(str_from(authorization.p + 7, authorization.len - 7)) };
 	return value_object_from(pairs, n);
 }
 
@@ -125,7 +118,8 @@ add_certificate(struct exchange *x, struct value *input)
 	const struct http_certificate *certificate = &x->request->certificate;
 	struct eval_call call = { .input = value_string(certificate->chain),
 		.query = STR("crypto.x509.parse_certificates(input)"),
-		.internal = true, .strict = true };
+		.internal = true,
+		.strict = true };
 	bool ok;
 
 	if (certificate->chain.len == 0)
@@ -144,23 +138,19 @@ add_certificate(struct exchange *x, struct value *input)
 static bool
 check_decision(struct exchange *x, const struct eval_call *call)
 {
-	struct value decision = call->results.n == 0 ? VALUE_UNDEF :
-						  call->results.list[0].exprs[0];
+	struct value decision = call->results.n == 0 ? VALUE_UNDEF : call->results.list[0].exprs[0];
 	const struct value *allowed = value_object_find(decision, "allowed");
 	const struct value *reason = value_object_find(decision, "reason");
 
-	if (decision.tag == VALUE_TRUE ||
-	    (allowed != NULL && allowed->tag == VALUE_TRUE))
+	if (decision.tag == VALUE_TRUE || (allowed != NULL && allowed->tag == VALUE_TRUE))
 		return true;
 	if (!value_defined(decision))
 		reply_fail(x, 500, "internal_error", NULL,
 		    "authorization policy missing or undefined");
 	else if (decision.tag == VALUE_OBJECT && allowed == NULL)
-		reply_fail(x, 500, "internal_error", NULL,
-		    "document missing or undefined");
+		reply_fail(x, 500, "internal_error", NULL, "document missing or undefined");
 	else if (reason != NULL && reason->tag == VALUE_STRING)
-		reply_fail(x, 401, "unauthorized", NULL, STR_FMT,
-		    STR_ARG(value_str(*reason)));
+		reply_fail(x, 401, "unauthorized", NULL, STR_FMT, STR_ARG(value_str(*reason)));
 	else
 		reply_fail(x, 401, "unauthorized", NULL,
 		    "request rejected by administrative policy");
@@ -170,8 +160,7 @@ check_decision(struct exchange *x, const struct eval_call *call)
 bool
 authz_allows(struct exchange *x)
 {
-	struct eval_call call = { .query = STR("data.system.authz.allow"),
-		.internal = true };
+	struct eval_call call = { .query = STR("data.system.authz.allow"), .internal = true };
 	struct value body;
 	bool allowed;
 

@@ -4,8 +4,8 @@
 /* Reads a field that is an array of strings, or returns ERR_INVAL. Leaves
  * `*ret` unchanged if the field is absent. */
 static MUST_CHECK enum err
-compile_texts(struct exchange *x, struct value object, const char *name,
-    const char *const **ret, size_t *ret_n, struct diag *diag)
+compile_texts(struct exchange *x, struct value object, const char *name, const char *const **ret,
+    size_t *ret_n, struct diag *diag)
 {
 	const struct value *list = exchange_field(x, object, name);
 	const char **texts;
@@ -13,15 +13,14 @@ compile_texts(struct exchange *x, struct value object, const char *name,
 	if (list == NULL || list->tag == VALUE_NULL)
 		return OK;
 	if (list->tag != VALUE_ARRAY)
-		return err_set(diag, ERR_INVAL, "%s: expected an array, got %s",
-		    name, value_type_name(*list));
+		return err_set(diag, ERR_INVAL, "%s: expected an array, got %s", name,
+		    value_type_name(*list));
 	texts = arena_zalloc(x->arena, (list->len + 1) * sizeof(*texts));
 	for (size_t i = 0; i < list->len; i++) {
 		struct str text = value_str(list->items[i]);
 
 		if (list->items[i].tag != VALUE_STRING)
-			return err_set(diag, ERR_INVAL,
-			    "%s: expected strings, got %s", name,
+			return err_set(diag, ERR_INVAL, "%s: expected strings, got %s", name,
 			    value_type_name(list->items[i]));
 		texts[i] = arena_strndup(x->arena, text.p, text.len);
 	}
@@ -31,16 +30,15 @@ compile_texts(struct exchange *x, struct value object, const char *name,
 }
 
 static MUST_CHECK enum err
-read_body(struct exchange *x, struct eval_call *call,
-    struct tool_unknowns *unknowns, struct diag *diag)
+read_body(struct exchange *x, struct eval_call *call, struct tool_unknowns *unknowns,
+    struct diag *diag)
 {
 	const struct value *options, *nondeterministic;
 	struct value body;
 	enum err e = query_read(x, &body, &call->query, &call->input, diag);
 
 	if (e == OK)
-		e = compile_texts(x, body, "unknowns", &unknowns->refs,
-		    &unknowns->n_refs, diag);
+		e = compile_texts(x, body, "unknowns", &unknowns->refs, &unknowns->n_refs, diag);
 	options = e == OK ? exchange_field(x, body, "options") : NULL;
 	if (options == NULL)
 		return e;
@@ -65,8 +63,7 @@ compile_post(struct exchange *x)
 		reply_fail(x, 400, "invalid_parameter", NULL,
 		    "error(s) occurred while decoding request: %s", diag.text);
 	} else if (call.query.len == 0) {
-		reply_fail(x, 400, "invalid_parameter", NULL,
-		    "missing required 'query' value");
+		reply_fail(x, 400, "invalid_parameter", NULL, "missing required 'query' value");
 	} else if (eval_call_run(x, &call)) {
 		reply_member(x, "result");
 		tool_residual_json(&call.residual, "support", &x->json);

@@ -12,16 +12,17 @@ add_provenance(struct exchange *x)
 	reply_member(x, "provenance");
 	/* Builds are reproducible and have no timestamp, but OPA's JavaScript
 	 * SDK requires a valid one. */
-	buf_add_c(&x->json, "{\"version\":\"" REGENT_VERSION "\","
+	buf_add_c(&x->json,
+	    "{\"version\":\"" REGENT_VERSION "\","
 	    "\"build_commit\":\"\",\"build_timestamp\":\"1970-01-01T00:00:00Z\","
 	    "\"build_hostname\":\"\"");
 	for (size_t i = 0; i < snapshot->n_bundles; i++) {
 		buf_add_c(&x->json, i == 0 ? ",\"bundles\":{" : ",");
-		value_to_json(value_string_c(snapshot->bundles[i].name),
-		    JSON_HTML_ESCAPE, &x->json);
+		value_to_json(value_string_c(snapshot->bundles[i].name), JSON_HTML_ESCAPE,
+		    &x->json);
 		buf_add_c(&x->json, ":{\"revision\":");
-		value_to_json(value_string_c(snapshot->bundles[i].revision),
-		    JSON_HTML_ESCAPE, &x->json);
+		value_to_json(value_string_c(snapshot->bundles[i].revision), JSON_HTML_ESCAPE,
+		    &x->json);
 		buf_add_byte(&x->json, '}');
 	}
 	buf_add_c(&x->json, snapshot->n_bundles > 0 ? "}}" : "}");
@@ -55,13 +56,13 @@ data_respond(struct exchange *x, struct value input, bool warn)
 	}
 	if (warn) {
 		reply_member(x, "warning");
-		buf_add_c(&x->json, "{\"code\":\"api_usage_warning\","
+		buf_add_c(&x->json,
+		    "{\"code\":\"api_usage_warning\","
 		    "\"message\":\"'input' key missing from the request\"}");
 	}
 	reply_object(x);
 out:
-	event_log(x, &(struct opa_decision){ .path = x->path, .input = input,
-	    .result = result});
+	event_log(x, &(struct opa_decision){ .path = x->path, .input = input, .result = result });
 	eval_call_fini(&call);
 }
 
@@ -73,11 +74,10 @@ data_get(struct exchange *x)
 	struct diag diag = { 0 };
 
 	stopwatch_start(&x->watch);
-	if (text != NULL && value_from_json(x->arena, *text,
-	    &json_limits_default, &input, &diag) != OK) {
+	if (text != NULL &&
+	    value_from_json(x->arena, *text, &json_limits_default, &input, &diag) != OK) {
 		reply_fail(x, 400, "invalid_parameter", NULL,
-		    "parameter contains malformed input document: %s",
-		    diag.text);
+		    "parameter contains malformed input document: %s", diag.text);
 		return;
 	}
 	stopwatch_lap(&x->watch, "rego_input_parse");
@@ -118,12 +118,10 @@ has_rule(const struct exchange *x, struct str display_path)
 	size_t n = rego_policy_n_rules(x->snapshot->policy);
 
 	for (size_t i = 0; i < n; i++) {
-		struct str path =
-		    str_from_c(rego_policy_rule(x->snapshot->policy, i).path);
+		struct str path = str_from_c(rego_policy_rule(x->snapshot->policy, i).path);
 
 		if (str_starts_with(display_path, path) &&
-		    (display_path.len == path.len ||
-			display_path.p[path.len] == '.' ||
+		    (display_path.len == path.len || display_path.p[path.len] == '.' ||
 			display_path.p[path.len] == '['))
 			return true;
 	}
@@ -139,9 +137,9 @@ webhook(struct exchange *x, struct str path)
 	struct str display_path;
 
 	if (exchange_document(x, &call.input, &diag) != OK) {
-		reply_fail(x, 400, "invalid_parameter", NULL, "unexpected parse "
-		    "error for input: body contains malformed input document: "
-		    "%s", diag.text);
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "unexpected parse error for input: body contains malformed input document: %s",
+		    diag.text);
 		return;
 	}
 	if (!value_defined(call.input))
@@ -149,10 +147,8 @@ webhook(struct exchange *x, struct str path)
 	if (!exchange_path_query(x, path, &call.query, &display_path))
 		return;
 	if (eval_call_run(x, &call) && call.results.n == 0) {
-		reply_fail(x, 404, "undefined_document", NULL,
-		    "document %s: " STR_FMT,
-		    has_rule(x, display_path) ? "undefined" : "missing",
-		    STR_ARG(display_path));
+		reply_fail(x, 404, "undefined_document", NULL, "document %s: " STR_FMT,
+		    has_rule(x, display_path) ? "undefined" : "missing", STR_ARG(display_path));
 	} else if (x->response->status == 0) {
 		decision.result = call.results.list[0].exprs[0];
 		value_to_json(decision.result, JSON_HTML_ESCAPE, &x->json);
@@ -181,9 +177,13 @@ opa_decide(struct opa *opa, struct arena *arena, const atomic_bool *cancel,
 {
 	const struct opa_request request = { 0 };
 	struct opa_response response = { 0 };
-	struct exchange x = { .opa = opa, .request = &request,
-		.response = &response, .cancel = cancel, .arena = arena,
-		.watch.arena = arena, .started_ns = clock_mono_ns(),
+	struct exchange x = { .opa = opa,
+		.request = &request,
+		.response = &response,
+		.cancel = cancel,
+		.arena = arena,
+		.watch.arena = arena,
+		.started_ns = clock_mono_ns(),
 		.snapshot = opa_snapshot_acquire(opa) };
 	struct eval_call call = { .input = decision->input, .internal = true };
 	bool ok = exchange_path_query(&x, decision->path, &call.query, NULL) &&

@@ -10,8 +10,9 @@ enum { PATCHES_MAX = 10000 }; /* Operations per request. */
 
 enum op { OP_ADD, OP_REPLACE, OP_REMOVE };
 /* The delta bundle operation for each. An add creates missing parents. */
-static const char *const op_names[] = { [OP_ADD] = "upsert",
-	[OP_REPLACE] = "replace", [OP_REMOVE] = "remove" };
+static const char *const op_names[] = {
+	[OP_ADD] = "upsert", [OP_REPLACE] = "replace", [OP_REMOVE] = "remove"
+};
 
 /* -- Errors -- */
 
@@ -30,8 +31,7 @@ join_path(struct exchange *x, const struct str *parts, size_t n)
 }
 
 static bool
-fail_missing(struct exchange *x, const struct path_segments *path,
-    const char *reason)
+fail_missing(struct exchange *x, const struct path_segments *path, const char *reason)
 {
 	struct str at = join_path(x, path->list.items, path->list.n);
 
@@ -40,16 +40,14 @@ fail_missing(struct exchange *x, const struct path_segments *path,
 		    "storage_not_found_error: document does not exist");
 	else
 		reply_fail(x, 404, "resource_not_found", NULL,
-		    "storage_not_found_error: " STR_FMT ": %s", STR_ARG(at),
-		    reason);
+		    "storage_not_found_error: " STR_FMT ": %s", STR_ARG(at), reason);
 	return false;
 }
 
 static bool
 fail_patch(struct exchange *x, const char *reason)
 {
-	reply_fail(x, 400, "invalid_parameter", NULL,
-	    "storage_invalid_patch_error: %s", reason);
+	reply_fail(x, 400, "invalid_parameter", NULL, "storage_invalid_patch_error: %s", reason);
 	return false;
 }
 
@@ -77,8 +75,8 @@ write_is_owned(struct exchange *x, const struct path_segments *path)
 	struct str at = join_path(x, path->list.items, path->list.n);
 
 	if (path->list.n == 0 && snapshot->n_bundles > 0) {
-		reply_fail(x, 400, "invalid_parameter", NULL, "can't write to "
-		    "document root with bundle roots configured");
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "can't write to document root with bundle roots configured");
 		return true;
 	}
 	for (size_t i = 0; i < snapshot->n_bundles; i++) {
@@ -89,12 +87,10 @@ write_is_owned(struct exchange *x, const struct path_segments *path)
 				continue;
 			if (bundle->roots[k][0] == '\0')
 				reply_fail(x, 400, "invalid_parameter", NULL,
-				    "all paths owned by bundle \"%s\"",
-				    bundle->name);
+				    "all paths owned by bundle \"%s\"", bundle->name);
 			else
 				reply_fail(x, 400, "invalid_parameter", NULL,
-				    "path %s is owned by bundle \"%s\"",
-				    at.p + 1, bundle->name);
+				    "path %s is owned by bundle \"%s\"", at.p + 1, bundle->name);
 			return true;
 		}
 	}
@@ -106,8 +102,9 @@ write_is_owned(struct exchange *x, const struct path_segments *path)
 static bool
 fail_protected(struct exchange *x)
 {
-	reply_fail(x, 400, "invalid_parameter", NULL, "the data API cannot change "
-	    "the protected document data.system: load it from a file or a bundle");
+	reply_fail(x, 400, "invalid_parameter", NULL,
+	    "the data API cannot change the protected document data.system: load it from a file or "
+	    "a bundle");
 	return false;
 }
 
@@ -128,8 +125,7 @@ check_system_kept(struct exchange *x, struct value data)
 	const struct value *before = value_object_find(x->snapshot->data, "system");
 	const struct value *after = value_object_find(data, "system");
 
-	return before == after ||
-	    (before != NULL && after != NULL && value_eq(*before, *after)) ||
+	return before == after || (before != NULL && after != NULL && value_eq(*before, *after)) ||
 	    fail_protected(x);
 }
 
@@ -156,8 +152,7 @@ parse_index(struct value array, struct str part, uint32_t *ret)
 /* Returns the value at the first `n` segments, or undefined. `*ret_reason`
  * describes an invalid array index. */
 static struct value
-find(struct value data, const struct path_segments *path, size_t n,
-    const char **ret_reason)
+find(struct value data, const struct path_segments *path, size_t n, const char **ret_reason)
 {
 	*ret_reason = NULL;
 	for (size_t i = 0; i < n; i++) {
@@ -180,8 +175,7 @@ find(struct value data, const struct path_segments *path, size_t n,
 /* Checks the operation against the parent document. On failure, responds with
  * an error and returns false. */
 static bool
-check_operation(struct exchange *x, struct value data,
-    const struct path_segments *path, enum op op)
+check_operation(struct exchange *x, struct value data, const struct path_segments *path, enum op op)
 {
 	size_t n = path->list.n;
 	const char *reason;
@@ -190,26 +184,27 @@ check_operation(struct exchange *x, struct value data,
 	uint32_t at;
 
 	if (parent.tag == VALUE_OBJECT)
-		return op == OP_ADD || value_object_get(parent,
-		    value_string(last)) != NULL ? true :
+		return op == OP_ADD || value_object_get(parent, value_string(last)) != NULL ?
+		    true :
 		    fail_missing(x, path, NULL);
 	if (parent.tag != VALUE_ARRAY)
 		return fail_missing(x, path, reason);
 	reason = parse_index(parent, last, &at);
 	if (reason == NULL)
 		return true;
-	if (str_eq_c(last, "-") || str_eq_c(last,
-	    arena_printf(x->arena, "%u", parent.len)))
-		return op == OP_ADD ? true : fail_patch(x, arena_printf(x->arena,
-		    "%s: invalid patch path", join_path(x, path->list.items, n).p));
+	if (str_eq_c(last, "-") || str_eq_c(last, arena_printf(x->arena, "%u", parent.len)))
+		return op == OP_ADD ? true :
+				      fail_patch(x,
+					  arena_printf(x->arena, "%s: invalid patch path",
+					      join_path(x, path->list.items, n).p));
 	return fail_missing(x, path, reason);
 }
 
 /* -- Writing -- */
 
 static bool
-apply(struct exchange *x, struct arena *arena, enum op op,
-    const struct path_segments *path, struct value v, struct value *data)
+apply(struct exchange *x, struct arena *arena, enum op op, const struct path_segments *path,
+    struct value v, struct value *data)
 {
 	struct value_pair pairs[] = {
 		{ value_string(STR("op")), value_string_c(op_names[op]) },
@@ -248,8 +243,8 @@ may_conflict(const struct opa_snapshot *snapshot, struct value data)
 	size_t n = rego_policy_n_rules(snapshot->policy);
 
 	for (size_t i = 0; i < n; i++) {
-		struct str rest = str_from_c(rego_policy_rule(snapshot->policy,
-		    i).path + strlen("data."));
+		struct str rest = str_from_c(rego_policy_rule(snapshot->policy, i).path +
+		    strlen("data."));
 		const struct value *at = &data;
 
 		while (at != NULL && at->tag == VALUE_OBJECT && rest.len > 0) {
@@ -258,8 +253,7 @@ may_conflict(const struct opa_snapshot *snapshot, struct value data)
 
 			if (memchr(rest.p, '[', rest.len) != NULL)
 				break;
-			at = value_object_get(*at,
-			    value_string(str_from(rest.p, len)));
+			at = value_object_get(*at, value_string(str_from(rest.p, len)));
 			len += dot >= 0;
 			rest = str_from(rest.p + len, rest.len - len);
 		}
@@ -282,8 +276,9 @@ commit(struct exchange *x, struct arena *arena, struct value data)
 		arena_free(arena);
 		return;
 	}
-	if (may_conflict(snapshot, data) && rego_compile(snapshot->sources,
-	    snapshot->n_sources, &options, &policy, &errors) != OK) {
+	if (may_conflict(snapshot, data) &&
+	    rego_compile(snapshot->sources, snapshot->n_sources, &options, &policy, &errors) !=
+		OK) {
 		reply_fail_text(x, 400, "invalid_parameter", &errors);
 		arena_free(arena);
 		return;
@@ -301,8 +296,7 @@ commit(struct exchange *x, struct arena *arena, struct value data)
 static bool
 read_json(struct exchange *x, struct arena *arena, struct value *ret)
 {
-	const struct json_limits limits = { OPA_BODY_MAX,
-		VALUE_DEPTH_MAX - OPA_PATH_MAX };
+	const struct json_limits limits = { OPA_BODY_MAX, VALUE_DEPTH_MAX - OPA_PATH_MAX };
 	struct diag diag = { 0 };
 	struct str body;
 
@@ -322,8 +316,7 @@ read_path(struct exchange *x, struct path_segments *ret)
 {
 	if (opa_split_path(x->arena, x->path, ret))
 		return check_writable(x, ret);
-	reply_fail(x, 400, "invalid_parameter", NULL, "bad path: " STR_FMT,
-	    STR_ARG(x->path));
+	reply_fail(x, 400, "invalid_parameter", NULL, "bad path: " STR_FMT, STR_ARG(x->path));
 	return false;
 }
 
@@ -359,8 +352,7 @@ write_put(struct exchange *x)
 	bool ok = read_json(x, arena, &v) && read_path(x, &path);
 
 	if (ok && value_defined(find(data, &path, path.list.n, &reason))) {
-		if (str_eq_c(opa_request_header(x->request, "If-None-Match"),
-			"*")) {
+		if (str_eq_c(opa_request_header(x->request, "If-None-Match"), "*")) {
 			reply_status(x, 304);
 			ok = false;
 		}
@@ -368,8 +360,7 @@ write_put(struct exchange *x)
 		ok = check_parents(x, &path);
 	}
 	if (ok && path.list.n == 0) {
-		ok = v.tag == VALUE_OBJECT ? true :
-		    fail_patch(x, "root must be object");
+		ok = v.tag == VALUE_OBJECT ? true : fail_patch(x, "root must be object");
 		data = v;
 	} else if (ok) {
 		ok = apply(x, arena, OP_ADD, &path, v, &data);
@@ -419,8 +410,7 @@ static bool
 read_operation(struct exchange *x, struct value from, struct operation *ret)
 {
 	const struct value *v = exchange_field(x, from, "value");
-	struct str op = get_string(x, from, "op"),
-		   path = get_string(x, from, "path");
+	struct str op = get_string(x, from, "op"), path = get_string(x, from, "path");
 	size_t i = OP_ADD;
 
 	if (str_eq_c(op, "replace"))
@@ -428,27 +418,24 @@ read_operation(struct exchange *x, struct value from, struct operation *ret)
 	else if (str_eq_c(op, "remove"))
 		i = OP_REMOVE;
 	else if (!str_eq_c(op, "add")) {
-		reply_fail(x, 400, "invalid_parameter", NULL,
-		    "bad patch operation: " STR_FMT, STR_ARG(op));
+		reply_fail(x, 400, "invalid_parameter", NULL, "bad patch operation: " STR_FMT,
+		    STR_ARG(op));
 		return false;
 	}
-	*ret = (struct operation){ .op = (enum op)i,
-		.value = v == NULL ? VALUE_NIL : *v };
+	*ret = (struct operation){ .op = (enum op)i, .value = v == NULL ? VALUE_NIL : *v };
 	if (!opa_split_path(x->arena, x->path, &ret->path) ||
 	    !opa_split_path(x->arena, path, &ret->path)) {
-		reply_fail(x, 400, "invalid_parameter", NULL,
-		    "bad patch path: " STR_FMT, STR_ARG(path));
+		reply_fail(x, 400, "invalid_parameter", NULL, "bad patch path: " STR_FMT,
+		    STR_ARG(path));
 		return false;
 	}
 	for (size_t k = 0; k < ret->path.list.n; k++)
-		ret->path.list.items[k] = str_unescape_pointer(x->arena,
-		    ret->path.list.items[k]);
+		ret->path.list.items[k] = str_unescape_pointer(x->arena, ret->path.list.items[k]);
 	return true;
 }
 
 static bool
-patch(struct exchange *x, struct arena *arena, const struct operation *o,
-    struct value *data)
+patch(struct exchange *x, struct arena *arena, const struct operation *o, struct value *data)
 {
 	if (!check_writable(x, &o->path))
 		return false;
@@ -472,12 +459,11 @@ write_patch(struct exchange *x)
 	bool ok = read_json(x, arena, &list);
 
 	if (ok && (list.tag != VALUE_ARRAY || list.len > PATCHES_MAX)) {
-		reply_fail(x, 400, "invalid_parameter", NULL, "a patch must be "
-		    "a list of at most %d operations", PATCHES_MAX);
+		reply_fail(x, 400, "invalid_parameter", NULL,
+		    "a patch must be a list of at most %d operations", PATCHES_MAX);
 		ok = false;
 	}
-	operations = arena_array(x->arena, ok ? list.len : 0,
-	    sizeof(*operations));
+	operations = arena_array(x->arena, ok ? list.len : 0, sizeof(*operations));
 	for (uint32_t i = 0; ok && i < list.len; i++)
 		ok = read_operation(x, list.items[i], &operations[i]);
 	for (uint32_t i = 0; ok && i < list.len; i++)

@@ -29,8 +29,7 @@ part_is_number(struct str part, int64_t *ret)
 }
 
 bool
-exchange_path_query(struct exchange *x, struct str path, struct str *ret,
-    struct str *display_path)
+exchange_path_query(struct exchange *x, struct str path, struct str *ret, struct str *display_path)
 {
 	struct buf query = { 0 }, plain = { 0 };
 
@@ -49,8 +48,8 @@ exchange_path_query(struct exchange *x, struct str path, struct str *ret,
 		IGNORE_RESULT(opa_url_decode(x->arena, part, false, &part));
 		if (memchr(part.p, '"', part.len) != NULL) {
 			reply_fail(x, 500, "internal_error", NULL,
-			    "invalid_parameter: invalid path: invalid ref "
-			    "term '" STR_FMT "'", STR_ARG(part));
+			    "invalid_parameter: invalid path: invalid ref term '" STR_FMT "'",
+			    STR_ARG(part));
 			buf_fini(&query);
 			buf_fini(&plain);
 			return false;
@@ -82,14 +81,11 @@ exchange_path_query(struct exchange *x, struct str path, struct str *ret,
 
 /* Responds with 400 for an error in the client's own query, and with 500 otherwise. */
 static bool
-fail_prepare(struct exchange *x, struct eval_call *call,
-    const struct rego_errors *errors)
+fail_prepare(struct exchange *x, struct eval_call *call, const struct rego_errors *errors)
 {
-	call->parse_failed = errors->list.n > 0 &&
-	    errors->list.items[0].code == REGO_PARSE;
+	call->parse_failed = errors->list.n > 0 && errors->list.items[0].code == REGO_PARSE;
 	if (call->adhoc)
-		reply_fail(x, 400, "invalid_parameter", errors,
-		    "error(s) occurred while %s query",
+		reply_fail(x, 400, "invalid_parameter", errors, "error(s) occurred while %s query",
 		    call->parse_failed ? "parsing" : "compiling");
 	else
 		reply_fail_text(x, 500, "internal_error", errors);
@@ -97,8 +93,8 @@ fail_prepare(struct exchange *x, struct eval_call *call,
 }
 
 static bool
-fail_eval(struct exchange *x, const struct eval_call *call,
-    const struct rego_eval *eval, struct rego_errors *errors)
+fail_eval(struct exchange *x, const struct eval_call *call, const struct rego_eval *eval,
+    struct rego_errors *errors)
 {
 	struct rego_options options = opa_compile_options(VALUE_UNDEF);
 	struct rego_policy *policy;
@@ -110,16 +106,14 @@ fail_eval(struct exchange *x, const struct eval_call *call,
 	    errors->list.items[0].code != REGO_EVAL_CANCEL &&
 	    opa_snapshot_policy(x->snapshot, &options, &policy, &own) == OK)
 		trace_add_stacks(policy, call->query, &options, eval, errors, NULL);
-	reply_fail(x, 500, "internal_error", errors,
-	    "error(s) occurred while evaluating query");
+	reply_fail(x, 500, "internal_error", errors, "error(s) occurred while evaluating query");
 	return false;
 }
 
 size_t
 exchange_memory_limit(const struct exchange *x)
 {
-	size_t memory = x->fast_path ? (size_t)OPA_FAST_MEMORY :
-				   x->opa->config.limits.memory;
+	size_t memory = x->fast_path ? (size_t)OPA_FAST_MEMORY : x->opa->config.limits.memory;
 
 	return memory != 0 ? memory : REGO_MEMORY_DEFAULT;
 }
@@ -140,14 +134,13 @@ check_result_size(struct exchange *x, const struct eval_call *call)
 	uint64_t size = 0, max = exchange_memory_limit(x) / sizeof(struct value);
 
 	for (size_t i = 0; i < call->results.n && size <= max; i++)
-		size += value_total_size(call->adhoc ?
-			call->results.list[i].bindings :
-			call->results.list[i].exprs[0]);
+		size += value_total_size(call->adhoc ? call->results.list[i].bindings :
+						       call->results.list[i].exprs[0]);
 	if (size > max && x->fast_path)
 		return defer_to_worker(x, OPA_FAST_SKIPS);
 	if (size > max)
-		reply_fail(x, 500, "internal_error", NULL, "the result has "
-		    "more than %llu values: query a part of it",
+		reply_fail(x, 500, "internal_error", NULL,
+		    "the result has more than %llu values: query a part of it",
 		    (unsigned long long)max);
 	return size <= max;
 }
@@ -155,8 +148,7 @@ check_result_size(struct exchange *x, const struct eval_call *call)
 /* Returns true if the client set this diagnostic flag and it applies to the
  * evaluation. */
 static bool
-flag_applies(const struct exchange *x, const struct eval_call *call,
-    const char *flag)
+flag_applies(const struct exchange *x, const struct eval_call *call, const char *flag)
 {
 	return !call->internal && exchange_flag(x, flag);
 }
@@ -164,8 +156,7 @@ flag_applies(const struct exchange *x, const struct eval_call *call,
 static void
 attach_tracing(struct exchange *x, struct eval_call *call, struct rego_eval *eval)
 {
-	trace_log_init(&call->log, x->arena,
-	    call->explained && !exchange_flag(x, "pretty"));
+	trace_log_init(&call->log, x->arena, call->explained && !exchange_flag(x, "pretty"));
 	if (call->explained)
 		eval->trace = &call->log.sink;
 	if (flag_applies(x, call, "rule_labels"))
@@ -175,12 +166,11 @@ attach_tracing(struct exchange *x, struct eval_call *call, struct rego_eval *eva
 }
 
 static bool
-partial_eval(struct exchange *x, struct eval_call *call,
-    const struct rego_eval *eval)
+partial_eval(struct exchange *x, struct eval_call *call, const struct rego_eval *eval)
 {
 	struct rego_errors errors = { .arena = x->arena };
-	enum err e = tool_partial_eval(call->prepared, call->unknowns, eval,
-	    x->arena, &call->residual, &errors);
+	enum err e = tool_partial_eval(call->prepared, call->unknowns, eval, x->arena,
+	    &call->residual, &errors);
 
 	stopwatch_lap(&x->watch, "rego_partial_eval");
 	if (e == ERR_INVAL || e == ERR_SYNTAX) /* The unknowns are invalid. */
@@ -226,8 +216,8 @@ eval_call_run(struct exchange *x, struct eval_call *call)
 	if (x->fast_path && !call->cache_hit)
 		return defer_to_worker(x, 0); /* A worker compiles and caches the query. */
 	if (!call->cache_hit)
-		e = opa_snapshot_prepare(x->snapshot, call->query, &options,
-		    &call->cached, &call->prepared, &errors);
+		e = opa_snapshot_prepare(x->snapshot, call->query, &options, &call->cached,
+		    &call->prepared, &errors);
 	if (e != OK)
 		return fail_prepare(x, call, &errors);
 	attach_tracing(x, call, &eval);
@@ -242,8 +232,7 @@ eval_call_run(struct exchange *x, struct eval_call *call)
 	eval.trace = NULL;
 	if (e != OK && x->fast_path)
 		return defer_to_worker(x, OPA_FAST_SKIPS);
-	return e == OK ? check_result_size(x, call) :
-			 fail_eval(x, call, &eval, &errors);
+	return e == OK ? check_result_size(x, call) : fail_eval(x, call, &eval, &errors);
 }
 
 void
@@ -279,15 +268,13 @@ reply_explanation(struct exchange *x, const struct eval_call *call)
 	buf_add_byte(&x->json, '[');
 	for (bool more = true; more;) {
 		ptrdiff_t end = str_find(rest, STR("\n"), 0);
-		struct str line = str_from(rest.p,
-		    end < 0 ? rest.len : (size_t)end);
+		struct str line = str_from(rest.p, end < 0 ? rest.len : (size_t)end);
 
 		value_to_json(value_string(line), JSON_HTML_ESCAPE, &x->json);
 		more = end >= 0;
 		if (more) {
 			buf_add_byte(&x->json, ',');
-			rest = str_from(rest.p + end + 1,
-			    rest.len - (size_t)end - 1);
+			rest = str_from(rest.p + end + 1, rest.len - (size_t)end - 1);
 		}
 	}
 	buf_add_byte(&x->json, ']');

@@ -46,8 +46,8 @@ static const char *
 missing_bundle_error(const struct exchange *x, const char *names)
 {
 	if (exchange_flag(x, "bundles") || exchange_flag(x, "bundle"))
-		return arena_printf(x->arena, "one or more bundles are not "
-		    "activated%s%s", names[0] != '\0' ? ": " : "", names);
+		return arena_printf(x->arena, "one or more bundles are not activated%s%s",
+		    names[0] != '\0' ? ": " : "", names);
 	if (exchange_flag(x, "plugins") && !excludes(x, "bundle"))
 		return "one or more plugins are not up";
 	return NULL;
@@ -69,8 +69,7 @@ health_get(struct exchange *x)
 bool
 opa_is_health_query(const struct http_request *request)
 {
-	static const char *const names[] = { "bundles", "bundle", "plugins",
-		"exclude-plugin" };
+	static const char *const names[] = { "bundles", "bundle", "plugins", "exclude-plugin" };
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		if (http_query(request, names[i]) != NULL)
@@ -122,8 +121,8 @@ unhealthy(struct exchange *x, struct str query, const char *reason)
 {
 	buf_clear(&x->json);
 	reply_member(x, "error");
-	value_to_json(value_string_c(arena_printf(x->arena,
-	    "health check (" STR_FMT ") %s", STR_ARG(query), reason)),
+	value_to_json(value_string_c(arena_printf(x->arena, "health check (" STR_FMT ") %s",
+			  STR_ARG(query), reason)),
 	    JSON_HTML_ESCAPE, &x->json);
 	reply_object(x);
 	x->response->status = 500;
@@ -185,7 +184,8 @@ opa_index_get(struct exchange *x)
 {
 	x->response->status = 200;
 	x->response->content_type = "text/html; charset=utf-8";
-	buf_add_c(&x->response->body, "<!doctype html>\n<title>Regent</title>\n"
+	buf_add_c(&x->response->body,
+	    "<!doctype html>\n<title>Regent</title>\n"
 	    "<pre>Regent " REGENT_VERSION "\n\nQuery policies with GET or POST "
 	    "/v1/data/PATH.</pre>\n");
 }

@@ -28,11 +28,9 @@ job_run(void *data)
 	const struct opa_owner *owner = &job->server->owner;
 
 	if (job->opa == NULL)
-		job->opa = owner->pick(owner->owner, &job->request,
-		    &job->response);
+		job->opa = owner->pick(owner->owner, &job->request, &job->response);
 	if (job->opa != NULL)
-		opa_handle(job->opa, &job->request, &job->server->stopping,
-		    &job->response);
+		opa_handle(job->opa, &job->request, &job->server->stopping, &job->response);
 }
 
 static void
@@ -54,8 +52,7 @@ job_free(struct job *job)
 static void
 job_respond(struct job *job, struct http_response *ret)
 {
-	static const struct http_field vary[] = { { "Vary", "Accept-Encoding" },
-		{ NULL, NULL } };
+	static const struct http_field vary[] = { { "Vary", "Accept-Encoding" }, { NULL, NULL } };
 
 	*ret = (struct http_response){ .status = job->response.status,
 		.content_type = job->response.content_type,
@@ -67,8 +64,7 @@ job_respond(struct job *job, struct http_response *ret)
 	if (job->response.allow[0] != '\0')
 		http_allow(ret, job->response.allow);
 	if (job->response.printed.len > 0)
-		log_info("print: " STR_FMT,
-		    STR_ARG(buf_str(&job->response.printed)));
+		log_info("print: " STR_FMT, STR_ARG(buf_str(&job->response.printed)));
 	count(job->server, ret);
 }
 
@@ -87,8 +83,7 @@ static void
 add_header(void *ctx, const char *name, const char *value)
 {
 	struct job *job = ctx;
-	const struct opa_header header = { str_from_c(name),
-		str_from_c(value) };
+	const struct opa_header header = { str_from_c(name), str_from_c(value) };
 
 	avec_push(job->arena, &job->headers, header);
 }
@@ -112,8 +107,8 @@ job_copy_request(struct job *job, const struct http_request *request)
 	own->method = job_copy(job, own->method);
 	own->target = job_copy(job, own->target);
 	own->body = job_copy(job, own->body);
-	own->principal = str_from(arena_memdup(job->arena, own->principal.p,
-	    own->principal.len), own->principal.len);
+	own->principal = str_from(arena_memdup(job->arena, own->principal.p, own->principal.len),
+	    own->principal.len);
 	for (size_t i = 0; i < job->headers.n; i++) {
 		struct opa_header *header = &job->headers.items[i];
 
@@ -157,8 +152,8 @@ opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
 }
 
 void
-opa_serve_error(struct http_response *response, unsigned status, const char *code,
-    const char *fmt, ...)
+opa_serve_error(struct http_response *response, unsigned status, const char *code, const char *fmt,
+    ...)
 {
 	struct opa_response error = { 0 };
 	struct buf text = { 0 };
@@ -175,8 +170,7 @@ opa_serve_error(struct http_response *response, unsigned status, const char *cod
 }
 
 struct opa_server *
-opa_server_new(uv_loop_t *loop, unsigned n_threads,
-    const struct opa_owner *owner)
+opa_server_new(uv_loop_t *loop, unsigned n_threads, const struct opa_owner *owner)
 {
 	struct opa_server *server = mem_zalloc(sizeof(*server));
 

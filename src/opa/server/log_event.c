@@ -16,8 +16,7 @@ put(struct fields *fields, const char *name, struct value v)
 {
 	assert(fields->n < ARRAY_LEN(fields->list));
 	if (value_defined(v))
-		fields->list[fields->n++] = (struct value_pair){
-			value_string_c(name), v };
+		fields->list[fields->n++] = (struct value_pair){ value_string_c(name), v };
 }
 
 static void
@@ -30,7 +29,8 @@ static struct value
 to_object(struct arena *arena, const struct fields *fields)
 {
 	return value_object_from(arena_memdup(arena, fields->list,
-	    fields->n * sizeof(*fields->list)), fields->n);
+				     fields->n * sizeof(*fields->list)),
+	    fields->n);
 }
 
 struct value
@@ -39,12 +39,11 @@ opa_labels(const struct opa *opa, struct arena *arena)
 	const struct opa_log *log = &opa->config.log;
 	struct fields fields = { 0 };
 
-	put_text(&fields, "id", str_from_c(log->id == NULL ? opa->id :
-							     log->id));
-	put_text(&fields, "region", str_from_c(log->region == NULL ? "" :
-								     log->region));
+	put_text(&fields, "id", str_from_c(log->id == NULL ? opa->id : log->id));
+	put_text(&fields, "region", str_from_c(log->region == NULL ? "" : log->region));
 	put_text(&fields, "version", STR(REGENT_VERSION));
-	return log->labels.tag != VALUE_OBJECT ? to_object(arena, &fields) :
+	return log->labels.tag != VALUE_OBJECT ?
+	    to_object(arena, &fields) :
 	    value_merge(arena, to_object(arena, &fields), log->labels);
 }
 
@@ -52,20 +51,17 @@ static struct value
 build_bundles(const struct exchange *x)
 {
 	const struct opa_snapshot *snapshot = x->snapshot;
-	struct value_pair *pairs = arena_array(x->arena, snapshot->n_bundles,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(x->arena, snapshot->n_bundles, sizeof(*pairs));
 
 	for (size_t i = 0; i < snapshot->n_bundles; i++) {
 		struct fields bundle = { 0 };
 
-		put_text(&bundle, "revision",
-		    str_from_c(snapshot->bundles[i].revision));
-		pairs[i] = (struct value_pair){
-			value_string_c(snapshot->bundles[i].name),
+		put_text(&bundle, "revision", str_from_c(snapshot->bundles[i].revision));
+		pairs[i] = (struct value_pair){ value_string_c(snapshot->bundles[i].name),
 			to_object(x->arena, &bundle) };
 	}
 	return snapshot->n_bundles == 0 ? VALUE_UNDEF :
-	    value_object_from(pairs, snapshot->n_bundles);
+					  value_object_from(pairs, snapshot->n_bundles);
 }
 
 static struct value
@@ -77,12 +73,10 @@ build_metrics(struct exchange *x)
 	if (n == 0)
 		return VALUE_UNDEF;
 	for (size_t i = 0; i < n; i++)
-		pairs[i] = (struct value_pair){
-			value_string_c(arena_printf(x->arena, "timer_%s_ns",
-			    x->watch.laps.items[i].name)),
+		pairs[i] = (struct value_pair){ value_string_c(arena_printf(x->arena, "timer_%s_ns",
+						    x->watch.laps.items[i].name)),
 			value_int(x->watch.laps.items[i].ns) };
-	pairs[n] = (struct value_pair){
-		value_string(STR("timer_server_handler_ns")),
+	pairs[n] = (struct value_pair){ value_string(STR("timer_server_handler_ns")),
 		value_int(clock_mono_ns() - x->started_ns) };
 	return value_object_from(pairs, n + 1);
 }
@@ -96,8 +90,7 @@ build_event(struct exchange *x, const struct opa_decision *decision)
 
 	while (path.len > 0 && path.p[0] == '/')
 		path = str_from(path.p + 1, path.len - 1);
-	clock_format_rfc3339(decision->at_ns != 0 ? decision->at_ns :
-						    clock_wall_ns(), time);
+	clock_format_rfc3339(decision->at_ns != 0 ? decision->at_ns : clock_wall_ns(), time);
 	put(&fields, "labels", opa_labels(x->opa, x->arena));
 	put_text(&fields, "decision_id",
 	    str_from_c(decision->id != NULL ? decision->id : reply_id(x)));
@@ -106,8 +99,7 @@ build_event(struct exchange *x, const struct opa_decision *decision)
 	put_text(&fields, "query", decision->query);
 	put(&fields, "input", decision->input);
 	put(&fields, "result", decision->result);
-	put(&fields, "error", decision->error != NULL ?
-	    value_string_c(decision->error) : x->error);
+	put(&fields, "error", decision->error != NULL ? value_string_c(decision->error) : x->error);
 	put_text(&fields, "requested_by", x->request->from);
 	put_text(&fields, "timestamp", str_from_c(arena_strdup(x->arena, time)));
 	put(&fields, "metrics", build_metrics(x));
@@ -128,19 +120,18 @@ event_error(const struct exchange *x, const char *code, struct str message,
 		return VALUE_UNDEF;
 	if (n == 0) {
 		put_text(&fields, "code", str_from_c(code));
-		put_text(&fields, "message", str_from_c(arena_strndup(x->arena,
-		    message.p, message.len)));
+		put_text(&fields, "message",
+		    str_from_c(arena_strndup(x->arena, message.p, message.len)));
 		return to_object(x->arena, &fields);
 	}
 	for (size_t i = 0; i < n; i++) {
 		buf_clear(&json);
 		report_error_json(&errors->list.items[i], true, &json);
-		MUST(value_from_json(x->arena, buf_str(&json),
-		    &json_limits_default, &list[i], &diag) == OK);
+		MUST(value_from_json(x->arena, buf_str(&json), &json_limits_default, &list[i],
+			 &diag) == OK);
 	}
 	buf_fini(&json);
-	return strcmp(code, "invalid_parameter") == 0 ? value_array(list, n) :
-							list[0];
+	return strcmp(code, "invalid_parameter") == 0 ? value_array(list, n) : list[0];
 }
 
 /* -- Drop and mask policies -- */
@@ -148,23 +139,24 @@ event_error(const struct exchange *x, const char *code, struct str message,
 /* Evaluates a log policy in a private exchange whose response is discarded. On
  * error, counts the event as lost and returns false. */
 static bool
-eval_log_policy(struct exchange *x, const char *query, struct value event,
-    struct value *ret)
+eval_log_policy(struct exchange *x, const char *query, struct value event, struct value *ret)
 {
 	const struct opa_request request = { 0 };
 	struct opa_response response = { 0 };
-	struct exchange own = { .opa = x->opa, .snapshot = x->snapshot,
-		.request = &request, .response = &response, .cancel = x->cancel,
-		.arena = x->arena, .watch = { .arena = x->arena } };
-	struct eval_call call = { .query = str_from_c(query), .input = event,
-		.internal = true };
+	struct exchange own = { .opa = x->opa,
+		.snapshot = x->snapshot,
+		.request = &request,
+		.response = &response,
+		.cancel = x->cancel,
+		.arena = x->arena,
+		.watch = { .arena = x->arena } };
+	struct eval_call call = { .query = str_from_c(query), .input = event, .internal = true };
 	bool ok = eval_call_run(&own, &call);
 
-	*ret = ok && call.results.n > 0 ? call.results.list[0].exprs[0] :
-					   VALUE_UNDEF;
+	*ret = ok && call.results.n > 0 ? call.results.list[0].exprs[0] : VALUE_UNDEF;
 	if (!ok)
-		decision_log_count_lost(x->opa->config.log.logger,
-		    "%s: " STR_FMT, query, STR_ARG(buf_str(&response.body)));
+		decision_log_count_lost(x->opa->config.log.logger, "%s: " STR_FMT, query,
+		    STR_ARG(buf_str(&response.body)));
 	eval_call_fini(&call);
 	buf_add_str(&x->response->printed, buf_str(&response.printed));
 	buf_fini(&response.printed);
@@ -183,8 +175,8 @@ for_console(struct arena *arena, struct value event)
 		{ "type", "openpolicyagent.org/decision_logs" } };
 
 	for (size_t i = 0; i < ARRAY_LEN(more); i++)
-		event = value_object_with(arena, event,
-		    value_string_c(more[i].name), value_string_c(more[i].text));
+		event = value_object_with(arena, event, value_string_c(more[i].name),
+		    value_string_c(more[i].text));
 	return value_object_with(arena, event, value_string(STR("time")),
 	    *value_object_find(event, "timestamp"));
 }
@@ -193,10 +185,8 @@ void
 event_log(struct exchange *x, const struct opa_decision *decision)
 {
 	const struct opa_log *log = &x->opa->config.log;
-	const char *drop = log->drop != NULL ? log->drop :
-					       "data.system.log.drop";
-	const char *mask = log->mask != NULL ? log->mask :
-					       "data.system.log.mask";
+	const char *drop = log->drop != NULL ? log->drop : "data.system.log.drop";
+	const char *mask = log->mask != NULL ? log->mask : "data.system.log.mask";
 	struct value event, result;
 	struct buf text = { 0 };
 	struct diag diag = { 0 };
@@ -205,16 +195,14 @@ event_log(struct exchange *x, const struct opa_decision *decision)
 		return;
 	if (x->snapshot->awaiting_bundle) {
 		decision_log_count_lost(log->logger,
-		    "no bundle is active yet, so the mask "
-		    "rules are unknown");
+		    "no bundle is active yet, so the mask rules are unknown");
 		return;
 	}
 	event = build_event(x, decision);
 	if (!eval_log_policy(x, drop, event, &result) || result.tag == VALUE_TRUE ||
 	    !eval_log_policy(x, mask, event, &result))
 		return;
-	if (value_defined(result) &&
-	    mask_event(x->arena, result, &event, &diag) != OK) {
+	if (value_defined(result) && mask_event(x->arena, result, &event, &diag) != OK) {
 		decision_log_count_lost(log->logger, "%s: %s", mask, diag.text);
 		return;
 	}
@@ -235,8 +223,10 @@ opa_log_decision(struct opa *opa, const struct opa_decision *decision)
 {
 	const struct opa_request request = { 0 };
 	struct opa_response response = { 0 };
-	struct exchange x = { .opa = opa, .request = &request,
-		.response = &response, .arena = arena_new(),
+	struct exchange x = { .opa = opa,
+		.request = &request,
+		.response = &response,
+		.arena = arena_new(),
 		.snapshot = opa_snapshot_acquire(opa) };
 
 	x.watch.arena = x.arena;

@@ -24,14 +24,12 @@ escaped(struct arena *arena, struct str part)
 }
 
 static enum err
-read_path(struct arena *arena, struct str path, struct mask *mask,
-    struct diag *diag)
+read_path(struct arena *arena, struct str path, struct mask *mask, struct diag *diag)
 {
 	struct buf display_path = { 0 };
 	struct str rest = path;
 
-	while (rest.len > 0 && rest.p[0] == '/' &&
-	    mask->path.list.n < MASK_PARTS_MAX) {
+	while (rest.len > 0 && rest.p[0] == '/' && mask->path.list.n < MASK_PARTS_MAX) {
 		ptrdiff_t slash = str_find(rest, STR("/"), 1);
 		size_t len = slash < 0 ? rest.len : (size_t)slash;
 		struct str part = str_from(rest.p + 1, len - 1), plain;
@@ -45,13 +43,14 @@ read_path(struct arena *arena, struct str path, struct mask *mask,
 	}
 	mask->display_path = buf_move(arena, &display_path);
 	if (path.len == 0 || rest.len > 0)
-		return err_set(diag, ERR_INVAL, "\"" STR_FMT "\" is not a path "
-		    "such as /input/password", STR_ARG(path));
+		return err_set(diag, ERR_INVAL,
+		    "\"" STR_FMT "\" is not a path such as /input/password", STR_ARG(path));
 	if (!str_eq_c(mask->path.list.items[0], "input") &&
 	    !str_eq_c(mask->path.list.items[0], "result") &&
 	    !str_eq_c(mask->path.list.items[0], "nd_builtin_cache"))
-		return err_set(diag, ERR_INVAL, STR_FMT ": only /input, "
-		    "/result and /nd_builtin_cache can be masked", STR_ARG(path));
+		return err_set(diag, ERR_INVAL,
+		    STR_FMT ": only /input, /result and /nd_builtin_cache can be masked",
+		    STR_ARG(path));
 	return OK;
 }
 
@@ -60,13 +59,11 @@ get_string(struct value rule, const char *name)
 {
 	const struct value *found = value_object_find(rule, name);
 
-	return found != NULL && found->tag == VALUE_STRING ?
-	    value_str(*found) : STR("");
+	return found != NULL && found->tag == VALUE_STRING ? value_str(*found) : STR("");
 }
 
 static enum err
-read_mask(struct arena *arena, struct value rule, struct mask *ret,
-    struct diag *diag)
+read_mask(struct arena *arena, struct value rule, struct mask *ret, struct diag *diag)
 {
 	const struct value *found = value_object_find(rule, "value");
 	struct str op = get_string(rule, "op");
@@ -75,12 +72,12 @@ read_mask(struct arena *arena, struct value rule, struct mask *ret,
 	if (rule.tag == VALUE_STRING)
 		return read_path(arena, value_str(rule), ret, diag);
 	if (rule.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_INVAL, "a mask must be a path or an "
-		    "object, not %s", value_type_name(rule));
+		return err_set(diag, ERR_INVAL, "a mask must be a path or an object, not %s",
+		    value_type_name(rule));
 	ret->upsert = str_eq_c(op, "upsert");
 	if (!ret->upsert && !str_eq_c(op, "remove"))
-		return err_set(diag, ERR_INVAL, "op: \"" STR_FMT "\" is "
-		    "neither remove nor upsert", STR_ARG(op));
+		return err_set(diag, ERR_INVAL, "op: \"" STR_FMT "\" is neither remove nor upsert",
+		    STR_ARG(op));
 	return read_path(arena, get_string(rule, "path"), ret, diag);
 }
 
@@ -94,12 +91,11 @@ find(struct value v, struct str part, uint32_t *ret)
 	size_t i = part.len > 1 && part.p[0] == '+' ? 1 : 0;
 
 	if (v.tag == VALUE_OBJECT) {
-		const struct value *found = value_object_get(v,
-		    value_string(part));
+		const struct value *found = value_object_get(v, value_string(part));
 
 		if (found != NULL)
-			*ret = (uint32_t)(CONTAINER_OF(found,
-			    const struct value_pair, val) - v.pairs);
+			*ret = (uint32_t)(CONTAINER_OF(found, const struct value_pair, val) -
+			    v.pairs);
 		return found != NULL;
 	}
 	if (v.tag != VALUE_ARRAY || part.len == 0 || part.len > 9)
@@ -116,23 +112,18 @@ find(struct value v, struct str part, uint32_t *ret)
 static struct value
 remove_at(struct arena *arena, struct value v, uint32_t at)
 {
-	size_t size = v.tag == VALUE_OBJECT ? sizeof(*v.pairs) :
-					      sizeof(*v.items);
+	size_t size = v.tag == VALUE_OBJECT ? sizeof(*v.pairs) : sizeof(*v.items);
 	char *rest = arena_array(arena, v.len, size);
-	const char *all = v.tag == VALUE_OBJECT ? (const void *)v.pairs :
-						  (const void *)v.items;
+	const char *all = v.tag == VALUE_OBJECT ? (const void *)v.pairs : (const void *)v.items;
 
 	memcpy(rest, all, at * size);
-	memcpy(rest + at * size, all + (at + 1) * size,
-	    (v.len - at - 1) * size);
-	return v.tag == VALUE_OBJECT ?
-	    value_object_sorted((void *)rest, v.len - 1) :
-	    value_array((void *)rest, v.len - 1);
+	memcpy(rest + at * size, all + (at + 1) * size, (v.len - at - 1) * size);
+	return v.tag == VALUE_OBJECT ? value_object_sorted((void *)rest, v.len - 1) :
+				       value_array((void *)rest, v.len - 1);
 }
 
 static struct value
-replace_at(struct arena *arena, struct value v, struct str part, uint32_t at,
-    struct value item)
+replace_at(struct arena *arena, struct value v, struct str part, uint32_t at, struct value item)
 {
 	struct value *items;
 
@@ -146,8 +137,7 @@ replace_at(struct arena *arena, struct value v, struct str part, uint32_t at,
 /* Applies the mask below `v`. Returns false, leaving `v` unchanged, if the path
  * does not exist. */
 static bool
-change_at(struct arena *arena, const struct mask *mask, size_t depth,
-    struct value *v)
+change_at(struct arena *arena, const struct mask *mask, size_t depth, struct value *v)
 {
 	struct str part = mask->path.list.items[depth];
 	bool last = depth + 1 == mask->path.list.n;
@@ -163,8 +153,7 @@ change_at(struct arena *arena, const struct mask *mask, size_t depth,
 		return true;
 	}
 	if (found)
-		inner = v->tag == VALUE_OBJECT ? v->pairs[at].val :
-						 v->items[at];
+		inner = v->tag == VALUE_OBJECT ? v->pairs[at].val : v->items[at];
 	if (last)
 		inner = mask->value;
 	else if (!change_at(arena, mask, depth + 1, &inner))
@@ -174,8 +163,7 @@ change_at(struct arena *arena, const struct mask *mask, size_t depth,
 }
 
 static void
-add_text(struct arena *arena, struct value *event, const char *name,
-    struct str text)
+add_text(struct arena *arena, struct value *event, const char *name, struct str text)
 {
 	const struct value *old = value_object_find(*event, name);
 	size_t n = old == NULL ? 0 : old->len;
@@ -184,13 +172,11 @@ add_text(struct arena *arena, struct value *event, const char *name,
 	if (n > 0)
 		memcpy(items, old->items, n * sizeof(*items));
 	items[n] = value_string(text);
-	*event = value_object_with(arena, *event, value_string_c(name),
-	    value_array(items, n + 1));
+	*event = value_object_with(arena, *event, value_string_c(name), value_array(items, n + 1));
 }
 
 enum err
-mask_event(struct arena *arena, struct value rules, struct value *event,
-    struct diag *diag)
+mask_event(struct arena *arena, struct value rules, struct value *event, struct diag *diag)
 {
 	struct mask *masks = arena_array(arena, rules.len, sizeof(*masks));
 	enum err e = OK;
@@ -206,8 +192,7 @@ mask_event(struct arena *arena, struct value rules, struct value *event,
 		/* A mask does not apply if its top-level field is absent. */
 		if (find(*event, masks[i].path.list.items[0], &at) &&
 		    change_at(arena, &masks[i], 0, event))
-			add_text(arena, event,
-			    masks[i].upsert ? "masked" : "erased",
+			add_text(arena, event, masks[i].upsert ? "masked" : "erased",
 			    masks[i].display_path);
 	}
 	return e;

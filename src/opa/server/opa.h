@@ -43,12 +43,11 @@ opa_member(struct value object, const char *name)
 /* Replaces `*object` by a copy with the member `name`, which is borrowed. A value
  * that is not an object counts as {}. Does nothing if `v` is undefined. */
 static inline void
-opa_set_member(struct arena *arena, struct value *object, const char *name,
-    struct value v)
+opa_set_member(struct arena *arena, struct value *object, const char *name, struct value v)
 {
 	if (value_defined(v))
-		*object = value_object_with(arena, object->tag == VALUE_OBJECT ?
-		    *object : VALUE_UNDEF, value_string_c(name), v);
+		*object = value_object_with(arena,
+		    object->tag == VALUE_OBJECT ? *object : VALUE_UNDEF, value_string_c(name), v);
 }
 
 /* -- Contents -- */
@@ -123,8 +122,8 @@ MUST_CHECK enum err opa_load(struct opa *opa, const struct opa_parts *parts,
  * `name` with a copy of `bundle`, or applies a delta bundle. If roots overlap
  * or the result does not compile, changes nothing and fills `errors`, whose
  * arena also serves as scratch memory. Thread-safe. */
-MUST_CHECK enum err opa_activate(struct opa *opa, const char *name,
-    const char *etag, const struct bundle *bundle, struct rego_errors *errors);
+MUST_CHECK enum err opa_activate(struct opa *opa, const char *name, const char *etag,
+    const struct bundle *bundle, struct rego_errors *errors);
 
 /* The state behind /health and /v1/status. */
 struct opa_status {
@@ -170,18 +169,18 @@ struct opa_response {
 };
 
 /* Writes an error response in OPA's format. */
-void opa_error_response(struct opa_response *response, unsigned status,
-    const char *code, const char *fmt, ...) PRINTF_LIKE(4, 5);
+void opa_error_response(struct opa_response *response, unsigned status, const char *code,
+    const char *fmt, ...) PRINTF_LIKE(4, 5);
 /* Returns the query parameter `name`, or else that field of the input document,
  * allocated in `arena`. Returns "" if neither exists or the body exceeds
  * HTTP_BODY_MAX. */
-struct str opa_request_named_value(struct arena *arena,
-    const struct opa_request *request, const char *name);
+struct str opa_request_named_value(struct arena *arena, const struct opa_request *request,
+    const char *name);
 
 /* Handles a request on the calling thread. Setting `*cancel` (optional) aborts
  * the evaluation. Thread-safe. */
-void opa_handle(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, struct opa_response *response);
+void opa_handle(struct opa *opa, const struct opa_request *request, const atomic_bool *cancel,
+    struct opa_response *response);
 /* Tries the fast path: handles a small data query if that costs about as much
  * as a handoff to a worker, so it is safe on an event loop. Returns false if
  * the request was not handled. Only one thread may call it at a time. */
@@ -230,6 +229,7 @@ struct opa_server *opa_server_new(uv_loop_t *loop, unsigned n_threads,
 /* Cancels running evaluations and frees the server. Call it on the loop.
  * Accepts NULL. */
 void opa_server_free(struct opa_server *server);
+/* clang-format off */
 /* Route table rows for the whole API except /health itself. */
 #define OPA_ROUTES(permission, fn) \
 	{ "*", "/", permission, fn, "Evaluate OPA's default decision." }, \
@@ -253,10 +253,11 @@ void opa_server_free(struct opa_server *server);
 	}
 #define OPA_ROUTE(path, permission, fn, help) \
 	{ "*", path, permission, fn, help }, { "*", path "*", permission, fn, help }
+/* clang-format on */
 
 /* Writes an error in OPA's format to an HTTP response. */
-void opa_serve_error(struct http_response *response, unsigned status,
-    const char *code, const char *fmt, ...) PRINTF_LIKE(4, 5);
+void opa_serve_error(struct http_response *response, unsigned status, const char *code,
+    const char *fmt, ...) PRINTF_LIKE(4, 5);
 /* Returns true if a /health request has any of OPA's parameters. Otherwise the
  * daemon reports its own health. */
 bool opa_is_health_query(const struct http_request *request);
@@ -272,8 +273,7 @@ void opa_serve(struct opa_server *server, struct opa *opa, struct str principal,
 
 /* Decodes percent escapes, and '+' if `plus` is set. Returns false, with the
  * text undecoded, for an invalid escape. */
-bool opa_url_decode(struct arena *arena, struct str text, bool plus,
-    struct str *ret);
+bool opa_url_decode(struct arena *arena, struct str text, bool plus, struct str *ret);
 /* Removes the text up to and including `at` from `*rest`, and returns the part
  * before it. */
 struct str opa_cut(struct str *rest, char at);

@@ -54,8 +54,9 @@ refuse_protected(struct exchange *x, struct path_segments package)
 {
 	if (!is_protected(package))
 		return false;
-	reply_fail(x, 400, "invalid_parameter", NULL, "the policy API cannot access "
-	    "the protected package system: load its modules from a file or a bundle");
+	reply_fail(x, 400, "invalid_parameter", NULL,
+	    "the policy API cannot access the protected package system: load its modules from a "
+	    "file or a bundle");
 	return true;
 }
 
@@ -66,8 +67,7 @@ add_policy(struct exchange *x, const struct rego_source *source)
 	struct rego_errors errors = { .arena = x->arena };
 
 	buf_add_c(&x->json, "{\"id\":");
-	value_to_json(value_string_c(policy_id(source)), JSON_HTML_ESCAPE,
-	    &x->json);
+	value_to_json(value_string_c(policy_id(source)), JSON_HTML_ESCAPE, &x->json);
 	buf_add_c(&x->json, ",\"raw\":");
 	value_to_json(value_string(source->text), JSON_HTML_ESCAPE, &x->json);
 	buf_add_c(&x->json, ",\"ast\":");
@@ -99,8 +99,8 @@ fail_name(struct exchange *x, struct str name)
 	struct buf quoted = { 0 };
 
 	value_to_rego(value_string(name), &quoted);
-	reply_fail(x, 404, "resource_not_found", NULL,
-	    "storage_not_found_error: policy id %s", buf_cstr(&quoted));
+	reply_fail(x, 404, "resource_not_found", NULL, "storage_not_found_error: policy id %s",
+	    buf_cstr(&quoted));
 	buf_fini(&quoted);
 }
 
@@ -134,20 +134,18 @@ refuse_write(struct exchange *x, const struct rego_source *source)
 /* Compiles the sources and installs them as a new snapshot. Takes ownership of
  * `arena`. */
 static void
-replace(struct exchange *x, struct arena *arena, struct rego_source *sources,
-    size_t n, const char *code)
+replace(struct exchange *x, struct arena *arena, struct rego_source *sources, size_t n,
+    const char *code)
 {
 	const struct rego_watch watch = { stopwatch_done, &x->watch };
 	struct rego_options options = opa_compile_options(x->snapshot->data);
 	struct rego_errors errors = { .arena = x->arena };
-	struct snapshot_change change = { .arena = arena, .sources = sources,
-		.n_sources = n };
+	struct snapshot_change change = { .arena = arena, .sources = sources, .n_sources = n };
 
 	options.watch = &watch;
 	stopwatch_start(&x->watch);
 	if (rego_compile(sources, n, &options, &change.policy, &errors) != OK) {
-		reply_fail(x, 400, code, &errors,
-		    "error(s) occurred while compiling module(s)");
+		reply_fail(x, 400, code, &errors, "error(s) occurred while compiling module(s)");
 		arena_free(arena);
 		return;
 	}
@@ -166,8 +164,7 @@ policies_put(struct exchange *x)
 	struct rego_source *sources, source = { 0 };
 	struct diag diag = { 0 };
 	struct arena *arena;
-	size_t at = old == NULL ? snapshot->n_sources :
-				  (size_t)(old - snapshot->sources);
+	size_t at = old == NULL ? snapshot->n_sources : (size_t)(old - snapshot->sources);
 
 	if (old != NULL && refuse_write(x, old))
 		return;
@@ -183,13 +180,12 @@ policies_put(struct exchange *x)
 		return;
 	}
 	source = (struct rego_source){ old != NULL ? old->file :
-	    arena_strndup(x->arena, name.p, name.len), body,
-	    x->opa->config.version, false };
+						     arena_strndup(x->arena, name.p, name.len),
+		body, x->opa->config.version, false };
 	if (rego_check_syntax(&source, 1, NULL, &errors) != OK) {
 		if (errors.list.items[0].loc.row == 0) /* The module is empty. */
-			reply_fail(x, 400, "invalid_parameter", NULL,
-			    "%s:0: rego_parse_error: %s", source.file,
-			    errors.list.items[0].text);
+			reply_fail(x, 400, "invalid_parameter", NULL, "%s:0: rego_parse_error: %s",
+			    source.file, errors.list.items[0].text);
 		else
 			reply_fail(x, 400, "invalid_parameter", &errors,
 			    "error(s) occurred while compiling module(s)");
@@ -200,13 +196,11 @@ policies_put(struct exchange *x)
 	arena = arena_new();
 	sources = arena_array(arena, snapshot->n_sources + 1, sizeof(*sources));
 	if (snapshot->n_sources > 0)
-		memcpy(sources, snapshot->sources,
-		    snapshot->n_sources * sizeof(*sources));
+		memcpy(sources, snapshot->sources, snapshot->n_sources * sizeof(*sources));
 	source.file = arena_strdup(arena, source.file);
 	source.text.p = arena_strndup(arena, body.p, body.len);
 	sources[at] = source;
-	replace(x, arena, sources, snapshot->n_sources + (old == NULL),
-	    "invalid_parameter");
+	replace(x, arena, sources, snapshot->n_sources + (old == NULL), "invalid_parameter");
 }
 
 void

@@ -35,8 +35,7 @@ opa_url_decode(struct arena *arena, struct str text, bool plus, struct str *ret)
 struct str
 opa_cut(struct str *rest, char at)
 {
-	const char *found = rest->len == 0 ? NULL :
-	    memchr(rest->p, at, rest->len);
+	const char *found = rest->len == 0 ? NULL : memchr(rest->p, at, rest->len);
 	size_t len = found == NULL ? rest->len : (size_t)(found - rest->p);
 	struct str ret = str_from(rest->p, len);
 
@@ -49,12 +48,10 @@ void
 exchange_parse_params(struct exchange *x, struct str query)
 {
 	while (query.len > 0 && x->params.n < OPA_PARAMS_MAX) {
-		struct str value = opa_cut(&query, '&'),
-			   name = opa_cut(&value, '=');
+		struct str value = opa_cut(&query, '&'), name = opa_cut(&value, '=');
 		struct param param;
 
-		if (name.len + value.len > 0 &&
-		    memchr(name.p, ';', name.len + value.len) == NULL &&
+		if (name.len + value.len > 0 && memchr(name.p, ';', name.len + value.len) == NULL &&
 		    opa_url_decode(x->arena, name, true, &param.name) &&
 		    opa_url_decode(x->arena, value, true, &param.value))
 			avec_push(x->arena, &x->params, param);
@@ -93,7 +90,8 @@ enum trace_mode
 exchange_explain_mode(const struct exchange *x)
 {
 	static const char *const names[] = { [TRACE_NOTES] = "notes",
-		[TRACE_FAILS] = "fails", [TRACE_FULL] = "full",
+		[TRACE_FAILS] = "fails",
+		[TRACE_FULL] = "full",
 		[TRACE_DEBUG] = "debug" };
 
 	for (size_t i = 0; i < x->params.n; i++)
@@ -115,8 +113,7 @@ opa_split_path(struct arena *arena, struct str path, struct path_segments *ret)
 		bool more = memchr(path.p, '/', path.len) != NULL;
 		struct str part = opa_cut(&path, '/'), plain;
 
-		if (!opa_url_decode(arena, part, false, &plain) ||
-		    ret->list.n == OPA_PATH_MAX)
+		if (!opa_url_decode(arena, part, false, &plain) || ret->list.n == OPA_PATH_MAX)
 			return false;
 		avec_push(arena, &ret->list, plain);
 		if (more && path.len == 0)
@@ -176,17 +173,17 @@ exchange_body(struct exchange *x, struct str *ret, struct diag *diag)
 	enum err e;
 
 	*ret = x->request->body;
-	if (str_find(opa_request_header(x->request, "Content-Encoding"),
-		STR("gzip"), 0) < 0 ||
+	if (str_find(opa_request_header(x->request, "Content-Encoding"), STR("gzip"), 0) < 0 ||
 	    ret->len == 0)
 		return OK;
 	e = gzip_decompress(*ret, (size_t)MIN(bytes_max, x->body_max), &plain, diag);
 	if (e == OK && count_elements(buf_str(&plain)) > elements_max)
-		e = err_set(diag, ERR_LIMIT, "compressed request body expands to more than "
-		    "%llu elements: send it uncompressed", (unsigned long long)elements_max);
+		e = err_set(diag, ERR_LIMIT,
+		    "compressed request body expands to more than %llu elements: send it "
+		    "uncompressed",
+		    (unsigned long long)elements_max);
 	if (e == OK)
-		*ret = str_from(arena_memdup(x->arena, buf_cstr(&plain),
-		    plain.len + 1), plain.len);
+		*ret = str_from(arena_memdup(x->arena, buf_cstr(&plain), plain.len + 1), plain.len);
 	buf_fini(&plain);
 	return e;
 }
@@ -194,17 +191,16 @@ exchange_body(struct exchange *x, struct str *ret, struct diag *diag)
 enum err
 exchange_document(struct exchange *x, struct value *ret, struct diag *diag)
 {
-	bool yaml = str_find(opa_request_header(x->request, "Content-Type"),
-	    STR("yaml"), 0) >= 0;
+	bool yaml = str_find(opa_request_header(x->request, "Content-Type"), STR("yaml"), 0) >= 0;
 	struct str body;
 	enum err e = exchange_body(x, &body, diag);
 
-	while (e == OK && body.len > 0 &&
-	    strchr(" \t\r\n", body.p[0]) != NULL && body.p[0] != '\0')
+	while (e == OK && body.len > 0 && strchr(" \t\r\n", body.p[0]) != NULL && body.p[0] != '\0')
 		body = str_from(body.p + 1, body.len - 1);
 	*ret = VALUE_UNDEF;
-	return e != OK || body.len == 0 ? e : load_value(x->arena,
-	    yaml ? "body.yaml" : "body.json", body, ret, diag);
+	return e != OK || body.len == 0 ?
+	    e :
+	    load_value(x->arena, yaml ? "body.yaml" : "body.json", body, ret, diag);
 }
 
 const struct value *
@@ -226,11 +222,9 @@ exchange_field(const struct exchange *x, struct value object, const char *name)
 }
 
 struct str
-opa_request_named_value(struct arena *arena, const struct opa_request *request,
-    const char *name)
+opa_request_named_value(struct arena *arena, const struct opa_request *request, const char *name)
 {
-	struct exchange x = { .request = request, .arena = arena,
-		.body_max = HTTP_BODY_MAX };
+	struct exchange x = { .request = request, .arena = arena, .body_max = HTTP_BODY_MAX };
 	struct str target = request->target;
 	ptrdiff_t query = str_find(target, STR("?"), 0);
 	const struct value *found;
@@ -239,17 +233,15 @@ opa_request_named_value(struct arena *arena, const struct opa_request *request,
 	struct value body;
 
 	if (query >= 0)
-		exchange_parse_params(&x, str_from(target.p + query + 1,
-		    target.len - (size_t)query - 1));
+		exchange_parse_params(&x,
+		    str_from(target.p + query + 1, target.len - (size_t)query - 1));
 	param = exchange_param(&x, name);
 	if (param != NULL)
 		return *param;
-	if (!str_eq_c(request->method, "POST") ||
-	    exchange_document(&x, &body, &diag) != OK)
+	if (!str_eq_c(request->method, "POST") || exchange_document(&x, &body, &diag) != OK)
 		return STR("");
 	/* In a webhook request, the body is the input. */
 	found = exchange_field(&x, body, "input");
 	found = value_object_find(found != NULL ? *found : body, name);
-	return found != NULL && found->tag == VALUE_STRING ?
-	    value_str(*found) : STR("");
+	return found != NULL && found->tag == VALUE_STRING ? value_str(*found) : STR("");
 }

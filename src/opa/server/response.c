@@ -34,8 +34,7 @@ reply_metrics(struct exchange *x)
 {
 	if (!exchange_flag(x, "metrics") && !exchange_flag(x, "instrument"))
 		return;
-	stopwatch_record(&x->watch, "server_handler",
-	    clock_mono_ns() - x->started_ns);
+	stopwatch_record(&x->watch, "server_handler", clock_mono_ns() - x->started_ns);
 	reply_member(x, "metrics");
 	buf_add_str(&x->json, stopwatch_report(&x->watch, x->arena).json);
 }
@@ -93,15 +92,13 @@ reply_end(struct exchange *x, unsigned status, bool pretty)
 	response->content_type = "application/json";
 	buf_clear(&response->body);
 	if (pretty)
-		report_indent_within(buf_str(&x->json), exchange_memory_limit(x),
-		    &response->body);
+		report_indent_within(buf_str(&x->json), exchange_memory_limit(x), &response->body);
 	else
 		buf_add_str(&response->body, buf_str(&x->json));
 	buf_add_byte(&response->body, '\n');
 	buf_clear(&x->json);
 	if (response->varies && response->body.len >= OPA_GZIP_MIN &&
-	    str_find(opa_request_header(x->request, "Accept-Encoding"), STR("gzip"),
-	    0) >= 0) {
+	    str_find(opa_request_header(x->request, "Accept-Encoding"), STR("gzip"), 0) >= 0) {
 		gzip_compress(&response->body);
 		response->gzipped = true;
 	}
@@ -128,8 +125,8 @@ reply_status(struct exchange *x, unsigned status)
 }
 
 void
-reply_fail(struct exchange *x, unsigned status, const char *code,
-    const struct rego_errors *errors, const char *fmt, ...)
+reply_fail(struct exchange *x, unsigned status, const char *code, const struct rego_errors *errors,
+    const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;

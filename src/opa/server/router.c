@@ -56,15 +56,14 @@ matches_path(const struct route *route, struct str path, struct str *ret_rest)
 	if (!str_starts_with(path, str_from_c(route->path)))
 		return false;
 	*ret_rest = str_from(path.p + len, path.len - len);
-	return path.len == len || (route->is_prefix &&
-	    (path.p[len] == '/' || route->path[len - 1] == '/'));
+	return path.len == len ||
+	    (route->is_prefix && (path.p[len] == '/' || route->path[len - 1] == '/'));
 }
 
 static bool
 matches_method(const struct route *route, struct str method)
 {
-	return strcmp(route->method, "*") == 0 ||
-	    str_eq_c(method, route->method);
+	return strcmp(route->method, "*") == 0 || str_eq_c(method, route->method);
 }
 
 /* Fills the Allow header with the methods that the path supports. */
@@ -77,9 +76,8 @@ list_allowed(struct opa_response *response, struct str path)
 		size_t len = strlen(response->allow);
 
 		if (routes[i].fn != NULL && matches_path(&routes[i], path, &rest))
-			IGNORE_RESULT(snprintf(response->allow + len,
-			    sizeof(response->allow) - len, "%s%s",
-			    len > 0 ? ", " : "", routes[i].method));
+			IGNORE_RESULT(snprintf(response->allow + len, sizeof(response->allow) - len,
+			    "%s%s", len > 0 ? ", " : "", routes[i].method));
 	}
 }
 
@@ -105,8 +103,7 @@ find(struct exchange *x, struct str path)
 	list_allowed(x->response, path);
 	x->response->status = known ? 405 : 404;
 	x->response->content_type = "text/plain; charset=utf-8";
-	buf_add_c(&x->response->body,
-	    known ? "Method Not Allowed\n" : "404 page not found\n");
+	buf_add_c(&x->response->body, known ? "Method Not Allowed\n" : "404 page not found\n");
 	return NULL;
 }
 
@@ -156,14 +153,18 @@ normalize_path(struct arena *arena, struct str path)
 
 /* Returns false if the request was deferred to a worker. */
 static bool
-handle_request(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, bool fast_path, struct opa_response *response)
+handle_request(struct opa *opa, const struct opa_request *request, const atomic_bool *cancel,
+    bool fast_path, struct opa_response *response)
 {
-	struct exchange x = { .opa = opa, .request = request,
-		.response = response, .cancel = cancel, .arena = arena_new(),
-		.started_ns = clock_mono_ns(), .snapshot = opa_snapshot_acquire(opa),
-		.body_max = opa->config.body_max == 0 ? (size_t)OPA_BODY_MAX :
-		    opa->config.body_max, .fast_path = fast_path,
+	struct exchange x = { .opa = opa,
+		.request = request,
+		.response = response,
+		.cancel = cancel,
+		.arena = arena_new(),
+		.started_ns = clock_mono_ns(),
+		.snapshot = opa_snapshot_acquire(opa),
+		.body_max = opa->config.body_max == 0 ? (size_t)OPA_BODY_MAX : opa->config.body_max,
+		.fast_path = fast_path,
 		.has_authz = opa->config.authorizes };
 	struct str path = request->target;
 	const char *query = path.len == 0 ? NULL : memchr(path.p, '?', path.len);
@@ -197,8 +198,8 @@ handle_request(struct opa *opa, const struct opa_request *request,
 }
 
 void
-opa_handle(struct opa *opa, const struct opa_request *request,
-    const atomic_bool *cancel, struct opa_response *response)
+opa_handle(struct opa *opa, const struct opa_request *request, const atomic_bool *cancel,
+    struct opa_response *response)
 {
 	MUST(handle_request(opa, request, cancel, false, response));
 }
@@ -213,13 +214,11 @@ is_fast_path_eligible(const struct opa *opa, const struct opa_request *request)
 	    memchr(request->target.p, '?', request->target.len) == NULL &&
 	    request->body.len <= OPA_FAST_BODY &&
 	    opa_request_header(request, "Content-Encoding").len == 0 &&
-	    str_find(opa_request_header(request, "Content-Type"), STR("yaml"),
-		0) < 0;
+	    str_find(opa_request_header(request, "Content-Type"), STR("yaml"), 0) < 0;
 }
 
 bool
-opa_handle_fast(struct opa *opa, const struct opa_request *request,
-    struct opa_response *response)
+opa_handle_fast(struct opa *opa, const struct opa_request *request, struct opa_response *response)
 {
 	if (!is_fast_path_eligible(opa, request))
 		return false;

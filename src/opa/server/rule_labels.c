@@ -7,11 +7,10 @@ record_rule(struct labels *labels, const struct ast_rule *rule)
 {
 	struct value rule_labels;
 
-	if (map_get(&labels->seen,
-		str_from((const char *)&rule, sizeof(rule))) != NULL)
+	if (map_get(&labels->seen, str_from((const char *)&rule, sizeof(rule))) != NULL)
 		return;
-	IGNORE_RESULT(map_put(&labels->seen, str_from(arena_memdup(labels->arena, &rule,
-	    sizeof(rule)), sizeof(rule)), labels));
+	IGNORE_RESULT(map_put(&labels->seen,
+	    str_from(arena_memdup(labels->arena, &rule, sizeof(rule)), sizeof(rule)), labels));
 	rule_labels = rego_query_labels(labels->query, rule, labels->arena);
 	if (!value_defined(rule_labels))
 		return;
@@ -33,11 +32,10 @@ on_event(void *ctx, const struct trace_event *event)
 }
 
 void
-labels_init(struct labels *labels, struct arena *arena,
-    const struct rego_query *query, struct rego_eval *eval)
+labels_init(struct labels *labels, struct arena *arena, const struct rego_query *query,
+    struct rego_eval *eval)
 {
-	*labels = (struct labels){ .arena = arena, .query = query,
-		.next = eval->trace };
+	*labels = (struct labels){ .arena = arena, .query = query, .next = eval->trace };
 	if (eval->trace != NULL)
 		labels->sink = *eval->trace;
 	labels->sink.event = on_event;
@@ -55,6 +53,5 @@ void
 reply_labels(struct exchange *x, const struct labels *labels)
 {
 	if (labels->list.n > 0)
-		reply_value(x, "rule_labels",
-		    value_array(labels->list.items, labels->list.n));
+		reply_value(x, "rule_labels", value_array(labels->list.items, labels->list.n));
 }

@@ -43,8 +43,9 @@ layer_unref(struct memory_layer *layer)
 struct rego_options
 opa_compile_options(struct value data)
 {
-	return (struct rego_options){ .print = true, .host = true,
-		.data = data, .data_last = true };
+	return (struct rego_options){
+		.print = true, .host = true, .data = data, .data_last = true
+	};
 }
 
 static struct opa_snapshot *
@@ -129,17 +130,14 @@ static void
 snapshot_compact(struct opa_snapshot *snapshot)
 {
 	struct arena *arena = arena_new();
-	struct rego_source *sources = arena_array(arena, snapshot->n_sources,
-	    sizeof(*sources));
-	struct opa_bundle *bundles = arena_array(arena, snapshot->n_bundles,
-	    sizeof(*bundles));
+	struct rego_source *sources = arena_array(arena, snapshot->n_sources, sizeof(*sources));
+	struct opa_bundle *bundles = arena_array(arena, snapshot->n_bundles, sizeof(*bundles));
 
 	for (size_t i = 0; i < snapshot->n_sources; i++)
 		sources[i] = source_copy(arena, &snapshot->sources[i]);
 	for (size_t i = 0; i < snapshot->n_bundles; i++) {
 		const struct opa_bundle *from = &snapshot->bundles[i];
-		const char **roots = arena_array(arena, from->n_roots,
-		    sizeof(*roots));
+		const char **roots = arena_array(arena, from->n_roots, sizeof(*roots));
 
 		for (size_t k = 0; k < from->n_roots; k++)
 			roots[k] = copy_text(arena, from->roots[k]);
@@ -157,16 +155,13 @@ void
 opa_snapshot_apply(struct opa *opa, const struct opa_snapshot *snapshot,
     const struct snapshot_change *change)
 {
-	struct opa_snapshot *next = snapshot_create(layer_new(change->arena,
-						 snapshot->memory),
+	struct opa_snapshot *next = snapshot_create(layer_new(change->arena, snapshot->memory),
 	    change->policy != NULL ? change->policy : snapshot->policy);
 
 	if (change->policy == NULL)
 		rego_policy_ref(snapshot->policy);
-	next->sources = change->sources != NULL ? change->sources :
-						  snapshot->sources;
-	next->n_sources = change->sources != NULL ? change->n_sources :
-						    snapshot->n_sources;
+	next->sources = change->sources != NULL ? change->sources : snapshot->sources;
+	next->n_sources = change->sources != NULL ? change->n_sources : snapshot->n_sources;
 	next->data = value_defined(change->data) ? change->data : snapshot->data;
 	next->bundles = snapshot->bundles;
 	next->n_bundles = snapshot->n_bundles;
@@ -177,14 +172,12 @@ opa_snapshot_apply(struct opa *opa, const struct opa_snapshot *snapshot,
 }
 
 enum err
-opa_snapshot_replace(struct opa *opa, const struct opa_parts *parts,
-    struct rego_errors *errors)
+opa_snapshot_replace(struct opa *opa, const struct opa_parts *parts, struct rego_errors *errors)
 {
 	struct rego_options options = opa_compile_options(parts->data);
 	struct opa_snapshot *next;
 	struct rego_policy *policy;
-	enum err e = rego_compile(parts->sources, parts->n_sources, &options,
-	    &policy, errors);
+	enum err e = rego_compile(parts->sources, parts->n_sources, &options, &policy, errors);
 
 	if (e != OK)
 		return e;
@@ -202,8 +195,7 @@ opa_snapshot_replace(struct opa *opa, const struct opa_parts *parts,
 }
 
 enum err
-opa_load(struct opa *opa, const struct opa_parts *parts,
-    struct rego_errors *errors)
+opa_load(struct opa *opa, const struct opa_parts *parts, struct rego_errors *errors)
 {
 	struct memory_layer *layer = layer_new(NULL, NULL);
 	struct rego_options compile_options = opa_compile_options(parts->data);
@@ -216,8 +208,8 @@ opa_load(struct opa *opa, const struct opa_parts *parts,
 	if (policy != NULL)
 		rego_policy_ref(policy);
 	else
-		e = rego_compile(parts->sources, parts->n_sources, &compile_options,
-		    &policy, errors);
+		e = rego_compile(parts->sources, parts->n_sources, &compile_options, &policy,
+		    errors);
 	if (e != OK) {
 		layer_unref(layer);
 		return e;
@@ -229,8 +221,7 @@ opa_load(struct opa *opa, const struct opa_parts *parts,
 		next->data = parts->data;
 	if (parts->policy == NULL)
 		next->own_precomputed = rego_precomputed_new(policy, next->data);
-	next->precomputed = parts->policy == NULL ? next->own_precomputed :
-						    parts->precomputed;
+	next->precomputed = parts->policy == NULL ? next->own_precomputed : parts->precomputed;
 	next->bundles = parts->bundles;
 	next->n_bundles = parts->n_bundles;
 	next->awaiting_bundle = parts->awaiting_bundle;
@@ -241,30 +232,29 @@ opa_load(struct opa *opa, const struct opa_parts *parts,
 }
 
 struct opa_parts
-opa_bundle_parts(struct arena *arena, const char *name,
-    const struct bundle *bundle)
+opa_bundle_parts(struct arena *arena, const char *name, const struct bundle *bundle)
 {
 	static const char *const all[] = { "" };
-	struct rego_source *sources = arena_array(arena, bundle->n_policies,
-	    sizeof(*sources));
+	struct rego_source *sources = arena_array(arena, bundle->n_policies, sizeof(*sources));
 	struct opa_bundle *one = arena_alloc(arena, sizeof(*one));
 
 	for (size_t i = 0; i < bundle->n_policies; i++)
 		sources[i] = source_copy(arena, &bundle->sources[i]);
-	*one = (struct opa_bundle){ arena_strdup(arena, name),
-		copy_text(arena, bundle->revision), all, 1 };
+	*one = (struct opa_bundle){ arena_strdup(arena, name), copy_text(arena, bundle->revision),
+		all, 1 };
 	return (struct opa_parts){ .sources = sources,
-		.n_sources = bundle->n_policies, .data = VALUE_UNDEF,
-		.bundles = one, .n_bundles = 1 };
+		.n_sources = bundle->n_policies,
+		.data = VALUE_UNDEF,
+		.bundles = one,
+		.n_bundles = 1 };
 }
 
 /* -- Queries -- */
 
 /* The traced policy is compiled on first use. */
 enum err
-opa_snapshot_policy(struct opa_snapshot *snapshot,
-    const struct rego_options *options, struct rego_policy **ret,
-    struct rego_errors *errors)
+opa_snapshot_policy(struct opa_snapshot *snapshot, const struct rego_options *options,
+    struct rego_policy **ret, struct rego_errors *errors)
 {
 	enum err e = OK;
 
@@ -282,17 +272,15 @@ opa_snapshot_policy(struct opa_snapshot *snapshot,
 /* Caches a query. Returns false if the cache is full or another thread cached
  * it first. */
 static bool
-cache_query(struct opa_snapshot *snapshot, struct str text,
-    struct rego_query *query)
+cache_query(struct opa_snapshot *snapshot, struct str text, struct rego_query *query)
 {
 	bool can_cache;
 
 	MUST(pthread_mutex_lock(&snapshot->lock) == 0);
-	can_cache = snapshot->queries.n < OPA_QUERIES_MAX &&
-	    !map_has(&snapshot->queries, text);
+	can_cache = snapshot->queries.n < OPA_QUERIES_MAX && !map_has(&snapshot->queries, text);
 	if (can_cache)
-		IGNORE_RESULT(map_put(&snapshot->queries, str_from(arena_strndup(
-		    snapshot->arena, text.p, text.len), text.len), query));
+		IGNORE_RESULT(map_put(&snapshot->queries,
+		    str_from(arena_strndup(snapshot->arena, text.p, text.len), text.len), query));
 	MUST(pthread_mutex_unlock(&snapshot->lock) == 0);
 	return can_cache;
 }

@@ -8,23 +8,20 @@
 #include <stdlib.h>
 
 static enum builtin_status
-arith(struct builtin_ctx *ctx, enum value_arith op, const struct value *args,
-    struct value *ret)
+arith(struct builtin_ctx *ctx, enum value_arith op, const struct value *args, struct value *ret)
 {
 	return builtin_arith(ctx, op, args[0], args[1], ret);
 }
 
 enum builtin_status
-builtin_plus(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_plus(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return arith(ctx, VALUE_ADD, args, ret);
 }
 
 /* Subtracts numbers or sets. */
 enum builtin_status
-builtin_minus(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_minus(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	bool n0 = value_is_number(args[0]), n1 = value_is_number(args[1]);
 	bool s0 = args[0].tag == VALUE_SET, s1 = args[1].tag == VALUE_SET;
@@ -34,39 +31,34 @@ builtin_minus(struct builtin_ctx *ctx, const struct value *args,
 	if (s0 && s1)
 		return builtin_set_diff(ctx, args, ret);
 	if (!n0 && !s0)
-		return builtin_operand_fail(ctx, 1, "one of {number, set}",
-		    args[0]);
+		return builtin_operand_fail(ctx, 1, "one of {number, set}", args[0]);
 	return builtin_operand_fail(ctx, 2, n1 ? "set" : "number", args[1]);
 }
 
 enum builtin_status
-builtin_mul(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_mul(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return arith(ctx, VALUE_MUL, args, ret);
 }
 
 enum builtin_status
-builtin_div(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_div(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return arith(ctx, VALUE_DIV, args, ret);
 }
 
 enum builtin_status
-builtin_rem(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_rem(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return arith(ctx, VALUE_REM, args, ret);
 }
 
 #define ROUNDING(name, op) \
-	enum builtin_status \
-	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
+	enum builtin_status builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
-		return builtin_status_from_err(ctx, value_round(ctx->arena, op, \
-		    args[0], ret, &ctx->diag)); \
+		return builtin_status_from_err(ctx, \
+		    value_round(ctx->arena, op, args[0], ret, &ctx->diag)); \
 	}
 ROUNDING(abs, VALUE_ABS)
 ROUNDING(ceil, VALUE_CEIL)
@@ -78,8 +70,8 @@ ROUNDING(round, VALUE_ROUND)
 /* Counts the numbers from x to y with a positive `step`. Returns false if there
  * are too many. */
 static bool
-range_count(struct builtin_ctx *ctx, struct value x, struct value y,
-    struct value step, size_t *ret_n)
+range_count(struct builtin_ctx *ctx, struct value x, struct value y, struct value step,
+    size_t *ret_n)
 {
 	struct value lo = x, hi = y, span, rest, steps;
 	int64_t n;
@@ -88,14 +80,10 @@ range_count(struct builtin_ctx *ctx, struct value x, struct value y,
 		lo = y;
 		hi = x;
 	}
-	if (value_arith(ctx->arena, VALUE_SUB, hi, lo, &span,
-	    &ctx->diag) != OK ||
-	    value_arith(ctx->arena, VALUE_REM, span, step, &rest,
-	    &ctx->diag) != OK ||
-	    value_arith(ctx->arena, VALUE_SUB, span, rest, &span,
-	    &ctx->diag) != OK ||
-	    value_arith(ctx->arena, VALUE_DIV, span, step, &steps,
-	    &ctx->diag) != OK)
+	if (value_arith(ctx->arena, VALUE_SUB, hi, lo, &span, &ctx->diag) != OK ||
+	    value_arith(ctx->arena, VALUE_REM, span, step, &rest, &ctx->diag) != OK ||
+	    value_arith(ctx->arena, VALUE_SUB, span, rest, &span, &ctx->diag) != OK ||
+	    value_arith(ctx->arena, VALUE_DIV, span, step, &steps, &ctx->diag) != OK)
 		return false;
 	if (!value_to_int64(steps, &n) || n >= UINT32_MAX)
 		return false;
@@ -105,8 +93,7 @@ range_count(struct builtin_ctx *ctx, struct value x, struct value y,
 
 /* Builds the array of integers from x to y. */
 static enum builtin_status
-range(struct builtin_ctx *ctx, struct value x, struct value y,
-    struct value step, struct value *ret)
+range(struct builtin_ctx *ctx, struct value x, struct value y, struct value step, struct value *ret)
 {
 	enum value_arith op = value_cmp(x, y) > 0 ? VALUE_SUB : VALUE_ADD;
 	struct value *items;
@@ -120,10 +107,9 @@ range(struct builtin_ctx *ctx, struct value x, struct value y,
 		return BUILTIN_HALT;
 	for (i = 0; i < n; i++) {
 		/* Adding zero normalizes the first element's spelling. */
-		e = i == 0 ? value_arith(ctx->arena, VALUE_ADD, x,
-		    value_int(0), &items[0], &ctx->diag) :
-		    value_arith(ctx->arena, op, items[i - 1], step, &items[i],
-		    &ctx->diag);
+		e = i == 0 ?
+		    value_arith(ctx->arena, VALUE_ADD, x, value_int(0), &items[0], &ctx->diag) :
+		    value_arith(ctx->arena, op, items[i - 1], step, &items[i], &ctx->diag);
 		if (e != OK)
 			return builtin_status_from_err(ctx, e);
 		if (i % BUILTIN_FUEL_STRIDE == 0) {
@@ -146,8 +132,8 @@ all_integral(struct builtin_ctx *ctx, const struct value *args, unsigned n)
 
 	for (i = 0; i < n; i++) {
 		if (!value_is_integral(args[i])) {
-			IGNORE_RESULT(builtin_type_fail(ctx, "operand %u must be "
-			    "integer number but got floating-point number",
+			IGNORE_RESULT(builtin_type_fail(ctx,
+			    "operand %u must be integer number but got floating-point number",
 			    i + 1));
 			return false;
 		}
@@ -156,8 +142,7 @@ all_integral(struct builtin_ctx *ctx, const struct value *args, unsigned n)
 }
 
 enum builtin_status
-builtin_numbers_range(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_numbers_range(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	if (!all_integral(ctx, args, 2))
 		return BUILTIN_TYPE_ERROR;
@@ -165,22 +150,19 @@ builtin_numbers_range(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_numbers_range_step(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_numbers_range_step(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	if (!all_integral(ctx, args, 3))
 		return BUILTIN_TYPE_ERROR;
 	if (value_cmp(args[2], value_int(0)) <= 0)
-		return builtin_fail(ctx, "numbers.range_step: step must be a "
-		    "positive integer");
+		return builtin_fail(ctx, "numbers.range_step: step must be a positive integer");
 	return range(ctx, args[0], args[1], args[2], ret);
 }
 
 /* The result depends only on the seed and the operands, so equal calls in one
  * evaluation return equal numbers. */
 enum builtin_status
-builtin_rand_intn(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_rand_intn(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct rng rng;
 	int64_t n;
@@ -284,8 +266,8 @@ is_infinite_text(struct str s)
 		s.p++;
 		s.len--;
 	}
-	return equals_ignore_case(s, "inf") ||
-	    equals_ignore_case(s, "infinity") || equals_ignore_case(s, "nan");
+	return equals_ignore_case(s, "inf") || equals_ignore_case(s, "infinity") ||
+	    equals_ignore_case(s, "nan");
 }
 
 static enum builtin_status
@@ -294,8 +276,8 @@ bad_number(struct builtin_ctx *ctx, struct str s, const char *reason)
 	struct buf quoted = { 0 };
 
 	value_to_rego(value_string(s), &quoted);
-	IGNORE_RESULT(builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s",
-	    buf_cstr(&quoted), reason));
+	IGNORE_RESULT(builtin_fail(ctx, "strconv.ParseFloat: parsing %s: %s", buf_cstr(&quoted),
+	    reason));
 	buf_fini(&quoted);
 	return BUILTIN_ERROR;
 }
@@ -327,13 +309,11 @@ text_to_number(struct builtin_ctx *ctx, struct str s, struct value *ret)
 	size_t sign = s.len > 0 && (s.p[0] == '-' || s.p[0] == '+') ? 1 : 0;
 	enum err e;
 
-	if (s.len > sign + 2 && s.p[sign] == '0' &&
-	    (s.p[sign + 1] | 0x20) == 'x')
+	if (s.len > sign + 2 && s.p[sign] == '0' && (s.p[sign + 1] | 0x20) == 'x')
 		return hex_to_number(ctx, s, ret);
 	if (!decimal_parse(s, &d))
 		return bad_number(ctx, s, "invalid syntax");
-	if (value_number_parse(ctx->arena, s, ret, NULL) == OK &&
-	    isfinite(value_to_double(*ret)))
+	if (value_number_parse(ctx->arena, s, ret, NULL) == OK && isfinite(value_to_double(*ret)))
 		return BUILTIN_OK; /* keeps the original spelling */
 	decimal_to_json(&d, &json);
 	if (!isfinite(strtod(buf_cstr(&json), NULL))) {
@@ -346,8 +326,7 @@ text_to_number(struct builtin_ctx *ctx, struct str s, struct value *ret)
 }
 
 enum builtin_status
-builtin_to_number(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_to_number(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value v = args[0];
 
@@ -361,8 +340,7 @@ builtin_to_number(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_OK;
 	case VALUE_STRING:
 		if (is_infinite_text(value_str(v)))
-			return builtin_operand_fail(ctx, 1,
-			    "valid number string", v);
+			return builtin_operand_fail(ctx, 1, "valid number string", v);
 		return text_to_number(ctx, value_str(v), ret);
 	default:
 		assert(value_is_number(v));

@@ -20,13 +20,12 @@ read_integer(struct builtin_ctx *ctx, unsigned pos, struct value v, mpz_t out)
 	struct str s;
 
 	if (!value_is_integral(v)) {
-		IGNORE_RESULT(builtin_type_fail(ctx, "operand %u must be integer "
-		    "number but got floating-point number", pos));
+		IGNORE_RESULT(builtin_type_fail(ctx,
+		    "operand %u must be integer number but got floating-point number", pos));
 		return false;
 	}
 	/* Adding zero rewrites 1e3 or 2.0 as plain digits. */
-	if (value_arith(ctx->arena, VALUE_ADD, v, value_int(0), &plain,
-	    &ctx->diag) != OK)
+	if (value_arith(ctx->arena, VALUE_ADD, v, value_int(0), &plain, &ctx->diag) != OK)
 		return false;
 	s = value_number_text(plain, scratch);
 	digits = arena_strndup(ctx->arena, s.p, s.len);
@@ -55,8 +54,7 @@ from_mpz(struct builtin_ctx *ctx, mpz_t z, struct value *ret)
 typedef void mpz_fn(mpz_ptr, mpz_srcptr, mpz_srcptr);
 
 static enum builtin_status
-bitwise(struct builtin_ctx *ctx, mpz_fn *fn, const struct value *args,
-    struct value *ret)
+bitwise(struct builtin_ctx *ctx, mpz_fn *fn, const struct value *args, struct value *ret)
 {
 	mpz_t a, b;
 
@@ -72,29 +70,25 @@ bitwise(struct builtin_ctx *ctx, mpz_fn *fn, const struct value *args,
 }
 
 enum builtin_status
-builtin_bits_and(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_bits_and(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return bitwise(ctx, mpz_and, args, ret);
 }
 
 enum builtin_status
-builtin_bits_or(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_bits_or(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return bitwise(ctx, mpz_ior, args, ret);
 }
 
 enum builtin_status
-builtin_bits_xor(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_bits_xor(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return bitwise(ctx, mpz_xor, args, ret);
 }
 
 enum builtin_status
-builtin_bits_negate(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_bits_negate(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	mpz_t a;
 
@@ -116,8 +110,8 @@ shift_count(struct builtin_ctx *ctx, struct value v, mp_bitcnt_t *ret)
 		return false;
 	if (mpz_sgn(b) < 0) {
 		mpz_clear(b);
-		IGNORE_RESULT(builtin_type_fail(ctx, "operand 2 must be an unsigned "
-		    "integer number but got a negative integer"));
+		IGNORE_RESULT(builtin_type_fail(ctx,
+		    "operand 2 must be an unsigned integer number but got a negative integer"));
 		return false;
 	}
 	mpz_fdiv_r_2exp(b, b, 64);
@@ -129,8 +123,7 @@ shift_count(struct builtin_ctx *ctx, struct value v, mp_bitcnt_t *ret)
 }
 
 enum builtin_status
-builtin_bits_lsh(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_bits_lsh(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	mp_bitcnt_t n;
 	mpz_t a;
@@ -150,8 +143,7 @@ builtin_bits_lsh(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_bits_rsh(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_bits_rsh(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	mp_bitcnt_t n;
 	mpz_t a;
@@ -181,8 +173,7 @@ plain_digits(struct value v)
 }
 
 enum builtin_status
-builtin_format_int(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_format_int(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value v = args[0];
 	int64_t base;
@@ -190,14 +181,13 @@ builtin_format_int(struct builtin_ctx *ctx, const struct value *args,
 	char *text;
 	mpz_t z;
 
-	if (args[1].tag != VALUE_INT || (args[1].i != 2 && args[1].i != 8 &&
-	    args[1].i != 10 && args[1].i != 16))
-		return builtin_type_fail(ctx,
-		    "operand 2 must be one of {2, 8, 10, 16}");
+	if (args[1].tag != VALUE_INT ||
+	    (args[1].i != 2 && args[1].i != 8 && args[1].i != 10 && args[1].i != 16))
+		return builtin_type_fail(ctx, "operand 2 must be one of {2, 8, 10, 16}");
 	base = args[1].i;
-	if (!plain_digits(v) && value_round(ctx->arena,
-	    value_cmp(v, value_int(0)) < 0 ? VALUE_CEIL : VALUE_FLOOR, v, &v,
-	    &ctx->diag) != OK)
+	if (!plain_digits(v) &&
+	    value_round(ctx->arena, value_cmp(v, value_int(0)) < 0 ? VALUE_CEIL : VALUE_FLOOR, v,
+		&v, &ctx->diag) != OK)
 		return BUILTIN_ERROR;
 	if (!read_integer(ctx, 1, v, z))
 		return BUILTIN_TYPE_ERROR;

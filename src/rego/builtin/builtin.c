@@ -26,8 +26,8 @@ static const struct {
 /* Records the error for an operand that matches none of the `n` type letters in
  * `spec`. */
 static void
-operand_type_error(struct builtin_ctx *ctx, unsigned pos, const char *spec,
-    size_t n, struct value got)
+operand_type_error(struct builtin_ctx *ctx, unsigned pos, const char *spec, size_t n,
+    struct value got)
 {
 	struct buf want = { 0 };
 	size_t i;
@@ -48,8 +48,7 @@ operand_type_error(struct builtin_ctx *ctx, unsigned pos, const char *spec,
 /* Checks the operands against a spec such as "n,ta". Returns false and records
  * an error on a mismatch. */
 static bool
-check_operands(struct builtin_ctx *ctx, const char *spec,
-    const struct value *args)
+check_operands(struct builtin_ctx *ctx, const char *spec, const struct value *args)
 {
 	for (unsigned i = 0; *spec != '\0'; i++) {
 		const char *first = spec;
@@ -58,8 +57,7 @@ check_operands(struct builtin_ctx *ctx, const char *spec,
 		for (; *spec != ',' && *spec != '\0'; spec++)
 			tags |= kinds[(unsigned char)*spec].tags;
 		if ((tags >> args[i].tag & 1) == 0) {
-			operand_type_error(ctx, i + 1, first,
-			    (size_t)(spec - first), args[i]);
+			operand_type_error(ctx, i + 1, first, (size_t)(spec - first), args[i]);
 			return false;
 		}
 		spec += *spec == ',';
@@ -68,8 +66,7 @@ check_operands(struct builtin_ctx *ctx, const char *spec,
 }
 
 #define X(fn, name, infix, arity, flags, operands, type, help) \
-	static enum builtin_status \
-	checked_##fn(struct builtin_ctx *ctx, const struct value *args, \
+	static enum builtin_status checked_##fn(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
 		ctx->diag.text[0] = '\0'; \
@@ -93,8 +90,7 @@ static const struct builtin table[] = {
 };
 
 bool
-builtin_accepts_operand(const struct builtin *builtin, unsigned operand,
-    struct value v)
+builtin_accepts_operand(const struct builtin *builtin, unsigned operand, struct value v)
 {
 	static const char *const specs[ARRAY_LEN(table)] = {
 #define X(fn, name, infix, arity, flags, operands, type, help) operands,
@@ -104,7 +100,8 @@ builtin_accepts_operand(const struct builtin *builtin, unsigned operand,
 #undef N
 	};
 	const char *spec = builtin_find(str_from_c(builtin->name)) == builtin ?
-	    specs[builtin - table] : "";
+	    specs[builtin - table] :
+	    "";
 	unsigned tags = 0;
 
 	for (unsigned i = 0; *spec != '\0' && i <= operand; spec++)
@@ -119,8 +116,7 @@ builtin_accepts_operand(const struct builtin *builtin, unsigned operand,
  * up every call and variable. The keys are fixed, so a simple hash function is
  * safe. */
 enum { NAME_SLOTS = 1024 };
-_Static_assert(ARRAY_LEN(table) < NAME_SLOTS / 2, "the hash table must stay "
-    "less than half full");
+_Static_assert(ARRAY_LEN(table) < NAME_SLOTS / 2, "the hash table must stay less than half full");
 
 static struct slot {
 	const struct builtin *builtin; /* NULL = empty */
@@ -140,8 +136,7 @@ find_slot(struct str name)
 	for (;; at++) {
 		struct slot *slot = &by_name[at % NAME_SLOTS];
 
-		if (slot->builtin == NULL ||
-		    str_eq(name, str_from(slot->builtin->name, slot->len)))
+		if (slot->builtin == NULL || str_eq(name, str_from(slot->builtin->name, slot->len)))
 			return slot;
 	}
 }
@@ -169,8 +164,7 @@ bool
 builtin_is_pure(const struct builtin *builtin)
 {
 	return builtin->fn != NULL && builtin->custom == NULL &&
-	    (builtin->flags & (BUILTIN_NONDET | BUILTIN_HOST | BUILTIN_VOID)) ==
-	    0 &&
+	    (builtin->flags & (BUILTIN_NONDET | BUILTIN_HOST | BUILTIN_VOID)) == 0 &&
 	    /* The result depends on the current time. */
 	    !str_starts_with(str_from_c(builtin->name), STR("crypto.x509."));
 }

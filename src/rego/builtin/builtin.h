@@ -49,8 +49,8 @@ enum builtin_status {
 	BUILTIN_UNIMPLEMENTED, /* not implemented; ends the evaluation */
 };
 
-typedef enum builtin_status builtin_fn(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret);
+typedef enum builtin_status builtin_fn(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret);
 
 enum builtin_flags {
 	/* walk: *ret is an array of results, each of which is unified with the
@@ -82,8 +82,7 @@ struct builtin {
 };
 
 /* Returns false if `v` as the operand at this 0-based index is always a type error. */
-bool builtin_accepts_operand(const struct builtin *builtin, unsigned operand,
-    struct value v);
+bool builtin_accepts_operand(const struct builtin *builtin, unsigned operand, struct value v);
 /* Returns true if the builtin is pure: it has no side effects and its result
  * depends only on its operands. */
 bool builtin_is_pure(const struct builtin *builtin);

@@ -13,8 +13,7 @@ read_network(struct builtin_ctx *ctx, struct value v, struct network *ret)
 	if (v.tag != VALUE_STRING)
 		return builtin_operand_fail(ctx, 1, "string", v);
 	if (!network_parse(value_str(v), ret))
-		return builtin_fail(ctx, "invalid CIDR address: " STR_FMT,
-		    STR_ARG(value_str(v)));
+		return builtin_fail(ctx, "invalid CIDR address: " STR_FMT, STR_ARG(value_str(v)));
 	return BUILTIN_OK;
 }
 
@@ -37,16 +36,15 @@ contains(struct builtin_ctx *ctx, struct value a, struct value b, bool *ret)
 		return BUILTIN_OK;
 	}
 	if (!network_parse(value_str(b), &other))
-		return builtin_fail(ctx, "not a valid textual representation "
-		    "of an IP address or CIDR: " STR_FMT,
+		return builtin_fail(ctx,
+		    "not a valid textual representation of an IP address or CIDR: " STR_FMT,
 		    STR_ARG(value_str(b)));
 	*ret = net.bits <= other.bits && network_contains_ip(&net, other.ip);
 	return BUILTIN_OK;
 }
 
 enum builtin_status
-builtin_net_cidr_contains(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_net_cidr_contains(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status;
 	bool result = false;
@@ -56,15 +54,13 @@ builtin_net_cidr_contains(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_net_cidr_overlap(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_net_cidr_overlap(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return builtin_net_cidr_contains(ctx, args, ret);
 }
 
 enum builtin_status
-builtin_net_cidr_intersects(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_net_cidr_intersects(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct network a, b;
 	enum builtin_status status;
@@ -74,20 +70,17 @@ builtin_net_cidr_intersects(struct builtin_ctx *ctx, const struct value *args,
 		status = read_network(ctx, args[1], &b);
 	if (status != BUILTIN_OK)
 		return status;
-	return builtin_bool(network_contains_ip(&a, b.ip) ||
-		network_contains_ip(&b, a.ip),
-	    ret);
+	return builtin_bool(network_contains_ip(&a, b.ip) || network_contains_ip(&b, a.ip), ret);
 }
 
 enum builtin_status
-builtin_net_cidr_is_valid(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_net_cidr_is_valid(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct network net;
 
 	UNUSED(ctx);
-	return builtin_bool(args[0].tag == VALUE_STRING &&
-	    network_parse(value_str(args[0]), &net), ret);
+	return builtin_bool(args[0].tag == VALUE_STRING && network_parse(value_str(args[0]), &net),
+	    ret);
 }
 
 /* -- net.cidr_contains_matches -- */
@@ -104,8 +97,7 @@ n_candidates(struct value v)
 }
 
 static enum builtin_status
-candidate(struct builtin_ctx *ctx, unsigned pos, struct value v, size_t i,
-    struct candidate *ret)
+candidate(struct builtin_ctx *ctx, unsigned pos, struct value v, size_t i, struct candidate *ret)
 {
 	struct value item;
 
@@ -128,8 +120,8 @@ candidate(struct builtin_ctx *ctx, unsigned pos, struct value v, size_t i,
 	if (item.tag == VALUE_ARRAY && item.len > 0)
 		item = item.items[0];
 	else if (item.tag != VALUE_STRING)
-		return builtin_fail(ctx, "operand %u: element must be string "
-		    "or non-empty array", pos);
+		return builtin_fail(ctx, "operand %u: element must be string or non-empty array",
+		    pos);
 	ret->text = item;
 	return BUILTIN_OK;
 }
@@ -161,8 +153,8 @@ add_match(struct matches *m, struct candidate a, struct candidate b)
 }
 
 enum builtin_status
-builtin_net_cidr_contains_matches(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_net_cidr_contains_matches(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	struct matches m = { .ctx = ctx };
 	struct candidate a, b;
@@ -194,8 +186,7 @@ text_value(struct builtin_ctx *ctx, const char *text)
 }
 
 enum builtin_status
-builtin_net_cidr_expand(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_net_cidr_expand(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct network net;
 	struct value *items;
@@ -288,8 +279,7 @@ merge_element(struct builtin_ctx *ctx, struct value v, struct network *ret)
 	if (!ip_is_v4(ret->ip))
 		return builtin_fail(ctx, "IPv6 invalid: needs prefix length");
 	first = (unsigned)(ret->ip >> 24 & 0xff);
-	ret->bits = IP_BITS - IP4_BITS +
-	    (first < 0x80 ? 8 : first < 0xc0 ? 16 : 24);
+	ret->bits = IP_BITS - IP4_BITS + (first < 0x80 ? 8 : first < 0xc0 ? 16 : 24);
 	ret->v4 = true;
 	return BUILTIN_OK;
 }
@@ -306,8 +296,8 @@ add_network(struct merge_result *m, ip_number ip, unsigned bits)
 
 	if (!builtin_charge_steps(m->ctx, CIDR_WORK))
 		return BUILTIN_HALT;
-	if (!arena_room(m->ctx->arena, (m->texts.cap + 8) *
-	    (2 * sizeof(struct value) + sizeof(whole))))
+	if (!arena_room(m->ctx->arena,
+		(m->texts.cap + 8) * (2 * sizeof(struct value) + sizeof(whole))))
 		return builtin_memory_exceeded(m->ctx);
 	ip_format(ip, text);
 	snprintf(whole, sizeof(whole), "%s/%u", text,
@@ -343,8 +333,7 @@ add_range(struct merge_result *m, const struct ip_range *range)
 }
 
 enum builtin_status
-builtin_net_cidr_merge(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_net_cidr_merge(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct merge_result m = { .ctx = ctx };
 	struct network *nets;

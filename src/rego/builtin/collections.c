@@ -6,21 +6,20 @@
 #include <stdlib.h>
 
 enum builtin_status
-builtin_count(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_count(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value v = args[0];
 
 	UNUSED(ctx);
-	*ret = value_int(v.tag == VALUE_STRING ?
-	    (int64_t)utf8_count(value_str(v)) : (int64_t)v.len);
+	*ret = value_int(v.tag == VALUE_STRING ? (int64_t)utf8_count(value_str(v)) :
+						 (int64_t)v.len);
 	return BUILTIN_OK;
 }
 
 /* Folds all numbers with `op`, starting from `start`. */
 static enum builtin_status
-fold(struct builtin_ctx *ctx, enum value_arith op, struct value start,
-    struct value v, struct value *ret)
+fold(struct builtin_ctx *ctx, enum value_arith op, struct value start, struct value v,
+    struct value *ret)
 {
 	struct value all = start;
 	bool exact = true;
@@ -31,19 +30,17 @@ fold(struct builtin_ctx *ctx, enum value_arith op, struct value start,
 		return BUILTIN_HALT;
 	for (i = 0; i < v.len; i++) {
 		if (!value_is_number(v.items[i]))
-			return builtin_element_fail(ctx, 1, "number", v,
-			    v.items[i]);
+			return builtin_element_fail(ctx, 1, "number", v, v.items[i]);
 		exact = exact && value_is_integral(v.items[i]);
 	}
 	if (!exact)
-		return builtin_status_from_err(ctx, value_float_fold(ctx->arena, op,
-		    v.items, v.len, ret, &ctx->diag));
+		return builtin_status_from_err(ctx,
+		    value_float_fold(ctx->arena, op, v.items, v.len, ret, &ctx->diag));
 	for (i = 0; i < v.len; i += n) {
 		n = MIN(v.len - i, (uint32_t)BUILTIN_FUEL_STRIDE);
 		if (!builtin_charge_steps(ctx, n + value_total_size(all)))
 			return BUILTIN_HALT;
-		e = value_integer_fold(ctx->arena, op, all, v.items + i, n,
-		    &all, &ctx->diag);
+		e = value_integer_fold(ctx->arena, op, all, v.items + i, n, &all, &ctx->diag);
 		if (e != OK)
 			return builtin_status_from_err(ctx, e);
 		if (arena_over(ctx->arena))
@@ -54,15 +51,13 @@ fold(struct builtin_ctx *ctx, enum value_arith op, struct value start,
 }
 
 enum builtin_status
-builtin_sum(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_sum(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return fold(ctx, VALUE_ADD, value_int(0), args[0], ret);
 }
 
 enum builtin_status
-builtin_product(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_product(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return fold(ctx, VALUE_MUL, value_int(1), args[0], ret);
 }
@@ -88,15 +83,13 @@ extreme(struct builtin_ctx *ctx, int sign, struct value v, struct value *ret)
 }
 
 enum builtin_status
-builtin_max(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_max(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return extreme(ctx, 1, args[0], ret);
 }
 
 enum builtin_status
-builtin_min(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_min(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return extreme(ctx, -1, args[0], ret);
 }
@@ -108,8 +101,7 @@ compare_values(const void *a, const void *b)
 }
 
 enum builtin_status
-builtin_sort(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_sort(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value v = args[0];
 	struct value *items;
@@ -128,8 +120,7 @@ builtin_sort(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_all_true(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_all_true(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	bool all = true;
 	size_t i;
@@ -141,8 +132,7 @@ builtin_all_true(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_any_true(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_any_true(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	bool any = false;
 	size_t i;
@@ -165,8 +155,7 @@ append(struct value *items, size_t n, struct value from)
 }
 
 enum builtin_status
-builtin_array_concat(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_array_concat(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value *items;
 	size_t n;
@@ -185,8 +174,7 @@ builtin_array_concat(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_array_flatten(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_array_flatten(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value v = args[0];
 	struct value *items;
@@ -209,8 +197,7 @@ builtin_array_flatten(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_array_slice(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_array_slice(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	int64_t from, to = 0, len = args[0].len;
 
@@ -220,14 +207,12 @@ builtin_array_slice(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_TYPE_ERROR;
 	to = MAX(0, MIN(to, len));
 	from = MAX(0, MIN(from, to));
-	*ret = value_array(from == to ? NULL : args[0].items + from,
-	    (size_t)(to - from));
+	*ret = value_array(from == to ? NULL : args[0].items + from, (size_t)(to - from));
 	return BUILTIN_OK;
 }
 
 enum builtin_status
-builtin_array_reverse(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_array_reverse(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value v = args[0];
 	struct value *items = builtin_items(ctx, v.len);
@@ -262,8 +247,7 @@ merge_sets(struct builtin_ctx *ctx, struct value a, struct value b, unsigned kee
 			c = 1;
 		else
 			c = j == b.len ? -1 : value_cmp(a.items[i], b.items[j]);
-		if ((c < 0 && (keep & KEEP_LEFT) != 0) ||
-		    (c == 0 && (keep & KEEP_BOTH) != 0))
+		if ((c < 0 && (keep & KEEP_LEFT) != 0) || (c == 0 && (keep & KEEP_BOTH) != 0))
 			items[n++] = a.items[i];
 		else if (c > 0 && (keep & KEEP_RIGHT) != 0)
 			items[n++] = b.items[j];
@@ -276,8 +260,7 @@ merge_sets(struct builtin_ctx *ctx, struct value a, struct value b, unsigned kee
 
 /* As in OPA, equal numbers with different spellings are taken from the smaller set. */
 static enum builtin_status
-intersect(struct builtin_ctx *ctx, struct value a, struct value b,
-    struct value *ret)
+intersect(struct builtin_ctx *ctx, struct value a, struct value b, struct value *ret)
 {
 	if (b.len < a.len)
 		return merge_sets(ctx, b, a, KEEP_BOTH, ret);
@@ -285,23 +268,19 @@ intersect(struct builtin_ctx *ctx, struct value a, struct value b,
 }
 
 enum builtin_status
-builtin_set_and(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_set_and(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return intersect(ctx, args[0], args[1], ret);
 }
 
 enum builtin_status
-builtin_set_or(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_set_or(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return merge_sets(ctx, args[0], args[1],
-	    KEEP_LEFT | KEEP_BOTH | KEEP_RIGHT, ret);
+	return merge_sets(ctx, args[0], args[1], KEEP_LEFT | KEEP_BOTH | KEEP_RIGHT, ret);
 }
 
 enum builtin_status
-builtin_set_diff(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_set_diff(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return merge_sets(ctx, args[0], args[1], KEEP_LEFT, ret);
 }
@@ -314,8 +293,7 @@ all_sets(struct builtin_ctx *ctx, struct value sets, size_t *ret_n)
 
 	for (i = 0; i < sets.len; i++) {
 		if (sets.items[i].tag != VALUE_SET) {
-			IGNORE_RESULT(builtin_operand_fail(ctx, 1, "set",
-			    sets.items[i]));
+			IGNORE_RESULT(builtin_operand_fail(ctx, 1, "set", sets.items[i]));
 			return false;
 		}
 		n += sets.items[i].len;
@@ -325,8 +303,7 @@ all_sets(struct builtin_ctx *ctx, struct value sets, size_t *ret_n)
 }
 
 enum builtin_status
-builtin_intersection(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_intersection(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value sets = args[0], left;
 	enum builtin_status status = BUILTIN_OK;
@@ -343,8 +320,7 @@ builtin_intersection(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_union(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_union(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value sets = args[0];
 	struct value *items;

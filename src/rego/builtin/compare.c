@@ -10,15 +10,13 @@ charge_comparison(struct builtin_ctx *ctx, struct value a, struct value b)
 {
 	uint64_t size = MIN(value_total_size(a), value_total_size(b));
 
-	return size < COMPARED_PER_STEP ||
-	    builtin_charge_steps(ctx, size / COMPARED_PER_STEP);
+	return size < COMPARED_PER_STEP || builtin_charge_steps(ctx, size / COMPARED_PER_STEP);
 }
 
 /* Comparisons have no type errors, because values of different types are
  * ordered too. */
 #define COMPARISON(name, op) \
-	enum builtin_status \
-	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
+	enum builtin_status builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
 		if (!charge_comparison(ctx, args[0], args[1])) \
@@ -35,8 +33,7 @@ COMPARISON(gt, >)
 COMPARISON(gte, >=)
 
 #define TYPE_TEST(name, condition) \
-	enum builtin_status \
-	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
+	enum builtin_status builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
 		struct value v = args[0]; \
@@ -53,8 +50,7 @@ TYPE_TEST(is_set, v.tag == VALUE_SET)
 TYPE_TEST(is_string, v.tag == VALUE_STRING)
 
 enum builtin_status
-builtin_type_name(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_type_name(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(ctx);
 	*ret = value_string_c(value_type_name(args[0]));
@@ -63,8 +59,7 @@ builtin_type_name(struct builtin_ctx *ctx, const struct value *args,
 
 /* These casts return their operand; the table has already checked its type. */
 #define CAST(name) \
-	enum builtin_status \
-	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
+	enum builtin_status builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
 		UNUSED(ctx); \
@@ -77,8 +72,7 @@ CAST(cast_object)
 CAST(cast_string)
 
 enum builtin_status
-builtin_cast_array(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_cast_array(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(ctx);
 	*ret = value_array(args[0].items, args[0].len);
@@ -86,8 +80,7 @@ builtin_cast_array(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_cast_set(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_cast_set(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value *items;
 
@@ -105,8 +98,7 @@ builtin_cast_set(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_member_2(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_member_2(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value in = args[1];
 	bool found = false;
@@ -128,13 +120,11 @@ builtin_member_2(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_member_3(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_member_3(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value key = args[0], val = args[1], got;
 
 	UNUSED(ctx);
-	got = value_is_collection(args[2]) ? value_get(args[2], key) :
-	    VALUE_UNDEF;
+	got = value_is_collection(args[2]) ? value_get(args[2], key) : VALUE_UNDEF;
 	return builtin_bool(value_defined(got) && value_eq(got, val), ret);
 }

@@ -6,8 +6,7 @@
 #include "rego/builtin/helpers.h"
 
 static enum builtin_status
-hex_result(struct builtin_ctx *ctx, const unsigned char *bytes, size_t n,
-    struct value *ret)
+hex_result(struct builtin_ctx *ctx, const unsigned char *bytes, size_t n, struct value *ret)
 {
 	char *text = arena_alloc(ctx->arena, 2 * n + 1);
 
@@ -17,8 +16,7 @@ hex_result(struct builtin_ctx *ctx, const unsigned char *bytes, size_t n,
 }
 
 static enum builtin_status
-digest(struct builtin_ctx *ctx, const EVP_MD *md, const struct value *args,
-    struct value *ret)
+digest(struct builtin_ctx *ctx, const EVP_MD *md, const struct value *args, struct value *ret)
 {
 	unsigned char out[EVP_MAX_MD_SIZE];
 	unsigned len = 0;
@@ -31,24 +29,21 @@ digest(struct builtin_ctx *ctx, const EVP_MD *md, const struct value *args,
 }
 
 static enum builtin_status
-hmac(struct builtin_ctx *ctx, const EVP_MD *md, const struct value *args,
-    struct value *ret)
+hmac(struct builtin_ctx *ctx, const EVP_MD *md, const struct value *args, struct value *ret)
 {
 	unsigned char out[EVP_MAX_MD_SIZE];
 	unsigned len = 0;
 
 	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
-	if (HMAC(md, args[1].text, (int)args[1].len,
-	    (const unsigned char *)args[0].text, args[0].len, out,
-	    &len) == NULL)
+	if (HMAC(md, args[1].text, (int)args[1].len, (const unsigned char *)args[0].text,
+		args[0].len, out, &len) == NULL)
 		return builtin_fail(ctx, "the digest is not available");
 	return hex_result(ctx, out, len, ret);
 }
 
 #define DIGEST(name, impl, md) \
-	enum builtin_status \
-	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
+	enum builtin_status builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
 		return impl(ctx, md(), args, ret); \
@@ -62,10 +57,10 @@ DIGEST(crypto_hmac_sha256, hmac, EVP_sha256)
 DIGEST(crypto_hmac_sha512, hmac, EVP_sha512)
 
 enum builtin_status
-builtin_crypto_hmac_equal(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_crypto_hmac_equal(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(ctx);
-	return builtin_bool(args[0].len == args[1].len && CRYPTO_memcmp(
-	    args[0].text, args[1].text, args[0].len) == 0, ret);
+	return builtin_bool(args[0].len == args[1].len &&
+		CRYPTO_memcmp(args[0].text, args[1].text, args[0].len) == 0,
+	    ret);
 }

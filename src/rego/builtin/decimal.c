@@ -80,8 +80,7 @@ add_fixed(struct buf *out, struct str digits, int64_t point)
 }
 
 struct str
-decimal_text(struct builtin_ctx *ctx, struct value v, int lo, int hi,
-    int exponent_digits)
+decimal_text(struct builtin_ctx *ctx, struct value v, int lo, int hi, int exponent_digits)
 {
 	struct decimal d;
 	struct buf out = { 0 };
@@ -96,8 +95,8 @@ decimal_text(struct builtin_ctx *ctx, struct value v, int lo, int hi,
 		add_fixed(&out, digits, point);
 	} else {
 		add_fixed(&out, digits, 1);
-		buf_printf(&out, "e%c%0*lld", point < 1 ? '-' : '+',
-		    exponent_digits, (long long)llabs(point - 1));
+		buf_printf(&out, "e%c%0*lld", point < 1 ? '-' : '+', exponent_digits,
+		    (long long)llabs(point - 1));
 	}
 	digits = buf_move(ctx->arena, &out);
 	buf_fini(&d.digits);

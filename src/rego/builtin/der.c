@@ -33,13 +33,11 @@ read_length(struct der in, size_t *ret_len, size_t *ret_head)
 }
 
 bool
-der_read_any(struct der *in, unsigned *ret_tag, struct der *ret_body,
-    struct der *ret_whole)
+der_read_any(struct der *in, unsigned *ret_tag, struct der *ret_body, struct der *ret_whole)
 {
 	size_t len, head;
 
-	if (!read_length(*in, &len, &head) || (in->p[0] & 0x1f) == 0x1f ||
-	    len > in->len - head)
+	if (!read_length(*in, &len, &head) || (in->p[0] & 0x1f) == 0x1f || len > in->len - head)
 		return false;
 	*ret_tag = in->p[0];
 	if (ret_whole != NULL)
@@ -69,10 +67,11 @@ der_fail(struct builtin_ctx *ctx, struct der in)
 	struct der body;
 	unsigned tag;
 
-	return builtin_fail(ctx, "asn1: %s", in.len < 2 ?
-	    "syntax error: sequence truncated" :
-	    in.p[0] == DER_SEQUENCE && !der_read_any(&in, &tag, &body, NULL) ?
-	    "syntax error: data truncated" : "structure error");
+	return builtin_fail(ctx, "asn1: %s",
+	    in.len < 2 ? "syntax error: sequence truncated" :
+		in.p[0] == DER_SEQUENCE && !der_read_any(&in, &tag, &body, NULL) ?
+			 "syntax error: data truncated" :
+			 "structure error");
 }
 
 /* -- scalars --------------------------------------------------------------- */
@@ -92,9 +91,9 @@ der_bool(struct der *in, bool *ret)
 static bool
 is_integer(struct der body)
 {
-	return body.len == 1 || (body.len > 1 &&
-	    !(body.p[0] == 0 && body.p[1] < 0x80) &&
-	    !(body.p[0] == 0xff && body.p[1] >= 0x80));
+	return body.len == 1 ||
+	    (body.len > 1 && !(body.p[0] == 0 && body.p[1] < 0x80) &&
+		!(body.p[0] == 0xff && body.p[1] >= 0x80));
 }
 
 bool
@@ -115,8 +114,7 @@ der_int(struct der *in, unsigned tag, int64_t *ret)
 bool
 der_integer(struct der *in, struct der *ret, bool *ret_negative)
 {
-	if (!der_read(in, DER_INTEGER, ret) || !is_integer(*ret) ||
-	    ret->len > INTEGER_BYTES_MAX)
+	if (!der_read(in, DER_INTEGER, ret) || !is_integer(*ret) || ret->len > INTEGER_BYTES_MAX)
 		return false;
 	*ret_negative = ret->p[0] >= 0x80;
 	return true;
@@ -133,8 +131,8 @@ der_bits(struct builtin_ctx *ctx, struct der *in, struct der *ret)
 		return false;
 	unused = body.p[0];
 	body = (struct der){ body.p + 1, body.len - 1 };
-	if (unused > 7 || (unused > 0 && (body.len == 0 ||
-	    (body.p[body.len - 1] & ((1u << unused) - 1)) != 0)))
+	if (unused > 7 ||
+	    (unused > 0 && (body.len == 0 || (body.p[body.len - 1] & ((1u << unused) - 1)) != 0)))
 		return false;
 	*ret = body;
 	if (unused == 0)
@@ -156,41 +154,35 @@ two_digits(const unsigned char *p)
 }
 
 bool
-der_time(struct builtin_ctx *ctx, struct der *in, int64_t *ret_s,
-    struct value *ret)
+der_time(struct builtin_ctx *ctx, struct der *in, int64_t *ret_s, struct value *ret)
 {
-	static const unsigned char days[] = { 31, 28, 31, 30, 31, 30, 31, 31,
-		30, 31, 30, 31 };
+	static const unsigned char days[] = { 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31 };
 	bool utc = der_next_is(*in, DER_UTC_TIME);
 	size_t digits = utc ? 12 : 14, i;
 	unsigned year, month, day, hour, minute, second;
 	struct der body;
 
-	if (!der_read(in, utc ? DER_UTC_TIME : DER_TIME, &body) ||
-	    body.len != digits + 1 || body.p[digits] != 'Z')
+	if (!der_read(in, utc ? DER_UTC_TIME : DER_TIME, &body) || body.len != digits + 1 ||
+	    body.p[digits] != 'Z')
 		return false;
 	for (i = 0; i < digits; i++)
 		if (body.p[i] < '0' || body.p[i] > '9')
 			return false;
 	/* Two-digit years cover 1950 to 2049. */
-	year = utc ?
-	    two_digits(body.p) + (two_digits(body.p) < 50 ? 2000u : 1900u) :
-	    two_digits(body.p) * 100 + two_digits(body.p + 2);
+	year = utc ? two_digits(body.p) + (two_digits(body.p) < 50 ? 2000u : 1900u) :
+		     two_digits(body.p) * 100 + two_digits(body.p + 2);
 	i = utc ? 2 : 4;
 	month = two_digits(body.p + i);
 	day = two_digits(body.p + i + 2);
 	hour = two_digits(body.p + i + 4);
 	minute = two_digits(body.p + i + 6);
 	second = two_digits(body.p + i + 8);
-	if (month < 1 || month > 12 || day < 1 || hour > 23 || minute > 59 ||
-	    second > 59 || day > days[month - 1] +
-	    (month == 2 && is_leap_year(year) ? 1u : 0u))
+	if (month < 1 || month > 12 || day < 1 || hour > 23 || minute > 59 || second > 59 ||
+	    day > days[month - 1] + (month == 2 && is_leap_year(year) ? 1u : 0u))
 		return false;
-	*ret_s = days_from_date(year, month, day) * 86400 + hour * 3600 +
-	    minute * 60 + second;
-	*ret = value_string_c(arena_printf(ctx->arena,
-	    "%04u-%02u-%02uT%02u:%02u:%02uZ", year, month, day, hour, minute,
-	    second));
+	*ret_s = days_from_date(year, month, day) * 86400 + hour * 3600 + minute * 60 + second;
+	*ret = value_string_c(arena_printf(ctx->arena, "%04u-%02u-%02uT%02u:%02u:%02uZ", year,
+	    month, day, hour, minute, second));
 	return true;
 }
 
@@ -241,8 +233,7 @@ der_dotted(struct builtin_ctx *ctx, struct value arcs)
 	struct buf text = { 0 };
 
 	for (uint32_t i = 0; i < arcs.len; i++)
-		buf_printf(&text, "%s%lld", i == 0 ? "" : ".",
-		    (long long)arcs.items[i].i);
+		buf_printf(&text, "%s%lld", i == 0 ? "" : ".", (long long)arcs.items[i].i);
 	return value_string_c(buf_move(ctx->arena, &text).p);
 }
 
@@ -252,8 +243,7 @@ der_dotted(struct builtin_ctx *ctx, struct value arcs)
 static bool
 is_printable(unsigned char c)
 {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-	    (c >= '0' && c <= '9') ||
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
 	    (c != '\0' && strchr("'()+,-./ :=?*&", c) != NULL);
 }
 
@@ -280,23 +270,19 @@ all_bytes_match(struct der body, bool (*is)(unsigned char))
 
 /* Converts a string of `width`-byte characters to UTF-8. */
 static bool
-read_wide(struct builtin_ctx *ctx, struct der body, size_t width,
-    struct value *ret)
+read_wide(struct builtin_ctx *ctx, struct der body, size_t width, struct value *ret)
 {
 	char *out = arena_alloc(ctx->arena, 3 * body.len + 1);
 	size_t len = 0;
 
 	if (body.len % width != 0)
 		return false;
-	if (width == 2 && body.len >= 2 && body.p[body.len - 1] == 0 &&
-	    body.p[body.len - 2] == 0)
+	if (width == 2 && body.len >= 2 && body.p[body.len - 1] == 0 && body.p[body.len - 2] == 0)
 		body.len -= 2; /* drop the NUL terminator */
 	for (size_t i = 0; i < body.len; i += width) {
-		uint32_t c = width == 1 ? body.p[i] :
-		    (uint32_t)body.p[i] << 8 | body.p[i + 1];
+		uint32_t c = width == 1 ? body.p[i] : (uint32_t)body.p[i] << 8 | body.p[i + 1];
 
-		if (c >= 0xfffe || (c >= 0xfdd0 && c <= 0xfdef) ||
-		    (c >= 0xd800 && c <= 0xdfff))
+		if (c >= 0xfffe || (c >= 0xfdd0 && c <= 0xfdef) || (c >= 0xd800 && c <= 0xdfff))
 			return false;
 		len += utf8_encode(c, out + len);
 	}
@@ -305,8 +291,8 @@ read_wide(struct builtin_ctx *ctx, struct der body, size_t width,
 }
 
 bool
-der_text(struct builtin_ctx *ctx, unsigned tag, struct der body,
-    struct value *ret, const char **ret_error)
+der_text(struct builtin_ctx *ctx, unsigned tag, struct der body, struct value *ret,
+    const char **ret_error)
 {
 	bool ok;
 
@@ -332,8 +318,7 @@ der_text(struct builtin_ctx *ctx, unsigned tag, struct der body,
 		ok = all_bytes_match(body, is_numeric);
 		break;
 	default:
-		*ret_error = arena_printf(ctx->arena,
-		    "unsupported string type: %u", tag);
+		*ret_error = arena_printf(ctx->arena, "unsupported string type: %u", tag);
 		return false;
 	}
 	*ret = der_string(ctx, body);
@@ -354,8 +339,7 @@ der_number(struct builtin_ctx *ctx, struct der bytes)
 		return ret;
 	n = BN_bin2bn(bytes.p, (int)bytes.len, NULL);
 	text = n == NULL ? NULL : BN_bn2dec(n);
-	MUST(text != NULL &&
-	    value_number_parse(ctx->arena, str_from_c(text), &ret, NULL) == OK);
+	MUST(text != NULL && value_number_parse(ctx->arena, str_from_c(text), &ret, NULL) == OK);
 	OPENSSL_free(text);
 	BN_free(n);
 	return ret;
@@ -364,8 +348,8 @@ der_number(struct builtin_ctx *ctx, struct der bytes)
 struct value
 der_base64(struct builtin_ctx *ctx, struct der bytes)
 {
-	struct value raw = value_string(str_from((const char *)bytes.p,
-	    bytes.len)), ret = value_string_c("");
+	struct value raw = value_string(str_from((const char *)bytes.p, bytes.len)),
+		     ret = value_string_c("");
 
 	/* This fails only at the memory limit, which the evaluation detects itself. */
 	IGNORE_RESULT(builtin_base64_encode(ctx, &raw, &ret));

@@ -33,8 +33,7 @@ enum der_tag {
 
 /* Reads any element and returns its tag, its contents and, unless `ret_whole`
  * is NULL, its full encoding. Consumes nothing on failure. */
-bool der_read_any(struct der *in, unsigned *ret_tag, struct der *ret_body,
-    struct der *ret_whole);
+bool der_read_any(struct der *in, unsigned *ret_tag, struct der *ret_body, struct der *ret_whole);
 /* Reads the contents of the next element if it has this tag. */
 bool der_read(struct der *in, unsigned tag, struct der *ret_body);
 
@@ -59,15 +58,14 @@ bool der_integer(struct der *in, struct der *ret, bool *ret_negative);
 /* Reads a BIT STRING and shifts out its unused bits. */
 bool der_bits(struct builtin_ctx *ctx, struct der *in, struct der *ret);
 /* Reads a UTCTime or GeneralizedTime as Unix seconds and as an RFC 3339 string. */
-bool der_time(struct builtin_ctx *ctx, struct der *in, int64_t *ret_s,
-    struct value *ret);
+bool der_time(struct builtin_ctx *ctx, struct der *in, int64_t *ret_s, struct value *ret);
 /* Decodes the contents of an OBJECT IDENTIFIER into an array of arcs. */
 bool der_oid(struct builtin_ctx *ctx, struct der body, struct value *ret);
 /* Returns the arcs in dotted notation. */
 struct value der_dotted(struct builtin_ctx *ctx, struct value arcs);
 /* Decodes any ASN.1 string type to UTF-8. Sets `*ret_error` on failure. */
-bool der_text(struct builtin_ctx *ctx, unsigned tag, struct der body,
-    struct value *ret, const char **ret_error);
+bool der_text(struct builtin_ctx *ctx, unsigned tag, struct der body, struct value *ret,
+    const char **ret_error);
 
 /* Records the error that Go's encoding/asn1 reports for a malformed structure. */
 enum builtin_status der_fail(struct builtin_ctx *ctx, struct der in);

@@ -9,14 +9,12 @@
 
 /* -- base64 ---------------------------------------------------------------- */
 
-static const char base64_std[] =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-static const char base64_url[] =
-    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+static const char base64_std[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+static const char base64_url[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 static enum builtin_status
-base64_encode(struct builtin_ctx *ctx, const char *alphabet, bool pad,
-    struct str s, struct value *ret)
+base64_encode(struct builtin_ctx *ctx, const char *alphabet, bool pad, struct str s,
+    struct value *ret)
 {
 	struct sink sink;
 	uint32_t bits;
@@ -27,12 +25,10 @@ base64_encode(struct builtin_ctx *ctx, const char *alphabet, bool pad,
 		n = MIN(s.len - i, 3);
 		bits = 0;
 		for (k = 0; k < 3; k++)
-			bits = bits << 8 |
-			    (k < n ? (unsigned char)s.p[i + k] : 0u);
+			bits = bits << 8 | (k < n ? (unsigned char)s.p[i + k] : 0u);
 		for (k = 0; k < 4; k++) {
 			if (k <= n)
-				sink_byte(&sink,
-				    alphabet[bits >> (18 - 6 * k) & 63]);
+				sink_byte(&sink, alphabet[bits >> (18 - 6 * k) & 63]);
 			else if (pad)
 				sink_byte(&sink, '=');
 		}
@@ -58,8 +54,7 @@ skip_line_ends(struct str s, size_t i)
  * number of data characters (0 at the end), or -1 with the offending offset in
  * `*i`. */
 static int
-base64_group(const char *alphabet, struct str s, size_t *i,
-    unsigned char bits[4])
+base64_group(const char *alphabet, struct str s, size_t *i, unsigned char bits[4])
 {
 	const char *at;
 	int k = 0;
@@ -134,11 +129,9 @@ base64url_read(struct builtin_ctx *ctx, struct str s, struct buf *out)
 	bool ok;
 
 	if (str_ends_with(s, STR("=")) || s.len % 4 == 0)
-		return base64_read(s, true, out, &bad) ? BUILTIN_OK :
-		    bad_base64(ctx, bad);
+		return base64_read(s, true, out, &bad) ? BUILTIN_OK : bad_base64(ctx, bad);
 	if (s.len % 4 == 1)
-		return builtin_fail(ctx, "illegal base64url string: " STR_FMT,
-		    STR_ARG(s));
+		return builtin_fail(ctx, "illegal base64url string: " STR_FMT, STR_ARG(s));
 	buf_add_str(&padded, s);
 	buf_add_c(&padded, s.len % 4 == 2 ? "==" : "=");
 	ok = base64_read(buf_str(&padded), true, out, &bad);
@@ -155,59 +148,52 @@ sink_init_sized(struct sink *sink, struct builtin_ctx *ctx, size_t len)
 }
 
 enum builtin_status
-builtin_base64_encode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_base64_encode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return base64_encode(ctx, base64_std, true, value_str(args[0]), ret);
 }
 
 enum builtin_status
-builtin_base64url_encode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_base64url_encode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return base64_encode(ctx, base64_url, true, value_str(args[0]), ret);
 }
 
 enum builtin_status
-builtin_base64url_encode_no_pad(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_base64url_encode_no_pad(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	return base64_encode(ctx, base64_url, false, value_str(args[0]), ret);
 }
 
 enum builtin_status
-builtin_base64_decode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_base64_decode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct sink sink;
 	size_t bad;
 
 	sink_init_sized(&sink, ctx, args[0].len);
-	if (sink.full ||
-	    base64_read(value_str(args[0]), false, &sink.buf, &bad))
+	if (sink.full || base64_read(value_str(args[0]), false, &sink.buf, &bad))
 		return sink_end(&sink, ret);
 	sink_drop(&sink);
 	return bad_base64(ctx, bad);
 }
 
 enum builtin_status
-builtin_base64_is_valid(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_base64_is_valid(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct buf bytes = { 0 };
 	size_t bad;
 	bool ok;
 
 	UNUSED(ctx);
-	ok = args[0].tag == VALUE_STRING &&
-	    base64_read(value_str(args[0]), false, &bytes, &bad);
+	ok = args[0].tag == VALUE_STRING && base64_read(value_str(args[0]), false, &bytes, &bad);
 	buf_fini(&bytes);
 	return builtin_bool(ok, ret);
 }
 
 enum builtin_status
-builtin_base64url_decode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_base64url_decode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status = BUILTIN_OK;
 	struct sink sink;
@@ -224,8 +210,7 @@ builtin_base64url_decode(struct builtin_ctx *ctx, const struct value *args,
 /* -- hexadecimal ----------------------------------------------------------- */
 
 enum builtin_status
-builtin_hex_encode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_hex_encode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str s = value_str(args[0]);
 	struct sink sink;
@@ -252,14 +237,12 @@ bad_hex(struct builtin_ctx *ctx, char c)
 	if (byte >= 0xa0)
 		text[utf8_encode(byte, text)] = '\0';
 	if (byte >= ' ' && (byte < 0x7f || byte >= 0xa1) && byte != 0xad)
-		return builtin_fail(ctx,
-		    "encoding/hex: invalid byte: U+%04X '%s'", byte, text);
+		return builtin_fail(ctx, "encoding/hex: invalid byte: U+%04X '%s'", byte, text);
 	return builtin_fail(ctx, "encoding/hex: invalid byte: U+%04X", byte);
 }
 
 enum builtin_status
-builtin_hex_decode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_hex_decode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str s = value_str(args[0]);
 	struct sink sink;
@@ -272,8 +255,7 @@ builtin_hex_decode(struct builtin_ctx *ctx, const struct value *args,
 		return builtin_fail(ctx, "encoding/hex: odd length hex string");
 	sink_init(&sink, ctx);
 	for (i = 0; i < s.len; i += 2)
-		sink_byte(&sink,
-		    (char)(ascii_hex(s.p[i]) << 4 | ascii_hex(s.p[i + 1])));
+		sink_byte(&sink, (char)(ascii_hex(s.p[i]) << 4 | ascii_hex(s.p[i + 1])));
 	return sink_end(&sink, ret);
 }
 
@@ -287,8 +269,7 @@ query_escape(struct sink *sink, struct str s)
 	for (i = 0; i < s.len; i++) {
 		unsigned char c = (unsigned char)s.p[i];
 
-		if ((c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
-		    (c >= 'a' && c <= 'z') ||
+		if ((c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') ||
 		    (c != '\0' && strchr("-_.~", c) != NULL)) {
 			sink_byte(sink, (char)c);
 		} else if (c == ' ') {
@@ -315,26 +296,22 @@ query_unescape(struct builtin_ctx *ctx, struct str s, struct value *ret)
 			sink_byte(&sink, s.p[i] == '+' ? ' ' : s.p[i]);
 			continue;
 		}
-		if (i + 2 >= s.len || ascii_hex(s.p[i + 1]) < 0 ||
-		    ascii_hex(s.p[i + 2]) < 0) {
+		if (i + 2 >= s.len || ascii_hex(s.p[i + 1]) < 0 || ascii_hex(s.p[i + 2]) < 0) {
 			sink_drop(&sink);
-			value_to_rego(value_string(str_from(s.p + i,
-			    MIN(s.len - i, 3))), &quoted);
+			value_to_rego(value_string(str_from(s.p + i, MIN(s.len - i, 3))), &quoted);
 			IGNORE_RESULT(builtin_fail(ctx, "invalid URL escape %s",
 			    buf_cstr(&quoted)));
 			buf_fini(&quoted);
 			return BUILTIN_ERROR;
 		}
-		sink_byte(&sink,
-		    (char)(ascii_hex(s.p[i + 1]) << 4 | ascii_hex(s.p[i + 2])));
+		sink_byte(&sink, (char)(ascii_hex(s.p[i + 1]) << 4 | ascii_hex(s.p[i + 2])));
 		i += 2;
 	}
 	return sink_end(&sink, ret);
 }
 
 enum builtin_status
-builtin_urlquery_encode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_urlquery_encode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct sink sink;
 
@@ -344,8 +321,7 @@ builtin_urlquery_encode(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_urlquery_decode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_urlquery_decode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return query_unescape(ctx, value_str(args[0]), ret);
 }
@@ -361,11 +337,9 @@ add_parameter(struct sink *sink, struct str key, struct str val)
 }
 
 enum builtin_status
-builtin_urlquery_encode_object(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_urlquery_encode_object(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	static const char bad[] = "operand 1 values must be string, "
-	    "array[string], or set[string]";
+	static const char bad[] = "operand 1 values must be string, array[string], or set[string]";
 	struct value object, v;
 	struct sink sink;
 	struct str key;
@@ -407,12 +381,10 @@ read_parameter(struct builtin_ctx *ctx, struct str s, struct value_pair *ret)
 	enum builtin_status status;
 
 	if (s.len > 0 && memchr(s.p, ';', s.len) != NULL)
-		return builtin_fail(ctx,
-		    "invalid semicolon separator in query");
+		return builtin_fail(ctx, "invalid semicolon separator in query");
 	status = query_unescape(ctx, str_from(s.p, cut), &ret->key);
 	if (status == BUILTIN_OK)
-		status = query_unescape(ctx, str_from(s.p + from, s.len - from),
-		    &ret->val);
+		status = query_unescape(ctx, str_from(s.p + from, s.len - from), &ret->val);
 	return status;
 }
 
@@ -427,8 +399,7 @@ compare_keys(const void *a, const void *b)
 
 /* Groups the parameters into an object of arrays, preserving the order of values. */
 static enum builtin_status
-group_parameters(struct builtin_ctx *ctx, const struct value_pair *all,
-    size_t n, struct value *ret)
+group_parameters(struct builtin_ctx *ctx, const struct value_pair *all, size_t n, struct value *ret)
 {
 	const struct value_pair **order = mem_calloc(n, sizeof(*order));
 	struct value_pair *pairs = builtin_pairs(ctx, n);
@@ -457,8 +428,7 @@ group_parameters(struct builtin_ctx *ctx, const struct value_pair *all,
 }
 
 enum builtin_status
-builtin_urlquery_decode_object(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_urlquery_decode_object(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str s = value_str(args[0]);
 	struct value_pair *all;
@@ -475,8 +445,7 @@ builtin_urlquery_decode_object(struct builtin_ctx *ctx,
 		if (i < s.len && s.p[i] != '&')
 			continue;
 		if (i > from) {
-			status = read_parameter(ctx,
-			    str_from(s.p + from, i - from), &all[n++]);
+			status = read_parameter(ctx, str_from(s.p + from, i - from), &all[n++]);
 			if (status != BUILTIN_OK)
 				return status;
 		}

@@ -8,8 +8,7 @@
  * false and the offset of the first invalid byte. */
 bool base64_read(struct str text, bool url, struct buf *out, size_t *ret_bad);
 /* Decodes base64url with or without padding, and reports OPA's errors. */
-enum builtin_status base64url_read(struct builtin_ctx *ctx, struct str text,
-    struct buf *out);
+enum builtin_status base64url_read(struct builtin_ctx *ctx, struct str text, struct buf *out);
 
 enum { PEM_BLOCKS_MAX = 1000 }; /* per input */
 

@@ -36,15 +36,14 @@ patterns_clear(struct builtin_cache *cache)
 void *
 cache_find_pattern(struct builtin_ctx *ctx, struct str key)
 {
-	struct cached_object *pattern =
-	    map_get(&builtin_get_cache(ctx)->patterns, key);
+	struct cached_object *pattern = map_get(&builtin_get_cache(ctx)->patterns, key);
 
 	return pattern == NULL ? NULL : pattern->object;
 }
 
 void
-cache_add_pattern(struct builtin_ctx *ctx, struct str key,
-    struct cached_object pattern, size_t bytes)
+cache_add_pattern(struct builtin_ctx *ctx, struct str key, struct cached_object pattern,
+    size_t bytes)
 {
 	struct builtin_cache *cache = builtin_get_cache(ctx);
 
@@ -52,8 +51,7 @@ cache_add_pattern(struct builtin_ctx *ctx, struct str key,
 	    cache->pattern_bytes + bytes > CACHE_BYTES_MAX)
 		patterns_clear(cache);
 	cache->pattern_bytes += bytes + key.len;
-	IGNORE_RESULT(map_put(&cache->patterns,
-	    str_from(mem_memdup0(key.p, key.len), key.len),
+	IGNORE_RESULT(map_put(&cache->patterns, str_from(mem_memdup0(key.p, key.len), key.len),
 	    memcpy(mem_alloc(sizeof(pattern)), &pattern, sizeof(pattern))));
 }
 

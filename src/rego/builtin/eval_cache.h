@@ -29,11 +29,11 @@ struct builtin_cache *builtin_get_cache(struct builtin_ctx *ctx);
 /* Replaces `signature` by the first one in the host's network memo for the same
  * key and text. ECDSA and RSA-PSS are randomized, so a repeated evaluation would
  * otherwise build a different request and send it too. */
-void builtin_memoize_signature(struct builtin_ctx *ctx, struct str jwk,
-    struct str text, struct buf *signature);
+void builtin_memoize_signature(struct builtin_ctx *ctx, struct str jwk, struct str text,
+    struct buf *signature);
 /* Returns the cached object for `key`, or NULL. */
 void *cache_find_pattern(struct builtin_ctx *ctx, struct str key);
 /* Takes ownership of an object of about `bytes` bytes. If the cache is full,
  * first frees all other entries. */
-void cache_add_pattern(struct builtin_ctx *ctx, struct str key,
-    struct cached_object pattern, size_t bytes);
+void cache_add_pattern(struct builtin_ctx *ctx, struct str key, struct cached_object pattern,
+    size_t bytes);

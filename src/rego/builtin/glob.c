@@ -216,8 +216,7 @@ translate(struct translation *t, struct value *ret)
 		t->error = "unclosed `{`";
 	if (t->error != NULL) {
 		sink_drop(&t->out);
-		return builtin_fail(ctx, "glob: syntax error at %zu: %s", t->at,
-		    t->error);
+		return builtin_fail(ctx, "glob: syntax error at %zu: %s", t->at, t->error);
 	}
 	sink_c(&t->out, ")\\z");
 	return sink_end(&t->out, ret);
@@ -232,11 +231,9 @@ check_delimiters(struct builtin_ctx *ctx, struct value delimiters)
 		struct value v = delimiters.items[i];
 
 		if (v.tag != VALUE_STRING)
-			return builtin_element_fail(ctx, 2, "string",
-			    delimiters, v);
+			return builtin_element_fail(ctx, 2, "string", delimiters, v);
 		if (utf8_count(value_str(v)) != 1)
-			return builtin_element_fail(ctx, 2, "rune", delimiters,
-			    v);
+			return builtin_element_fail(ctx, 2, "rune", delimiters, v);
 	}
 	return BUILTIN_OK;
 }
@@ -276,8 +273,8 @@ is_short(struct str glob, struct str text, struct value delimiters)
 	if (glob.len > SHORT_MAX || text.len > PLAIN_MAX)
 		return false;
 	for (size_t i = 0; i < glob.len; i++)
-		if ((glob.p[i] & 0x80) != 0 || glob.p[i] == '[' ||
-		    glob.p[i] == '{' || glob.p[i] == '\\')
+		if ((glob.p[i] & 0x80) != 0 || glob.p[i] == '[' || glob.p[i] == '{' ||
+		    glob.p[i] == '\\')
 			return false;
 	for (size_t i = 0; i < text.len; i++)
 		if ((text.p[i] & 0x80) != 0)
@@ -328,11 +325,8 @@ match_short(struct str glob, struct str text, struct value delimiters)
 			if (at == glob.len)
 				continue;
 			if (glob.p[at] == '*')
-				next |= (uint64_t)(!delimits ||
-					    is_double_star(glob, at))
-				    << at;
-			else if (glob.p[at] == '?' ? !delimits :
-						     glob.p[at] == text.p[i])
+				next |= (uint64_t)(!delimits || is_double_star(glob, at)) << at;
+			else if (glob.p[at] == '?' ? !delimits : glob.p[at] == text.p[i])
 				next |= UINT64_C(2) << at;
 		}
 		states = epsilon_closure(glob, next);
@@ -341,8 +335,7 @@ match_short(struct str glob, struct str text, struct value delimiters)
 }
 
 enum builtin_status
-builtin_glob_match(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_glob_match(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	const struct value dot = value_string_c(".");
 	struct translation t = { .ctx = ctx, .glob = value_str(args[0]) };
@@ -363,25 +356,21 @@ builtin_glob_match(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_OK;
 	}
 	if (is_short(t.glob, value_str(args[2]), t.delimiters))
-		return builtin_bool(match_short(t.glob, value_str(args[2]),
-					t.delimiters),
-		    ret);
+		return builtin_bool(match_short(t.glob, value_str(args[2]), t.delimiters), ret);
 	status = translate(&t, &pattern);
 	if (status == BUILTIN_OK)
 		status = pattern_regex(ctx, value_str(pattern), &regex);
 	else
 		return status;
 	if (status == BUILTIN_ERROR)
-		return builtin_fail(ctx, "glob: the pattern is too large or "
-		    "nests too deeply");
+		return builtin_fail(ctx, "glob: the pattern is too large or nests too deeply");
 	if (status != BUILTIN_OK)
 		return status;
 	return pattern_match(ctx, regex, value_str(args[2]), ret);
 }
 
 enum builtin_status
-builtin_glob_quote_meta(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_glob_quote_meta(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct sink sink;
 	size_t i;
@@ -436,11 +425,10 @@ rego_globs_free(struct rego_globs *globs)
 }
 
 enum err
-rego_globs_match(struct rego_globs *globs, struct str pattern, struct str text,
-    bool *ret, struct diag *diag)
+rego_globs_match(struct rego_globs *globs, struct str pattern, struct str text, bool *ret,
+    struct diag *diag)
 {
-	const struct value args[] = { value_string(pattern), VALUE_NIL,
-		value_string(text) };
+	const struct value args[] = { value_string(pattern), VALUE_NIL, value_string(text) };
 	struct value found;
 	enum builtin_status status;
 
@@ -453,7 +441,6 @@ rego_globs_match(struct rego_globs *globs, struct str pattern, struct str text,
 		return OK;
 	}
 	if (status == BUILTIN_HALT)
-		return err_set(diag, ERR_LIMIT, "glob: the match exceeds the "
-		    "step limit");
+		return err_set(diag, ERR_LIMIT, "glob: the match exceeds the step limit");
 	return err_set(diag, ERR_SYNTAX, "%s", globs->ctx.diag.text);
 }

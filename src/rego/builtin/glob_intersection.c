@@ -37,9 +37,9 @@ struct glob {
 static bool
 invalid(struct glob *g, size_t pos, const char *reason)
 {
-	g->status = builtin_fail(g->ctx, "input:" STR_FMT ", pos:%zu, %s: the "
-	    "input provided is invalid", STR_ARG(value_str(g->source)), pos,
-	    reason);
+	g->status = builtin_fail(g->ctx,
+	    "input:" STR_FMT ", pos:%zu, %s: the input provided is invalid",
+	    STR_ARG(value_str(g->source)), pos, reason);
 	return false;
 }
 
@@ -58,8 +58,7 @@ next_rune(struct glob *g, uint32_t *ret, bool *ret_escaped)
 	*ret_escaped = s[g->at] == '\\';
 	if (*ret_escaped) {
 		if (g->at + 1 == g->source.len)
-			return invalid(g, g->pos,
-			    "input ends with a \\ (escape) character");
+			return invalid(g, g->pos, "input ends with a \\ (escape) character");
 		g->at++;
 		g->pos++;
 	}
@@ -69,17 +68,14 @@ next_rune(struct glob *g, uint32_t *ret, bool *ret_escaped)
 }
 
 static bool
-add_span(struct glob *g, struct element *set, size_t *cap, uint32_t lo,
-    uint32_t hi)
+add_span(struct glob *g, struct element *set, size_t *cap, uint32_t lo, uint32_t hi)
 {
-	if (set->n == *cap &&
-	    !arena_room(g->ctx->arena, (*cap * 2 + 8) * sizeof(*set->spans))) {
+	if (set->n == *cap && !arena_room(g->ctx->arena, (*cap * 2 + 8) * sizeof(*set->spans))) {
 		g->status = builtin_memory_exceeded(g->ctx);
 		return false;
 	}
 	if (set->n == *cap)
-		set->spans = avec_grow(g->ctx->arena, set->spans, cap,
-		    sizeof(*set->spans));
+		set->spans = avec_grow(g->ctx->arena, set->spans, cap, sizeof(*set->spans));
 	set->spans[set->n++] = (struct span){ lo, hi };
 	return true;
 }
@@ -102,8 +98,7 @@ sort_spans(struct element *set)
 	qsort(set->spans, set->n, sizeof(*set->spans), compare_spans);
 	for (i = 1; i < set->n; i++) {
 		if (set->spans[i].lo <= set->spans[n].hi + 1)
-			set->spans[n].hi = MAX(set->spans[n].hi,
-			    set->spans[i].hi);
+			set->spans[n].hi = MAX(set->spans[n].hi, set->spans[i].hi);
 		else
 			set->spans[++n] = set->spans[i];
 	}
@@ -120,24 +115,23 @@ read_range(struct glob *g, bool has_lo, uint32_t lo, uint32_t *ret)
 	bool escaped;
 
 	if (!has_lo)
-		return invalid(g, g->pos, "range character '-' must be "
-		    "preceded by a Unicode character");
-	if (utf8_count(str_from(g->source.text + g->at,
-	    g->source.len - g->at)) < 2)
-		return invalid(g, g->pos, "range character '-' must be "
-		    "followed by a Unicode character");
+		return invalid(g, g->pos,
+		    "range character '-' must be preceded by a Unicode character");
+	if (utf8_count(str_from(g->source.text + g->at, g->source.len - g->at)) < 2)
+		return invalid(g, g->pos,
+		    "range character '-' must be followed by a Unicode character");
 	if (!next_rune(g, ret, &escaped))
 		return false;
 	if (!escaped && (*ret == ']' || *ret == '-'))
-		return invalid(g, g->pos, "range character '-' cannot be "
-		    "followed by a special symbol");
+		return invalid(g, g->pos,
+		    "range character '-' cannot be followed by a special symbol");
 	if (*ret >= lo)
 		return true;
 	to = str_from(a, utf8_encode(*ret, a));
 	from = str_from(b, utf8_encode(lo, b));
-	IGNORE_RESULT(snprintf(text, sizeof(text), "range is out of order: '" STR_FMT
-	    "' comes before '" STR_FMT "' in Unicode", STR_ARG(to),
-	    STR_ARG(from)));
+	IGNORE_RESULT(snprintf(text, sizeof(text),
+	    "range is out of order: '" STR_FMT "' comes before '" STR_FMT "' in Unicode",
+	    STR_ARG(to), STR_ARG(from)));
 	return invalid(g, g->pos, text);
 }
 
@@ -197,14 +191,11 @@ read_element(struct glob *g, struct element *element)
 	} else if (!add_span(g, element, &cap, rune, rune)) {
 		return false;
 	}
-	if (!at_end(g) &&
-	    (g->source.text[g->at] == '+' || g->source.text[g->at] == '*')) {
+	if (!at_end(g) && (g->source.text[g->at] == '+' || g->source.text[g->at] == '*')) {
 		element->flag = g->source.text[g->at++];
 		g->pos++;
-	} else if (g->at + 1 == g->source.len &&
-	    g->source.text[g->at] == '\\') {
-		return invalid(g, g->pos,
-		    "input ends with a \\ (escape) character");
+	} else if (g->at + 1 == g->source.len && g->source.text[g->at] == '\\') {
+		return invalid(g, g->pos, "input ends with a \\ (escape) character");
 	}
 	return true;
 }
@@ -212,8 +203,8 @@ read_element(struct glob *g, struct element *element)
 static bool
 elements_equal(const struct element *a, const struct element *b)
 {
-	return a->kind == b->kind && a->n == b->n && (a->n == 0 ||
-	    memcmp(a->spans, b->spans, a->n * sizeof(*a->spans)) == 0);
+	return a->kind == b->kind && a->n == b->n &&
+	    (a->n == 0 || memcmp(a->spans, b->spans, a->n * sizeof(*a->spans)) == 0);
 }
 
 /* Adds an element, merging consecutive equal repeated elements. */
@@ -237,8 +228,8 @@ read_glob(struct builtin_ctx *ctx, struct value source, struct glob *ret)
 	struct glob g = { .ctx = ctx, .source = source };
 	struct element element;
 
-	if (!arena_room(ctx->arena, 2 * (source.len + 8) *
-	    (sizeof(element) + sizeof(struct span) * 8)))
+	if (!arena_room(ctx->arena,
+		2 * (source.len + 8) * (sizeof(element) + sizeof(struct span) * 8)))
 		return builtin_memory_exceeded(ctx);
 	if (!builtin_charge_steps(ctx, (uint64_t)source.len * 8))
 		return BUILTIN_HALT;
@@ -289,8 +280,7 @@ trim(struct part *a, struct part *b)
 
 	if (a->n == 0 || b->n == 0)
 		return true;
-	while (head < a->n && head < b->n && a->items[head].flag == 0 &&
-	    b->items[head].flag == 0) {
+	while (head < a->n && head < b->n && a->items[head].flag == 0 && b->items[head].flag == 0) {
 		if (!elements_overlap(&a->items[head], &b->items[head]))
 			return false;
 		head++;
@@ -300,8 +290,7 @@ trim(struct part *a, struct part *b)
 	left = MIN(a->n, b->n) - head;
 	while (tail < left && a->items[a->n - 1 - tail].flag == 0 &&
 	    b->items[b->n - 1 - tail].flag == 0) {
-		if (!elements_overlap(&a->items[a->n - 1 - tail],
-		    &b->items[b->n - 1 - tail]))
+		if (!elements_overlap(&a->items[a->n - 1 - tail], &b->items[b->n - 1 - tail]))
 			return false;
 		tail++;
 	}
@@ -329,8 +318,8 @@ struct table {
  * `other_at` on. `whole` is set if the suffix after it intersects here, and
  * `more` if it can consume from the next position on. */
 static bool
-star_consumes(const struct part *pattern, size_t at, const struct part *other,
-    size_t other_at, bool whole, bool more)
+star_consumes(const struct part *pattern, size_t at, const struct part *other, size_t other_at,
+    bool whole, bool more)
 {
 	const struct element *star = &pattern->items[at];
 	const struct element *t;
@@ -352,8 +341,7 @@ repeated_intersects(const struct element *e, const struct element *other, bool s
 {
 	if (e->flag == '*')
 		return star;
-	return elements_overlap(e, other) &&
-	    (star_after || (other->flag != 0 && rest));
+	return elements_overlap(e, other) && (star_after || (other->flag != 0 && rest));
 }
 
 static void
@@ -366,35 +354,33 @@ fill_cell(struct table *t, size_t i, size_t j)
 	unsigned under = i < t->a.n ? t->below[j] : 0;
 
 	if (x != NULL)
-		star_a = star_consumes(&t->a, i, &t->b, j,
-		    (under & INTERSECT_AB) != 0, (right & STAR_A) != 0);
+		star_a = star_consumes(&t->a, i, &t->b, j, (under & INTERSECT_AB) != 0,
+		    (right & STAR_A) != 0);
 	if (y != NULL)
-		star_b = star_consumes(&t->b, j, &t->a, i,
-		    (right & INTERSECT_BA) != 0, (under & STAR_B) != 0);
+		star_b = star_consumes(&t->b, j, &t->a, i, (right & INTERSECT_BA) != 0,
+		    (under & STAR_B) != 0);
 	by_a = by_b = x == NULL && y == NULL;
 	if (x != NULL && y != NULL) {
 		plain = x->flag == 0 && y->flag == 0 && elements_overlap(x, y);
 		by_a = plain && (t->below[j + 1] & INTERSECT_AB) != 0;
 		by_b = plain && (t->below[j + 1] & INTERSECT_BA) != 0;
 		if (x->flag != 0)
-			by_a = repeated_intersects(x, y, star_a,
-			    (right & STAR_A) != 0, (under & INTERSECT_AB) != 0);
+			by_a = repeated_intersects(x, y, star_a, (right & STAR_A) != 0,
+			    (under & INTERSECT_AB) != 0);
 		if (y->flag != 0)
-			by_b = repeated_intersects(y, x, star_b,
-			    (under & STAR_B) != 0, (right & INTERSECT_BA) != 0);
+			by_b = repeated_intersects(y, x, star_b, (under & STAR_B) != 0,
+			    (right & INTERSECT_BA) != 0);
 		if (x->flag == 0 && y->flag != 0)
 			by_a = by_b;
 		if (y->flag == 0 && x->flag != 0)
 			by_b = by_a;
 	}
-	t->row[j] = (uint8_t)((by_a ? INTERSECT_AB : 0) |
-	    (by_b ? INTERSECT_BA : 0) | (star_a ? STAR_A : 0) |
-	    (star_b ? STAR_B : 0));
+	t->row[j] = (uint8_t)((by_a ? INTERSECT_AB : 0) | (by_b ? INTERSECT_BA : 0) |
+	    (star_a ? STAR_A : 0) | (star_b ? STAR_B : 0));
 }
 
 static enum builtin_status
-intersect(struct builtin_ctx *ctx, struct part a, struct part b,
-    struct value *ret)
+intersect(struct builtin_ctx *ctx, struct part a, struct part b, struct value *ret)
 {
 	struct table t = { .a = a, .b = b };
 	uint8_t *swap;
@@ -417,8 +403,7 @@ intersect(struct builtin_ctx *ctx, struct part a, struct part b,
 }
 
 enum builtin_status
-builtin_regex_globs_match(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regex_globs_match(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct glob globs[2];
 	struct part a, b;

@@ -66,21 +66,18 @@ walk(struct walker *w, struct value path, struct value v)
 }
 
 enum builtin_status
-builtin_walk(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_walk(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct walker w = { .ctx = ctx };
 	enum builtin_status status = BUILTIN_HALT;
 	struct value *items;
 
-	w.results.cap = (size_t)MIN(value_total_size(args[0]),
-	    (uint64_t)WALK_FIRST);
+	w.results.cap = (size_t)MIN(value_total_size(args[0]), (uint64_t)WALK_FIRST);
 	w.results.items = mem_alloc(w.results.cap * sizeof(*items));
 	if (walk(&w, value_array(NULL, 0), args[0])) {
 		items = builtin_items(ctx, w.results.n);
 		if (items != NULL) {
-			memcpy(items, w.results.items,
-			    w.results.n * sizeof(*items));
+			memcpy(items, w.results.items, w.results.n * sizeof(*items));
 			*ret = value_array(items, w.results.n);
 			status = BUILTIN_OK;
 		}
@@ -109,8 +106,7 @@ find_node(struct value graph, struct value key, size_t *ret)
 static size_t
 edge_count(struct value edges)
 {
-	return edges.tag == VALUE_ARRAY || edges.tag == VALUE_SET ?
-	    edges.len : 0;
+	return edges.tag == VALUE_ARRAY || edges.tag == VALUE_SET ? edges.len : 0;
 }
 
 struct bfs {
@@ -126,8 +122,7 @@ enqueue_all(struct bfs *r, struct value nodes)
 	size_t i, node;
 
 	for (i = 0; i < edge_count(nodes); i++) {
-		if (!find_node(r->graph, nodes.items[i], &node) ||
-		    r->seen[node])
+		if (!find_node(r->graph, nodes.items[i], &node) || r->seen[node])
 			continue;
 		r->seen[node] = true;
 		r->queue[r->n++] = node;
@@ -135,8 +130,7 @@ enqueue_all(struct bfs *r, struct value nodes)
 }
 
 enum builtin_status
-builtin_graph_reachable(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_graph_reachable(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct bfs r = { .graph = args[0] };
 	enum builtin_status status = BUILTIN_HALT;
@@ -241,8 +235,7 @@ paths_from(struct path_search *s, size_t start)
 }
 
 enum builtin_status
-builtin_graph_reachable_paths(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_graph_reachable_paths(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct path_search s = { .ctx = ctx, .graph = args[0] };
 	enum builtin_status status = BUILTIN_HALT;
@@ -259,8 +252,7 @@ builtin_graph_reachable_paths(struct builtin_ctx *ctx, const struct value *args,
 	items = ok ? builtin_items(ctx, s.found.n) : NULL;
 	if (items != NULL) {
 		if (s.found.n > 0)
-			memcpy(items, s.found.items,
-			    s.found.n * sizeof(*items));
+			memcpy(items, s.found.items, s.found.n * sizeof(*items));
 		*ret = value_set_from(items, s.found.n);
 		status = BUILTIN_OK;
 	}

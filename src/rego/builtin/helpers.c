@@ -37,25 +37,24 @@ builtin_type_fail(struct builtin_ctx *ctx, const char *fmt, ...)
 }
 
 enum builtin_status
-builtin_fields_fail(struct builtin_ctx *ctx, unsigned operand,
-    const char *problem, struct value *names, size_t n)
+builtin_fields_fail(struct builtin_ctx *ctx, unsigned operand, const char *problem,
+    struct value *names, size_t n)
 {
 	struct buf text = { 0 };
 	enum builtin_status status;
 
 	value_to_rego(value_set_from(names, n), &text);
-	status = builtin_type_fail(ctx, "operand %u %s parameters(s): %s",
-	    operand, problem, buf_cstr(&text));
+	status = builtin_type_fail(ctx, "operand %u %s parameters(s): %s", operand, problem,
+	    buf_cstr(&text));
 	buf_fini(&text);
 	return status;
 }
 
 enum builtin_status
-builtin_operand_fail(struct builtin_ctx *ctx, unsigned pos, const char *want,
-    struct value got)
+builtin_operand_fail(struct builtin_ctx *ctx, unsigned pos, const char *want, struct value got)
 {
-	return builtin_type_fail(ctx, "operand %u must be %s but got %s", pos,
-	    want, value_type_name(got));
+	return builtin_type_fail(ctx, "operand %u must be %s but got %s", pos, want,
+	    value_type_name(got));
 }
 
 enum builtin_status
@@ -64,9 +63,8 @@ builtin_element_fail(struct builtin_ctx *ctx, unsigned pos, const char *want,
 {
 	const char *kind = value_type_name(collection);
 
-	return builtin_type_fail(ctx,
-	    "operand %u must be %s of %ss but got %s containing %s", pos, kind,
-	    want, kind, value_type_name(got));
+	return builtin_type_fail(ctx, "operand %u must be %s of %ss but got %s containing %s", pos,
+	    kind, want, kind, value_type_name(got));
 }
 
 enum builtin_status
@@ -78,16 +76,14 @@ builtin_memory_exceeded(struct builtin_ctx *ctx)
 }
 
 enum builtin_status
-builtin_arith(struct builtin_ctx *ctx, enum value_arith op, struct value a,
-    struct value b, struct value *ret)
+builtin_arith(struct builtin_ctx *ctx, enum value_arith op, struct value a, struct value b,
+    struct value *ret)
 {
 	uint64_t digits = (uint64_t)a.len + b.len; /* only big numbers have a length */
 
-	if (digits >= DIGITS_FREE &&
-	    !builtin_charge_steps(ctx, digits / DIGITS_PER_STEP))
+	if (digits >= DIGITS_FREE && !builtin_charge_steps(ctx, digits / DIGITS_PER_STEP))
 		return BUILTIN_HALT;
-	return builtin_status_from_err(ctx,
-	    value_arith(ctx->arena, op, a, b, ret, &ctx->diag));
+	return builtin_status_from_err(ctx, value_arith(ctx->arena, op, a, b, ret, &ctx->diag));
 }
 
 bool
@@ -122,8 +118,8 @@ value_plain_int(struct value v, int64_t *ret)
 	if (v.tag != VALUE_NUM)
 		return false;
 	text = value_number_text(v, scratch);
-	return memchr(text.p, 'e', text.len) == NULL &&
-	    memchr(text.p, 'E', text.len) == NULL && value_to_int64(v, ret);
+	return memchr(text.p, 'e', text.len) == NULL && memchr(text.p, 'E', text.len) == NULL &&
+	    value_to_int64(v, ret);
 }
 
 bool
@@ -132,8 +128,8 @@ builtin_int(struct builtin_ctx *ctx, unsigned pos, struct value v, int64_t *ret)
 	if (value_plain_int(v, ret))
 		return true;
 	if (value_is_number(v))
-		IGNORE_RESULT(builtin_type_fail(ctx, "operand %u must be integer "
-		    "number but got floating-point number", pos));
+		IGNORE_RESULT(builtin_type_fail(ctx,
+		    "operand %u must be integer number but got floating-point number", pos));
 	else
 		IGNORE_RESULT(builtin_operand_fail(ctx, pos, "number", v));
 	return false;
@@ -174,8 +170,7 @@ builtin_pairs(struct builtin_ctx *ctx, size_t n)
 
 /* Hashes byte by byte, so that the result does not depend on the platform. */
 void
-builtin_rng(const struct builtin_ctx *ctx, uint64_t salt, struct str name,
-    struct rng *ret)
+builtin_rng(const struct builtin_ctx *ctx, uint64_t salt, struct str name, struct rng *ret)
 {
 	uint64_t h = rng_mix(ctx->seed ^ salt);
 	size_t i;
@@ -201,8 +196,7 @@ sink_has_room(struct sink *sink, size_t more)
 
 	if (sink->full)
 		return false;
-	if (more > UINT32_MAX - len ||
-	    !arena_room(sink->ctx->arena, len + more))
+	if (more > UINT32_MAX - len || !arena_room(sink->ctx->arena, len + more))
 		sink->full = true;
 	return !sink->full;
 }
@@ -287,8 +281,7 @@ sink_end(struct sink *sink, struct value *ret)
 		buf_fini(&sink->buf);
 		return BUILTIN_HALT;
 	}
-	text = arena_memdup(sink->ctx->arena, buf_str(&sink->buf).p,
-	    sink->buf.len);
+	text = arena_memdup(sink->ctx->arena, buf_str(&sink->buf).p, sink->buf.len);
 	*ret = value_string(str_from(text, sink->buf.len));
 	buf_fini(&sink->buf);
 	return BUILTIN_OK;

@@ -9,23 +9,22 @@
 #include "rego/builtin/host_interface.h"
 
 /* Records the message and returns BUILTIN_ERROR. */
-enum builtin_status builtin_fail(struct builtin_ctx *ctx, const char *fmt, ...)
-    PRINTF_LIKE(2, 3);
+enum builtin_status builtin_fail(struct builtin_ctx *ctx, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* Records the message and returns BUILTIN_TYPE_ERROR. */
-enum builtin_status builtin_type_fail(struct builtin_ctx *ctx, const char *fmt,
-    ...) PRINTF_LIKE(2, 3);
+enum builtin_status builtin_type_fail(struct builtin_ctx *ctx, const char *fmt, ...)
+    PRINTF_LIKE(2, 3);
 /* Fails with a type error such as "operand 1 invalid request parameters(s):
  * {...}". `operand` is 1-based. Sorts `names`. */
-enum builtin_status builtin_fields_fail(struct builtin_ctx *ctx,
-    unsigned operand, const char *problem, struct value *names, size_t n);
+enum builtin_status builtin_fields_fail(struct builtin_ctx *ctx, unsigned operand,
+    const char *problem, struct value *names, size_t n);
 /* Fails with "operand <pos> must be <want> but got <type>". `want` is, for
  * example, "number" or "one of {set, array}". */
-enum builtin_status builtin_operand_fail(struct builtin_ctx *ctx, unsigned pos,
-    const char *want, struct value got);
+enum builtin_status builtin_operand_fail(struct builtin_ctx *ctx, unsigned pos, const char *want,
+    struct value got);
 /* Fails with "operand <pos> must be <type> of <want>s but got <type> containing
  * ...", for an element of the wrong type. */
-enum builtin_status builtin_element_fail(struct builtin_ctx *ctx, unsigned pos,
-    const char *want, struct value collection, struct value got);
+enum builtin_status builtin_element_fail(struct builtin_ctx *ctx, unsigned pos, const char *want,
+    struct value collection, struct value got);
 /* Records that the result exceeds the memory limit and returns BUILTIN_HALT. */
 enum builtin_status builtin_memory_exceeded(struct builtin_ctx *ctx);
 /* Converts an error code to a status: ERR_LIMIT halts the evaluation and any
@@ -33,23 +32,21 @@ enum builtin_status builtin_memory_exceeded(struct builtin_ctx *ctx);
 enum builtin_status builtin_status_from_err(struct builtin_ctx *ctx, enum err e);
 
 /* Parses JSON and reports syntax errors with OPA's messages. */
-enum builtin_status builtin_read_json(struct builtin_ctx *ctx, struct str text,
-    struct value *ret);
+enum builtin_status builtin_read_json(struct builtin_ctx *ctx, struct str text, struct value *ret);
 /* Sets `diag` to OPA's syntax error for the JSON text. Leaves it unchanged if
  * OPA accepts the text. */
 void builtin_json_error(struct str text, struct diag *diag);
 
 /* Reads an int64 operand. As in OPA it must have no exponent: 10 and 10.00 are
  * valid, 1e1 is not. Returns false and records a type error otherwise. */
-bool builtin_int(struct builtin_ctx *ctx, unsigned pos, struct value v,
-    int64_t *ret);
+bool builtin_int(struct builtin_ctx *ctx, unsigned pos, struct value v, int64_t *ret);
 
 /* Converts a value like builtin_int(), without recording an error. */
 bool value_plain_int(struct value v, int64_t *ret);
 
 /* Calls value_arith() and spends fuel in proportion to the digits of big numbers. */
-enum builtin_status builtin_arith(struct builtin_ctx *ctx, enum value_arith op,
-    struct value a, struct value b, struct value *ret);
+enum builtin_status builtin_arith(struct builtin_ctx *ctx, enum value_arith op, struct value a,
+    struct value b, struct value *ret);
 /* Checks the memory budget and spends fuel for serializing or deep-copying `v`.
  * On false, return builtin_memory_exceeded(). */
 bool builtin_charge_value(struct builtin_ctx *ctx, struct value v);
@@ -118,29 +115,25 @@ builtin_bool(bool b, struct value *ret)
 }
 
 /* Builds the call descriptor that is passed to a host function. */
-struct rego_host_call builtin_host_call(struct builtin_ctx *ctx,
-    const struct value *args);
+struct rego_host_call builtin_host_call(struct builtin_ctx *ctx, const struct value *args);
 
 /* Checks that an http.send request has the required parameters and no unknown ones. */
-enum builtin_status http_check_request(struct builtin_ctx *ctx,
-    struct value request);
+enum builtin_status http_check_request(struct builtin_ctx *ctx, struct value request);
 
 /* Appends `s` as a quoted Go string. */
 void sink_quote(struct sink *sink, struct str s);
 
 /* Seeds a generator from the evaluation's seed, `salt` and `name` only, so that
  * equal calls yield equal numbers. */
-void builtin_rng(const struct builtin_ctx *ctx, uint64_t salt, struct str name,
-    struct rng *ret);
+void builtin_rng(const struct builtin_ctx *ctx, uint64_t salt, struct str name, struct rng *ret);
 
 /* Returns a JSON path's segments: an array unchanged, or a string split at '/'.
  * Errors refer to operand 2. */
-enum builtin_status builtin_json_path(struct builtin_ctx *ctx,
-    struct value path, struct value *ret);
+enum builtin_status builtin_json_path(struct builtin_ctx *ctx, struct value path,
+    struct value *ret);
 
 /* The prototypes of all builtins. */
-#define X(fn, name, infix, arity, flags, operands, type, help) \
-	builtin_fn builtin_##fn;
+#define X(fn, name, infix, arity, flags, operands, type, help) builtin_fn builtin_##fn;
 #define N(name, infix, arity, flags, type, help)
 #include "rego/builtin/builtin.def"
 #undef X

@@ -25,8 +25,8 @@ builtin_host_call(struct builtin_ctx *ctx, const struct value *args)
 
 /* Calls a test-only host builtin. `fn` is NULL if the host does not provide it. */
 static enum builtin_status
-call_test_builtin(struct builtin_ctx *ctx, rego_tests_fn *fn,
-    const struct value *args, struct value *ret)
+call_test_builtin(struct builtin_ctx *ctx, rego_tests_fn *fn, const struct value *args,
+    struct value *ret)
 {
 	struct rego_host_call call = builtin_host_call(ctx, args);
 
@@ -35,29 +35,23 @@ call_test_builtin(struct builtin_ctx *ctx, rego_tests_fn *fn,
 		    "available only in tests, and calls cannot be nested"));
 		return BUILTIN_HALT;
 	}
-	return fn(ctx->host->ctx, &call, ret, &ctx->diag) == OK ? BUILTIN_OK :
-								  BUILTIN_HALT;
+	return fn(ctx->host->ctx, &call, ret, &ctx->diag) == OK ? BUILTIN_OK : BUILTIN_HALT;
 }
 
 enum builtin_status
-builtin_regent_pipeline(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regent_pipeline(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return call_test_builtin(ctx,
-	    ctx->host == NULL ? NULL : ctx->host->pipeline, args, ret);
+	return call_test_builtin(ctx, ctx->host == NULL ? NULL : ctx->host->pipeline, args, ret);
 }
 
 enum builtin_status
-builtin_regent_simulate(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regent_simulate(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return call_test_builtin(ctx,
-	    ctx->host == NULL ? NULL : ctx->host->simulate, args, ret);
+	return call_test_builtin(ctx, ctx->host == NULL ? NULL : ctx->host->simulate, args, ret);
 }
 
 enum builtin_status
-builtin_call_custom(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_call_custom(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	const struct rego_builtin *custom = ctx->custom;
 	struct rego_host_call call = builtin_host_call(ctx, args);

@@ -28,8 +28,8 @@ struct rego_builtin {
 	 * message is a builtin error, which is undefined unless errors are
 	 * strict. Any other error ends the evaluation. Runs on the evaluating
 	 * thread. */
-	enum err (*call)(void *ctx, const struct rego_host_call *call,
-	    struct value *ret, struct diag *diag);
+	enum err (*call)(void *ctx, const struct rego_host_call *call, struct value *ret,
+	    struct diag *diag);
 	void *ctx; /* must outlive the policy */
 };
 enum { REGO_BUILTINS_MAX = 256 };
@@ -52,11 +52,11 @@ struct rego_reply {
  * errors. ERR_CANCELLED ends the evaluation. */
 struct rego_net {
 	/* Implements http.send(args[0]). args[1] is the cache key. */
-	enum err (*send)(void *ctx, const struct rego_host_call *call,
-	    struct rego_reply *ret, struct diag *diag);
+	enum err (*send)(void *ctx, const struct rego_host_call *call, struct rego_reply *ret,
+	    struct diag *diag);
 	/* Implements net.lookup_ip_addr(args[0]) and returns a set of strings. */
-	enum err (*addresses)(void *ctx, const struct rego_host_call *call,
-	    struct value *ret, struct diag *diag);
+	enum err (*addresses)(void *ctx, const struct rego_host_call *call, struct value *ret,
+	    struct diag *diag);
 	void *ctx;
 };
 
@@ -69,8 +69,8 @@ struct rego_net_memo {
 };
 
 /* A builtin for policy tests. ERR_INVAL with a message ends the evaluation. */
-typedef enum err rego_tests_fn(void *ctx, const struct rego_host_call *call,
-    struct value *ret, struct diag *diag);
+typedef enum err rego_tests_fn(void *ctx, const struct rego_host_call *call, struct value *ret,
+    struct diag *diag);
 
 struct rego_host {
 	rego_tests_fn *pipeline; /* regent.pipeline(target, series) */

@@ -11,23 +11,19 @@
 #include "rego/builtin/helpers.h"
 
 /* The valid request parameters, sorted. */
-static const char *const parameters[] = { "body", "cache",
-	"cache_ignored_headers", "caching_mode", "enable_redirect",
-	"force_cache", "force_cache_duration_seconds", "force_json_decode",
-	"force_yaml_decode", "headers", "max_retry_attempts", "method",
-	"raise_error", "raw_body", "timeout", "tls_ca_cert",
-	"tls_ca_cert_env_variable", "tls_ca_cert_file", "tls_client_cert",
-	"tls_client_cert_env_variable", "tls_client_cert_file",
-	"tls_client_key", "tls_client_key_env_variable", "tls_client_key_file",
-	"tls_insecure_skip_verify", "tls_server_name", "tls_use_system_certs",
-	"url" };
+static const char *const parameters[] = { "body", "cache", "cache_ignored_headers", "caching_mode",
+	"enable_redirect", "force_cache", "force_cache_duration_seconds", "force_json_decode",
+	"force_yaml_decode", "headers", "max_retry_attempts", "method", "raise_error", "raw_body",
+	"timeout", "tls_ca_cert", "tls_ca_cert_env_variable", "tls_ca_cert_file", "tls_client_cert",
+	"tls_client_cert_env_variable", "tls_client_cert_file", "tls_client_key",
+	"tls_client_key_env_variable", "tls_client_key_file", "tls_insecure_skip_verify",
+	"tls_server_name", "tls_use_system_certs", "url" };
 
 static bool
 is_parameter(struct value key)
 {
 	for (size_t i = 0; i < ARRAY_LEN(parameters); i++)
-		if (key.tag == VALUE_STRING &&
-		    str_eq_c(value_str(key), parameters[i]))
+		if (key.tag == VALUE_STRING && str_eq_c(value_str(key), parameters[i]))
 			return true;
 	return false;
 }
@@ -46,20 +42,18 @@ http_check_request(struct builtin_ctx *ctx, struct value request)
 		if (!is_parameter(request.pairs[i].key))
 			unknown[n++] = request.pairs[i].key;
 	if (n > 0)
-		return builtin_fields_fail(ctx, 1, "invalid request", unknown,
-		    n);
+		return builtin_fields_fail(ctx, 1, "invalid request", unknown, n);
 	for (size_t i = 0; i < ARRAY_LEN(required); i++)
 		if (value_object_get_c(request, required[i]) == NULL)
 			missing[n++] = value_string_c(required[i]);
-	return n > 0 ? builtin_fields_fail(ctx, 1, "missing required request",
-			   missing, n) :
+	return n > 0 ? builtin_fields_fail(ctx, 1, "missing required request", missing, n) :
 		       BUILTIN_OK;
 }
 
 /* -- memoization -- */
 
-typedef enum err net_call_fn(struct builtin_ctx *ctx,
-    const struct rego_host_call *call, struct value *ret);
+typedef enum err net_call_fn(struct builtin_ctx *ctx, const struct rego_host_call *call,
+    struct value *ret);
 
 struct rego_net_memo_entry {
 	const struct rego_net_memo_entry *previous;
@@ -70,8 +64,7 @@ struct rego_net_memo_entry {
 };
 
 static struct value
-memo_copy(const struct builtin_ctx *ctx, const struct rego_net_memo *memo,
-    struct value v)
+memo_copy(const struct builtin_ctx *ctx, const struct rego_net_memo *memo, struct value v)
 {
 	return memo->arena == ctx->arena ? v : value_copy(memo->arena, v);
 }
@@ -119,8 +112,8 @@ builtin_memoize_signature(struct builtin_ctx *ctx, struct str jwk, struct str te
 /* Returns the memoized result for `key`, or calls `perform` and memoizes its
  * result. An error is in ctx->diag. */
 static enum builtin_status
-call_memoized(struct builtin_ctx *ctx, net_call_fn *perform,
-    const struct value *args, struct value key, struct value *ret)
+call_memoized(struct builtin_ctx *ctx, net_call_fn *perform, const struct value *args,
+    struct value key, struct value *ret)
 {
 	struct builtin_cache *cache = builtin_get_cache(ctx);
 	struct rego_net_memo *memo = ctx->host->net_memo;
@@ -164,7 +157,7 @@ require_network(struct builtin_ctx *ctx)
 	if (ctx->host != NULL && ctx->host->net != NULL)
 		return true;
 	IGNORE_RESULT(err_set(&ctx->diag, ERR_UNSUPPORTED,
-		    "network access is not available in this evaluation"));
+	    "network access is not available in this evaluation"));
 	return false;
 }
 
@@ -179,8 +172,7 @@ struct header_values {
 static struct value
 headers_value(struct arena *arena, const struct rego_reply *reply)
 {
-	struct header_values *all = arena_array(arena, reply->n_headers,
-	    sizeof(*all));
+	struct header_values *all = arena_array(arena, reply->n_headers, sizeof(*all));
 	struct value_pair *pairs;
 	struct map by_name = { 0 };
 	size_t n = 0;
@@ -197,8 +189,7 @@ headers_value(struct arena *arena, const struct rego_reply *reply)
 		if (at == NULL) {
 			at = &all[n++];
 			*at = (struct header_values){
-				.name = value_string(utf8_to_valid(arena,
-				    str_from(low, name.len)))
+				.name = value_string(utf8_to_valid(arena, str_from(low, name.len)))
 			};
 			(void)map_put(&by_name, str_from(low, name.len), at);
 		}
@@ -246,20 +237,17 @@ is_flag_set(struct value request, const char *name)
 /* Decodes a JSON or YAML body. Any other body, or one that fails to parse,
  * becomes null. */
 static enum builtin_status
-body_value(struct builtin_ctx *ctx, struct value request,
-    const struct rego_reply *reply, struct value raw, struct value *ret)
+body_value(struct builtin_ctx *ctx, struct value request, const struct rego_reply *reply,
+    struct value raw, struct value *ret)
 {
 	struct str type = content_type(reply);
 	enum builtin_status status;
 
 	*ret = VALUE_NIL;
-	if (is_flag_set(request, "force_json_decode") ||
-	    str_eq_c(type, "application/json") ||
-	    (str_starts_with(type, STR("application/")) &&
-		str_ends_with(type, STR("+json"))))
+	if (is_flag_set(request, "force_json_decode") || str_eq_c(type, "application/json") ||
+	    (str_starts_with(type, STR("application/")) && str_ends_with(type, STR("+json"))))
 		status = builtin_json_unmarshal(ctx, &raw, ret);
-	else if (is_flag_set(request, "force_yaml_decode") ||
-	    str_eq_c(type, "application/yaml") ||
+	else if (is_flag_set(request, "force_yaml_decode") || str_eq_c(type, "application/yaml") ||
 	    str_eq_c(type, "application/x-yaml"))
 		status = builtin_yaml_unmarshal(ctx, &raw, ret);
 	else
@@ -272,8 +260,7 @@ body_value(struct builtin_ctx *ctx, struct value request,
 }
 
 static enum err
-send(struct builtin_ctx *ctx, const struct rego_host_call *call,
-    struct value *ret)
+send(struct builtin_ctx *ctx, const struct rego_host_call *call, struct value *ret)
 {
 	const struct rego_net *net = ctx->host->net;
 	struct rego_reply reply;
@@ -293,8 +280,7 @@ send(struct builtin_ctx *ctx, const struct rego_host_call *call,
 	pairs[2] = (struct value_pair){ value_string_c("raw_body"), raw };
 	pairs[3] = (struct value_pair){ value_string_c("status"),
 		value_string(utf8_to_valid(ctx->arena, reply.reason)) };
-	pairs[4] = (struct value_pair){ value_string_c("status_code"),
-		value_int(reply.status) };
+	pairs[4] = (struct value_pair){ value_string_c("status_code"), value_int(reply.status) };
 	*ret = value_object_from(pairs, 5);
 	return OK;
 }
@@ -306,21 +292,19 @@ send(struct builtin_ctx *ctx, const struct rego_host_call *call,
 static enum builtin_status
 request_key(struct builtin_ctx *ctx, struct value request, struct value *ret)
 {
-	const struct value *ignored = value_object_get_c(request,
-	    "cache_ignored_headers");
+	const struct value *ignored = value_object_get_c(request, "cache_ignored_headers");
 	const struct value *headers = value_object_get_c(request, "headers");
 	struct value_pair *kept;
 	size_t n = 0;
 
-	*ret = value_object_with(ctx->arena, request,
-	    value_string_c("cache_ignored_headers"), VALUE_NIL);
+	*ret = value_object_with(ctx->arena, request, value_string_c("cache_ignored_headers"),
+	    VALUE_NIL);
 	if (ignored == NULL || headers == NULL || headers->tag != VALUE_OBJECT)
 		return BUILTIN_OK;
 	for (size_t i = 0; ignored->tag == VALUE_ARRAY && i < ignored->len; i++)
 		n += ignored->items[i].tag == VALUE_STRING;
 	if (ignored->tag != VALUE_ARRAY || n != ignored->len)
-		return builtin_fail(ctx,
-		    "cache_ignored_headers must be an array of strings");
+		return builtin_fail(ctx, "cache_ignored_headers must be an array of strings");
 	kept = builtin_pairs(ctx, headers->len);
 	if (kept == NULL)
 		return builtin_memory_exceeded(ctx);
@@ -328,8 +312,7 @@ request_key(struct builtin_ctx *ctx, struct value request, struct value *ret)
 	for (size_t i = 0; i < headers->len; i++) {
 		size_t k = 0;
 
-		while (k < ignored->len &&
-		    !value_eq(headers->pairs[i].key, ignored->items[k]))
+		while (k < ignored->len && !value_eq(headers->pairs[i].key, ignored->items[k]))
 			k++;
 		if (k == ignored->len)
 			kept[n++] = headers->pairs[i];
@@ -343,35 +326,29 @@ request_key(struct builtin_ctx *ctx, struct value request, struct value *ret)
 static struct value
 error_value(struct builtin_ctx *ctx, enum builtin_status status)
 {
-	bool network = ctx->diag.code == ERR_IO ||
-	    ctx->diag.code == ERR_TIMEOUT;
+	bool network = ctx->diag.code == ERR_IO || ctx->diag.code == ERR_TIMEOUT;
 	struct value_pair error[] = {
 		{ value_string_c("code"),
 		    value_string_c(network ? "eval_http_send_network_error" :
 					     "eval_http_send_internal_error") },
 		{ value_string_c("message"),
 		    value_string_c(arena_printf(ctx->arena, "%s%s",
-			network ? "" :
-			    status == BUILTIN_TYPE_ERROR ?
-				  "eval_type_error: http.send: " :
-				  "eval_builtin_error: http.send: ",
+			network				 ? "" :
+			    status == BUILTIN_TYPE_ERROR ? "eval_type_error: http.send: " :
+							   "eval_builtin_error: http.send: ",
 			ctx->diag.text)) },
 	};
 	struct value_pair all[] = {
 		{ value_string_c("error"),
-		    value_object_sorted(arena_memdup(ctx->arena, error,
-					    sizeof(error)),
-			2) },
+		    value_object_sorted(arena_memdup(ctx->arena, error, sizeof(error)), 2) },
 		{ value_string_c("status_code"), value_int(0) },
 	};
 
-	return value_object_sorted(arena_memdup(ctx->arena, all, sizeof(all)),
-	    2);
+	return value_object_sorted(arena_memdup(ctx->arena, all, sizeof(all)), 2);
 }
 
 enum builtin_status
-builtin_http_send(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_http_send(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	const struct value *raise = value_object_get_c(args[0], "raise_error");
 	struct value host_args[2] = { args[0], VALUE_UNDEF };
@@ -386,8 +363,8 @@ builtin_http_send(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_HALT;
 	if (status == BUILTIN_OK)
 		status = call_memoized(ctx, send, host_args, host_args[1], ret);
-	if ((status != BUILTIN_ERROR && status != BUILTIN_TYPE_ERROR) ||
-	    raise == NULL || raise->tag == VALUE_TRUE)
+	if ((status != BUILTIN_ERROR && status != BUILTIN_TYPE_ERROR) || raise == NULL ||
+	    raise->tag == VALUE_TRUE)
 		return status;
 	*ret = error_value(ctx, status);
 	return BUILTIN_OK;
@@ -396,8 +373,7 @@ builtin_http_send(struct builtin_ctx *ctx, const struct value *args,
 /* -- net.lookup_ip_addr ----------------------------------------------------- */
 
 static enum err
-addresses(struct builtin_ctx *ctx, const struct rego_host_call *call,
-    struct value *ret)
+addresses(struct builtin_ctx *ctx, const struct rego_host_call *call, struct value *ret)
 {
 	const struct rego_net *net = ctx->host->net;
 
@@ -405,10 +381,8 @@ addresses(struct builtin_ctx *ctx, const struct rego_host_call *call,
 }
 
 enum builtin_status
-builtin_net_addresses(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_net_addresses(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return require_network(ctx) ?
-	    call_memoized(ctx, addresses, args, args[0], ret) :
-	    BUILTIN_HALT;
+	return require_network(ctx) ? call_memoized(ctx, addresses, args, args[0], ret) :
+				      BUILTIN_HALT;
 }

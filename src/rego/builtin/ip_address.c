@@ -22,8 +22,7 @@ ip_parse(struct str s, ip_number *ret, bool *ret_v4)
 	size_t i, n;
 	bool v4;
 
-	if (s.len == 0 || s.len >= sizeof(text) ||
-	    memchr(s.p, '\0', s.len) != NULL)
+	if (s.len == 0 || s.len >= sizeof(text) || memchr(s.p, '\0', s.len) != NULL)
 		return false;
 	memcpy(text, s.p, s.len);
 	text[s.len] = '\0';
@@ -64,9 +63,8 @@ ip_format(ip_number ip, char out[IP_TEXT_MAX])
 	size_t len = 0;
 
 	if (ip_is_v4(ip)) {
-		snprintf(out, IP_TEXT_MAX, "%u.%u.%u.%u",
-		    (unsigned)(ip >> 24 & 0xff), (unsigned)(ip >> 16 & 0xff),
-		    (unsigned)(ip >> 8 & 0xff), (unsigned)(ip & 0xff));
+		snprintf(out, IP_TEXT_MAX, "%u.%u.%u.%u", (unsigned)(ip >> 24 & 0xff),
+		    (unsigned)(ip >> 16 & 0xff), (unsigned)(ip >> 8 & 0xff), (unsigned)(ip & 0xff));
 		return;
 	}
 	for (i = 0; i < 8; i++)
@@ -75,8 +73,7 @@ ip_format(ip_number ip, char out[IP_TEXT_MAX])
 	out[0] = '\0';
 	for (i = 0; i < 8; i++) {
 		if (i == zeros) {
-			len += (size_t)snprintf(out + len, IP_TEXT_MAX - len,
-			    "::");
+			len += (size_t)snprintf(out + len, IP_TEXT_MAX - len, "::");
 			i += n - 1;
 			continue;
 		}
@@ -99,8 +96,7 @@ network_parse(struct str s, struct network *ret)
 	unsigned bits = 0;
 	size_t i;
 
-	if (slash < 0 || (size_t)slash + 1 == s.len ||
-	    s.len - (size_t)slash > 8 ||
+	if (slash < 0 || (size_t)slash + 1 == s.len || s.len - (size_t)slash > 8 ||
 	    !ip_parse(str_from(s.p, (size_t)slash), &net.ip, &net.v4))
 		return false;
 	for (i = (size_t)slash + 1; i < s.len; i++) {
@@ -121,6 +117,5 @@ network_parse(struct str s, struct network *ret)
 bool
 network_contains_ip(const struct network *net, ip_number ip)
 {
-	return ip_is_v4(net->ip) == ip_is_v4(ip) &&
-	    ((net->ip ^ ip) & ~network_host_mask(net)) == 0;
+	return ip_is_v4(net->ip) == ip_is_v4(ip) && ((net->ip ^ ip) & ~network_host_mask(net)) == 0;
 }

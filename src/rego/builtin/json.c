@@ -7,13 +7,11 @@
 static void
 marshal(struct builtin_ctx *ctx, struct value v, struct buf *out)
 {
-	value_to_json(value_to_json_value(ctx->arena, v), JSON_HTML_ESCAPE,
-	    out);
+	value_to_json(value_to_json_value(ctx->arena, v), JSON_HTML_ESCAPE, out);
 }
 
 enum builtin_status
-builtin_json_marshal(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_marshal(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct sink sink;
 
@@ -31,8 +29,8 @@ struct layout {
 };
 
 static enum builtin_status
-read_option(struct builtin_ctx *ctx, struct value options, size_t i,
-    struct layout *layout, bool *ret_explicit)
+read_option(struct builtin_ctx *ctx, struct value options, size_t i, struct layout *layout,
+    bool *ret_explicit)
 {
 	const struct value_pair *pair = &options.pairs[i];
 	struct str key = value_str(pair->key);
@@ -47,12 +45,13 @@ read_option(struct builtin_ctx *ctx, struct value options, size_t i,
 		return BUILTIN_OK;
 	}
 	if (!prefix && !str_eq(key, STR("indent")))
-		return builtin_type_fail(ctx, "operand 2 object contained "
-		    "unknown key \"" STR_FMT "\"", STR_ARG(key));
+		return builtin_type_fail(ctx,
+		    "operand 2 object contained unknown key \"" STR_FMT "\"", STR_ARG(key));
 	if (pair->val.tag != VALUE_STRING)
-		return builtin_type_fail(ctx, "operand 2 key \"" STR_FMT "\" "
-		    "failed cast to string: operand %zu must be string but "
-		    "got %s", STR_ARG(key), i, value_type_name(pair->val));
+		return builtin_type_fail(ctx,
+		    "operand 2 key \"" STR_FMT
+		    "\" failed cast to string: operand %zu must be string but got %s",
+		    STR_ARG(key), i, value_type_name(pair->val));
 	*(prefix ? &layout->prefix : &layout->indent) = value_str(pair->val);
 	if (!*ret_explicit)
 		layout->pretty = true;
@@ -69,8 +68,8 @@ read_options(struct builtin_ctx *ctx, struct value options, struct layout *ret)
 
 	for (i = 0; i < options.len; i++) {
 		if (options.pairs[i].key.tag != VALUE_STRING)
-			return builtin_type_fail(ctx, "operand 2 failed to "
-			    "stringify key at index %zu", i);
+			return builtin_type_fail(ctx,
+			    "operand 2 failed to stringify key at index %zu", i);
 		status = read_option(ctx, options, i, &layout, &explicit);
 		if (status != BUILTIN_OK)
 			return status;
@@ -126,8 +125,8 @@ indent(struct sink *sink, const struct layout *layout, struct str json)
 }
 
 enum builtin_status
-builtin_json_marshal_with_options(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_json_marshal_with_options(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	enum builtin_status status;
 	struct layout layout = { 0 };
@@ -152,15 +151,13 @@ builtin_json_marshal_with_options(struct builtin_ctx *ctx,
 static bool
 charge_parse(struct builtin_ctx *ctx, struct value text)
 {
-	return arena_room(ctx->arena, (size_t)text.len * 16) &&
-	    builtin_charge_steps(ctx, text.len);
+	return arena_room(ctx->arena, (size_t)text.len * 16) && builtin_charge_steps(ctx, text.len);
 }
 
 enum builtin_status
 builtin_read_json(struct builtin_ctx *ctx, struct str text, struct value *ret)
 {
-	enum err e = value_from_json(ctx->arena, text, &json_limits_default,
-	    ret, &ctx->diag);
+	enum err e = value_from_json(ctx->arena, text, &json_limits_default, ret, &ctx->diag);
 
 	if (e == ERR_SYNTAX)
 		builtin_json_error(text, &ctx->diag);
@@ -168,12 +165,10 @@ builtin_read_json(struct builtin_ctx *ctx, struct str text, struct value *ret)
 }
 
 enum builtin_status
-builtin_json_unmarshal(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_unmarshal(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return charge_parse(ctx, args[0]) ?
-	    builtin_read_json(ctx, value_str(args[0]), ret) :
-	    builtin_memory_exceeded(ctx);
+	return charge_parse(ctx, args[0]) ? builtin_read_json(ctx, value_str(args[0]), ret) :
+					    builtin_memory_exceeded(ctx);
 }
 
 /* At a resource limit the validity is unknown, so the evaluation halts instead
@@ -185,8 +180,7 @@ is_valid(enum err e, struct value *ret)
 }
 
 enum builtin_status
-builtin_json_is_valid(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_is_valid(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct json_limits limits = json_limits_default;
 	struct value ignored;
@@ -196,13 +190,13 @@ builtin_json_is_valid(struct builtin_ctx *ctx, const struct value *args,
 	if (!charge_parse(ctx, args[0]))
 		return builtin_memory_exceeded(ctx);
 	limits.any_number = true;
-	return is_valid(value_from_json(ctx->arena, value_str(args[0]),
-	    &limits, &ignored, &ctx->diag), ret);
+	return is_valid(value_from_json(ctx->arena, value_str(args[0]), &limits, &ignored,
+			    &ctx->diag),
+	    ret);
 }
 
 enum builtin_status
-builtin_yaml_unmarshal(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_yaml_unmarshal(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum err e;
 
@@ -213,8 +207,7 @@ builtin_yaml_unmarshal(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_yaml_is_valid(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_yaml_is_valid(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value ignored;
 
@@ -222,6 +215,5 @@ builtin_yaml_is_valid(struct builtin_ctx *ctx, const struct value *args,
 		return builtin_bool(false, ret);
 	if (!charge_parse(ctx, args[0]))
 		return builtin_memory_exceeded(ctx);
-	return is_valid(yaml_to_data(ctx->arena, value_str(args[0]), &ignored,
-	    &ctx->diag), ret);
+	return is_valid(yaml_to_data(ctx->arena, value_str(args[0]), &ignored, &ctx->diag), ret);
 }

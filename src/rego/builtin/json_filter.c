@@ -28,8 +28,7 @@ split_path(struct builtin_ctx *ctx, struct str s, struct value *ret)
 	for (i = 0; i < s.len; i++)
 		n += s.p[i] == '/';
 	if (n > PATH_SEGMENTS_MAX)
-		return builtin_fail(ctx, "a path has more than %d segments",
-		    PATH_SEGMENTS_MAX);
+		return builtin_fail(ctx, "a path has more than %d segments", PATH_SEGMENTS_MAX);
 	items = builtin_items(ctx, n);
 	if (items == NULL || !arena_room(ctx->arena, s.len + 16 * n))
 		return builtin_memory_exceeded(ctx);
@@ -51,12 +50,12 @@ builtin_json_path(struct builtin_ctx *ctx, struct value path, struct value *ret)
 	if (path.tag == VALUE_STRING)
 		return split_path(ctx, value_str(path), ret);
 	if (path.tag != VALUE_ARRAY)
-		return builtin_type_fail(ctx, "operand 2 must be one of {set, "
-		    "array} containing string paths or array of path segments "
-		    "but got %s", value_type_name(path));
+		return builtin_type_fail(ctx,
+		    "operand 2 must be one of {set, array} containing string paths or array of "
+		    "path segments but got %s",
+		    value_type_name(path));
 	if (path.len > PATH_SEGMENTS_MAX)
-		return builtin_fail(ctx, "a path has more than %d segments",
-		    PATH_SEGMENTS_MAX);
+		return builtin_fail(ctx, "a path has more than %d segments", PATH_SEGMENTS_MAX);
 	*ret = path;
 	return BUILTIN_OK;
 }
@@ -64,8 +63,8 @@ builtin_json_path(struct builtin_ctx *ctx, struct value path, struct value *ret)
 /* Builds the trie of `n` sorted paths that share their first `depth` segments
  * and are all longer than that. */
 static enum builtin_status
-path_tree(struct builtin_ctx *ctx, const struct value *paths, size_t n,
-    size_t depth, struct value *ret)
+path_tree(struct builtin_ctx *ctx, const struct value *paths, size_t n, size_t depth,
+    struct value *ret)
 {
 	struct value_pair *pairs = builtin_pairs(ctx, n);
 	enum builtin_status status;
@@ -83,8 +82,7 @@ path_tree(struct builtin_ctx *ctx, const struct value *paths, size_t n,
 		pairs[n_pairs].val = VALUE_NIL;
 		/* The shortest path sorts first. If it ends here, this is a leaf. */
 		if (paths[i].len > depth + 1) {
-			status = path_tree(ctx, paths + i, end - i, depth + 1,
-			    &pairs[n_pairs].val);
+			status = path_tree(ctx, paths + i, end - i, depth + 1, &pairs[n_pairs].val);
 			if (status != BUILTIN_OK)
 				return status;
 		}
@@ -104,8 +102,7 @@ read_paths(struct builtin_ctx *ctx, struct value operand, struct value *ret)
 	size_t i, n = 0;
 
 	if (operand.tag != VALUE_ARRAY && operand.tag != VALUE_SET)
-		return builtin_operand_fail(ctx, 2, "one of {set, array}",
-		    operand);
+		return builtin_operand_fail(ctx, 2, "one of {set, array}", operand);
 	paths = builtin_items(ctx, operand.len);
 	if (paths == NULL)
 		return BUILTIN_HALT;
@@ -131,12 +128,12 @@ tree_at_index(struct value tree, size_t i)
 
 enum { PRUNE_KEEP, PRUNE_DROP }; /* the meaning of a leaf */
 
-static enum builtin_status prune(struct builtin_ctx *ctx, struct value v,
-    const struct value *tree, int mode, struct value *ret);
+static enum builtin_status prune(struct builtin_ctx *ctx, struct value v, const struct value *tree,
+    int mode, struct value *ret);
 
 static enum builtin_status
-prune_object(struct builtin_ctx *ctx, struct value v, struct value tree,
-    int mode, struct value *ret)
+prune_object(struct builtin_ctx *ctx, struct value v, struct value tree, int mode,
+    struct value *ret)
 {
 	struct value_pair *pairs = builtin_pairs(ctx, v.len);
 	enum builtin_status status;
@@ -146,8 +143,8 @@ prune_object(struct builtin_ctx *ctx, struct value v, struct value tree,
 		return BUILTIN_HALT;
 	for (i = 0; i < v.len; i++) {
 		pairs[n].key = v.pairs[i].key;
-		status = prune(ctx, v.pairs[i].val,
-		    value_object_get(tree, pairs[n].key), mode, &pairs[n].val);
+		status = prune(ctx, v.pairs[i].val, value_object_get(tree, pairs[n].key), mode,
+		    &pairs[n].val);
 		if (status != BUILTIN_OK)
 			return status;
 		n += value_defined(pairs[n].val);
@@ -157,8 +154,7 @@ prune_object(struct builtin_ctx *ctx, struct value v, struct value tree,
 }
 
 static enum builtin_status
-prune_list(struct builtin_ctx *ctx, struct value v, struct value tree, int mode,
-    struct value *ret)
+prune_list(struct builtin_ctx *ctx, struct value v, struct value tree, int mode, struct value *ret)
 {
 	struct value *items = builtin_items(ctx, v.len);
 	enum builtin_status status;
@@ -169,22 +165,21 @@ prune_list(struct builtin_ctx *ctx, struct value v, struct value tree, int mode,
 		return BUILTIN_HALT;
 	for (i = 0; i < v.len; i++) {
 		sub = v.tag == VALUE_SET ? value_object_get(tree, v.items[i]) :
-		    tree_at_index(tree, i);
+					   tree_at_index(tree, i);
 		status = prune(ctx, v.items[i], sub, mode, &items[n]);
 		if (status != BUILTIN_OK)
 			return status;
 		n += value_defined(items[n]);
 	}
-	*ret = v.tag == VALUE_SET ? value_set_from(items, n) :
-	    value_array(items, n);
+	*ret = v.tag == VALUE_SET ? value_set_from(items, n) : value_array(items, n);
 	return BUILTIN_OK;
 }
 
 /* Keeps only (PRUNE_KEEP) or removes (PRUNE_DROP) the parts of `v` that the
  * trie selects. `*ret` is undefined if nothing remains. */
 static enum builtin_status
-prune(struct builtin_ctx *ctx, struct value v, const struct value *tree,
-    int mode, struct value *ret)
+prune(struct builtin_ctx *ctx, struct value v, const struct value *tree, int mode,
+    struct value *ret)
 {
 	if (tree == NULL || tree->tag == VALUE_NULL) {
 		*ret = (tree == NULL) == (mode == PRUNE_KEEP) ? VALUE_UNDEF : v;
@@ -199,8 +194,7 @@ prune(struct builtin_ctx *ctx, struct value v, const struct value *tree,
 }
 
 static enum builtin_status
-prune_call(struct builtin_ctx *ctx, const struct value *args, int mode,
-    struct value *ret)
+prune_call(struct builtin_ctx *ctx, const struct value *args, int mode, struct value *ret)
 {
 	struct value tree;
 	enum builtin_status status = read_paths(ctx, args[1], &tree);
@@ -211,15 +205,13 @@ prune_call(struct builtin_ctx *ctx, const struct value *args, int mode,
 }
 
 enum builtin_status
-builtin_json_filter(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_filter(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return prune_call(ctx, args, PRUNE_KEEP, ret);
 }
 
 enum builtin_status
-builtin_json_remove(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_remove(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return prune_call(ctx, args, PRUNE_DROP, ret);
 }

@@ -36,8 +36,7 @@ array_index(struct value key, size_t len, size_t max, size_t *ret)
 		if (!value_plain_int(key, &n))
 			return false;
 	} else {
-		if (key.len == 0 || key.len > 9 ||
-		    (key.len > 1 && key.text[0] == '0'))
+		if (key.len == 0 || key.len > 9 || (key.len > 1 && key.text[0] == '0'))
 			return false;
 		for (i = 0; i < key.len; i++) {
 			if (key.text[i] < '0' || key.text[i] > '9')
@@ -76,17 +75,15 @@ index_error(struct value key)
 	int64_t n;
 
 	if (value_is_number(key))
-		return value_plain_int(key, &n) ? NULL :
-						  "invalid number type for "
-						  "indexing";
+		return value_plain_int(key, &n) ? NULL : "invalid number type for indexing";
 	if (key.tag != VALUE_STRING)
 		return "invalid type for indexing";
 	if (str_eq(value_str(key), STR("-")))
 		return NULL;
 	if (!index_number(value_str(key), &n))
 		return "invalid string for indexing";
-	return key.len > 1 && key.text[0] == '0' ?
-	    "leading zeros are not allowed in JSON paths" : NULL;
+	return key.len > 1 && key.text[0] == '0' ? "leading zeros are not allowed in JSON paths" :
+						   NULL;
 }
 
 /* Returns the child at one path segment, or undefined. */
@@ -127,8 +124,7 @@ no_such_path(struct builtin_ctx *ctx, struct value v, struct value key)
 		return builtin_fail(ctx, "%s", fault);
 	if (!builtin_charge_value(ctx, key) || !builtin_charge_value(ctx, v))
 		return builtin_memory_exceeded(ctx);
-	buf_add_c(&text,
-	    scalar ? "expected composite type for path " : "path ");
+	buf_add_c(&text, scalar ? "expected composite type for path " : "path ");
 	if (v.tag == VALUE_ARRAY)
 		buf_printf(&text, "%" PRId64, segment_index(key, v.len));
 	else if (v.tag == VALUE_SET && key.tag == VALUE_STRING)
@@ -138,8 +134,7 @@ no_such_path(struct builtin_ctx *ctx, struct value v, struct value key)
 	if (scalar)
 		buf_add_c(&text, ", found value: ");
 	else
-		buf_printf(&text, " does not exist in %s term ",
-		    value_type_name(v));
+		buf_printf(&text, " does not exist in %s term ", value_type_name(v));
 	value_to_rego(v, &text);
 	if (scalar)
 		buf_printf(&text, " (type: %s)", scalar_type(v));
@@ -157,8 +152,8 @@ no_such_child(struct builtin_ctx *ctx, struct value key)
 	if (!builtin_charge_value(ctx, key))
 		return builtin_memory_exceeded(ctx);
 	value_to_rego(key, &text);
-	IGNORE_RESULT(builtin_fail(ctx, "cannot delete child key %s that does not "
-	    "exist", buf_cstr(&text)));
+	IGNORE_RESULT(builtin_fail(ctx, "cannot delete child key %s that does not exist",
+	    buf_cstr(&text)));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }
@@ -170,15 +165,14 @@ not_a_collection(struct builtin_ctx *ctx, struct value v)
 	struct buf text = { 0 };
 
 	value_to_rego(v, &text);
-	IGNORE_RESULT(builtin_fail(ctx, "expected composite type, found value: %s "
-	    "(type: %s)", buf_cstr(&text), scalar_type(v)));
+	IGNORE_RESULT(builtin_fail(ctx, "expected composite type, found value: %s (type: %s)",
+	    buf_cstr(&text), scalar_type(v)));
 	buf_fini(&text);
 	return BUILTIN_ERROR;
 }
 
 static enum builtin_status
-at_path(struct builtin_ctx *ctx, struct value v, struct value path,
-    struct value *ret)
+at_path(struct builtin_ctx *ctx, struct value v, struct value path, struct value *ret)
 {
 	size_t i;
 
@@ -211,19 +205,18 @@ copy_items(struct builtin_ctx *ctx, struct value v, size_t skip, size_t gap)
 }
 
 static enum builtin_status
-edit_array(struct builtin_ctx *ctx, struct value v, enum edit edit,
-    struct value key, struct value new, struct value *ret)
+edit_array(struct builtin_ctx *ctx, struct value v, enum edit edit, struct value key,
+    struct value new, struct value *ret)
 {
 	struct value *items;
 	size_t at, none = SIZE_MAX;
 	bool insert = edit == EDIT_INSERT;
 
-	if ((!insert && v.len == 0) || !array_index(key, v.len,
-	    insert ? v.len : v.len - 1, &at))
-		return builtin_fail(ctx, "%s", index_error(key) != NULL ?
-		    index_error(key) : insert ?
-		    "index for array insertion out of bounds" :
-		    "index for array delete out of bounds");
+	if ((!insert && v.len == 0) || !array_index(key, v.len, insert ? v.len : v.len - 1, &at))
+		return builtin_fail(ctx, "%s",
+		    index_error(key) != NULL ? index_error(key) :
+			insert		     ? "index for array insertion out of bounds" :
+					       "index for array delete out of bounds");
 	items = copy_items(ctx, v, insert ? none : at, insert ? at : none);
 	if (items == NULL)
 		return BUILTIN_HALT;
@@ -234,8 +227,8 @@ edit_array(struct builtin_ctx *ctx, struct value v, enum edit edit,
 }
 
 static enum builtin_status
-edit_set(struct builtin_ctx *ctx, struct value v, enum edit edit,
-    struct value key, struct value new, struct value *ret)
+edit_set(struct builtin_ctx *ctx, struct value v, enum edit edit, struct value key,
+    struct value new, struct value *ret)
 {
 	struct value *items;
 	size_t at = SIZE_MAX, i, n = v.len;
@@ -256,8 +249,8 @@ edit_set(struct builtin_ctx *ctx, struct value v, enum edit edit,
 }
 
 static enum builtin_status
-edit_object(struct builtin_ctx *ctx, struct value v, enum edit edit,
-    struct value key, struct value new, struct value *ret)
+edit_object(struct builtin_ctx *ctx, struct value v, enum edit edit, struct value key,
+    struct value new, struct value *ret)
 {
 	struct value_pair *pairs;
 	size_t i, n = 0;
@@ -278,8 +271,8 @@ edit_object(struct builtin_ctx *ctx, struct value v, enum edit edit,
 
 /* Applies an edit at the last path segment. */
 static enum builtin_status
-edit_here(struct builtin_ctx *ctx, struct value v, enum edit edit,
-    struct value key, struct value new, struct value *ret)
+edit_here(struct builtin_ctx *ctx, struct value v, enum edit edit, struct value key,
+    struct value new, struct value *ret)
 {
 	switch (v.tag) {
 	case VALUE_ARRAY:
@@ -295,8 +288,8 @@ edit_here(struct builtin_ctx *ctx, struct value v, enum edit edit,
 
 /* Returns `v` with the child at `key` replaced. */
 static enum builtin_status
-with_child(struct builtin_ctx *ctx, struct value v, struct value key,
-    struct value new, struct value *ret)
+with_child(struct builtin_ctx *ctx, struct value v, struct value key, struct value new,
+    struct value *ret)
 {
 	enum builtin_status status;
 
@@ -329,16 +322,16 @@ static enum builtin_status
 document_removed(struct builtin_ctx *ctx, enum edit edit, bool here)
 {
 	if (!here)
-		return builtin_fail(ctx, "nil value encountered where "
-		    "composite value was expected");
-	return builtin_fail(ctx, "deleted node encountered during %s "
-	    "operation", edit == EDIT_INSERT ? "insert" : "delete");
+		return builtin_fail(ctx,
+		    "nil value encountered where composite value was expected");
+	return builtin_fail(ctx, "deleted node encountered during %s operation",
+	    edit == EDIT_INSERT ? "insert" : "delete");
 }
 
 /* Applies an edit below `v`, starting at segment `depth` of the path. */
 static enum builtin_status
-edit_at(struct builtin_ctx *ctx, struct value v, enum edit edit,
-    struct value path, size_t depth, struct value new, struct value *ret)
+edit_at(struct builtin_ctx *ctx, struct value v, enum edit edit, struct value path, size_t depth,
+    struct value new, struct value *ret)
 {
 	enum builtin_status status;
 	struct value key, below;
@@ -350,8 +343,8 @@ edit_at(struct builtin_ctx *ctx, struct value v, enum edit edit,
 		return BUILTIN_OK;
 	}
 	key = path.items[depth];
-	if (depth == path.len - 1 && v.tag == VALUE_SET &&
-	    edit == EDIT_INSERT && !value_eq(key, new))
+	if (depth == path.len - 1 && v.tag == VALUE_SET && edit == EDIT_INSERT &&
+	    !value_eq(key, new))
 		return no_such_member(ctx, key, new);
 	if (depth == path.len - 1)
 		return edit_here(ctx, v, edit, key, new, ret);
@@ -369,14 +362,12 @@ edit_at(struct builtin_ctx *ctx, struct value v, enum edit edit,
 /* Gets an operation's attribute. Returns false and records an error if it is
  * missing. */
 static bool
-attribute(struct builtin_ctx *ctx, struct value op, const char *name,
-    struct value *ret)
+attribute(struct builtin_ctx *ctx, struct value op, const char *name, struct value *ret)
 {
 	const struct value *v = value_object_get_c(op, name);
 
 	if (v == NULL) {
-		IGNORE_RESULT(builtin_fail(ctx, "missing required attribute '%s'",
-		    name));
+		IGNORE_RESULT(builtin_fail(ctx, "missing required attribute '%s'", name));
 		return false;
 	}
 	*ret = *v;
@@ -384,8 +375,7 @@ attribute(struct builtin_ctx *ctx, struct value op, const char *name,
 }
 
 static enum builtin_status
-path_attribute(struct builtin_ctx *ctx, struct value op, const char *name,
-    struct value *ret)
+path_attribute(struct builtin_ctx *ctx, struct value op, const char *name, struct value *ret)
 {
 	struct value v;
 
@@ -396,8 +386,7 @@ path_attribute(struct builtin_ctx *ctx, struct value op, const char *name,
 
 /* Implements the "test" operation. */
 static enum builtin_status
-test(struct builtin_ctx *ctx, struct value doc, struct value path,
-    struct value want)
+test(struct builtin_ctx *ctx, struct value doc, struct value path, struct value want)
 {
 	enum builtin_status status;
 	struct buf text = { 0 };
@@ -421,8 +410,7 @@ test(struct builtin_ctx *ctx, struct value doc, struct value path,
 
 /* Implements the "move" and "copy" operations. */
 static enum builtin_status
-transfer(struct builtin_ctx *ctx, struct value op, bool move, struct value path,
-    struct value *doc)
+transfer(struct builtin_ctx *ctx, struct value op, bool move, struct value path, struct value *doc)
 {
 	enum builtin_status status;
 	struct value from, source;
@@ -433,8 +421,7 @@ transfer(struct builtin_ctx *ctx, struct value op, bool move, struct value path,
 	if (status == BUILTIN_OK)
 		status = at_path(ctx, *doc, from, &source);
 	if (status == BUILTIN_OK && move)
-		status = edit_at(ctx, *doc, EDIT_REMOVE, from, 0, VALUE_UNDEF,
-		    doc);
+		status = edit_at(ctx, *doc, EDIT_REMOVE, from, 0, VALUE_UNDEF, doc);
 	if (status != BUILTIN_OK)
 		return status;
 	return edit_at(ctx, *doc, EDIT_INSERT, path, 0, source, doc);
@@ -448,14 +435,14 @@ apply(struct builtin_ctx *ctx, struct value op, struct value *doc)
 	struct str s;
 
 	if (op.tag != VALUE_OBJECT)
-		return builtin_fail(ctx, "must be an array of JSON-Patch "
-		    "objects, but at least one element is not an object");
-	if (!attribute(ctx, op, "path", &path) ||
-	    !attribute(ctx, op, "op", &name))
+		return builtin_fail(ctx,
+		    "must be an array of JSON-Patch objects, but at least one element is not an "
+		    "object");
+	if (!attribute(ctx, op, "path", &path) || !attribute(ctx, op, "op", &name))
 		return BUILTIN_ERROR;
 	if (name.tag != VALUE_STRING)
-		return builtin_fail(ctx, "attribute 'op' must be a string but "
-		    "found: %s", value_type_name(name));
+		return builtin_fail(ctx, "attribute 'op' must be a string but found: %s",
+		    value_type_name(name));
 	status = path_attribute(ctx, op, "path", &path);
 	if (status != BUILTIN_OK)
 		return status;
@@ -467,20 +454,17 @@ apply(struct builtin_ctx *ctx, struct value op, struct value *doc)
 	if (str_eq(s, STR("test")))
 		return test(ctx, *doc, path, val);
 	if (str_eq(s, STR("remove")) || str_eq(s, STR("replace"))) {
-		status = edit_at(ctx, *doc, EDIT_REMOVE, path, 0, VALUE_UNDEF,
-		    doc);
+		status = edit_at(ctx, *doc, EDIT_REMOVE, path, 0, VALUE_UNDEF, doc);
 		if (status != BUILTIN_OK || str_eq(s, STR("remove")))
 			return status;
 	} else if (!str_eq(s, STR("add"))) {
-		return builtin_fail(ctx, "unrecognized op: '" STR_FMT "'",
-		    STR_ARG(s));
+		return builtin_fail(ctx, "unrecognized op: '" STR_FMT "'", STR_ARG(s));
 	}
 	return edit_at(ctx, *doc, EDIT_INSERT, path, 0, val, doc);
 }
 
 enum builtin_status
-builtin_json_patch(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_patch(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status = BUILTIN_OK;
 	struct value doc = args[0];
@@ -497,16 +481,13 @@ builtin_json_patch(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_json_pointer_escape(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_pointer_escape(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value_pair escapes[] = {
 		{ value_string_c("/"), value_string_c("~1") },
 		{ value_string_c("~"), value_string_c("~0") },
 	};
-	struct value operands[] = {
-		value_object_from(escapes, ARRAY_LEN(escapes)), args[0]
-	};
+	struct value operands[] = { value_object_from(escapes, ARRAY_LEN(escapes)), args[0] };
 
 	return builtin_strings_replace_n(ctx, operands, ret);
 }

@@ -34,8 +34,7 @@ invalid_character(struct scan *scan, const char *context)
 		snprintf(text, sizeof(text), "\\u00ad");
 	else if (c >= 0xa0) /* printed as a Latin-1 character */
 		text[utf8_encode(c, text)] = '\0';
-	IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "invalid character '%s' %s",
-	    text, context));
+	IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "invalid character '%s' %s", text, context));
 	return false;
 }
 
@@ -62,8 +61,7 @@ at_end(const struct scan *scan)
 static void
 skip_space(struct scan *scan)
 {
-	while (!at_end(scan) && strchr(" \t\r\n", peek(scan)) != NULL &&
-	    peek(scan) != '\0')
+	while (!at_end(scan) && strchr(" \t\r\n", peek(scan)) != NULL && peek(scan) != '\0')
 		scan->i++;
 }
 
@@ -91,8 +89,7 @@ scan_number(struct scan *scan)
 		return false;
 	if (peek(scan) == '.') {
 		scan->i++;
-		if (!scan_digits(scan, "after decimal point in numeric "
-		    "literal"))
+		if (!scan_digits(scan, "after decimal point in numeric literal"))
 			return false;
 	}
 	if (peek(scan) != 'e' && peek(scan) != 'E')
@@ -116,9 +113,7 @@ scan_escape(struct scan *scan)
 		if (at_end(scan))
 			return unexpected_eof(scan);
 		if (!isxdigit((unsigned char)peek(scan)))
-			return invalid_character(scan,
-			    "in \\u hexadecimal character "
-			    "escape");
+			return invalid_character(scan, "in \\u hexadecimal character escape");
 	}
 	return true;
 }
@@ -150,8 +145,7 @@ scan_word(struct scan *scan, const char *word)
 			return unexpected_eof(scan);
 		if (peek(scan) == word[i])
 			continue;
-		snprintf(context, sizeof(context), "in literal %s (expecting '%c')",
-		    word, word[i]);
+		snprintf(context, sizeof(context), "in literal %s (expecting '%c')", word, word[i]);
 		return invalid_character(scan, context);
 	}
 	return true;
@@ -184,8 +178,7 @@ scan_key(struct scan *scan)
 	if (at_end(scan))
 		return unexpected_eof(scan);
 	if (peek(scan) != '"')
-		return invalid_character(scan,
-		    "looking for beginning of object key string");
+		return invalid_character(scan, "looking for beginning of object key string");
 	if (!scan_string(scan))
 		return false;
 	skip_space(scan);
@@ -215,9 +208,8 @@ scan_after_value(struct scan *scan, bool *ret_more)
 			return !object || scan_key(scan);
 		}
 		if (peek(scan) != (object ? '}' : ']'))
-			return invalid_character(scan, object ?
-			    "after object key:value pair" :
-			    "after array element");
+			return invalid_character(scan,
+			    object ? "after object key:value pair" : "after array element");
 		scan->i++;
 		scan->open.len--;
 	}
@@ -282,14 +274,13 @@ scan_rest(struct scan *scan)
 		return;
 	rest = str_from(scan->s.p + from, scan->i - from);
 	if (rest.p[0] == 't' || rest.p[0] == 'f')
-		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "error: invalid "
-		    "character '%%!s(bool=" STR_FMT ")' after top-level value",
+		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX,
+		    "error: invalid character '%%!s(bool=" STR_FMT ")' after top-level value",
 		    STR_ARG(rest)));
 	else
-		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX, "error: invalid "
-		    "character '" STR_FMT "' after top-level value",
-		    (int)(rest.len - 2 * (rest.p[0] == '"')),
-		    rest.p + (rest.p[0] == '"')));
+		IGNORE_RESULT(err_set(scan->diag, ERR_SYNTAX,
+		    "error: invalid character '" STR_FMT "' after top-level value",
+		    (int)(rest.len - 2 * (rest.p[0] == '"')), rest.p + (rest.p[0] == '"')));
 }
 
 void

@@ -30,20 +30,16 @@ split(struct builtin_ctx *ctx, struct str text, struct token *ret)
 	for (struct str rest = text;; rest = str_tail(rest, (size_t)dot + 1)) {
 		dot = str_find(rest, STR("."), 0);
 		if (n < ARRAY_LEN(parts))
-			parts[n] = str_from(rest.p,
-			    dot < 0 ? rest.len : (size_t)dot);
+			parts[n] = str_from(rest.p, dot < 0 ? rest.len : (size_t)dot);
 		n++;
 		if (dot < 0)
 			break;
 	}
 	if (n == 1)
-		return builtin_fail(ctx,
-		    "encoded JWT had no period separators");
+		return builtin_fail(ctx, "encoded JWT had no period separators");
 	if (n != ARRAY_LEN(parts))
-		return builtin_fail(ctx,
-		    "encoded JWT must have 3 sections, found %zu", n);
-	*ret = (struct token){ .header = parts[0], .payload = parts[1],
-		.signature = parts[2] };
+		return builtin_fail(ctx, "encoded JWT must have 3 sections, found %zu", n);
+	*ret = (struct token){ .header = parts[0], .payload = parts[1], .signature = parts[2] };
 	return BUILTIN_OK;
 }
 
@@ -60,8 +56,7 @@ decode(struct builtin_ctx *ctx, struct str part, struct str *ret)
 		return BUILTIN_HALT;
 	status = base64url_read(ctx, part, &bytes);
 	if (status == BUILTIN_OK)
-		*ret = str_from(arena_memdup(ctx->arena, buf_str(&bytes).p,
-		    bytes.len), bytes.len);
+		*ret = str_from(arena_memdup(ctx->arena, buf_str(&bytes).p, bytes.len), bytes.len);
 	buf_fini(&bytes);
 	return status;
 }
@@ -88,16 +83,13 @@ decode_header(struct builtin_ctx *ctx, struct token *token)
 	if (status == BUILTIN_OK)
 		status = token_wrap_error(ctx, "bad JWT header",
 		    read_object(ctx, json, &token->fields));
-	if (status == BUILTIN_OK &&
-	    value_object_get_c(token->fields, "enc") != NULL)
-		return builtin_fail(ctx,
-		    "JWT is a JWE object, which is not supported");
+	if (status == BUILTIN_OK && value_object_get_c(token->fields, "enc") != NULL)
+		return builtin_fail(ctx, "JWT is a JWE object, which is not supported");
 	return status;
 }
 
 static enum builtin_status
-decode_payload(struct builtin_ctx *ctx, const struct token *token,
-    struct str *ret)
+decode_payload(struct builtin_ctx *ctx, const struct token *token, struct str *ret)
 {
 	return token_wrap_error(ctx, "JWT payload had invalid encoding",
 	    decode(ctx, token->payload, ret));
@@ -125,20 +117,17 @@ read_header(struct builtin_ctx *ctx, struct token *token)
 	const struct {
 		const char *name;
 		struct str *text;
-	} known[] = { { "alg", &token->alg }, { "crit", NULL },
-		{ "cty", &token->cty }, { "kid", &token->kid },
-		{ "typ", &typ } };
+	} known[] = { { "alg", &token->alg }, { "crit", NULL }, { "cty", &token->cty },
+		{ "kid", &token->kid }, { "typ", &typ } };
 	const struct value *crit = NULL;
 
 	for (size_t i = 0; i < ARRAY_LEN(known); i++) {
-		const struct value *v = value_object_get_c(token->fields,
-		    known[i].name);
+		const struct value *v = value_object_get_c(token->fields, known[i].name);
 
 		if (v == NULL)
 			continue;
 		if (known[i].text != NULL && v->tag != VALUE_STRING)
-			return builtin_fail(ctx, "%s: must be a string",
-			    known[i].name);
+			return builtin_fail(ctx, "%s: must be a string", known[i].name);
 		if (known[i].text != NULL) {
 			*known[i].text = value_str(*v);
 			continue;
@@ -146,8 +135,7 @@ read_header(struct builtin_ctx *ctx, struct token *token)
 		if (v->tag != VALUE_ARRAY)
 			return builtin_fail(ctx, "crit: must be a list");
 		if (v->len == 0 || v->items[0].tag != VALUE_STRING)
-			return builtin_fail(ctx,
-			    "crit: must be a nonempty list");
+			return builtin_fail(ctx, "crit: must be a nonempty list");
 		crit = v;
 	}
 	for (uint32_t i = 0; crit != NULL && i < token->fields.len; i++) {
@@ -180,8 +168,7 @@ trim_quotes(struct str s)
 
 /* Implements io.jwt.decode. For nested tokens it returns the innermost. */
 enum builtin_status
-builtin_io_jwt_decode(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_io_jwt_decode(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str text = value_str(args[0]), payload, signature;
 	struct value *parts = builtin_items(ctx, 3);
@@ -201,8 +188,7 @@ builtin_io_jwt_decode(struct builtin_ctx *ctx, const struct value *args,
 		if (status != BUILTIN_OK)
 			return status;
 		cty = value_object_get_c(token.fields, "cty");
-		if (cty == NULL || cty->tag != VALUE_STRING ||
-		    !str_eq_c(value_str(*cty), "JWT"))
+		if (cty == NULL || cty->tag != VALUE_STRING || !str_eq_c(value_str(*cty), "JWT"))
 			break;
 		text = trim_quotes(payload);
 	}
@@ -233,38 +219,34 @@ signed_part(const struct token *token)
 /* Spends fuel for a signature. Verifying is about quadratic in the key size,
  * and signing cubic. */
 static bool
-charge_signature(struct builtin_ctx *ctx, const struct jws_key *key, bool signs,
-    struct str input)
+charge_signature(struct builtin_ctx *ctx, const struct jws_key *key, bool signs, struct str input)
 {
 	enum { BITS_MIN = 2048 }; /* shorter keys belong to slower algorithms */
 	uint64_t bits = key->pkey == NULL ? 0 :
-	    (uint64_t)MAX(EVP_PKEY_get_bits(key->pkey), BITS_MIN);
+					    (uint64_t)MAX(EVP_PKEY_get_bits(key->pkey), BITS_MIN);
 
-	return builtin_charge_steps(ctx,
-	    input.len + bits * bits / 64 * (signs ? bits / 512 : 1));
+	return builtin_charge_steps(ctx, input.len + bits * bits / 64 * (signs ? bits / 512 : 1));
 }
 
 /* Tests whether any key verifies the token. If a key has the token's "kid",
  * only that key is tried. `lax` is set for the builtins that name their
  * algorithm. */
 static enum builtin_status
-verify_with_keys(struct builtin_ctx *ctx, const struct token *token,
-    const struct token_keys *keys, const struct jws_alg *alg, bool lax,
-    struct str signature, bool *ret)
+verify_with_keys(struct builtin_ctx *ctx, const struct token *token, const struct token_keys *keys,
+    const struct jws_alg *alg, bool lax, struct str signature, bool *ret)
 {
 	struct str input = signed_part(token);
 	const struct token_key *named = NULL;
 
 	*ret = false;
 	for (size_t i = 0; i < keys->n && named == NULL; i++)
-		if (token->kid.len > 0 &&
-		    str_eq(buf_str(&keys->items[i].kid), token->kid))
+		if (token->kid.len > 0 && str_eq(buf_str(&keys->items[i].kid), token->kid))
 			named = &keys->items[i];
 	for (size_t i = 0; i < keys->n && !*ret; i++) {
 		const struct token_key *key = &keys->items[i];
 
-		if (named != NULL ? key != named : key->alg.len > 0 &&
-		    !str_eq(buf_str(&key->alg), token->alg))
+		if (named != NULL ? key != named :
+				    key->alg.len > 0 && !str_eq(buf_str(&key->alg), token->alg))
 			continue;
 		if (!charge_signature(ctx, &key->key, false, input))
 			return BUILTIN_HALT;
@@ -275,8 +257,7 @@ verify_with_keys(struct builtin_ctx *ctx, const struct token *token,
 }
 
 static enum builtin_status
-verify(struct builtin_ctx *ctx, const char *alg, const struct value *args,
-    struct value *ret)
+verify(struct builtin_ctx *ctx, const char *alg, const struct value *args, struct value *ret)
 {
 	const struct token_keys *keys;
 	struct token token;
@@ -294,18 +275,16 @@ verify(struct builtin_ctx *ctx, const char *alg, const struct value *args,
 	if (status == BUILTIN_OK)
 		status = read_header(ctx, &token);
 	if (status == BUILTIN_OK)
-		status = verify_with_keys(ctx, &token, keys,
-		    jws_alg_find(str_from_c(alg)), true, signature, &ok);
+		status = verify_with_keys(ctx, &token, keys, jws_alg_find(str_from_c(alg)), true,
+		    signature, &ok);
 	return status == BUILTIN_OK ? builtin_bool(ok, ret) : status;
 }
 
 /* Verifies an HMAC signature and ignores the header's contents. */
 static enum builtin_status
-verify_secret(struct builtin_ctx *ctx, const char *alg,
-    const struct value *args, struct value *ret)
+verify_secret(struct builtin_ctx *ctx, const char *alg, const struct value *args, struct value *ret)
 {
-	const struct jws_key key = { .secret = args[1].len == 0 ? STR("") :
-		value_str(args[1]) };
+	const struct jws_key key = { .secret = args[1].len == 0 ? STR("") : value_str(args[1]) };
 	struct token token;
 	struct str signature;
 	enum builtin_status status;
@@ -317,13 +296,13 @@ verify_secret(struct builtin_ctx *ctx, const char *alg,
 		return status;
 	if (!charge_signature(ctx, &key, false, signed_part(&token)))
 		return BUILTIN_HALT;
-	return builtin_bool(jws_verify_with(jws_alg_find(str_from_c(alg)),
-	    &key, true, signed_part(&token), signature), ret);
+	return builtin_bool(jws_verify_with(jws_alg_find(str_from_c(alg)), &key, true,
+				signed_part(&token), signature),
+	    ret);
 }
 
 #define VERIFY(name, impl, alg) \
-	enum builtin_status \
-	builtin_io_jwt_verify_##name(struct builtin_ctx *ctx, \
+	enum builtin_status builtin_io_jwt_verify_##name(struct builtin_ctx *ctx, \
 	    const struct value *args, struct value *ret) \
 	{ \
 		return impl(ctx, alg, args, ret); \
@@ -355,28 +334,24 @@ static enum builtin_status
 read_time(struct builtin_ctx *ctx, struct value v, double *ret)
 {
 	if (!value_is_number(v))
-		return builtin_fail(ctx,
-		    "token time constraint: must be a number");
+		return builtin_fail(ctx, "token time constraint: must be a number");
 	*ret = value_to_double(v);
 	if (*ret > 1e308 || *ret < -1e308)
-		return builtin_fail(ctx,
-		    "token time constraint: unvalid float64");
+		return builtin_fail(ctx, "token time constraint: unvalid float64");
 	if (*ret < 0)
-		return builtin_fail(ctx,
-		    "token time constraint: must not be negative");
+		return builtin_fail(ctx, "token time constraint: must not be negative");
 	return BUILTIN_OK;
 }
 
 static enum builtin_status
-read_constraint(struct builtin_ctx *ctx, struct value_pair pair,
-    struct constraints *ret)
+read_constraint(struct builtin_ctx *ctx, struct value_pair pair, struct constraints *ret)
 {
 	struct str name = value_str(pair.key);
 	const struct {
 		const char *name;
 		struct str *text;
-	} texts[] = { { "alg", &ret->alg }, { "aud", &ret->aud },
-		{ "iss", &ret->iss }, { "secret", &ret->secret } };
+	} texts[] = { { "alg", &ret->alg }, { "aud", &ret->aud }, { "iss", &ret->iss },
+		{ "secret", &ret->secret } };
 
 	if (str_eq_c(name, "time"))
 		return read_time(ctx, pair.val, &ret->time_ns);
@@ -388,26 +363,22 @@ read_constraint(struct builtin_ctx *ctx, struct value_pair pair,
 		if (!str_eq_c(name, texts[i].name))
 			continue;
 		if (pair.val.tag != VALUE_STRING)
-			return builtin_fail(ctx, "%s constraint: must be a "
-			    "string", texts[i].name);
+			return builtin_fail(ctx, "%s constraint: must be a string", texts[i].name);
 		*texts[i].text = value_str(pair.val);
 		return BUILTIN_OK;
 	}
-	return builtin_fail(ctx,
-	    "unknown token validation constraint: " STR_FMT, STR_ARG(name));
+	return builtin_fail(ctx, "unknown token validation constraint: " STR_FMT, STR_ARG(name));
 }
 
 static enum builtin_status
-read_constraints(struct builtin_ctx *ctx, struct value object,
-    struct constraints *ret)
+read_constraints(struct builtin_ctx *ctx, struct value object, struct constraints *ret)
 {
 	enum builtin_status status = BUILTIN_OK;
 
 	*ret = (struct constraints){ .time_ns = (double)ctx->now_ns };
 	for (uint32_t i = 0; i < object.len && status == BUILTIN_OK; i++) {
 		if (object.pairs[i].key.tag != VALUE_STRING)
-			return builtin_type_fail(ctx, "operand 2 must be "
-			    "object with string keys");
+			return builtin_type_fail(ctx, "operand 2 must be object with string keys");
 		status = read_constraint(ctx, object.pairs[i], ret);
 	}
 	if (status != BUILTIN_OK)
@@ -421,11 +392,11 @@ read_constraints(struct builtin_ctx *ctx, struct value object,
 
 /* Verifies the signature and algorithm against the constraints. */
 static enum builtin_status
-check_signature(struct builtin_ctx *ctx, const struct token *token,
-    const struct constraints *want, bool *ret)
+check_signature(struct builtin_ctx *ctx, const struct token *token, const struct constraints *want,
+    bool *ret)
 {
-	const struct jws_alg *alg = jws_alg_find(
-	    str_eq_c(token->alg, "Ed25519") ? STR("EdDSA") : token->alg);
+	const struct jws_alg *alg = jws_alg_find(str_eq_c(token->alg, "Ed25519") ? STR("EdDSA") :
+										   token->alg);
 	const struct jws_key secret = { .secret = want->secret };
 	enum builtin_status status;
 	struct str signature;
@@ -438,12 +409,10 @@ check_signature(struct builtin_ctx *ctx, const struct token *token,
 	if (status != BUILTIN_OK || alg == NULL)
 		return status;
 	if (want->keys != NULL)
-		return verify_with_keys(ctx, token, want->keys, alg, false,
-		    signature, ret);
+		return verify_with_keys(ctx, token, want->keys, alg, false, signature, ret);
 	if (!charge_signature(ctx, &secret, false, signed_part(token)))
 		return BUILTIN_HALT;
-	*ret = jws_verify_with(alg, &secret, false, signed_part(token),
-	    signature);
+	*ret = jws_verify_with(alg, &secret, false, signed_part(token), signature);
 	return BUILTIN_OK;
 }
 
@@ -468,18 +437,16 @@ audience_matches(const struct value *aud, struct str audience)
 
 /* Checks the "iss", "aud", "exp" and "nbf" claims. */
 static enum builtin_status
-check_claims(struct builtin_ctx *ctx, struct value claims,
-    const struct constraints *want, bool *ret)
+check_claims(struct builtin_ctx *ctx, struct value claims, const struct constraints *want,
+    bool *ret)
 {
 	const struct value *iss = value_object_get_c(claims, "iss");
 	const struct value *exp = value_object_get_c(claims, "exp");
 	const struct value *nbf = value_object_get_c(claims, "nbf");
-	struct value now = value_number_from_double(ctx->arena,
-	    want->time_ns / 1e9);
+	struct value now = value_number_from_double(ctx->arena, want->time_ns / 1e9);
 
 	*ret = false;
-	if ((want->iss.len > 0 &&
-		(iss == NULL || !equals_string(iss, want->iss))) ||
+	if ((want->iss.len > 0 && (iss == NULL || !equals_string(iss, want->iss))) ||
 	    !audience_matches(value_object_get_c(claims, "aud"), want->aud))
 		return BUILTIN_OK;
 	if (exp != NULL && !value_is_number(*exp))
@@ -494,8 +461,8 @@ check_claims(struct builtin_ctx *ctx, struct value claims,
 
 /* Verifies each nested token and returns the header and claims of the innermost. */
 static enum builtin_status
-verify_nested(struct builtin_ctx *ctx, struct str text,
-    const struct constraints *want, struct value ret[2], bool *ret_ok)
+verify_nested(struct builtin_ctx *ctx, struct str text, const struct constraints *want,
+    struct value ret[2], bool *ret_ok)
 {
 	enum builtin_status status;
 	struct token token;
@@ -522,8 +489,7 @@ verify_nested(struct builtin_ctx *ctx, struct str text,
 }
 
 enum builtin_status
-builtin_io_jwt_decode_verify(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_io_jwt_decode_verify(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value *parts = builtin_items(ctx, 3);
 	enum builtin_status status;
@@ -534,8 +500,7 @@ builtin_io_jwt_decode_verify(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_HALT;
 	status = read_constraints(ctx, args[1], &want);
 	if (status == BUILTIN_OK)
-		status = verify_nested(ctx, value_str(args[0]), &want, parts + 1,
-		    &ok);
+		status = verify_nested(ctx, value_str(args[0]), &want, parts + 1, &ok);
 	if (status == BUILTIN_OK && ok)
 		status = check_claims(ctx, parts[2], &want, &ok);
 	if (status != BUILTIN_OK)
@@ -552,31 +517,29 @@ builtin_io_jwt_decode_verify(struct builtin_ctx *ctx, const struct value *args,
 /* Returns the header's algorithm. Fails if the type is JWT but the payload is
  * not JSON. */
 static enum builtin_status
-read_alg(struct builtin_ctx *ctx, struct str header, struct str payload,
-    const struct jws_alg **ret)
+read_alg(struct builtin_ctx *ctx, struct str header, struct str payload, const struct jws_alg **ret)
 {
 	const struct value *alg = NULL, *typ = NULL;
 	struct diag ignored = { 0 };
 	struct value fields;
 
-	if (value_from_json(ctx->arena, header, NULL, &fields, &ignored) ==
-	    OK && fields.tag == VALUE_OBJECT) {
+	if (value_from_json(ctx->arena, header, NULL, &fields, &ignored) == OK &&
+	    fields.tag == VALUE_OBJECT) {
 		alg = value_object_get_c(fields, "alg");
 		typ = value_object_get_c(fields, "typ");
 	}
 	if (alg == NULL)
-		return builtin_fail(ctx, "missing or invalid 'alg' header: "
-		    "jwsbb: header \"alg\" not found");
+		return builtin_fail(ctx,
+		    "missing or invalid 'alg' header: jwsbb: header \"alg\" not found");
 	if (alg->tag != VALUE_STRING)
-		return builtin_fail(ctx, "missing or invalid 'alg' header: "
-		    "value doesn't contain string; it contains %s",
+		return builtin_fail(ctx,
+		    "missing or invalid 'alg' header: value doesn't contain string; it contains %s",
 		    value_type_name(*alg));
 	*ret = jws_alg_find(value_str(*alg));
 	if (*ret == NULL)
 		return builtin_fail(ctx, "unknown JWS algorithm: " STR_FMT,
 		    STR_ARG(value_str(*alg)));
-	if (typ != NULL && typ->tag == VALUE_STRING &&
-	    !equals_string(typ, STR("JWT")))
+	if (typ != NULL && typ->tag == VALUE_STRING && !equals_string(typ, STR("JWT")))
 		return BUILTIN_OK;
 	if (value_from_json(ctx->arena, payload, NULL, &fields, &ignored) != OK)
 		return builtin_fail(ctx, "type is JWT but payload is not JSON");
@@ -585,8 +548,7 @@ read_alg(struct builtin_ctx *ctx, struct str header, struct str payload,
 
 static enum builtin_status
 sign(struct builtin_ctx *ctx, const struct jws_alg *alg, struct str jwk,
-    const struct token_key *key, struct str header, struct str payload,
-    struct value *ret)
+    const struct token_key *key, struct str header, struct str payload, struct value *ret)
 {
 	struct buf signature = { 0 };
 	enum builtin_status status;
@@ -602,8 +564,7 @@ sign(struct builtin_ctx *ctx, const struct jws_alg *alg, struct str jwk,
 		return BUILTIN_HALT;
 	}
 	if (key->error == NULL && (key->private || key->key.pkey == NULL))
-		e = jws_sign_with(alg, &key->key, buf_str(&token.buf),
-		    &signature, &ctx->diag);
+		e = jws_sign_with(alg, &key->key, buf_str(&token.buf), &signature, &ctx->diag);
 	if (e == OK) {
 		if (key->key.pkey != NULL)
 			builtin_memoize_signature(ctx, jwk, buf_str(&token.buf), &signature);
@@ -612,16 +573,15 @@ sign(struct builtin_ctx *ctx, const struct jws_alg *alg, struct str jwk,
 		status = sink_end(&token, ret);
 	} else {
 		sink_drop(&token);
-		status = builtin_fail(ctx, "jwsbb.Sign: invalid key type "
-		    "*jwk.%s", key->kind);
+		status = builtin_fail(ctx, "jwsbb.Sign: invalid key type *jwk.%s", key->kind);
 	}
 	buf_fini(&signature);
 	return status;
 }
 
 static enum builtin_status
-encode_sign(struct builtin_ctx *ctx, struct str header, struct str payload,
-    struct str jwk, struct value *ret)
+encode_sign(struct builtin_ctx *ctx, struct str header, struct str payload, struct str jwk,
+    struct value *ret)
 {
 	const struct jws_alg *alg;
 	struct token_keys *keys;
@@ -643,22 +603,18 @@ encode_sign(struct builtin_ctx *ctx, struct str header, struct str payload,
 }
 
 enum builtin_status
-builtin_io_jwt_encode_sign_raw(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_io_jwt_encode_sign_raw(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return encode_sign(ctx, value_str(args[0]), value_str(args[1]),
-	    value_str(args[2]), ret);
+	return encode_sign(ctx, value_str(args[0]), value_str(args[1]), value_str(args[2]), ret);
 }
 
 enum builtin_status
-builtin_io_jwt_encode_sign(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_io_jwt_encode_sign(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status = BUILTIN_OK;
 	struct value texts[3];
 
 	for (size_t i = 0; i < ARRAY_LEN(texts) && status == BUILTIN_OK; i++)
 		status = builtin_json_marshal(ctx, &args[i], &texts[i]);
-	return status == BUILTIN_OK ?
-	    builtin_io_jwt_encode_sign_raw(ctx, texts, ret) : status;
+	return status == BUILTIN_OK ? builtin_io_jwt_encode_sign_raw(ctx, texts, ret) : status;
 }

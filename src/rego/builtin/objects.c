@@ -5,8 +5,7 @@
 #include <stdlib.h>
 
 enum builtin_status
-builtin_object_get(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_object_get(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value path = args[1], at = args[0];
 	const struct value *found;
@@ -19,15 +18,13 @@ builtin_object_get(struct builtin_ctx *ctx, const struct value *args,
 		return BUILTIN_OK;
 	}
 	for (i = 0; i < path.len && value_defined(at); i++)
-		at = value_is_collection(at) ? value_get(at, path.items[i]) :
-		    VALUE_UNDEF;
+		at = value_is_collection(at) ? value_get(at, path.items[i]) : VALUE_UNDEF;
 	*ret = value_defined(at) ? at : args[2];
 	return BUILTIN_OK;
 }
 
 enum builtin_status
-builtin_object_keys(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_object_keys(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value *items = builtin_items(ctx, args[0].len);
 	size_t i;
@@ -56,8 +53,7 @@ key_set(struct builtin_ctx *ctx, struct value keys, struct value *ret)
 
 /* Keeps the pairs whose key is in operand 2 if `named` is set, otherwise the others. */
 static enum builtin_status
-select_pairs(struct builtin_ctx *ctx, const struct value *args, bool named,
-    struct value *ret)
+select_pairs(struct builtin_ctx *ctx, const struct value *args, bool named, struct value *ret)
 {
 	struct value object = args[0], keys;
 	enum builtin_status status = key_set(ctx, args[1], &keys);
@@ -77,15 +73,13 @@ select_pairs(struct builtin_ctx *ctx, const struct value *args, bool named,
 }
 
 enum builtin_status
-builtin_object_filter(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_object_filter(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return select_pairs(ctx, args, true, ret);
 }
 
 enum builtin_status
-builtin_object_remove(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_object_remove(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return select_pairs(ctx, args, false, ret);
 }
@@ -107,21 +101,19 @@ compare_origins(const void *a, const void *b)
 	return c != 0 ? c : (x->from > y->from) - (x->from < y->from);
 }
 
-static enum builtin_status merge_objects(struct builtin_ctx *ctx,
-    const struct value *objects, size_t n, struct value *ret);
+static enum builtin_status merge_objects(struct builtin_ctx *ctx, const struct value *objects,
+    size_t n, struct value *ret);
 
 /* Computes one key's value: the last value, merged with the objects directly
  * before it if it is an object. A non-object hides all earlier values. */
 static enum builtin_status
-merge_group(struct builtin_ctx *ctx, const struct origin *group, size_t n,
-    struct value *ret)
+merge_group(struct builtin_ctx *ctx, const struct origin *group, size_t n, struct value *ret)
 {
 	size_t first = n - 1, i;
 	struct value *objects;
 
 	if (group[first].pair.val.tag == VALUE_OBJECT)
-		while (first > 0 &&
-		    group[first - 1].pair.val.tag == VALUE_OBJECT)
+		while (first > 0 && group[first - 1].pair.val.tag == VALUE_OBJECT)
 			first--;
 	if (first == n - 1) {
 		*ret = group[first].pair.val;
@@ -137,8 +129,7 @@ merge_group(struct builtin_ctx *ctx, const struct origin *group, size_t n,
 
 /* Merges each group of equal keys in the sorted array `all`. */
 static enum builtin_status
-merge_sorted(struct builtin_ctx *ctx, const struct origin *all, size_t n,
-    struct value *ret)
+merge_sorted(struct builtin_ctx *ctx, const struct origin *all, size_t n, struct value *ret)
 {
 	struct value_pair *pairs = builtin_pairs(ctx, n);
 	enum builtin_status status;
@@ -151,8 +142,7 @@ merge_sorted(struct builtin_ctx *ctx, const struct origin *all, size_t n,
 			if (!value_eq(all[i].pair.key, all[end].pair.key))
 				break;
 		pairs[n_pairs].key = all[i].pair.key;
-		status = merge_group(ctx, all + i, end - i,
-		    &pairs[n_pairs].val);
+		status = merge_group(ctx, all + i, end - i, &pairs[n_pairs].val);
 		if (status != BUILTIN_OK)
 			return status;
 		n_pairs++;
@@ -164,8 +154,7 @@ merge_sorted(struct builtin_ctx *ctx, const struct origin *all, size_t n,
 /* Merges the objects from first to last. All pairs are sorted at once, so many
  * small objects cost no more than one large one. */
 static enum builtin_status
-merge_objects(struct builtin_ctx *ctx, const struct value *objects, size_t n,
-    struct value *ret)
+merge_objects(struct builtin_ctx *ctx, const struct value *objects, size_t n, struct value *ret)
 {
 	enum builtin_status status;
 	struct origin *all;
@@ -181,8 +170,7 @@ merge_objects(struct builtin_ctx *ctx, const struct value *objects, size_t n,
 	total = 0;
 	for (i = 0; i < n; i++)
 		for (j = 0; j < objects[i].len; j++)
-			all[total++] = (struct origin){ objects[i].pairs[j],
-			    i };
+			all[total++] = (struct origin){ objects[i].pairs[j], i };
 	qsort(all, total, sizeof(*all), compare_origins);
 	status = merge_sorted(ctx, all, total, ret);
 	mem_free(all);
@@ -190,8 +178,7 @@ merge_objects(struct builtin_ctx *ctx, const struct value *objects, size_t n,
 }
 
 enum builtin_status
-builtin_object_union(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_object_union(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	if (args[0].len == 0 || args[1].len == 0) {
 		*ret = args[0].len == 0 ? args[1] : args[0];
@@ -201,16 +188,14 @@ builtin_object_union(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_object_union_n(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_object_union_n(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value v = args[0];
 	size_t i;
 
 	for (i = 0; i < v.len; i++)
 		if (v.items[i].tag != VALUE_OBJECT)
-			return builtin_element_fail(ctx, 1, "object", v,
-			    v.items[i]);
+			return builtin_element_fail(ctx, 1, "object", v, v.items[i]);
 	return merge_objects(ctx, v.items, v.len, ret);
 }
 
@@ -245,8 +230,7 @@ array_subset(struct value super, struct value sub)
 
 /* Tests whether every member of the set occurs in the array. */
 static enum builtin_status
-array_has_set(struct builtin_ctx *ctx, struct value super, struct value sub,
-    struct value *ret)
+array_has_set(struct builtin_ctx *ctx, struct value super, struct value sub, struct value *ret)
 {
 	struct value *found = builtin_items(ctx, super.len);
 	size_t n = 0;
@@ -287,8 +271,7 @@ object_subset(struct value super, struct value sub)
 }
 
 enum builtin_status
-builtin_object_subset(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_object_subset(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value super = args[0], sub = args[1];
 
@@ -303,6 +286,6 @@ builtin_object_subset(struct builtin_ctx *ctx, const struct value *args,
 		return builtin_bool(array_subset(super, sub), ret);
 	if (super.tag == VALUE_ARRAY && sub.tag == VALUE_SET)
 		return array_has_set(ctx, super, sub, ret);
-	return builtin_type_fail(ctx, "both arguments object.subset must be "
-	    "of the same type or array and set");
+	return builtin_type_fail(ctx,
+	    "both arguments object.subset must be of the same type or array and set");
 }

@@ -15,8 +15,7 @@ tail(struct str s, size_t from)
 static struct str
 trim_right(struct str s, const char *cutset)
 {
-	while (s.len > 0 && s.p[s.len - 1] != '\0' &&
-	    strchr(cutset, s.p[s.len - 1]) != NULL)
+	while (s.len > 0 && s.p[s.len - 1] != '\0' && strchr(cutset, s.p[s.len - 1]) != NULL)
 		s.len--;
 	return s;
 }
@@ -47,8 +46,7 @@ find_begin(struct str s)
 
 	for (size_t i = s.len; i >= len; i--)
 		if (s.p[i - 1] == ' ' && memcmp(s.p + i - len, BEGIN, len) == 0)
-			return i == len || s.p[i - len - 1] == '\n' ?
-			    (ptrdiff_t)(i - len) : -1;
+			return i == len || s.p[i - len - 1] == '\n' ? (ptrdiff_t)(i - len) : -1;
 	return -1;
 }
 
@@ -88,11 +86,10 @@ read_block(struct str block, const char *end, struct pem *ret)
 	next = str_from(end + sizeof(END) - 1,
 	    (size_t)(block.p + block.len - end) - (sizeof(END) - 1));
 	line = next_line(&next);
-	if (line.len != type.len + sizeof(DASHES) - 1 ||
-	    !str_starts_with(line, type) || !str_ends_with(line, STR(DASHES)))
+	if (line.len != type.len + sizeof(DASHES) - 1 || !str_starts_with(line, type) ||
+	    !str_ends_with(line, STR(DASHES)))
 		return false;
-	if (rest.p < end &&
-	    !read_body(str_from(rest.p, (size_t)(end - rest.p)), &ret->bytes)) {
+	if (rest.p < end && !read_body(str_from(rest.p, (size_t)(end - rest.p)), &ret->bytes)) {
 		buf_clear(&ret->bytes);
 		return false;
 	}
@@ -110,8 +107,8 @@ pem_read(struct str text, struct pem *ret)
 	*ret = (struct pem){ 0 };
 	while ((end = str_find(rest, STR(END), 0)) >= 0) {
 		begin = find_begin(str_from(rest.p, (size_t)end));
-		if (begin >= 0 && read_block(tail(rest,
-		    (size_t)begin + sizeof(BEGIN) - 1), rest.p + end, ret))
+		if (begin >= 0 &&
+		    read_block(tail(rest, (size_t)begin + sizeof(BEGIN) - 1), rest.p + end, ret))
 			return true;
 		rest = tail(rest, (size_t)end + sizeof(END) - 1);
 	}

@@ -33,8 +33,7 @@ add_choice(struct buf *out, struct value operand, size_t i)
 
 /* Prints one line per combination of alternatives, varying the last operand fastest. */
 enum builtin_status
-builtin_print(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_print(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value list = args[0];
 	size_t lines = 1, line, i, rest, block;
@@ -66,8 +65,7 @@ builtin_print(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_template_string(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_template_string(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value parts = args[0];
 	struct buf text = { 0 };
@@ -80,8 +78,8 @@ builtin_template_string(struct builtin_ctx *ctx, const struct value *args,
 		if (choices(parts.items[i]) > 1) {
 			sink_drop(&sink);
 			buf_fini(&text);
-			return builtin_fail(ctx, "template-strings must not "
-			    "produce multiple outputs");
+			return builtin_fail(ctx,
+			    "template-strings must not produce multiple outputs");
 		}
 		buf_clear(&text);
 		add_choice(&text, parts.items[i], 0);
@@ -93,8 +91,7 @@ builtin_template_string(struct builtin_ctx *ctx, const struct value *args,
 
 /* Does nothing, because the test runner finds the test cases itself. */
 enum builtin_status
-builtin_test_case(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_test_case(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(ctx);
 	UNUSED(args);
@@ -102,8 +99,7 @@ builtin_test_case(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_trace(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_trace(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(ctx);
 	UNUSED(args);
@@ -111,11 +107,10 @@ builtin_trace(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_opa_runtime(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_opa_runtime(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(args);
-	*ret = ctx->host != NULL && value_defined(ctx->host->runtime) ?
-	    ctx->host->runtime : value_object_from(NULL, 0);
+	*ret = ctx->host != NULL && value_defined(ctx->host->runtime) ? ctx->host->runtime :
+									value_object_from(NULL, 0);
 	return BUILTIN_OK;
 }

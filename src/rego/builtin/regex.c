@@ -33,8 +33,7 @@ pattern_budget(struct builtin_ctx *ctx)
 static enum builtin_status
 out_of_budget(struct builtin_ctx *ctx)
 {
-	return ctx->diag.text[0] != '\0' ? BUILTIN_HALT :
-					   builtin_memory_exceeded(ctx);
+	return ctx->diag.text[0] != '\0' ? BUILTIN_HALT : builtin_memory_exceeded(ctx);
 }
 
 static void
@@ -47,9 +46,7 @@ enum builtin_status
 pattern_regex(struct builtin_ctx *ctx, struct str text, struct regex **ret)
 {
 	struct regex_budget budget = pattern_budget(ctx);
-	const struct regex *shared = ctx->patterns == NULL ?
-	    NULL :
-	    map_get(ctx->patterns, text);
+	const struct regex *shared = ctx->patterns == NULL ? NULL : map_get(ctx->patterns, text);
 	struct buf key = { 0 };
 	struct regex *regex;
 	enum err e = OK;
@@ -64,19 +61,16 @@ pattern_regex(struct builtin_ctx *ctx, struct str text, struct regex **ret)
 			e = regex_compile(text, &budget, &regex, &ctx->diag);
 		if (e == OK)
 			cache_add_pattern(ctx, buf_str(&key),
-			    (struct cached_object){ regex, free_regex },
-			    regex_bytes(regex));
+			    (struct cached_object){ regex, free_regex }, regex_bytes(regex));
 	}
 	buf_fini(&key);
 	if (e == OK)
 		*ret = regex;
-	return e == OK ? BUILTIN_OK :
-	    e == ERR_LIMIT ? out_of_budget(ctx) : BUILTIN_ERROR;
+	return e == OK ? BUILTIN_OK : e == ERR_LIMIT ? out_of_budget(ctx) : BUILTIN_ERROR;
 }
 
 enum builtin_status
-pattern_match(struct builtin_ctx *ctx, struct regex *regex, struct str text,
-    struct value *ret)
+pattern_match(struct builtin_ctx *ctx, struct regex *regex, struct str text, struct value *ret)
 {
 	struct regex_budget budget = pattern_budget(ctx);
 	bool found;
@@ -101,8 +95,8 @@ struct finder {
 /* Initializes the iterator. `groups` enables capture groups. A negative `max`
  * means all matches. */
 static enum builtin_status
-finder_init(struct finder *f, struct builtin_ctx *ctx, struct value pattern,
-    struct value text, bool groups, int64_t max)
+finder_init(struct finder *f, struct builtin_ctx *ctx, struct value pattern, struct value text,
+    bool groups, int64_t max)
 {
 	struct regex *regex;
 	enum builtin_status status;
@@ -111,8 +105,9 @@ finder_init(struct finder *f, struct builtin_ctx *ctx, struct value pattern,
 	if (status != BUILTIN_OK)
 		return status;
 	*f = (struct finder){ .ctx = ctx, .budget = pattern_budget(ctx) };
-	f->walk = (struct regex_iterator){ .regex = regex,
-		.text = value_str(text), .budget = &f->budget };
+	f->walk = (struct regex_iterator){
+		.regex = regex, .text = value_str(text), .budget = &f->budget
+	};
 	f->n = groups ? 2 * regex_n_groups(regex) : 2;
 	f->left = max < 0 ? SIZE_MAX : (size_t)max;
 	if (!arena_room(ctx->arena, f->n * sizeof(*f->offsets)))
@@ -154,8 +149,8 @@ struct list {
 static enum builtin_status
 list_add(struct list *list, struct value v)
 {
-	if (list->values.n == list->values.cap && !arena_room(
-	    list->ctx->arena, (list->values.cap * 2 + 8) * sizeof(v)))
+	if (list->values.n == list->values.cap &&
+	    !arena_room(list->ctx->arena, (list->values.cap * 2 + 8) * sizeof(v)))
 		return builtin_memory_exceeded(list->ctx);
 	avec_push(list->ctx->arena, &list->values, v);
 	return BUILTIN_OK;
@@ -170,8 +165,7 @@ list_end(const struct list *list)
 /* -- builtins -- */
 
 enum builtin_status
-builtin_regex_is_valid(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regex_is_valid(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct regex *regex;
 	enum builtin_status status;
@@ -185,8 +179,7 @@ builtin_regex_is_valid(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_regex_match(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regex_match(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct regex *regex;
 	enum builtin_status status;
@@ -198,15 +191,13 @@ builtin_regex_match(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_re_match(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_re_match(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return builtin_regex_match(ctx, args, ret);
 }
 
 enum builtin_status
-builtin_regex_find_n(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regex_find_n(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct list list = { .ctx = ctx };
 	struct finder f;
@@ -244,8 +235,7 @@ match_groups(struct builtin_ctx *ctx, const struct finder *f, struct value *ret)
 }
 
 enum builtin_status
-builtin_regex_find_all(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regex_find_all(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct list list = { .ctx = ctx };
 	struct value groups;
@@ -272,8 +262,7 @@ builtin_regex_find_all(struct builtin_ctx *ctx, const struct value *args,
 
 /* As in Go's Split, a match that ends at offset 0 produces no part. */
 enum builtin_status
-builtin_regex_split(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regex_split(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct list list = { .ctx = ctx };
 	struct value text = args[1], part;
@@ -321,8 +310,7 @@ read_reference(struct str *s, struct str *ret_name)
 
 	for (; i < s->len; i += width) {
 		width = utf8_decode(s->p + i, s->len - i, &rune);
-		if (!regex_is_letter(rune) && !regex_is_digit(rune) &&
-		    rune != '_')
+		if (!regex_is_letter(rune) && !regex_is_digit(rune) && rune != '_')
 			break;
 	}
 	if (i == from || (brace && (i >= s->len || s->p[i] != '}')))
@@ -360,8 +348,7 @@ dereference(const struct finder *f, struct str name)
 	size_t i, n = f->n / 2;
 
 	if (number >= 0)
-		return (size_t)number < n ? finder_group(f, (size_t)number) :
-					    STR("");
+		return (size_t)number < n ? finder_group(f, (size_t)number) : STR("");
 	for (i = 0; i < n; i++)
 		if (str_eq(regex_group_name(f->walk.regex, i), name) &&
 		    f->offsets[2 * i] != REGEX_NONE)
@@ -376,8 +363,7 @@ expand(const struct finder *f, struct str template, struct sink *sink)
 	const char *dollar;
 	size_t len;
 
-	while (template.len > 0 &&
-	    (dollar = memchr(template.p, '$', template.len)) != NULL) {
+	while (template.len > 0 && (dollar = memchr(template.p, '$', template.len)) != NULL) {
 		len = (size_t)(dollar - template.p);
 		sink_add(sink, template.p, len);
 		template = str_from(dollar + 1, template.len - len - 1);
@@ -394,8 +380,7 @@ expand(const struct finder *f, struct str template, struct sink *sink)
 }
 
 enum builtin_status
-builtin_regex_replace(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regex_replace(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str text = value_str(args[0]), template = value_str(args[2]);
 	struct finder f;
@@ -405,8 +390,7 @@ builtin_regex_replace(struct builtin_ctx *ctx, const struct value *args,
 	bool found;
 
 	status = finder_init(&f, ctx, args[1], args[0],
-	    template.len > 0 && memchr(template.p, '$', template.len) != NULL,
-	    -1);
+	    template.len > 0 && memchr(template.p, '$', template.len) != NULL, -1);
 	if (status != BUILTIN_OK)
 		return status;
 	sink_init(&sink, ctx);
@@ -473,8 +457,7 @@ add_part(struct builtin_ctx *ctx, struct str part, struct sink *sink)
 
 /* Converts a template to a pattern, quoting the text outside the delimiters. */
 static enum builtin_status
-template_pattern(struct builtin_ctx *ctx, struct str s, char open, char close,
-    struct sink *sink)
+template_pattern(struct builtin_ctx *ctx, struct str s, char open, char close, struct sink *sink)
 {
 	size_t i, begin = 0, end = 0, depth = 0;
 	enum builtin_status status;
@@ -491,8 +474,7 @@ template_pattern(struct builtin_ctx *ctx, struct str s, char open, char close,
 			if (--depth > 0)
 				continue;
 			quote_meta(sink, str_from(s.p + end, begin - end));
-			status = add_part(ctx,
-			    str_from(s.p + begin + 1, i - begin - 1), sink);
+			status = add_part(ctx, str_from(s.p + begin + 1, i - begin - 1), sink);
 			if (status != BUILTIN_OK)
 				return status;
 			end = i + 1;
@@ -506,8 +488,7 @@ template_pattern(struct builtin_ctx *ctx, struct str s, char open, char close,
 }
 
 enum builtin_status
-builtin_regex_template_match(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_regex_template_match(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value pattern;
 	struct sink sink;
@@ -515,14 +496,15 @@ builtin_regex_template_match(struct builtin_ctx *ctx, const struct value *args,
 	enum builtin_status status;
 
 	if (args[2].len != 1)
-		return builtin_fail(ctx, "start delimiter has to be exactly "
-		    "one character long but is %u long", args[2].len);
+		return builtin_fail(ctx,
+		    "start delimiter has to be exactly one character long but is %u long",
+		    args[2].len);
 	if (args[3].len != 1) /* OPA reports the start delimiter's length */
-		return builtin_fail(ctx, "end delimiter has to be exactly "
-		    "one character long but is %u long", args[2].len);
+		return builtin_fail(ctx,
+		    "end delimiter has to be exactly one character long but is %u long",
+		    args[2].len);
 	sink_init(&sink, ctx);
-	status = template_pattern(ctx, value_str(args[0]), args[2].text[0],
-	    args[3].text[0], &sink);
+	status = template_pattern(ctx, value_str(args[0]), args[2].text[0], args[3].text[0], &sink);
 	if (status != BUILTIN_OK) {
 		sink_drop(&sink);
 		return status;

@@ -9,9 +9,8 @@
 struct regex_budget pattern_budget(struct builtin_ctx *ctx);
 /* Returns the compiled pattern, from the cache if possible. The next call may
  * free it. */
-enum builtin_status pattern_regex(struct builtin_ctx *ctx, struct str text,
-    struct regex **ret);
+enum builtin_status pattern_regex(struct builtin_ctx *ctx, struct str text, struct regex **ret);
 /* Sets `*ret` to true if the pattern matches anywhere in the text, otherwise to
  * false. */
-enum builtin_status pattern_match(struct builtin_ctx *ctx, struct regex *regex,
-    struct str text, struct value *ret);
+enum builtin_status pattern_match(struct builtin_ctx *ctx, struct regex *regex, struct str text,
+    struct value *ret);

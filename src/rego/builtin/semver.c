@@ -68,7 +68,7 @@ identifiers_ok(struct str s, bool strict)
 			char c = id.p[i];
 
 			if (!((c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') ||
-			    (c >= 'A' && c <= 'Z') || c == '-'))
+				(c >= 'A' && c <= 'Z') || c == '-'))
 				return false;
 		}
 		if (strict && id.len > 1 && id.p[0] == '0' && is_digits(id))
@@ -91,8 +91,7 @@ parse(struct str s, struct semver *ret)
 	if (cut(core, '-', &core, &v.pre) && !identifiers_ok(v.pre, true))
 		return false;
 	for (i = 0; i < 3; i++)
-		if (cut(core, '.', &part, &core) != (i < 2) ||
-		    !read_number(part, &v.parts[i]))
+		if (cut(core, '.', &part, &core) != (i < 2) || !read_number(part, &v.parts[i]))
 			return false;
 	*ret = v;
 	return true;
@@ -142,28 +141,25 @@ compare(const struct semver *a, const struct semver *b)
 }
 
 enum builtin_status
-builtin_semver_compare(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_semver_compare(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct semver v[2];
 	int i;
 
 	for (i = 0; i < 2; i++)
 		if (!parse(value_str(args[i]), &v[i]))
-			return builtin_fail(ctx, "operand %d: string \""
-			    STR_FMT "\" is not a valid SemVer", i + 1,
+			return builtin_fail(ctx,
+			    "operand %d: string \"" STR_FMT "\" is not a valid SemVer", i + 1,
 			    STR_ARG(value_str(args[i])));
 	*ret = value_int(compare(&v[0], &v[1]));
 	return BUILTIN_OK;
 }
 
 enum builtin_status
-builtin_semver_is_valid(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_semver_is_valid(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct semver v;
 
 	UNUSED(ctx);
-	return builtin_bool(args[0].tag == VALUE_STRING &&
-	    parse(value_str(args[0]), &v), ret);
+	return builtin_bool(args[0].tag == VALUE_STRING && parse(value_str(args[0]), &v), ret);
 }

@@ -28,8 +28,7 @@ format_number_arg(struct builtin_ctx *ctx, struct value v)
 	char scratch[VALUE_NUMBER_TEXT];
 	struct str s = value_number_text(v, scratch);
 
-	if (memchr(s.p, '.', s.len) != NULL ||
-	    memchr(s.p, 'e', s.len) != NULL ||
+	if (memchr(s.p, '.', s.len) != NULL || memchr(s.p, 'e', s.len) != NULL ||
 	    memchr(s.p, 'E', s.len) != NULL) {
 		arg.d = value_to_double(v);
 		arg.kind = arg.d - arg.d == 0 ? FORMAT_FLOAT : FORMAT_STRING;
@@ -85,8 +84,7 @@ read_number(struct printer *p, size_t end, size_t *ret)
 {
 	size_t n = 0, from = p->i;
 
-	for (; p->i < end && p->format.p[p->i] >= '0' &&
-	    p->format.p[p->i] <= '9'; p->i++) {
+	for (; p->i < end && p->format.p[p->i] >= '0' && p->format.p[p->i] <= '9'; p->i++) {
 		if (n > FORMAT_NUMBER_MAX) {
 			p->i = p->format.len;
 			return false;
@@ -139,8 +137,7 @@ read_star_operand(struct printer *p, int64_t *ret)
 	if (p->arg >= p->n_args)
 		return false;
 	arg = p->args[p->arg++];
-	if (arg.kind != FORMAT_INT || arg.i > FORMAT_NUMBER_MAX ||
-	    arg.i < -FORMAT_NUMBER_MAX)
+	if (arg.kind != FORMAT_INT || arg.i > FORMAT_NUMBER_MAX || arg.i < -FORMAT_NUMBER_MAX)
 		return false;
 	*ret = arg.i;
 	return true;
@@ -211,12 +208,23 @@ read_flags(struct printer *p, struct format *f)
 {
 	for (; has_more(p); p->i++) {
 		switch (peek(p)) {
-		case '#': f->sharp = true; break;
-		case '0': f->zero = true; break;
-		case '+': f->plus = true; break;
-		case '-': f->minus = true; break;
-		case ' ': f->space = true; break;
-		default: return;
+		case '#':
+			f->sharp = true;
+			break;
+		case '0':
+			f->zero = true;
+			break;
+		case '+':
+			f->plus = true;
+			break;
+		case '-':
+			f->minus = true;
+			break;
+		case ' ':
+			f->space = true;
+			break;
+		default:
+			return;
 		}
 	}
 }
@@ -295,12 +303,12 @@ write_extra_operands(struct printer *p)
 }
 
 enum builtin_status
-format_text(struct builtin_ctx *ctx, struct str format,
-    const struct format_arg *args, size_t n, struct value *ret)
+format_text(struct builtin_ctx *ctx, struct str format, const struct format_arg *args, size_t n,
+    struct value *ret)
 {
 	struct sink out;
-	struct printer printer = { .out = &out, .format = format, .args = args,
-		.n_args = n }, *p = &printer;
+	struct printer printer = { .out = &out, .format = format, .args = args, .n_args = n },
+		       *p = &printer;
 	ptrdiff_t at;
 
 	sink_init(&out, ctx);
@@ -322,14 +330,12 @@ format_text(struct builtin_ctx *ctx, struct str format,
 }
 
 enum builtin_status
-builtin_sprintf(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_sprintf(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct format_arg *operands;
 	size_t n = args[1].len;
 
-	if (!builtin_charge_value(ctx, args[1]) ||
-	    !arena_room(ctx->arena, n * sizeof(*operands)))
+	if (!builtin_charge_value(ctx, args[1]) || !arena_room(ctx->arena, n * sizeof(*operands)))
 		return builtin_memory_exceeded(ctx);
 	/* Convert each operand once, even if the format uses it several times. */
 	operands = arena_array(ctx->arena, n, sizeof(*operands));

@@ -28,8 +28,7 @@ append_shortest(double d, bool upper, struct buf *out)
 	assert(e != NULL);
 	exponent = atoi(e + 1);
 	if (exponent >= -4 && exponent < 6) /* position of the first digit */
-		snprintf(text, sizeof(text), "%.*f",
-		    MAX(0, digits - 1 - exponent), d);
+		snprintf(text, sizeof(text), "%.*f", MAX(0, digits - 1 - exponent), d);
 	else if (upper)
 		*e = 'E';
 	buf_add_c(out, text);
@@ -83,8 +82,7 @@ append_hexadecimal(double d, int prec, bool upper, struct buf *out)
 		buf_add_byte(out, digits[m >> 60]);
 		m <<= 4;
 	}
-	buf_printf(out, "%c%c%02d", upper ? 'P' : 'p', exponent < 0 ? '-' : '+',
-	    abs(exponent));
+	buf_printf(out, "%c%c%02d", upper ? 'P' : 'p', exponent < 0 ? '-' : '+', abs(exponent));
 }
 
 /* Appends the number, ignoring flags. */
@@ -166,8 +164,7 @@ write_number(struct format *f, bool negative, struct buf *num)
 	size_t len = strlen(sign) + num->len;
 	struct buf all = { 0 };
 
-	if (sign[0] != '\0' && f->zero && !f->minus && f->has_width &&
-	    f->width > len) {
+	if (sign[0] != '\0' && f->zero && !f->minus && f->has_width && f->width > len) {
 		sink_c(f->out, sign);
 		sink_fill(f->out, '0', f->width - len);
 		sink_str(f->out, buf_str(num));

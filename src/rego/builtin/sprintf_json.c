@@ -92,7 +92,7 @@ format_json(struct format *f, struct value v, uint32_t verb)
 	else if (value_is_collection(v))
 		format_collection(f, v, verb);
 	else if (is_nil(v) || is_bool ||
-	    !format_string(f, v.tag == VALUE_STRING ? value_str(v) :
-		value_number_text(v, digits), verb))
+	    !format_string(f, v.tag == VALUE_STRING ? value_str(v) : value_number_text(v, digits),
+		verb))
 		bad_verb(f, v, verb);
 }

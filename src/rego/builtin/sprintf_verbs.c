@@ -71,13 +71,16 @@ static unsigned
 verb_base(uint32_t verb)
 {
 	switch (verb) {
-	case 'v': case 'd':
+	case 'v':
+	case 'd':
 		return 10;
 	case 'b':
 		return 2;
-	case 'o': case 'O':
+	case 'o':
+	case 'O':
 		return 8;
-	case 'x': case 'X':
+	case 'x':
+	case 'X':
 		return 16;
 	default:
 		return 0;
@@ -159,8 +162,7 @@ quote_rune(uint32_t rune, bool ascii, struct buf *out)
 	struct buf quoted = { 0 };
 
 	buf_add_byte(out, '\'');
-	value_to_rego(value_string(str_from(text, utf8_encode(rune, text))),
-	    &quoted);
+	value_to_rego(value_string(str_from(text, utf8_encode(rune, text))), &quoted);
 	if (rune == '\'')
 		buf_add_c(out, "\\'");
 	else if (rune == '"')
@@ -182,8 +184,7 @@ format_unicode(struct format *f, int64_t i)
 	struct buf all = { 0 }, quoted = { 0 };
 
 	buf_add_c(&all, "U+");
-	append_digits((uint64_t)i, 16, true,
-	    f->has_prec && f->prec > 4 ? f->prec : 4, &all);
+	append_digits((uint64_t)i, 16, true, f->has_prec && f->prec > 4 ? f->prec : 4, &all);
 	if (f->sharp && i >= 0 && i <= RUNE_MAX) {
 		quote_rune((uint32_t)i, false, &quoted);
 		if (quoted.data[1] != '\\' || i == '\\' || i == '\'') {
@@ -240,8 +241,7 @@ rebase(struct str decimal, uint32_t verb, struct buf *out)
 	IGNORE_RESULT(mpz_init_set_str(z, text, 10));
 	mem_free(text);
 	text = mem_alloc(mpz_sizeinbase(z, (int)verb_base(verb)) + 2);
-	IGNORE_RESULT(mpz_get_str(text,
-	    verb == 'X' ? -16 : (int)verb_base(verb), z));
+	IGNORE_RESULT(mpz_get_str(text, verb == 'X' ? -16 : (int)verb_base(verb), z));
 	buf_add_c(out, text);
 	mem_free(text);
 	mpz_clear(z);
@@ -254,8 +254,11 @@ big_prefix(const struct format *f, uint32_t verb)
 		return "0o";
 	if (!f->sharp && !f->sharp_v)
 		return "";
-	return verb == 'b' ? "0b" : verb == 'o' ? "0" : verb == 'x' ? "0x" :
-	    verb == 'X' ? "0X" : "";
+	return verb == 'b' ? "0b" :
+	    verb == 'o'	   ? "0" :
+	    verb == 'x'	   ? "0x" :
+	    verb == 'X'	   ? "0X" :
+			     "";
 }
 
 /* Formats a big.Int, for which Go has separate rules. */
@@ -284,8 +287,7 @@ format_big(struct format *f, struct str s, uint32_t verb)
 	if (f->has_prec && digits.len < f->prec)
 		zeros = f->prec - digits.len;
 	len = strlen(sign) + strlen(prefix) + zeros + digits.len;
-	if (f->has_width && len < f->width && f->zero && !f->minus &&
-	    !f->has_prec) {
+	if (f->has_width && len < f->width && f->zero && !f->minus && !f->has_prec) {
 		zeros = f->width - len;
 		len = f->width;
 	}
@@ -349,8 +351,7 @@ can_back_quote(struct str s)
 
 	for (i = 0; i < s.len; i += n) {
 		n = utf8_decode(s.p + i, s.len - i, &rune);
-		if ((rune < ' ' && rune != '\t') || rune == '`' ||
-		    rune == 0x7f || rune == 0xfeff ||
+		if ((rune < ' ' && rune != '\t') || rune == '`' || rune == 0x7f || rune == 0xfeff ||
 		    (rune == UTF8_REPLACEMENT && n == 1))
 			return false;
 	}
@@ -371,12 +372,10 @@ quote_ascii(struct str s, struct buf *out)
 		if (rune > 0xffff) {
 			buf_printf(out, "\\U%08x", rune);
 		} else if (rune > 0x7e) {
-			buf_printf(out, rune == 0x7f ? "\\x%02x" : "\\u%04x",
-			    rune);
+			buf_printf(out, rune == 0x7f ? "\\x%02x" : "\\u%04x", rune);
 		} else {
 			buf_clear(&quoted);
-			value_to_rego(value_string(str_from(s.p + i, n)),
-			    &quoted);
+			value_to_rego(value_string(str_from(s.p + i, n)), &quoted);
 			buf_add(out, quoted.data + 1, quoted.len - 2);
 		}
 	}

@@ -5,30 +5,24 @@
 #include <assert.h>
 
 enum builtin_status
-builtin_contains(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_contains(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(ctx);
-	return builtin_bool(str_find(value_str(args[0]), value_str(args[1]),
-	    0) >= 0, ret);
+	return builtin_bool(str_find(value_str(args[0]), value_str(args[1]), 0) >= 0, ret);
 }
 
 enum builtin_status
-builtin_startswith(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_startswith(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(ctx);
-	return builtin_bool(str_starts_with(value_str(args[0]),
-	    value_str(args[1])), ret);
+	return builtin_bool(str_starts_with(value_str(args[0]), value_str(args[1])), ret);
 }
 
 enum builtin_status
-builtin_endswith(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_endswith(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(ctx);
-	return builtin_bool(str_ends_with(value_str(args[0]),
-	    value_str(args[1])), ret);
+	return builtin_bool(str_ends_with(value_str(args[0]), value_str(args[1])), ret);
 }
 
 /* Counts non-overlapping occurrences. As in Go, the empty string occurs once
@@ -49,19 +43,16 @@ count_parts(struct str s, struct str part)
 }
 
 enum builtin_status
-builtin_strings_count(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_strings_count(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
-	*ret = value_int((int64_t)count_parts(value_str(args[0]),
-	    value_str(args[1])));
+	*ret = value_int((int64_t)count_parts(value_str(args[0]), value_str(args[1])));
 	return BUILTIN_OK;
 }
 
 enum builtin_status
-builtin_indexof(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_indexof(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str s = value_str(args[0]), part = value_str(args[1]);
 	ptrdiff_t at;
@@ -71,8 +62,7 @@ builtin_indexof(struct builtin_ctx *ctx, const struct value *args,
 	if (!builtin_charge_steps(ctx, s.len))
 		return BUILTIN_HALT;
 	at = str_find(s, part, 0);
-	*ret = value_int(at < 0 ? -1 :
-	    (int64_t)utf8_count(str_from(s.p, (size_t)at)));
+	*ret = value_int(at < 0 ? -1 : (int64_t)utf8_count(str_from(s.p, (size_t)at)));
 	return BUILTIN_OK;
 }
 
@@ -87,8 +77,7 @@ rune_len(struct str s, size_t i)
 
 /* Includes overlapping occurrences. */
 enum builtin_status
-builtin_indexof_n(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_indexof_n(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str s = value_str(args[0]), part = value_str(args[1]);
 	struct value *items;
@@ -130,15 +119,13 @@ skip_runes(struct str s, size_t i, int64_t n)
 }
 
 enum builtin_status
-builtin_substring(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_substring(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str s = value_str(args[0]);
 	int64_t start, length;
 	size_t from, to;
 
-	if (!builtin_int(ctx, 2, args[1], &start) ||
-	    !builtin_int(ctx, 3, args[2], &length))
+	if (!builtin_int(ctx, 2, args[1], &start) || !builtin_int(ctx, 3, args[2], &length))
 		return BUILTIN_TYPE_ERROR;
 	if (start < 0)
 		return builtin_fail(ctx, "negative offset");
@@ -153,8 +140,7 @@ builtin_substring(struct builtin_ctx *ctx, const struct value *args,
 
 /* Splits at each `sep`, or into code points if it is empty. */
 static enum builtin_status
-split(struct builtin_ctx *ctx, struct value text, struct value sep,
-    struct value *ret)
+split(struct builtin_ctx *ctx, struct value text, struct value sep, struct value *ret)
 {
 	struct str s = value_str(text), d = value_str(sep);
 	struct value *items;
@@ -179,16 +165,14 @@ split(struct builtin_ctx *ctx, struct value text, struct value sep,
 }
 
 enum builtin_status
-builtin_split(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_split(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return split(ctx, args[0], args[1], ret);
 }
 
 /* Returns the first n parts, or the last -n if n is negative. */
 enum builtin_status
-builtin_strings_split_n(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_strings_split_n(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status;
 	struct value parts;
@@ -201,18 +185,15 @@ builtin_strings_split_n(struct builtin_ctx *ctx, const struct value *args,
 		return status;
 	if (n < 0) {
 		keep = n < -(int64_t)parts.len ? parts.len : -n;
-		*ret = value_array(parts.items + (parts.len - keep),
-		    (size_t)keep);
+		*ret = value_array(parts.items + (parts.len - keep), (size_t)keep);
 	} else {
-		*ret = value_array(parts.items,
-		    (size_t)MIN(n, (int64_t)parts.len));
+		*ret = value_array(parts.items, (size_t)MIN(n, (int64_t)parts.len));
 	}
 	return BUILTIN_OK;
 }
 
 enum builtin_status
-builtin_concat(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_concat(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value parts = args[1];
 	struct sink sink;
@@ -220,8 +201,7 @@ builtin_concat(struct builtin_ctx *ctx, const struct value *args,
 
 	for (i = 0; i < parts.len; i++)
 		if (parts.items[i].tag != VALUE_STRING)
-			return builtin_element_fail(ctx, 2, "string", parts,
-			    parts.items[i]);
+			return builtin_element_fail(ctx, 2, "string", parts, parts.items[i]);
 	sink_init(&sink, ctx);
 	for (i = 0; i < parts.len; i++) {
 		if (i > 0)
@@ -235,8 +215,7 @@ builtin_concat(struct builtin_ctx *ctx, const struct value *args,
 
 /* Converts an operand that is a string or a collection of strings to a collection. */
 static enum builtin_status
-string_list(struct builtin_ctx *ctx, unsigned pos, const struct value *v,
-    struct value *ret)
+string_list(struct builtin_ctx *ctx, unsigned pos, const struct value *v, struct value *ret)
 {
 	size_t i;
 
@@ -245,12 +224,10 @@ string_list(struct builtin_ctx *ctx, unsigned pos, const struct value *v,
 		return BUILTIN_OK;
 	}
 	if (v->tag != VALUE_ARRAY && v->tag != VALUE_SET)
-		return builtin_operand_fail(ctx, pos,
-		    "one of {string, set, array}", *v);
+		return builtin_operand_fail(ctx, pos, "one of {string, set, array}", *v);
 	for (i = 0; i < v->len; i++)
 		if (v->items[i].tag != VALUE_STRING)
-			return builtin_element_fail(ctx, pos, "string", *v,
-			    v->items[i]);
+			return builtin_element_fail(ctx, pos, "string", *v, v->items[i]);
 	*ret = *v;
 	return BUILTIN_OK;
 }
@@ -258,8 +235,7 @@ string_list(struct builtin_ctx *ctx, unsigned pos, const struct value *v,
 typedef bool affix_fn(struct str s, struct str affix);
 
 static enum builtin_status
-any_affix(struct builtin_ctx *ctx, affix_fn *has_affix, const struct value *args,
-    struct value *ret)
+any_affix(struct builtin_ctx *ctx, affix_fn *has_affix, const struct value *args, struct value *ret)
 {
 	struct value strings, affixes;
 	enum builtin_status status;
@@ -274,23 +250,22 @@ any_affix(struct builtin_ctx *ctx, affix_fn *has_affix, const struct value *args
 		if (!builtin_charge_steps(ctx, affixes.len))
 			return BUILTIN_HALT;
 		for (j = 0; j < affixes.len; j++)
-			if (has_affix(value_str(strings.items[i]),
-			    value_str(affixes.items[j])))
+			if (has_affix(value_str(strings.items[i]), value_str(affixes.items[j])))
 				return builtin_bool(true, ret);
 	}
 	return builtin_bool(false, ret);
 }
 
 enum builtin_status
-builtin_strings_any_prefix_match(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_strings_any_prefix_match(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	return any_affix(ctx, str_starts_with, args, ret);
 }
 
 enum builtin_status
-builtin_strings_any_suffix_match(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_strings_any_suffix_match(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	return any_affix(ctx, str_ends_with, args, ret);
 }

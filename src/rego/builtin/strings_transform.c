@@ -8,8 +8,7 @@
 enum { ASCII_BEGIN = 64 }; /* bytes in the ASCII fast path */
 
 static enum builtin_status
-map_case(struct builtin_ctx *ctx, const struct case_table *table, struct str s,
-    struct value *ret)
+map_case(struct builtin_ctx *ctx, const struct case_table *table, struct str s, struct value *ret)
 {
 	char begin[ASCII_BEGIN], out[UTF8_MAX];
 	struct sink sink;
@@ -32,15 +31,13 @@ map_case(struct builtin_ctx *ctx, const struct case_table *table, struct str s,
 }
 
 enum builtin_status
-builtin_lower(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_lower(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return map_case(ctx, &case_to_lower, value_str(args[0]), ret);
 }
 
 enum builtin_status
-builtin_upper(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_upper(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return map_case(ctx, &case_to_upper, value_str(args[0]), ret);
 }
@@ -68,8 +65,8 @@ enum {
 
 /* Removes the code points in `set` from the selected ends. */
 static enum builtin_status
-trim(struct builtin_ctx *ctx, struct value v, const struct str *set,
-    unsigned ends, struct value *ret)
+trim(struct builtin_ctx *ctx, struct value v, const struct str *set, unsigned ends,
+    struct value *ret)
 {
 	size_t from = 0, to = v.len, len;
 	size_t cost = set == NULL ? 0 : set->len / CUT_PER_STEP;
@@ -89,8 +86,7 @@ trim(struct builtin_ctx *ctx, struct value v, const struct str *set,
 		if (cost > 0 && !builtin_charge_steps(ctx, cost))
 			return BUILTIN_HALT;
 		len = 1;
-		while (to - len > from &&
-		    ((unsigned char)v.text[to - len] & 0xc0) == 0x80)
+		while (to - len > from && ((unsigned char)v.text[to - len] & 0xc0) == 0x80)
 			len++;
 		if (!in_cutset(v.text + to - len, len, set))
 			break;
@@ -100,8 +96,7 @@ trim(struct builtin_ctx *ctx, struct value v, const struct str *set,
 }
 
 #define TRIM(name, ends) \
-	enum builtin_status \
-	builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
+	enum builtin_status builtin_##name(struct builtin_ctx *ctx, const struct value *args, \
 	    struct value *ret) \
 	{ \
 		struct str set = value_str(args[1]); \
@@ -113,29 +108,24 @@ TRIM(trim_left, AT_START)
 TRIM(trim_right, AT_END)
 
 enum builtin_status
-builtin_trim_space(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_trim_space(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	return trim(ctx, args[0], NULL, AT_START | AT_END, ret);
 }
 
 enum builtin_status
-builtin_trim_prefix(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_trim_prefix(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	size_t cut = str_starts_with(value_str(args[0]), value_str(args[1])) ?
-	    args[1].len : 0;
+	size_t cut = str_starts_with(value_str(args[0]), value_str(args[1])) ? args[1].len : 0;
 
 	UNUSED(ctx);
 	return builtin_slice(args[0], cut, args[0].len - cut, ret);
 }
 
 enum builtin_status
-builtin_trim_suffix(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_trim_suffix(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	size_t cut = str_ends_with(value_str(args[0]), value_str(args[1])) ?
-	    args[1].len : 0;
+	size_t cut = str_ends_with(value_str(args[0]), value_str(args[1])) ? args[1].len : 0;
 
 	UNUSED(ctx);
 	return builtin_slice(args[0], 0, args[0].len - cut, ret);
@@ -147,8 +137,8 @@ builtin_trim_suffix(struct builtin_ctx *ctx, const struct value *args,
  * several patterns match, the first in `pairs` wins. An empty pattern matches
  * once between any two bytes. */
 static enum builtin_status
-replace(struct builtin_ctx *ctx, const struct value_pair *pairs, size_t n,
-    struct value v, struct value *ret)
+replace(struct builtin_ctx *ctx, const struct value_pair *pairs, size_t n, struct value v,
+    struct value *ret)
 {
 	struct str s = value_str(v), old;
 	bool empty_before = false;
@@ -164,8 +154,8 @@ replace(struct builtin_ctx *ctx, const struct value_pair *pairs, size_t n,
 		}
 		for (k = 0; k < n; k++) {
 			old = value_str(pairs[k].key);
-			if (old.len == 0 ? !empty_before : str_starts_with(
-			    str_from(s.p + i, s.len - i), old))
+			if (old.len == 0 ? !empty_before :
+					   str_starts_with(str_from(s.p + i, s.len - i), old))
 				break;
 		}
 		empty_before = k < n && pairs[k].key.len == 0;
@@ -185,8 +175,7 @@ replace(struct builtin_ctx *ctx, const struct value_pair *pairs, size_t n,
 }
 
 enum builtin_status
-builtin_replace(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_replace(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value_pair pair = { args[1], args[2] };
 
@@ -194,19 +183,18 @@ builtin_replace(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_strings_replace_n(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_strings_replace_n(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value patterns = args[0];
 	size_t i;
 
 	for (i = 0; i < patterns.len; i++) {
 		if (patterns.pairs[i].key.tag != VALUE_STRING)
-			return builtin_type_fail(ctx, "operand 1 non-string "
-			    "key found in pattern object");
+			return builtin_type_fail(ctx,
+			    "operand 1 non-string key found in pattern object");
 		if (patterns.pairs[i].val.tag != VALUE_STRING)
-			return builtin_type_fail(ctx, "operand 1 non-string "
-			    "value found in pattern object");
+			return builtin_type_fail(ctx,
+			    "operand 1 non-string value found in pattern object");
 	}
 	return replace(ctx, patterns.pairs, patterns.len, args[1], ret);
 }
@@ -214,8 +202,7 @@ builtin_strings_replace_n(struct builtin_ctx *ctx, const struct value *args,
 /* -- reverse --------------------------------------------------------------- */
 
 enum builtin_status
-builtin_strings_reverse(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_strings_reverse(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct value v = args[0];
 	uint32_t rune;

@@ -9,11 +9,10 @@
 
 enum { DAY_S = 86400 };
 
-const char *const month_names[12] = { "January", "February", "March", "April",
-	"May", "June", "July", "August", "September", "October", "November",
-	"December" };
-const char *const weekday_names[7] = { "Sunday", "Monday", "Tuesday",
-	"Wednesday", "Thursday", "Friday", "Saturday" };
+const char *const month_names[12] = { "January", "February", "March", "April", "May", "June",
+	"July", "August", "September", "October", "November", "December" };
+const char *const weekday_names[7] = { "Sunday", "Monday", "Tuesday", "Wednesday", "Thursday",
+	"Friday", "Saturday" };
 
 /* -- zones ----------------------------------------------------------------- */
 
@@ -33,12 +32,11 @@ time_zone(struct builtin_ctx *ctx, struct str name, const struct tz **ret)
 	tz = map_get(&cache->zones, name);
 	if (tz == NULL) {
 		if (cache->zones.n >= CACHE_ZONES_MAX)
-			return builtin_fail(ctx, "more than %d time zones",
-			    CACHE_ZONES_MAX);
+			return builtin_fail(ctx, "more than %d time zones", CACHE_ZONES_MAX);
 		if (tz_load(name, &tz, &ctx->diag) != OK)
 			return BUILTIN_ERROR;
-		IGNORE_RESULT(map_put(&cache->zones, str_from(mem_memdup0(name.p,
-		    name.len), name.len), tz));
+		IGNORE_RESULT(map_put(&cache->zones,
+		    str_from(mem_memdup0(name.p, name.len), name.len), tz));
 	}
 	*ret = tz;
 	return BUILTIN_OK;
@@ -84,10 +82,8 @@ civil_to_ns(const struct civil *c, int64_t *ret)
 	year = c->year + floor_div(months, 12);
 	if (year < -1000000 || year > 1000000)
 		return false;
-	seconds = days_from_date(year,
-	    (unsigned)(months - floor_div(months, 12) * 12) + 1, c->day);
-	seconds = seconds * DAY_S + c->hour * 3600 + c->minute * 60 +
-	    c->second - c->offset.seconds;
+	seconds = days_from_date(year, (unsigned)(months - floor_div(months, 12) * 12) + 1, c->day);
+	seconds = seconds * DAY_S + c->hour * 3600 + c->minute * 60 + c->second - c->offset.seconds;
 	ns = (__int128)seconds * NS_PER_S + c->nanosecond;
 	if (ns < INT64_MIN || ns > INT64_MAX)
 		return false;
@@ -97,8 +93,7 @@ civil_to_ns(const struct civil *c, int64_t *ret)
 
 /* -- time operands -- */
 
-static const char bad_time[] =
-    "either number (ns) or [number (ns), string (tz)]";
+static const char bad_time[] = "either number (ns) or [number (ns), string (tz)]";
 
 static enum builtin_status
 read_ns(struct builtin_ctx *ctx, struct value v, int64_t *ret)
@@ -143,8 +138,7 @@ time_break_down(const struct time_operand *t)
 }
 
 static enum builtin_status
-int_triple(struct builtin_ctx *ctx, int64_t a, int64_t b, int64_t c,
-    struct value *ret)
+int_triple(struct builtin_ctx *ctx, int64_t a, int64_t b, int64_t c, struct value *ret)
 {
 	struct value *items = builtin_items(ctx, 3);
 
@@ -164,8 +158,7 @@ time_out_of_range(struct builtin_ctx *ctx)
 }
 
 enum builtin_status
-builtin_time_now_ns(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_now_ns(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(args);
 	*ret = value_int(ctx->now_ns);
@@ -173,8 +166,7 @@ builtin_time_now_ns(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_time_clock(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_clock(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct time_operand t;
 	enum builtin_status status = time_read(ctx, args[0], &t);
@@ -187,8 +179,7 @@ builtin_time_clock(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_time_date(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_date(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct time_operand t;
 	enum builtin_status status = time_read(ctx, args[0], &t);
@@ -201,8 +192,7 @@ builtin_time_date(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_time_weekday(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_weekday(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct time_operand t;
 	enum builtin_status status = time_read(ctx, args[0], &t);
@@ -250,8 +240,7 @@ civil_in_zone(struct civil *c, const struct tz *tz, int64_t *ret)
 }
 
 enum builtin_status
-builtin_time_add_date(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_add_date(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status;
 	struct time_operand t;
@@ -260,8 +249,7 @@ builtin_time_add_date(struct builtin_ctx *ctx, const struct value *args,
 	int64_t ns;
 
 	status = time_read(ctx, args[0], &t);
-	if (status != BUILTIN_OK ||
-	    !read_date_offset(ctx, 2, args[1], &years, &status) ||
+	if (status != BUILTIN_OK || !read_date_offset(ctx, 2, args[1], &years, &status) ||
 	    !read_date_offset(ctx, 3, args[2], &months, &status) ||
 	    !read_date_offset(ctx, 4, args[3], &days, &status))
 		return status;
@@ -279,7 +267,7 @@ static int
 days_in_month(int64_t year, int month)
 {
 	int64_t next = month == 12 ? days_from_date(year + 1, 1, 1) :
-	    days_from_date(year, (unsigned)month + 1, 1);
+				     days_from_date(year, (unsigned)month + 1, 1);
 
 	return (int)(next - days_from_date(year, (unsigned)month, 1));
 }
@@ -318,8 +306,7 @@ difference(const struct civil *a, const struct civil *b, int64_t out[6])
 }
 
 enum builtin_status
-builtin_time_diff(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_diff(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct time_operand t1, t2, earlier, later;
 	enum builtin_status status;
@@ -354,10 +341,16 @@ static const struct {
 	const char *name;
 	int64_t ns;
 } units[] = {
-	{ "ns", 1 }, { "us", NS_PER_US }, { "\xc2\xb5s", NS_PER_US },
-	{ "\xce\xbcs", NS_PER_US }, { "ms", NS_PER_MS }, { "s", NS_PER_S },
-	{ "m", 60 * NS_PER_S }, { "h", 3600 * NS_PER_S },
-	{ "d", 24 * 3600 * NS_PER_S }, { "w", 7 * 24 * 3600 * NS_PER_S },
+	{ "ns", 1 },
+	{ "us", NS_PER_US },
+	{ "\xc2\xb5s", NS_PER_US },
+	{ "\xce\xbcs", NS_PER_US },
+	{ "ms", NS_PER_MS },
+	{ "s", NS_PER_S },
+	{ "m", 60 * NS_PER_S },
+	{ "h", 3600 * NS_PER_S },
+	{ "d", 24 * 3600 * NS_PER_S },
+	{ "w", 7 * 24 * 3600 * NS_PER_S },
 	{ "y", 365 * 24 * 3600 * NS_PER_S },
 };
 
@@ -414,8 +407,7 @@ duration_part(struct str s, size_t *i, __int128 *total, struct str *ret_unit)
 }
 
 static enum builtin_status
-bad_duration(struct builtin_ctx *ctx, struct str s, const char *error,
-    struct str unit)
+bad_duration(struct builtin_ctx *ctx, struct str s, const char *error, struct str unit)
 {
 	struct buf text = { 0 };
 
@@ -431,8 +423,7 @@ bad_duration(struct builtin_ctx *ctx, struct str s, const char *error,
 }
 
 enum builtin_status
-builtin_time_parse_duration_ns(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_time_parse_duration_ns(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct str s = value_str(args[0]), unit = { NULL, 0 };
 	bool negative = s.len > 0 && s.p[0] == '-';

@@ -26,8 +26,7 @@ struct time_operand {
 };
 
 /* Parses a time operand. Errors refer to operand 1. */
-enum builtin_status time_read(struct builtin_ctx *ctx, struct value v,
-    struct time_operand *ret);
+enum builtin_status time_read(struct builtin_ctx *ctx, struct value v, struct time_operand *ret);
 
 /* Returns the operand's civil time in its zone. */
 struct civil time_break_down(const struct time_operand *t);
@@ -36,8 +35,7 @@ struct civil time_break_down(const struct time_operand *t);
 enum builtin_status time_out_of_range(struct builtin_ctx *ctx);
 
 /* Returns the named time zone, which is valid until the evaluation ends. */
-enum builtin_status time_zone(struct builtin_ctx *ctx, struct str name,
-    const struct tz **ret);
+enum builtin_status time_zone(struct builtin_ctx *ctx, struct str name, const struct tz **ret);
 
 extern const char *const month_names[12];
 extern const char *const weekday_names[7];

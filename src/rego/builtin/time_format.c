@@ -8,13 +8,32 @@
 
 enum element {
 	EL_NONE, /* the rest of the layout is literal */
-	EL_LONG_MONTH, EL_MONTH, EL_NUM_MONTH, EL_ZERO_MONTH,
-	EL_LONG_WEEKDAY, EL_WEEKDAY,
-	EL_DAY, EL_UNDER_DAY, EL_ZERO_DAY, EL_UNDER_YEAR_DAY, EL_ZERO_YEAR_DAY,
-	EL_HOUR, EL_HOUR12, EL_ZERO_HOUR12, EL_MINUTE, EL_ZERO_MINUTE,
-	EL_SECOND, EL_ZERO_SECOND, EL_LONG_YEAR, EL_YEAR,
-	EL_UPPER_PM, EL_LOWER_PM, EL_ZONE_NAME, EL_ZONE_OFFSET,
-	EL_FRACTION0, EL_FRACTION9, /* fixed width; trailing zeros trimmed */
+	EL_LONG_MONTH,
+	EL_MONTH,
+	EL_NUM_MONTH,
+	EL_ZERO_MONTH,
+	EL_LONG_WEEKDAY,
+	EL_WEEKDAY,
+	EL_DAY,
+	EL_UNDER_DAY,
+	EL_ZERO_DAY,
+	EL_UNDER_YEAR_DAY,
+	EL_ZERO_YEAR_DAY,
+	EL_HOUR,
+	EL_HOUR12,
+	EL_ZERO_HOUR12,
+	EL_MINUTE,
+	EL_ZERO_MINUTE,
+	EL_SECOND,
+	EL_ZERO_SECOND,
+	EL_LONG_YEAR,
+	EL_YEAR,
+	EL_UPPER_PM,
+	EL_LOWER_PM,
+	EL_ZONE_NAME,
+	EL_ZONE_OFFSET,
+	EL_FRACTION0,
+	EL_FRACTION9, /* fixed width; trailing zeros trimmed */
 };
 
 /* Layout elements in matching order: each precedes its own prefixes. */
@@ -23,27 +42,39 @@ static const struct {
 	enum element element;
 	bool ends_word; /* no lower-case letter may follow */
 } elements[] = {
-	{ "January", EL_LONG_MONTH, false }, { "Jan", EL_MONTH, true },
-	{ "Monday", EL_LONG_WEEKDAY, false }, { "Mon", EL_WEEKDAY, true },
+	{ "January", EL_LONG_MONTH, false },
+	{ "Jan", EL_MONTH, true },
+	{ "Monday", EL_LONG_WEEKDAY, false },
+	{ "Mon", EL_WEEKDAY, true },
 	{ "MST", EL_ZONE_NAME, false },
-	{ "01", EL_ZERO_MONTH, false }, { "02", EL_ZERO_DAY, false },
-	{ "03", EL_ZERO_HOUR12, false }, { "04", EL_ZERO_MINUTE, false },
-	{ "05", EL_ZERO_SECOND, false }, { "06", EL_YEAR, false },
+	{ "01", EL_ZERO_MONTH, false },
+	{ "02", EL_ZERO_DAY, false },
+	{ "03", EL_ZERO_HOUR12, false },
+	{ "04", EL_ZERO_MINUTE, false },
+	{ "05", EL_ZERO_SECOND, false },
+	{ "06", EL_YEAR, false },
 	{ "002", EL_ZERO_YEAR_DAY, false },
-	{ "15", EL_HOUR, false }, { "1", EL_NUM_MONTH, false },
-	{ "2006", EL_LONG_YEAR, false }, { "2", EL_DAY, false },
-	{ "_2", EL_UNDER_DAY, false }, { "__2", EL_UNDER_YEAR_DAY, false },
-	{ "3", EL_HOUR12, false }, { "4", EL_MINUTE, false },
+	{ "15", EL_HOUR, false },
+	{ "1", EL_NUM_MONTH, false },
+	{ "2006", EL_LONG_YEAR, false },
+	{ "2", EL_DAY, false },
+	{ "_2", EL_UNDER_DAY, false },
+	{ "__2", EL_UNDER_YEAR_DAY, false },
+	{ "3", EL_HOUR12, false },
+	{ "4", EL_MINUTE, false },
 	{ "5", EL_SECOND, false },
-	{ "PM", EL_UPPER_PM, false }, { "pm", EL_LOWER_PM, false },
+	{ "PM", EL_UPPER_PM, false },
+	{ "pm", EL_LOWER_PM, false },
 	{ "-070000", EL_ZONE_OFFSET, false },
 	{ "-07:00:00", EL_ZONE_OFFSET, false },
 	{ "-0700", EL_ZONE_OFFSET, false },
-	{ "-07:00", EL_ZONE_OFFSET, false }, { "-07", EL_ZONE_OFFSET, false },
+	{ "-07:00", EL_ZONE_OFFSET, false },
+	{ "-07", EL_ZONE_OFFSET, false },
 	{ "Z070000", EL_ZONE_OFFSET, false },
 	{ "Z07:00:00", EL_ZONE_OFFSET, false },
 	{ "Z0700", EL_ZONE_OFFSET, false },
-	{ "Z07:00", EL_ZONE_OFFSET, false }, { "Z07", EL_ZONE_OFFSET, false },
+	{ "Z07:00", EL_ZONE_OFFSET, false },
+	{ "Z07", EL_ZONE_OFFSET, false },
 };
 
 /* The predefined layouts. */
@@ -87,8 +118,7 @@ fraction_at(struct str s, size_t *ret_len)
 {
 	size_t n = 1;
 
-	if (s.len < 2 || (s.p[0] != '.' && s.p[0] != ',') ||
-	    (s.p[1] != '0' && s.p[1] != '9'))
+	if (s.len < 2 || (s.p[0] != '.' && s.p[0] != ',') || (s.p[1] != '0' && s.p[1] != '9'))
 		return EL_NONE;
 	while (n < s.len && s.p[n] == s.p[1])
 		n++;
@@ -110,8 +140,7 @@ element_at(struct str s, size_t *ret_len)
 		if (!str_starts_with(s, str_from_c(elements[i].text)))
 			continue;
 		len = strlen(elements[i].text);
-		if (elements[i].ends_word && len < s.len && s.p[len] >= 'a' &&
-		    s.p[len] <= 'z')
+		if (elements[i].ends_word && len < s.len && s.p[len] >= 'a' && s.p[len] <= 'z')
 			continue;
 		*ret_len = len;
 		return elements[i].element;
@@ -274,8 +303,7 @@ write_element(struct buf *out, const struct chunk *chunk, const struct civil *c)
 }
 
 enum builtin_status
-builtin_time_format(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_format(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status;
 	struct time_operand t;
@@ -288,8 +316,7 @@ builtin_time_format(struct builtin_ctx *ctx, const struct value *args,
 	if (status != BUILTIN_OK)
 		return status;
 	civil = time_break_down(&t);
-	layout = layout_by_name(t.layout.len == 0 ? STR("RFC3339Nano") :
-	    t.layout);
+	layout = layout_by_name(t.layout.len == 0 ? STR("RFC3339Nano") : t.layout);
 	sink_init(&sink, ctx);
 	do {
 		chunk = next_chunk(layout);
@@ -376,8 +403,7 @@ fraction_digits(struct str s)
 {
 	size_t n = 1;
 
-	if (s.len < 2 || (s.p[0] != '.' && s.p[0] != ',') ||
-	    !ascii_is_digit(s.p[1]))
+	if (s.len < 2 || (s.p[0] != '.' && s.p[0] != ',') || !ascii_is_digit(s.p[1]))
 		return 0;
 	while (n < s.len && ascii_is_digit(s.p[n]))
 		n++;
@@ -396,8 +422,7 @@ read_second(struct time_parser *r, bool two, struct str layout_rest)
 	/* The input may have a fraction even if the layout has none. */
 	digits = fraction_digits(r->value);
 	next = next_chunk(layout_rest).element;
-	if (r->range != NULL || digits == 0 || next == EL_FRACTION0 ||
-	    next == EL_FRACTION9)
+	if (r->range != NULL || digits == 0 || next == EL_FRACTION0 || next == EL_FRACTION9)
 		return true;
 	return read_fraction(r, digits);
 }
@@ -416,8 +441,7 @@ read_offset(struct time_parser *r, struct str text)
 		return true;
 	}
 	if (v.len < text.len || (v.p[0] != '+' && v.p[0] != '-') ||
-	    (colon && text.len > 3 && v.p[3] != ':') ||
-	    (colon && text.len > 6 && v.p[6] != ':'))
+	    (colon && text.len > 3 && v.p[3] != ':') || (colon && text.len > 6 && v.p[6] != ':'))
 		return false;
 	sign = v.p[0] == '-' ? -1 : 1;
 	v = str_tail(v, 1);
@@ -526,22 +550,19 @@ read_date(struct time_parser *r, const struct chunk *chunk)
 	switch (chunk->element) {
 	case EL_LONG_MONTH:
 	case EL_MONTH:
-		if (!read_name(v, month_names, 12,
-		    chunk->element == EL_LONG_MONTH, &n))
+		if (!read_name(v, month_names, 12, chunk->element == EL_LONG_MONTH, &n))
 			return false;
 		r->c.month = n + 1;
 		return true;
 	case EL_NUM_MONTH:
 	case EL_ZERO_MONTH:
-		if (!read_digits(v, chunk->element == EL_ZERO_MONTH ? 2 : 1,
-		    2, &r->c.month))
+		if (!read_digits(v, chunk->element == EL_ZERO_MONTH ? 2 : 1, 2, &r->c.month))
 			return false;
 		check_range(r, r->c.month, 1, 12, "month");
 		return true;
 	case EL_LONG_WEEKDAY:
 	case EL_WEEKDAY: /* validated but ignored */
-		return read_name(v, weekday_names, 7,
-		    chunk->element == EL_LONG_WEEKDAY, &n);
+		return read_name(v, weekday_names, 7, chunk->element == EL_LONG_WEEKDAY, &n);
 	case EL_UNDER_DAY:
 		skip_blanks(v, 1);
 		return read_digits(v, 1, 2, &r->c.day);
@@ -569,14 +590,12 @@ read_element(struct time_parser *r, const struct chunk *chunk)
 	case EL_HOUR:
 	case EL_HOUR12:
 	case EL_ZERO_HOUR12:
-		ok = read_digits(&r->value, e == EL_ZERO_HOUR12 ? 2 : 1, 2,
-		    &r->c.hour);
+		ok = read_digits(&r->value, e == EL_ZERO_HOUR12 ? 2 : 1, 2, &r->c.hour);
 		check_range(r, r->c.hour, 0, e == EL_HOUR ? 23 : 12, "hour");
 		return ok;
 	case EL_MINUTE:
 	case EL_ZERO_MINUTE:
-		ok = read_digits(&r->value, e == EL_ZERO_MINUTE ? 2 : 1, 2,
-		    &r->c.minute);
+		ok = read_digits(&r->value, e == EL_ZERO_MINUTE ? 2 : 1, 2, &r->c.minute);
 		check_range(r, r->c.minute, 0, 59, "minute");
 		return ok;
 	case EL_SECOND:
@@ -643,8 +662,8 @@ quote(struct buf *out, struct str s)
 
 /* Fails with: parsing time "x" as "layout": cannot parse "rest" as "element". */
 static enum builtin_status
-cannot_parse(struct builtin_ctx *ctx, struct str text, struct str layout,
-    struct str rest, struct str element)
+cannot_parse(struct builtin_ctx *ctx, struct str text, struct str layout, struct str rest,
+    struct str element)
 {
 	struct buf out = { 0 };
 
@@ -663,8 +682,7 @@ cannot_parse(struct builtin_ctx *ctx, struct str text, struct str layout,
 
 /* Fails with: parsing time "x": <reason>, followed by the quoted `extra`. */
 static enum builtin_status
-bad_text(struct builtin_ctx *ctx, struct str text, const char *reason,
-    const struct str *extra)
+bad_text(struct builtin_ctx *ctx, struct str text, const char *reason, const struct str *extra)
 {
 	struct buf out = { 0 };
 
@@ -699,8 +717,7 @@ use_year_day(struct time_parser *r)
 
 /* Applies defaults, validates the date and converts it to nanoseconds. */
 static enum builtin_status
-finish(struct builtin_ctx *ctx, struct time_parser *r, struct str text,
-    struct value *ret)
+finish(struct builtin_ctx *ctx, struct time_parser *r, struct str text, struct value *ret)
 {
 	const char *error = NULL;
 	struct tz_date date;
@@ -716,8 +733,7 @@ finish(struct builtin_ctx *ctx, struct time_parser *r, struct str text,
 		return bad_text(ctx, text, error, NULL);
 	r->c.month = r->c.month < 0 ? 1 : r->c.month;
 	r->c.day = r->c.day < 0 ? 1 : r->c.day;
-	date = date_from_days(days_from_date(r->c.year, (unsigned)r->c.month,
-	    r->c.day));
+	date = date_from_days(days_from_date(r->c.year, (unsigned)r->c.month, r->c.day));
 	if ((int)date.day != r->c.day || (int)date.month != r->c.month)
 		return bad_text(ctx, text, "day out of range", NULL);
 	if (!civil_to_ns(&r->c, &ns))
@@ -727,11 +743,9 @@ finish(struct builtin_ctx *ctx, struct time_parser *r, struct str text,
 }
 
 static enum builtin_status
-parse(struct builtin_ctx *ctx, struct str layout, struct str text,
-    struct value *ret)
+parse(struct builtin_ctx *ctx, struct str layout, struct str text, struct value *ret)
 {
-	struct time_parser r = { .value = text, .year_day = -1,
-	    .c = { .month = -1, .day = -1 } };
+	struct time_parser r = { .value = text, .year_day = -1, .c = { .month = -1, .day = -1 } };
 	struct str rest = layout, before;
 	struct buf range = { 0 };
 	struct chunk chunk;
@@ -741,14 +755,12 @@ parse(struct builtin_ctx *ctx, struct str layout, struct str text,
 	for (;; rest = chunk.rest) {
 		chunk = next_chunk(rest);
 		if (!skip_text(&r.value, chunk.prefix))
-			return cannot_parse(ctx, text, layout, r.value,
-			    chunk.prefix);
+			return cannot_parse(ctx, text, layout, r.value, chunk.prefix);
 		if (chunk.element == EL_NONE)
 			break;
 		before = r.value;
 		if (!read_element(&r, &chunk) && r.range == NULL)
-			return cannot_parse(ctx, text, layout, before,
-			    chunk.text);
+			return cannot_parse(ctx, text, layout, before, chunk.text);
 		if (r.range != NULL) {
 			buf_printf(&range, "%s out of range", r.range);
 			IGNORE_RESULT(bad_text(ctx, text, buf_cstr(&range), NULL));
@@ -762,17 +774,13 @@ parse(struct builtin_ctx *ctx, struct str layout, struct str text,
 }
 
 enum builtin_status
-builtin_time_parse_ns(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_parse_ns(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return parse(ctx, layout_by_name(value_str(args[0])),
-	    value_str(args[1]), ret);
+	return parse(ctx, layout_by_name(value_str(args[0])), value_str(args[1]), ret);
 }
 
 enum builtin_status
-builtin_time_parse_rfc3339_ns(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_time_parse_rfc3339_ns(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
-	return parse(ctx, layout_by_name(STR("RFC3339")), value_str(args[0]),
-	    ret);
+	return parse(ctx, layout_by_name(STR("RFC3339")), value_str(args[0]), ret);
 }

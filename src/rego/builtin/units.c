@@ -38,8 +38,7 @@ is_in_range(struct builtin_ctx *ctx, struct str s)
 /* Splits a quantity into number and unit. Returns false if the exponent is too
  * large. */
 static bool
-split_unit(struct builtin_ctx *ctx, struct str s, struct str *num,
-    struct str *unit)
+split_unit(struct builtin_ctx *ctx, struct str s, struct str *num, struct str *unit)
 {
 	size_t i, digits;
 
@@ -47,18 +46,17 @@ split_unit(struct builtin_ctx *ctx, struct str s, struct str *num,
 		char c = s.p[i];
 
 		if ((c | 0x20) != 'e') {
-			if (isdigit((unsigned char)c) ||
-			    strchr(".+-", c) != NULL)
+			if (isdigit((unsigned char)c) || strchr(".+-", c) != NULL)
 				continue;
 			break;
 		}
-		if (i + 1 == s.len || (!isdigit((unsigned char)s.p[i + 1]) &&
-		    s.p[i + 1] != '+' && s.p[i + 1] != '-'))
+		if (i + 1 == s.len ||
+		    (!isdigit((unsigned char)s.p[i + 1]) && s.p[i + 1] != '+' && s.p[i + 1] != '-'))
 			break; /* exa, not an exponent */
 		if (s.p[i + 1] == '+' || s.p[i + 1] == '-')
 			i++;
-		for (digits = 0; i + 1 + digits < s.len &&
-		    isdigit((unsigned char)s.p[i + 1 + digits]);)
+		for (digits = 0;
+		     i + 1 + digits < s.len && isdigit((unsigned char)s.p[i + 1 + digits]);)
 			digits++;
 		if (digits > EXPONENT_DIGITS_MAX)
 			return false;
@@ -135,8 +133,7 @@ read_rational(struct builtin_ctx *ctx, struct str s, mpq_t out)
 		scale -= point;
 	}
 	digits[n] = '\0';
-	if (seen == 0 || (i < s.len &&
-	    !read_exponent(str_from(s.p + i, s.len - i), &exponent)))
+	if (seen == 0 || (i < s.len && !read_exponent(str_from(s.p + i, s.len - i), &exponent)))
 		return BUILTIN_ERROR;
 	exponent = is_zero(digits) ? 0 : exponent + scale;
 	if (!builtin_charge_steps(ctx, seen + (size_t)labs(exponent)))
@@ -157,8 +154,7 @@ set_power(mpq_t q, unsigned long base, unsigned long power)
 static unsigned long
 letter_power(char c)
 {
-	const char *at = c == '\0' ? NULL :
-	    strchr(unit_letters, tolower((unsigned char)c));
+	const char *at = c == '\0' ? NULL : strchr(unit_letters, tolower((unsigned char)c));
 
 	return at == NULL ? 0 : (unsigned long)(at - unit_letters) + 1;
 }
@@ -207,8 +203,7 @@ fraction_result(struct builtin_ctx *ctx, const mpq_t q, struct value *ret)
 	buf_add_byte(&text, '.');
 	for (size_t i = len; i < FRACTION_DIGITS; i++)
 		buf_add_byte(&text, '0');
-	buf_add_c(&text,
-	    len > FRACTION_DIGITS ? digits + len - FRACTION_DIGITS : digits);
+	buf_add_c(&text, len > FRACTION_DIGITS ? digits + len - FRACTION_DIGITS : digits);
 	status = builtin_status_from_err(ctx,
 	    value_number_parse(ctx->arena, buf_str(&text), ret, &ctx->diag));
 	mem_free(digits);
@@ -220,8 +215,8 @@ fraction_result(struct builtin_ctx *ctx, const mpq_t q, struct value *ret)
 /* Removes quotes and splits the quantity. Returns false and records an error if
  * it has spaces, no number or too large an exponent. */
 static bool
-read_quantity(struct builtin_ctx *ctx, const char *name, const char *quantity_name,
-    struct value v, struct str *num, struct str *unit)
+read_quantity(struct builtin_ctx *ctx, const char *name, const char *quantity_name, struct value v,
+    struct str *num, struct str *unit)
 {
 	char *text = arena_alloc(ctx->arena, (size_t)v.len + 1);
 	size_t n = 0, i;
@@ -230,13 +225,12 @@ read_quantity(struct builtin_ctx *ctx, const char *name, const char *quantity_na
 		if (v.text[i] != '"')
 			text[n++] = v.text[i];
 	if (memchr(text, ' ', n) != NULL)
-		IGNORE_RESULT(builtin_fail(ctx, "%s: spaces not allowed in resource "
-		    "strings", name));
+		IGNORE_RESULT(builtin_fail(ctx, "%s: spaces not allowed in resource strings",
+		    name));
 	else if (!split_unit(ctx, str_from(text, n), num, unit))
 		IGNORE_RESULT(builtin_fail(ctx, "%s: exponent too large", name));
 	else if (num->len == 0)
-		IGNORE_RESULT(builtin_fail(ctx, "%s: no %s provided", name,
-		    quantity_name));
+		IGNORE_RESULT(builtin_fail(ctx, "%s: no %s provided", name, quantity_name));
 	else
 		return true;
 	return false;
@@ -253,16 +247,14 @@ unit_factor(mpq_t q, struct str unit)
 	if (unit.len == 0 || str_eq(unit, STR("m")))
 		return true;
 	power = letter_power(unit.p[0]);
-	if (power == 0 || unit.len > 2 ||
-	    (unit.len == 2 && (unit.p[1] | 0x20) != 'i'))
+	if (power == 0 || unit.len > 2 || (unit.len == 2 && (unit.p[1] | 0x20) != 'i'))
 		return false;
 	set_power(q, unit.len == 2 ? 1024 : 1000, power);
 	return true;
 }
 
 enum builtin_status
-builtin_units_parse(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_units_parse(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status;
 	struct str num, unit;
@@ -278,11 +270,9 @@ builtin_units_parse(struct builtin_ctx *ctx, const struct value *args,
 
 		for (size_t i = 1; i < unit.len; i++)
 			text[i] = (char)tolower((unsigned char)text[i]);
-		status = builtin_fail(ctx,
-		    "units.parse: unit %s not recognized", text);
+		status = builtin_fail(ctx, "units.parse: unit %s not recognized", text);
 	} else if ((status = read_rational(ctx, num, q)) == BUILTIN_ERROR) {
-		status = builtin_fail(ctx,
-		    "units.parse: could not parse amount to a number");
+		status = builtin_fail(ctx, "units.parse: could not parse amount to a number");
 	} else if (status == BUILTIN_OK) {
 		mpq_mul(q, q, factor);
 		status = mpz_cmp_ui(mpq_denref(q), 1) == 0 ?
@@ -318,8 +308,7 @@ byte_factor(mpq_t q, struct str unit)
 }
 
 enum builtin_status
-builtin_units_parse_bytes(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_units_parse_bytes(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	enum builtin_status status;
 	struct str num, unit;
@@ -330,16 +319,15 @@ builtin_units_parse_bytes(struct builtin_ctx *ctx, const struct value *args,
 	status = builtin_lower(ctx, args, &low);
 	if (status != BUILTIN_OK)
 		return status;
-	if (!read_quantity(ctx, "units.parse_bytes", "byte amount", low, &num,
-	    &unit))
+	if (!read_quantity(ctx, "units.parse_bytes", "byte amount", low, &num, &unit))
 		return BUILTIN_ERROR;
 	mpq_inits(q, factor, NULL);
 	if (!byte_factor(factor, unit)) {
-		status = builtin_fail(ctx, "units.parse_bytes: byte unit "
-		    STR_FMT " not recognized", STR_ARG(unit));
+		status = builtin_fail(ctx,
+		    "units.parse_bytes: byte unit " STR_FMT " not recognized", STR_ARG(unit));
 	} else if ((status = read_rational(ctx, num, q)) == BUILTIN_ERROR) {
-		status = builtin_fail(ctx, "units.parse_bytes: could not "
-		    "parse byte amount to a number");
+		status = builtin_fail(ctx,
+		    "units.parse_bytes: could not parse byte amount to a number");
 	} else if (status == BUILTIN_OK) {
 		/* Reproduce OPA's binary floating point, in which 0.1 * 10 may be less
 		 * than 1. */

@@ -29,8 +29,7 @@ uri_fini(struct uri *u)
 
 /* Records `parse "<url>": <message><quoted><rest>` and returns false. */
 static bool
-fail(struct uri *u, const char *message, const struct str *quoted,
-    const char *rest)
+fail(struct uri *u, const char *message, const struct str *quoted, const char *rest)
 {
 	struct sink text;
 
@@ -54,8 +53,7 @@ static bool
 host_byte(unsigned char c)
 {
 	return c >= 0x80 || (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
-	    (c >= 'a' && c <= 'z') ||
-	    (c != '\0' && strchr("!$&'()*+,;=:[]<>\"-_.~", c) != NULL);
+	    (c >= 'a' && c <= 'z') || (c != '\0' && strchr("!$&'()*+,;=:[]<>\"-_.~", c) != NULL);
 }
 
 static bool
@@ -64,8 +62,7 @@ escape_is_allowed(enum part part, unsigned char byte)
 	if (part == PART_HOST)
 		return byte >= 0x80 || byte == '%';
 	if (part == PART_ZONE)
-		return byte == '%' || byte == ' ' ||
-		    (byte < 0x80 && host_byte(byte));
+		return byte == '%' || byte == ' ' || (byte < 0x80 && host_byte(byte));
 	return true;
 }
 
@@ -81,17 +78,14 @@ unescape(struct uri *u, struct str s, enum part part, struct buf *out)
 
 		if (s.p[i] != '%') {
 			shown.len = 1;
-			if (part <= PART_ZONE &&
-			    !host_byte((unsigned char)s.p[i]))
-				return fail(u, "invalid character ", &shown,
-				    " in host name");
+			if (part <= PART_ZONE && !host_byte((unsigned char)s.p[i]))
+				return fail(u, "invalid character ", &shown, " in host name");
 			buf_add_byte(out, s.p[i]);
 			continue;
 		}
 		hi = shown.len < 3 ? -1 : ascii_hex(s.p[i + 1]);
 		lo = shown.len < 3 ? -1 : ascii_hex(s.p[i + 2]);
-		if (hi < 0 || lo < 0 ||
-		    !escape_is_allowed(part, (unsigned char)(hi * 16 + lo)))
+		if (hi < 0 || lo < 0 || !escape_is_allowed(part, (unsigned char)(hi * 16 + lo)))
 			return fail(u, "invalid URL escape ", &shown, "");
 		buf_add_byte(out, (char)(hi * 16 + lo));
 		i += 2;
@@ -105,8 +99,7 @@ unescape(struct uri *u, struct str s, enum part part, struct buf *out)
 static bool
 path_byte(unsigned char c)
 {
-	return (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') ||
-	    (c >= 'a' && c <= 'z') ||
+	return (c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') ||
 	    (c != '\0' && strchr(PATH_PUNCTUATION, c) != NULL);
 }
 
@@ -123,10 +116,8 @@ is_plain_path(struct str raw)
 				return false;
 			continue;
 		}
-		byte = (unsigned char)(ascii_hex(raw.p[i + 1]) * 16 +
-		    ascii_hex(raw.p[i + 2]));
-		if (raw.p[i + 1] >= 'a' || raw.p[i + 2] >= 'a' ||
-		    path_byte(byte))
+		byte = (unsigned char)(ascii_hex(raw.p[i + 1]) * 16 + ascii_hex(raw.p[i + 2]));
+		if (raw.p[i + 1] >= 'a' || raw.p[i + 2] >= 'a' || path_byte(byte))
 			return false;
 		i += 2;
 	}
@@ -175,8 +166,7 @@ is_ipv6(struct str s)
 
 	if (zone >= 0 && (size_t)zone + 1 == s.len)
 		return false;
-	return ip_parse(zone < 0 ? s : str_from(s.p, (size_t)zone), &ip, &v4) &&
-	    !v4;
+	return ip_parse(zone < 0 ? s : str_from(s.p, (size_t)zone), &ip, &v4) && !v4;
 }
 
 /* Parses a bracketed host such as "[::1%25zone]:80". */
@@ -204,8 +194,7 @@ bracket_host(struct uri *u, struct str host)
 		ok = fail(u, "invalid IP-literal", NULL, "");
 	name = buf_str(&plain);
 	if (ok && !is_ipv6(name))
-		ok = fail(u, "invalid host: ParseAddr(", &name,
-		    "): unable to parse IP");
+		ok = fail(u, "invalid host: ParseAddr(", &name, "): unable to parse IP");
 	if (ok) {
 		buf_add_byte(&u->host, '[');
 		buf_add_str(&u->host, name);
@@ -248,8 +237,7 @@ read_user(struct uri *u, struct str user)
 	for (i = 0; i < user.len; i++) {
 		char c = user.p[i];
 
-		if (!(c >= '0' && c <= '9') && !(c >= 'A' && c <= 'Z') &&
-		    !(c >= 'a' && c <= 'z') &&
+		if (!(c >= '0' && c <= '9') && !(c >= 'A' && c <= 'Z') && !(c >= 'a' && c <= 'z') &&
 		    (c == '\0' || strchr("-._:~!$&'()*+,;=%@", c) == NULL))
 			return fail(u, "net/url: invalid userinfo", NULL, "");
 	}
@@ -284,8 +272,7 @@ read_scheme(struct uri *u, struct str *s)
 			return fail(u, "missing protocol scheme", NULL, "");
 		if (c == ':')
 			break;
-		if (!letter &&
-		    (i == 0 || c == '\0' || strchr("0123456789+-.", c) == NULL))
+		if (!letter && (i == 0 || c == '\0' || strchr("0123456789+-.", c) == NULL))
 			return true;
 	}
 	if (i == s->len)
@@ -321,13 +308,11 @@ read_rest(struct uri *u, struct str rest)
 		if (scheme)
 			return true; /* opaque, as in mailto:a@b */
 		slash = rest.len == 0 ? -1 : first_byte(rest, '/');
-		if (rest.len > 0 && first_byte(str_from(rest.p, slash < 0 ?
-		    rest.len : (size_t)slash), ':') >= 0)
-			return fail(u, "first path segment in URL cannot "
-			    "contain colon", NULL, "");
+		if (rest.len > 0 &&
+		    first_byte(str_from(rest.p, slash < 0 ? rest.len : (size_t)slash), ':') >= 0)
+			return fail(u, "first path segment in URL cannot contain colon", NULL, "");
 	}
-	if ((scheme || !str_starts_with(rest, STR("///"))) &&
-	    str_starts_with(rest, STR("//"))) {
+	if ((scheme || !str_starts_with(rest, STR("///"))) && str_starts_with(rest, STR("//"))) {
 		slash = str_find(rest, STR("/"), 2);
 		if (slash < 0)
 			slash = (ptrdiff_t)rest.len;
@@ -351,8 +336,7 @@ read_uri(struct uri *u, struct str s)
 	u->whole = rest;
 	for (i = 0; i < rest.len; i++)
 		if ((unsigned char)rest.p[i] < ' ' || rest.p[i] == 0x7f)
-			return fail(u, "net/url: invalid control character in "
-			    "URL", NULL, "");
+			return fail(u, "net/url: invalid control character in URL", NULL, "");
 	if (str_eq_c(rest, "*")) {
 		if (!read_path(u, rest))
 			return false;
@@ -363,13 +347,11 @@ read_uri(struct uri *u, struct str s)
 		return true;
 	u->whole = s;
 	u->raw_fragment = str_tail(s, (size_t)hash + 1);
-	return unescape(u, str_tail(s, (size_t)hash + 1), PART_FRAGMENT,
-	    &u->fragment);
+	return unescape(u, str_tail(s, (size_t)hash + 1), PART_FRAGMENT, &u->fragment);
 }
 
 bool
-uri_read(struct builtin_ctx *ctx, struct str s, bool *ret_scheme,
-    struct buf *path)
+uri_read(struct builtin_ctx *ctx, struct str s, bool *ret_scheme, struct buf *path)
 {
 	struct uri u = { .ctx = ctx };
 	bool ok = read_uri(&u, s);
@@ -383,8 +365,7 @@ uri_read(struct builtin_ctx *ctx, struct str s, bool *ret_scheme,
 /* Returns Go's RawPath or RawFragment: `raw` if it differs from the default
  * encoding, otherwise "". */
 static struct value
-raw_encoding(struct builtin_ctx *ctx, struct str raw, const struct buf *read,
-    const char *plain)
+raw_encoding(struct builtin_ctx *ctx, struct str raw, const struct buf *read, const char *plain)
 {
 	struct buf canonical = { 0 };
 	bool same;
@@ -392,13 +373,12 @@ raw_encoding(struct builtin_ctx *ctx, struct str raw, const struct buf *read,
 	buf_add_percent_encoded(&canonical, buf_str(read), plain);
 	same = str_eq(buf_str(&canonical), raw);
 	buf_fini(&canonical);
-	return same ? value_string_c("") : value_string(str_from(
-	    arena_memdup(ctx->arena, raw.p, raw.len), raw.len));
+	return same ? value_string_c("") :
+		      value_string(str_from(arena_memdup(ctx->arena, raw.p, raw.len), raw.len));
 }
 
 bool
-uri_object(struct builtin_ctx *ctx, struct str s, struct value *ret,
-    struct value *ret_host)
+uri_object(struct builtin_ctx *ctx, struct str s, struct value *ret, struct value *ret_host)
 {
 	struct uri u = { .ctx = ctx };
 	struct record record;
@@ -412,19 +392,18 @@ uri_object(struct builtin_ctx *ctx, struct str s, struct value *ret,
 		{ "RawQuery", u.raw_query }, { "Fragment", buf_str(&u.fragment) } };
 
 	for (size_t i = 0; ok && i < ARRAY_LEN(texts); i++)
-		record_set(&record, texts[i].name, der_string(ctx,
-		    (struct der){ (const unsigned char *)texts[i].text.p,
-		    texts[i].text.len }));
+		record_set(&record, texts[i].name,
+		    der_string(ctx,
+			(struct der){ (const unsigned char *)texts[i].text.p, texts[i].text.len }));
 	if (ok) {
-		record_set(&record, "User",
-		    u.has_user ? value_object_from(NULL, 0) : VALUE_NIL);
+		record_set(&record, "User", u.has_user ? value_object_from(NULL, 0) : VALUE_NIL);
 		record_set(&record, "RawPath",
 		    raw_encoding(ctx, u.raw_path, &u.path, PATH_PUNCTUATION));
 		record_set(&record, "RawFragment",
 		    raw_encoding(ctx, u.raw_fragment, &u.fragment, PATH_PUNCTUATION "?"));
 		record_set(&record, "ForceQuery", value_bool(force_query));
-		record_set(&record, "OmitHost", value_bool(u.scheme.len > 0 &&
-		    !u.has_authority && u.path.len > 0));
+		record_set(&record, "OmitHost",
+		    value_bool(u.scheme.len > 0 && !u.has_authority && u.path.len > 0));
 		*ret = record_value(&record);
 		*ret_host = *value_object_get_c(*ret, "Host");
 	}
@@ -454,8 +433,8 @@ add_path(const struct uri *u, struct buf *out)
 }
 
 bool
-uri_request(struct builtin_ctx *ctx, struct str s, struct buf *host,
-    struct buf *path, struct str *ret_query)
+uri_request(struct builtin_ctx *ctx, struct str s, struct buf *host, struct buf *path,
+    struct str *ret_query)
 {
 	struct uri u = { .ctx = ctx };
 	bool ok = read_uri(&u, s);
@@ -531,8 +510,7 @@ add_host(struct fields *f, struct str host)
 }
 
 enum builtin_status
-builtin_uri_parse(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_uri_parse(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct uri u = { .ctx = ctx };
 	struct fields f = { .ctx = ctx };
@@ -565,8 +543,7 @@ builtin_uri_parse(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_uri_is_valid(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_uri_is_valid(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct buf path = { 0 };
 	bool ok, scheme;

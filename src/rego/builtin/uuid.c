@@ -8,8 +8,7 @@ enum { UUID_SIZE = 16 };
 #define GREGORIAN_TO_UNIX INT64_C(122192928000000000)
 
 enum builtin_status
-builtin_uuid_rfc4122(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_uuid_rfc4122(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct buf name = { 0 };
 	unsigned char b[16];
@@ -29,8 +28,8 @@ builtin_uuid_rfc4122(struct builtin_ctx *ctx, const struct value *args,
 	*ret = value_string_c(arena_printf(ctx->arena,
 	    "%02x%02x%02x%02x-%02x%02x-%02x%02x-%02x%02x-"
 	    "%02x%02x%02x%02x%02x%02x",
-	    b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7], b[8], b[9], b[10],
-	    b[11], b[12], b[13], b[14], b[15]));
+	    b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7], b[8], b[9], b[10], b[11], b[12], b[13],
+	    b[14], b[15]));
 	return BUILTIN_OK;
 }
 
@@ -48,8 +47,7 @@ parse(struct str s, unsigned char out[UUID_SIZE])
 	if (s.len != 36 && s.len != 32)
 		return false;
 	for (i = 0; i < s.len; i++) {
-		bool hyphen = s.len == 36 &&
-		    (i == 8 || i == 13 || i == 18 || i == 23);
+		bool hyphen = s.len == 36 && (i == 8 || i == 13 || i == 18 || i == 23);
 
 		if (!hyphen)
 			digits[n++] = s.p[i];
@@ -73,8 +71,8 @@ variant(unsigned char byte)
 static const char *
 mac_variables(unsigned char byte)
 {
-	static const char *const names[] = { "global:unicast",
-		"global:multicast", "local:unicast", "local:multicast" };
+	static const char *const names[] = { "global:unicast", "global:multicast", "local:unicast",
+		"local:multicast" };
 
 	return names[byte & 3];
 }
@@ -98,36 +96,32 @@ make_pair(const char *key, struct value v)
 
 /* Adds the fields of a version 1 or 2 UUID and returns their number. */
 static size_t
-time_fields(struct arena *arena, const unsigned char *b, bool dce,
-    struct value_pair *pairs)
+time_fields(struct arena *arena, const unsigned char *b, bool dce, struct value_pair *pairs)
 {
 	static const char *const domains[] = { "Person", "Group", "Org" };
-	int64_t steps = (int64_t)(big_endian(b, 4) |
-	    big_endian(b + 4, 2) << 32 | (big_endian(b + 6, 2) & 0xfff) << 48);
+	int64_t steps = (int64_t)(big_endian(b, 4) | big_endian(b + 4, 2) << 32 |
+	    (big_endian(b + 6, 2) & 0xfff) << 48);
 	const char *domain;
 	size_t n = 0;
 
-	pairs[n++] = make_pair("time", value_int(
-	    (int64_t)((uint64_t)(steps - GREGORIAN_TO_UNIX) * 100)));
-	pairs[n++] = make_pair("nodeid", value_string_c(arena_printf(arena,
-	    "%02x-%02x-%02x-%02x-%02x-%02x", b[10], b[11], b[12], b[13],
-	    b[14], b[15])));
-	pairs[n++] = make_pair("macvariables",
-	    value_string_c(mac_variables(b[10])));
+	pairs[n++] = make_pair("time",
+	    value_int((int64_t)((uint64_t)(steps - GREGORIAN_TO_UNIX) * 100)));
+	pairs[n++] = make_pair("nodeid",
+	    value_string_c(arena_printf(arena, "%02x-%02x-%02x-%02x-%02x-%02x", b[10], b[11], b[12],
+		b[13], b[14], b[15])));
+	pairs[n++] = make_pair("macvariables", value_string_c(mac_variables(b[10])));
 	pairs[n++] = make_pair("clocksequence",
 	    value_int((int64_t)(big_endian(b + 8, 2) & 0x3fff)));
 	if (!dce)
 		return n;
-	domain = b[9] < ARRAY_LEN(domains) ? domains[b[9]] :
-	    arena_printf(arena, "Domain%d", b[9]);
+	domain = b[9] < ARRAY_LEN(domains) ? domains[b[9]] : arena_printf(arena, "Domain%d", b[9]);
 	pairs[n++] = make_pair("id", value_int((int64_t)big_endian(b, 4)));
 	pairs[n++] = make_pair("domain", value_string_c(domain));
 	return n;
 }
 
 enum builtin_status
-builtin_uuid_parse(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_uuid_parse(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	unsigned char b[UUID_SIZE];
 	struct value_pair *pairs;

@@ -13,8 +13,7 @@ record_set(struct record *record, const char *name, struct value v)
 {
 	size_t i = 0;
 
-	while (i < record->n &&
-	    !str_eq_c(value_str(record->pairs[i].key), name))
+	while (i < record->n && !str_eq_c(value_str(record->pairs[i].key), name))
 		i++;
 	if (i == record->n) {
 		MUST(record->n < record->max);

@@ -38,8 +38,8 @@ join_blocks(struct builtin_ctx *ctx, struct str text, struct buf *out)
 		if (str_eq_c(pem.type, "CERTIFICATE"))
 			buf_add_str(out, buf_str(&pem.bytes));
 		else
-			status = builtin_fail(ctx, "PEM block type is '"
-			    STR_FMT "', expected CERTIFICATE",
+			status = builtin_fail(ctx,
+			    "PEM block type is '" STR_FMT "', expected CERTIFICATE",
 			    STR_ARG(pem.type));
 		text = pem.rest;
 		buf_fini(&pem.bytes);
@@ -61,8 +61,7 @@ read_bytes(struct builtin_ctx *ctx, struct str text, struct buf *out)
 		return join_blocks(ctx, text, out);
 	if (!base64_read(text, false, &bytes, &bad)) {
 		buf_fini(&bytes);
-		return builtin_fail(ctx,
-		    "illegal base64 data at input byte %zu", bad);
+		return builtin_fail(ctx, "illegal base64 data at input byte %zu", bad);
 	}
 	if (!str_starts_with(buf_str(&bytes), STR("-----BEGIN"))) {
 		*out = bytes;
@@ -74,8 +73,7 @@ read_bytes(struct builtin_ctx *ctx, struct str text, struct buf *out)
 }
 
 static enum builtin_status
-read_certificates(struct builtin_ctx *ctx, struct value text,
-    struct certificates *ret)
+read_certificates(struct builtin_ctx *ctx, struct value text, struct certificates *ret)
 {
 	enum builtin_status status;
 	struct der rest;
@@ -90,8 +88,7 @@ read_certificates(struct builtin_ctx *ctx, struct value text,
 			    X509_CERTIFICATES_MAX);
 		if (ret->n == max) {
 			max = MAX(4, 2 * max);
-			ret->items = mem_realloc(ret->items,
-			    max * sizeof(*ret->items));
+			ret->items = mem_realloc(ret->items, max * sizeof(*ret->items));
 		}
 		status = certificate_read(ctx, &rest, &ret->items[ret->n]);
 		if (status == BUILTIN_OK)
@@ -101,8 +98,8 @@ read_certificates(struct builtin_ctx *ctx, struct value text,
 }
 
 enum builtin_status
-builtin_crypto_x509_parse_certificates(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_crypto_x509_parse_certificates(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	struct certificates certs;
 	enum builtin_status status = read_certificates(ctx, args[0], &certs);
@@ -120,8 +117,8 @@ builtin_crypto_x509_parse_certificates(struct builtin_ctx *ctx,
 /* Returns [valid, chain]. A problem with the certificates yields false, not an
  * error. */
 static enum builtin_status
-verify(struct builtin_ctx *ctx, struct certificates *certs,
-    const struct verify_options *options, bool strings, struct value *ret)
+verify(struct builtin_ctx *ctx, struct certificates *certs, const struct verify_options *options,
+    bool strings, struct value *ret)
 {
 	struct value *pair = builtin_items(ctx, 2);
 	enum builtin_status status = BUILTIN_OK;
@@ -130,8 +127,7 @@ verify(struct builtin_ctx *ctx, struct certificates *certs,
 	if (pair == NULL)
 		return BUILTIN_HALT;
 	if (certs->n >= 2)
-		status = certificates_verify(ctx, certs->items, certs->n,
-		    options, strings, &chain);
+		status = certificates_verify(ctx, certs->items, certs->n, options, strings, &chain);
 	pair[0] = value_bool(chain.n > 0);
 	pair[1] = value_array(chain.items, chain.n);
 	*ret = value_array(pair, 2);
@@ -144,13 +140,12 @@ options_at(int64_t ns)
 	int64_t rest = ns % 1000000000;
 
 	rest = rest < 0 ? rest + 1000000000 : rest;
-	return (struct verify_options){ .now_s = (ns - rest) / 1000000000,
-		.now_ns = rest };
+	return (struct verify_options){ .now_s = (ns - rest) / 1000000000, .now_ns = rest };
 }
 
 enum builtin_status
-builtin_crypto_x509_parse_and_verify_certificates(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_crypto_x509_parse_and_verify_certificates(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	const struct verify_options options = options_at(ctx->now_ns);
 	struct certificates certs;
@@ -177,14 +172,11 @@ unquote(struct value text)
 }
 
 /* In the order of Go's ExtKeyUsage constants. */
-static const char *const usages[] = { "KeyUsageAny", "KeyUsageServerAuth",
-	"KeyUsageClientAuth", "KeyUsageCodeSigning", "KeyUsageEmailProtection",
-	"KeyUsageIPSECEndSystem", "KeyUsageIPSECTunnel", "KeyUsageIPSECUser",
-	"KeyUsageTimeStamping", "KeyUsageOCSPSigning",
-	"KeyUsageMicrosoftServerGatedCrypto",
-	"KeyUsageNetscapeServerGatedCrypto",
-	"KeyUsageMicrosoftCommercialCodeSigning",
-	"KeyUsageMicrosoftKernelCodeSigning" };
+static const char *const usages[] = { "KeyUsageAny", "KeyUsageServerAuth", "KeyUsageClientAuth",
+	"KeyUsageCodeSigning", "KeyUsageEmailProtection", "KeyUsageIPSECEndSystem",
+	"KeyUsageIPSECTunnel", "KeyUsageIPSECUser", "KeyUsageTimeStamping", "KeyUsageOCSPSigning",
+	"KeyUsageMicrosoftServerGatedCrypto", "KeyUsageNetscapeServerGatedCrypto",
+	"KeyUsageMicrosoftCommercialCodeSigning", "KeyUsageMicrosoftKernelCodeSigning" };
 
 static enum builtin_status
 read_usages(struct builtin_ctx *ctx, struct value list, uint32_t *ret)
@@ -193,8 +185,7 @@ read_usages(struct builtin_ctx *ctx, struct value list, uint32_t *ret)
 	enum builtin_status status = BUILTIN_OK;
 
 	if (list.tag != VALUE_ARRAY && list.tag != VALUE_SET)
-		return builtin_fail(ctx, "'KeyUsages' should be an Array or "
-		    "Set");
+		return builtin_fail(ctx, "'KeyUsages' should be an Array or Set");
 	for (uint32_t i = 0; i < list.len; i++) {
 		struct str name;
 		size_t k = 0;
@@ -213,15 +204,14 @@ read_usages(struct builtin_ctx *ctx, struct value list, uint32_t *ret)
 		buf_add_str(&invalid, name);
 	}
 	if (invalid.len > 0)
-		status = builtin_fail(ctx, "invalid entries for 'KeyUsages' "
-		    "found: [%s]", buf_cstr(&invalid));
+		status = builtin_fail(ctx, "invalid entries for 'KeyUsages' found: [%s]",
+		    buf_cstr(&invalid));
 	buf_fini(&invalid);
 	return status;
 }
 
 static enum builtin_status
-read_option(struct builtin_ctx *ctx, struct str name, struct value v,
-    struct verify_options *ret)
+read_option(struct builtin_ctx *ctx, struct str name, struct value v, struct verify_options *ret)
 {
 	bool time = str_eq_c(name, "CurrentTime");
 	struct verify_options at;
@@ -231,8 +221,7 @@ read_option(struct builtin_ctx *ctx, struct str name, struct value v,
 		return read_usages(ctx, v, &ret->usages);
 	if (str_eq_c(name, "DNSName")) {
 		if (v.tag != VALUE_STRING)
-			return builtin_fail(ctx,
-			    "'DNSName' should be a string");
+			return builtin_fail(ctx, "'DNSName' should be a string");
 		ret->host = unquote(v);
 		return BUILTIN_OK;
 	}
@@ -241,11 +230,10 @@ read_option(struct builtin_ctx *ctx, struct str name, struct value v,
 	if (!time && !str_eq_c(name, "MaxConstraintComparisons"))
 		return builtin_fail(ctx, "invalid key option");
 	if (!value_is_number(v))
-		return builtin_fail(ctx, "'" STR_FMT "' should be a number",
-		    STR_ARG(name));
+		return builtin_fail(ctx, "'" STR_FMT "' should be a number", STR_ARG(name));
 	if (!value_plain_int(v, &n))
-		return builtin_fail(ctx, "'" STR_FMT "' should be a valid %s",
-		    STR_ARG(name), time ? "int64 number" : "number");
+		return builtin_fail(ctx, "'" STR_FMT "' should be a valid %s", STR_ARG(name),
+		    time ? "int64 number" : "number");
 	if (time) {
 		at = options_at(n);
 		ret->now_s = at.now_s;
@@ -255,8 +243,8 @@ read_option(struct builtin_ctx *ctx, struct str name, struct value v,
 }
 
 enum builtin_status
-builtin_crypto_x509_parse_and_verify_certificates_with_options(
-    struct builtin_ctx *ctx, const struct value *args, struct value *ret)
+builtin_crypto_x509_parse_and_verify_certificates_with_options(struct builtin_ctx *ctx,
+    const struct value *args, struct value *ret)
 {
 	struct verify_options options = options_at(ctx->now_ns);
 	struct certificates certs;
@@ -270,8 +258,7 @@ builtin_crypto_x509_parse_and_verify_certificates_with_options(
 	}
 	for (uint32_t i = 0; status == BUILTIN_OK && i < args[1].len; i++)
 		if (args[1].pairs[i].key.tag == VALUE_STRING)
-			status = read_option(ctx,
-			    value_str(args[1].pairs[i].key),
+			status = read_option(ctx, value_str(args[1].pairs[i].key),
 			    args[1].pairs[i].val, &options);
 	if (status == BUILTIN_OK)
 		status = verify(ctx, &certs, &options, false, ret);
@@ -286,18 +273,16 @@ builtin_crypto_x509_parse_and_verify_certificates_with_options(
 /* Converts an extension to an attribute. As in Go, the value is the first
  * element after the OID. */
 static enum builtin_status
-extension_to_attribute(struct builtin_ctx *ctx, struct value extension,
-    struct value *ret)
+extension_to_attribute(struct builtin_ctx *ctx, struct value extension, struct value *ret)
 {
-	bool critical = value_object_get_c(extension, "Critical")->tag ==
-	    VALUE_TRUE;
+	bool critical = value_object_get_c(extension, "Critical")->tag == VALUE_TRUE;
 	struct record pair;
 
 	if (!record_new(ctx, 2, &pair))
 		return BUILTIN_HALT;
 	record_set(&pair, "Type", *value_object_get_c(extension, "Id"));
-	record_set(&pair, "Value", critical ? value_bool(true) :
-	    *value_object_get_c(extension, "Value"));
+	record_set(&pair, "Value",
+	    critical ? value_bool(true) : *value_object_get_c(extension, "Value"));
 	*ret = record_value(&pair);
 	return BUILTIN_OK;
 }
@@ -305,8 +290,8 @@ extension_to_attribute(struct builtin_ctx *ctx, struct value extension,
 /* Parses the requested extensions. Subject alternative names also become
  * separate fields. */
 static enum builtin_status
-read_extensions(struct builtin_ctx *ctx, struct der in, struct list *extensions,
-    struct list *pairs, struct record *fields)
+read_extensions(struct builtin_ctx *ctx, struct der in, struct list *extensions, struct list *pairs,
+    struct record *fields)
 {
 	enum builtin_status status = BUILTIN_OK;
 	struct value extension, pair, id, uris;
@@ -314,19 +299,17 @@ read_extensions(struct builtin_ctx *ctx, struct der in, struct list *extensions,
 	bool critical;
 
 	while (in.len > 0 && status == BUILTIN_OK) {
-		status = extension_read(ctx, &in, &extension, &value,
-		    &critical);
+		status = extension_read(ctx, &in, &extension, &value, &critical);
 		if (status != BUILTIN_OK)
 			return status;
 		id = *value_object_get_c(extension, "Id");
 		if (extensions->n == REQUESTED_MAX)
-			return builtin_fail(ctx, "x509: more than %d "
-			    "extensions are requested", REQUESTED_MAX);
+			return builtin_fail(ctx, "x509: more than %d extensions are requested",
+			    REQUESTED_MAX);
 		for (size_t i = 0; i < extensions->n; i++)
-			if (value_eq(id, *value_object_get_c(
-			    extensions->items[i], "Id")))
-				return builtin_fail(ctx, "x509: certificate "
-				    "request contains duplicate requested "
+			if (value_eq(id, *value_object_get_c(extensions->items[i], "Id")))
+				return builtin_fail(ctx,
+				    "x509: certificate request contains duplicate requested "
 				    "extensions");
 		list_add(ctx, extensions, extension);
 		if (str_eq_c(value_str(der_dotted(ctx, id)), "2.5.29.17"))
@@ -352,12 +335,10 @@ read_attributes(struct builtin_ctx *ctx, struct der in, struct record *fields)
 		struct list pairs = { 0 }, sets = { 0 };
 
 		if (!der_read(&in, DER_SEQUENCE, &attribute) ||
-		    !der_read(&attribute, DER_OID, &oid) ||
-		    !der_oid(ctx, oid, &type) ||
+		    !der_read(&attribute, DER_OID, &oid) || !der_oid(ctx, oid, &type) ||
 		    !der_read(&attribute, DER_SET, &set))
 			return builtin_fail(ctx, "asn1: structure error");
-		if (!der_equals(oid, EXTENSION_REQUEST, 9) ||
-		    !der_read(&set, DER_SEQUENCE, &seq))
+		if (!der_equals(oid, EXTENSION_REQUEST, 9) || !der_read(&set, DER_SEQUENCE, &seq))
 			continue;
 		status = read_extensions(ctx, seq, &extensions, &pairs, fields);
 		if (!record_new(ctx, 2, &read))
@@ -382,8 +363,7 @@ read_request(struct builtin_ctx *ctx, struct der tbs, struct record *fields)
 	int64_t version, kind;
 	unsigned tag;
 
-	if (!der_int(&tbs, DER_INTEGER, &version) ||
-	    !der_next_is(tbs, DER_SEQUENCE) ||
+	if (!der_int(&tbs, DER_INTEGER, &version) || !der_next_is(tbs, DER_SEQUENCE) ||
 	    !der_read_any(&tbs, &tag, &subject, &whole))
 		return builtin_fail(ctx, "asn1: structure error");
 	status = distinguished_name(ctx, subject, true, &name);
@@ -392,8 +372,7 @@ read_request(struct builtin_ctx *ctx, struct der tbs, struct record *fields)
 	record_set(fields, "Version", value_int(version));
 	record_set(fields, "Subject", name);
 	record_set(fields, "RawSubject", der_base64(ctx, whole));
-	if (!der_next_is(tbs, DER_SEQUENCE) ||
-	    !der_read_any(&tbs, &tag, &body, &whole))
+	if (!der_next_is(tbs, DER_SEQUENCE) || !der_read_any(&tbs, &tag, &body, &whole))
 		return builtin_fail(ctx, "asn1: structure error");
 	status = public_key(ctx, whole, &kind, &key);
 	if (status != BUILTIN_OK)
@@ -409,8 +388,8 @@ read_request(struct builtin_ctx *ctx, struct der tbs, struct record *fields)
 static enum builtin_status
 parse_request(struct builtin_ctx *ctx, struct der in, struct value *ret)
 {
-	static const char *const nulls[] = { "DNSNames", "EmailAddresses",
-		"ExtraExtensions", "IPAddresses", "URIs" };
+	static const char *const nulls[] = { "DNSNames", "EmailAddresses", "ExtraExtensions",
+		"IPAddresses", "URIs" };
 	struct der outer, tbs, body, algorithm, signature, whole = in, all;
 	enum builtin_status status;
 	struct record fields;
@@ -421,19 +400,16 @@ parse_request(struct builtin_ctx *ctx, struct der in, struct value *ret)
 		return BUILTIN_HALT;
 	for (size_t i = 0; i < ARRAY_LEN(nulls); i++)
 		record_set(&fields, nulls[i], VALUE_NIL);
-	if (!der_next_is(in, DER_SEQUENCE) ||
-	    !der_read_any(&in, &tag, &outer, &all))
+	if (!der_next_is(in, DER_SEQUENCE) || !der_read_any(&in, &tag, &outer, &all))
 		return der_fail(ctx, whole);
 	if (in.len > 0)
 		return builtin_fail(ctx, "asn1: syntax error: trailing data");
-	if (!der_next_is(outer, DER_SEQUENCE) ||
-	    !der_read_any(&outer, &tag, &body, &tbs))
+	if (!der_next_is(outer, DER_SEQUENCE) || !der_read_any(&outer, &tag, &body, &tbs))
 		return builtin_fail(ctx, "asn1: structure error");
 	status = read_request(ctx, body, &fields);
 	if (status != BUILTIN_OK)
 		return status;
-	if (!der_read(&outer, DER_SEQUENCE, &algorithm) ||
-	    !der_bits(ctx, &outer, &signature))
+	if (!der_read(&outer, DER_SEQUENCE, &algorithm) || !der_bits(ctx, &outer, &signature))
 		return builtin_fail(ctx, "asn1: structure error");
 	status = signature_kind(ctx, algorithm, &kind);
 	record_set(&fields, "Raw", der_base64(ctx, all));
@@ -445,8 +421,8 @@ parse_request(struct builtin_ctx *ctx, struct der in, struct value *ret)
 }
 
 enum builtin_status
-builtin_crypto_x509_parse_certificate_request(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_crypto_x509_parse_certificate_request(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	struct str text = value_str(args[0]);
 	struct buf bytes = { 0 };
@@ -460,16 +436,14 @@ builtin_crypto_x509_parse_certificate_request(struct builtin_ctx *ctx,
 	if (str_starts_with(text, STR("-----BEGIN CERTIFICATE REQUEST-----")))
 		buf_add_str(&bytes, text);
 	else if (!base64_read(text, false, &bytes, &bad))
-		status = builtin_fail(ctx,
-		    "illegal base64 data at input byte %zu", bad);
+		status = builtin_fail(ctx, "illegal base64 data at input byte %zu", bad);
 	if (status == BUILTIN_OK && pem_read(buf_str(&bytes), &pem)) {
 		request = str_eq_c(pem.type, "CERTIFICATE REQUEST");
 		buf_fini(&bytes);
 		bytes = pem.bytes;
 	}
 	if (!request)
-		status = builtin_fail(ctx,
-		    "invalid PEM-encoded certificate signing request");
+		status = builtin_fail(ctx, "invalid PEM-encoded certificate signing request");
 	if (status == BUILTIN_OK)
 		status = parse_request(ctx, der_from_str(buf_str(&bytes)), ret);
 	buf_fini(&bytes);

@@ -16,8 +16,13 @@ enum x509_signature {
 	X509_ECDSA_SHA1 = 9, /* insecure, like DSA */
 	X509_ED25519 = 16,
 };
-enum x509_key_kind { X509_KEY_UNKNOWN, X509_KEY_RSA, X509_KEY_DSA,
-	X509_KEY_ECDSA, X509_KEY_ED25519 };
+enum x509_key_kind {
+	X509_KEY_UNKNOWN,
+	X509_KEY_RSA,
+	X509_KEY_DSA,
+	X509_KEY_ECDSA,
+	X509_KEY_ED25519
+};
 
 /* A parsed certificate. It borrows the DER that it was parsed from. */
 struct certificate {
@@ -36,14 +41,14 @@ enum builtin_status certificate_read(struct builtin_ctx *ctx, struct der *in,
     struct certificate *ret);
 /* Returns the certificate's JSON form, with the "URIStrings" field if `strings`
  * is set. */
-struct value certificate_value(struct builtin_ctx *ctx,
-    const struct certificate *cert, bool strings);
+struct value certificate_value(struct builtin_ctx *ctx, const struct certificate *cert,
+    bool strings);
 /* Parses the contents of a certificate's Extensions sequence into `cert`. */
-enum builtin_status certificate_extensions(struct builtin_ctx *ctx,
-    struct certificate *cert, struct der extensions);
+enum builtin_status certificate_extensions(struct builtin_ctx *ctx, struct certificate *cert,
+    struct der extensions);
 /* Parses one extension (OID, critical flag and value) from the start of `in`. */
-enum builtin_status extension_read(struct builtin_ctx *ctx, struct der *in,
-    struct value *ret, struct der *ret_value, bool *ret_critical);
+enum builtin_status extension_read(struct builtin_ctx *ctx, struct der *in, struct value *ret,
+    struct der *ret_value, bool *ret_critical);
 /* Parses subject alternative names into `fields`. Also returns the URIs as strings. */
 enum builtin_status alternative_names(struct builtin_ctx *ctx, struct der body,
     struct record *fields, struct value *ret_uris);
@@ -53,17 +58,15 @@ bool domain_is_valid(struct str s, bool constraint);
 
 /* Parses a name into the JSON form of Go's pkix.Name. With `any`, as for
  * requests, non-primitive attribute values become null. */
-enum builtin_status distinguished_name(struct builtin_ctx *ctx, struct der body,
-    bool any, struct value *ret);
+enum builtin_status distinguished_name(struct builtin_ctx *ctx, struct der body, bool any,
+    struct value *ret);
 /* Maps an AlgorithmIdentifier to an enum x509_signature value. */
-enum builtin_status signature_kind(struct builtin_ctx *ctx, struct der body,
-    int64_t *ret);
+enum builtin_status signature_kind(struct builtin_ctx *ctx, struct der body, int64_t *ret);
 /* Parses a SubjectPublicKeyInfo and returns the key's type and JSON form. */
-enum builtin_status public_key(struct builtin_ctx *ctx, struct der body,
-    int64_t *ret_kind, struct value *ret);
+enum builtin_status public_key(struct builtin_ctx *ctx, struct der body, int64_t *ret_kind,
+    struct value *ret);
 /* Sets the Curve, X and Y fields from an uncompressed ECDSA point. */
-void record_set_point(struct builtin_ctx *ctx, struct record *record,
-    struct der point);
+void record_set_point(struct builtin_ctx *ctx, struct record *record, struct der point);
 
 /* Options for chain verification. */
 struct verify_options {
@@ -75,6 +78,5 @@ struct verify_options {
 /* Builds a chain from the last certificate (the leaf) to the first (the trusted
  * root), using the others as intermediates. `*ret` stays empty if there is no
  * valid chain. */
-enum builtin_status certificates_verify(struct builtin_ctx *ctx,
-    const struct certificate *certs, size_t n,
-    const struct verify_options *options, bool strings, struct list *ret);
+enum builtin_status certificates_verify(struct builtin_ctx *ctx, const struct certificate *certs,
+    size_t n, const struct verify_options *options, bool strings, struct list *ret);

@@ -16,9 +16,9 @@ enum {
 	INTERMEDIATES_MAX = 99, /* per chain, as Go checks at most 100 signatures */
 	CERTIFICATE_WORK = 1 << 16, /* steps to decode one and check its signature */
 	NAME_WORK = 64, /* steps per name constraint comparison */
-	USAGE_ANY = 1 << 0, USAGE_SERVER = 1 << 1,
-	HOST_FLAGS = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT |
-	    X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS,
+	USAGE_ANY = 1 << 0,
+	USAGE_SERVER = 1 << 1,
+	HOST_FLAGS = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS,
 };
 
 /* A certificate in OpenSSL's form. All fields are NULL if it is unusable. */
@@ -34,16 +34,15 @@ struct candidate {
 static bool
 is_current(const struct certificate *cert, const struct verify_options *o)
 {
-	return o->now_s >= cert->not_before_s && (o->now_s < cert->not_after_s ||
-	    (o->now_s == cert->not_after_s && o->now_ns == 0));
+	return o->now_s >= cert->not_before_s &&
+	    (o->now_s < cert->not_after_s || (o->now_s == cert->not_after_s && o->now_ns == 0));
 }
 
 static bool
 has_secure_signature(const struct certificate *cert)
 {
 	return cert->signature > X509_ECDSA_SHA1 ||
-	    (cert->signature >= X509_SHA256_RSA &&
-		cert->signature <= X509_SHA512_RSA);
+	    (cert->signature >= X509_SHA256_RSA && cert->signature <= X509_SHA512_RSA);
 }
 
 /* Only a root may lack the CA flag, and only if it predates extensions. */
@@ -53,16 +52,15 @@ can_issue(const struct certificate *cert, X509 *x509, bool is_root)
 	EVP_PKEY *key = X509_get0_pubkey(x509);
 
 	return (cert->is_ca || (is_root && cert->version < 3)) && key != NULL &&
-	    (cert->key_kind == X509_KEY_ECDSA ||
-		cert->key_kind == X509_KEY_ED25519 ||
+	    (cert->key_kind == X509_KEY_ECDSA || cert->key_kind == X509_KEY_ED25519 ||
 		(cert->key_kind == X509_KEY_RSA && jws_rsa_is_secure(key)));
 }
 
 /* Decodes a certificate unless Go would reject it in any chain. OpenSSL tries
  * only one path, so it must not see an issuer that would be rejected later. */
 static struct candidate
-candidate_new(const struct certificate *cert,
-    const struct verify_options *options, bool is_root, bool is_leaf)
+candidate_new(const struct certificate *cert, const struct verify_options *options, bool is_root,
+    bool is_leaf)
 {
 	const unsigned char *at = cert->raw.p;
 	X509 *x509 = d2i_X509(NULL, &at, (long)cert->raw.len);
@@ -99,8 +97,8 @@ is_for_host(struct builtin_ctx *ctx, X509 *leaf, struct str host)
 	if (host.len >= 3 && host.p[0] == '[' && str_ends_with(host, STR("]")))
 		bare = str_from(host.p + 1, host.len - 2);
 	if (ip_parse(bare, &ip, &v4))
-		return X509_check_ip_asc(leaf,
-		    arena_printf(ctx->arena, STR_FMT, STR_ARG(bare)), 0) == 1;
+		return X509_check_ip_asc(leaf, arena_printf(ctx->arena, STR_FMT, STR_ARG(bare)),
+			   0) == 1;
 	if (host.len > 1 && str_ends_with(host, STR(".")))
 		host.len--;
 	/* For OpenSSL, a leading dot would match every subdomain. */
@@ -135,8 +133,9 @@ mail_domain(struct str s)
 	ptrdiff_t at = str_find(s, STR("@"), 0);
 
 	return at > 0 && !has_any(s, "\"\\(),:;<>[]") &&
-	    domain_is_valid(str_from(s.p, (size_t)at), false) ?
-	    str_tail(s, (size_t)at + 1) : STR("");
+		domain_is_valid(str_from(s.p, (size_t)at), false) ?
+	    str_tail(s, (size_t)at + 1) :
+	    STR("");
 }
 
 /* Returns the domain of a URI, or an empty one if OpenSSL might misread it.
@@ -149,8 +148,7 @@ uri_domain(struct str s)
 	ip_number ip;
 	bool v4;
 
-	if (end < 0 || has_any(s, "@") ||
-	    !str_starts_with(str_tail(s, (size_t)end), STR("://")))
+	if (end < 0 || has_any(s, "@") || !str_starts_with(str_tail(s, (size_t)end), STR("://")))
 		return STR("");
 	s = str_tail(s, (size_t)end + 3);
 	end = str_find(s, STR(":"), 0);
@@ -164,8 +162,8 @@ uri_domain(struct str s)
 static bool
 ends_with_domain(struct str s, struct str suffix)
 {
-	return s.len >= suffix.len && OPENSSL_strncasecmp(
-	    s.p + s.len - suffix.len, suffix.p, suffix.len) == 0;
+	return s.len >= suffix.len &&
+	    OPENSSL_strncasecmp(s.p + s.len - suffix.len, suffix.p, suffix.len) == 0;
 }
 
 /* Returns true if Go excludes the domain where OpenSSL may not: it is a
@@ -182,9 +180,9 @@ is_excluded(struct str domain, struct str excluded)
 	    excluded.len - (size_t)dot == domain.len - 1 &&
 	    ends_with_domain(excluded, str_tail(domain, 1)))
 		return true;
-	return excluded.len == 0 || (domain.len > excluded.len &&
-	    domain.p[domain.len - excluded.len - 1] == '.' &&
-	    ends_with_domain(domain, excluded));
+	return excluded.len == 0 ||
+	    (domain.len > excluded.len && domain.p[domain.len - excluded.len - 1] == '.' &&
+		ends_with_domain(domain, excluded));
 }
 
 /* Checks a name that OpenSSL has accepted under a CA's constraints. As in Go, a
@@ -206,8 +204,7 @@ check_name(const GENERAL_NAME *name, const NAME_CONSTRAINTS *constraints)
 		domain = uri_domain(name_text(name));
 		break;
 	case GEN_IPADD: /* IPv4 ranges do not apply to IPv4-mapped addresses. */
-		return !str_starts_with(name_text(name),
-		    STR("\0\0\0\0\0\0\0\0\0\0\xff\xff"));
+		return !str_starts_with(name_text(name), STR("\0\0\0\0\0\0\0\0\0\0\xff\xff"));
 	default:
 		return true;
 	}
@@ -217,8 +214,7 @@ check_name(const GENERAL_NAME *name, const NAME_CONSTRAINTS *constraints)
 		if (base->type == name->type && is_excluded(domain, name_text(base)))
 			return false;
 	}
-	return domain.len > 0 && domain_is_valid(domain, false) &&
-	    !has_any(domain, "@");
+	return domain.len > 0 && domain_is_valid(domain, false) && !has_any(domain, "@");
 }
 
 static bool
@@ -246,8 +242,7 @@ check_key_usages(const struct candidate *const *chain, size_t n, uint32_t wanted
 	if (wanted == 0)
 		wanted = USAGE_SERVER;
 	for (size_t i = 0; i < n; i++)
-		if (chain[i]->cert->has_usages &&
-		    (chain[i]->cert->usages & USAGE_ANY) == 0)
+		if (chain[i]->cert->has_usages && (chain[i]->cert->usages & USAGE_ANY) == 0)
 			wanted &= chain[i]->cert->usages;
 	return wanted != 0;
 }
@@ -255,8 +250,7 @@ check_key_usages(const struct candidate *const *chain, size_t n, uint32_t wanted
 /* Charges for comparing every name with every constraint, because OpenSSL cannot
  * be interrupted. It also treats the subject and its attributes as names. */
 static bool
-charge_name_constraints(struct builtin_ctx *ctx, const struct candidate *all,
-    size_t n)
+charge_name_constraints(struct builtin_ctx *ctx, const struct candidate *all, size_t n)
 {
 	uint64_t names = 0, subtrees = 0;
 
@@ -265,8 +259,9 @@ charge_name_constraints(struct builtin_ctx *ctx, const struct candidate *all,
 			names += 1 + (uint64_t)MAX(sk_GENERAL_NAME_num(c->names), 0) +
 			    (uint64_t)X509_NAME_entry_count(X509_get_subject_name(c->x509));
 		if (c->constraints != NULL)
-			subtrees += (uint64_t)
-			    MAX(sk_GENERAL_SUBTREE_num(c->constraints->permittedSubtrees), 0) +
+			subtrees +=
+			    (uint64_t)MAX(sk_GENERAL_SUBTREE_num(c->constraints->permittedSubtrees),
+				0) +
 			    MAX(sk_GENERAL_SUBTREE_num(c->constraints->excludedSubtrees), 0);
 	}
 	return builtin_charge_steps(ctx, NAME_WORK * names * subtrees);
@@ -274,7 +269,7 @@ charge_name_constraints(struct builtin_ctx *ctx, const struct candidate *all,
 
 /* Finds the candidate for each certificate of OpenSSL's path. */
 static size_t
-map_path(const STACK_OF(X509) * path, const struct candidate *all, size_t n,
+map_path(const STACK_OF(X509) *path, const struct candidate *all, size_t n,
     const struct candidate **chain)
 {
 	size_t len = (size_t)sk_X509_num(path);
@@ -304,18 +299,17 @@ find_chain(const struct candidate *all, size_t n, const struct candidate **chain
 
 	MUST(intermediates != NULL && ctx != NULL && store != NULL);
 	for (size_t i = 1; i + 1 < n; i++)
-		MUST(all[i].x509 == NULL ||
-		    sk_X509_push(intermediates, all[i].x509) > 0);
+		MUST(all[i].x509 == NULL || sk_X509_push(intermediates, all[i].x509) > 0);
 	MUST(X509_STORE_CTX_init(ctx, store, all[n - 1].x509, intermediates) == 1);
 	param = X509_STORE_CTX_get0_param(ctx);
 	X509_VERIFY_PARAM_set_depth(param, INTERMEDIATES_MAX);
 	X509_VERIFY_PARAM_set_hostflags(param, HOST_FLAGS);
 	/* The root need not be self-signed, and is_current() has checked the time. */
-	MUST(X509_VERIFY_PARAM_set_flags(param, X509_V_FLAG_PARTIAL_CHAIN |
-		X509_V_FLAG_NO_CHECK_TIME | X509_V_FLAG_POLICY_CHECK) == 1 &&
+	MUST(X509_VERIFY_PARAM_set_flags(param,
+		 X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_NO_CHECK_TIME |
+		     X509_V_FLAG_POLICY_CHECK) == 1 &&
 	    X509_VERIFY_PARAM_add0_policy(param, OBJ_nid2obj(NID_any_policy)) == 1);
-	if (X509_STORE_add_cert(store, all[0].x509) == 1 &&
-	    X509_verify_cert(ctx) == 1)
+	if (X509_STORE_add_cert(store, all[0].x509) == 1 && X509_verify_cert(ctx) == 1)
 		len = map_path(X509_STORE_CTX_get0_chain(ctx), all, n, chain);
 	X509_STORE_CTX_free(ctx);
 	X509_STORE_free(store);
@@ -324,9 +318,8 @@ find_chain(const struct candidate *all, size_t n, const struct candidate **chain
 }
 
 enum builtin_status
-certificates_verify(struct builtin_ctx *ctx, const struct certificate *certs,
-    size_t n, const struct verify_options *options, bool strings,
-    struct list *ret)
+certificates_verify(struct builtin_ctx *ctx, const struct certificate *certs, size_t n,
+    const struct verify_options *options, bool strings, struct list *ret)
 {
 	const struct candidate **chain;
 	struct candidate *all;
@@ -334,8 +327,7 @@ certificates_verify(struct builtin_ctx *ctx, const struct certificate *certs,
 	bool funded;
 
 	/* A leaf that is itself the root is a complete chain. */
-	if (der_equals(certs[0].raw, (const char *)certs[n - 1].raw.p,
-		certs[n - 1].raw.len))
+	if (der_equals(certs[0].raw, (const char *)certs[n - 1].raw.p, certs[n - 1].raw.len))
 		n = 1;
 	if (!builtin_charge_steps(ctx, CERTIFICATE_WORK * (uint64_t)n))
 		return BUILTIN_HALT;
@@ -349,8 +341,7 @@ certificates_verify(struct builtin_ctx *ctx, const struct certificate *certs,
 		len = find_chain(all, n, chain);
 	if (check_key_usages(chain, len, options->usages) && check_names(chain, len))
 		for (size_t i = 0; i < len; i++)
-			list_add(ctx, ret,
-			    certificate_value(ctx, chain[i]->cert, strings));
+			list_add(ctx, ret, certificate_value(ctx, chain[i]->cert, strings));
 	for (size_t i = 0; i < n; i++)
 		candidate_fini(&all[i]);
 	mem_free(chain);

@@ -15,13 +15,12 @@ enum { KEY_WORK = 1 << 14, KEY_BYTES_MAX = 1 << 16 };
 
 /* Private key encodings, and the Go function that parses each. */
 enum form { FORM_NONE, FORM_PKCS1, FORM_PKCS8, FORM_SEC1 };
-static const char *const readers[] = { NULL, "ParsePKCS1PrivateKey",
-	"ParsePKCS8PrivateKey", "ParseECPrivateKey" };
+static const char *const readers[] = { NULL, "ParsePKCS1PrivateKey", "ParsePKCS8PrivateKey",
+	"ParseECPrivateKey" };
 
 /* The components of an RSA key in PKCS #1 order, and their JWK names. */
 enum { RSA_N, RSA_E, RSA_D, RSA_P, RSA_Q, RSA_DP, RSA_DQ, RSA_QI, RSA_PARTS };
-static const char *const rsa_names[RSA_PARTS] = { "n", "e", "d", "p", "q", "dp",
-	"dq", "qi" };
+static const char *const rsa_names[RSA_PARTS] = { "n", "e", "d", "p", "q", "dp", "dq", "qi" };
 
 static const struct {
 	int type;
@@ -48,12 +47,12 @@ detect_form(struct der in)
 {
 	struct der body, version;
 
-	if (!der_read(&in, DER_SEQUENCE, &body) ||
-	    !der_read(&body, DER_INTEGER, &version))
+	if (!der_read(&in, DER_SEQUENCE, &body) || !der_read(&body, DER_INTEGER, &version))
 		return FORM_NONE;
 	return der_next_is(body, DER_INTEGER) ? FORM_PKCS1 :
-	    der_next_is(body, DER_SEQUENCE) ? FORM_PKCS8 :
-	    der_next_is(body, DER_OCTETS) ? FORM_SEC1 : FORM_NONE;
+	    der_next_is(body, DER_SEQUENCE)   ? FORM_PKCS8 :
+	    der_next_is(body, DER_OCTETS)     ? FORM_SEC1 :
+						FORM_NONE;
 }
 
 /* -- parsing -- */
@@ -62,24 +61,24 @@ static enum builtin_status
 read_rsa(struct builtin_ctx *ctx, struct der in, struct private_key *ret)
 {
 	struct der whole = in, body, version;
-	bool negative, ok = der_read(&in, DER_SEQUENCE, &body) &&
-	    der_read(&body, DER_INTEGER, &version);
+	bool negative,
+	    ok = der_read(&in, DER_SEQUENCE, &body) && der_read(&body, DER_INTEGER, &version);
 
 	ret->kind = X509_KEY_RSA;
 	for (size_t i = 0; i < RSA_PARTS && ok; i++)
-		ok = der_integer(&body, &ret->parts[i], &negative) &&
-		    !negative && ret->parts[i].len <= JWS_KEY_BITS_MAX / 8 + 1;
+		ok = der_integer(&body, &ret->parts[i], &negative) && !negative &&
+		    ret->parts[i].len <= JWS_KEY_BITS_MAX / 8 + 1;
 	if (!ok)
 		return der_fail(ctx, whole);
-	return body.len == 0 ? BUILTIN_OK : builtin_fail(ctx,
-	    "x509: an RSA key of more than two primes is not supported");
+	return body.len == 0 ?
+	    BUILTIN_OK :
+	    builtin_fail(ctx, "x509: an RSA key of more than two primes is not supported");
 }
 
 /* Gets a key parameter, padded to `len` bytes. Returns false if it is missing,
  * as for the point at infinity, or too long, which OpenSSL's parser allows. */
 static bool
-get_bn_param(struct builtin_ctx *ctx, EVP_PKEY *key, const char *name, size_t len,
-    struct der *ret)
+get_bn_param(struct builtin_ctx *ctx, EVP_PKEY *key, const char *name, size_t len, struct der *ret)
 {
 	unsigned char *bytes = arena_zalloc(ctx->arena, len);
 	BIGNUM *n = NULL;
@@ -114,8 +113,8 @@ read_ecdsa(struct builtin_ctx *ctx, EVP_PKEY *key, struct private_key *ret)
 
 	ERR_clear_error();
 	ret->kind = X509_KEY_ECDSA;
-	return ok ? BUILTIN_OK : builtin_fail(ctx,
-	    "x509: invalid elliptic curve private key value");
+	return ok ? BUILTIN_OK :
+		    builtin_fail(ctx, "x509: invalid elliptic curve private key value");
 }
 
 /* Reads an elliptic curve key. OpenSSL derives the public key if it is missing. */
@@ -127,11 +126,10 @@ read_curve(struct builtin_ctx *ctx, EVP_PKEY *key, struct private_key *ret)
 	char group[64] = "";
 
 	if (EVP_PKEY_get_base_id(key) == EVP_PKEY_EC)
-		IGNORE_RESULT(EVP_PKEY_get_group_name(key, group, sizeof(group),
-		    NULL));
+		IGNORE_RESULT(EVP_PKEY_get_group_name(key, group, sizeof(group), NULL));
 	while (i < ARRAY_LEN(curves) &&
 	    (curves[i].type != EVP_PKEY_get_base_id(key) ||
-	    (curves[i].group != NULL && strcmp(curves[i].group, group) != 0)))
+		(curves[i].group != NULL && strcmp(curves[i].group, group) != 0)))
 		i++;
 	if (i == ARRAY_LEN(curves))
 		return builtin_fail(ctx, "x509: unknown elliptic curve");
@@ -160,11 +158,9 @@ unwrap(struct builtin_ctx *ctx, struct der in, struct der *ret, bool *ret_rsa)
 	struct der body, version, algorithm, oid;
 	struct value arcs;
 
-	if (!der_read(&in, DER_SEQUENCE, &body) ||
-	    !der_read(&body, DER_INTEGER, &version) ||
-	    !der_read(&body, DER_SEQUENCE, &algorithm) ||
-	    !der_read(&algorithm, DER_OID, &oid) || !der_oid(ctx, oid, &arcs) ||
-	    !der_read(&body, DER_OCTETS, ret))
+	if (!der_read(&in, DER_SEQUENCE, &body) || !der_read(&body, DER_INTEGER, &version) ||
+	    !der_read(&body, DER_SEQUENCE, &algorithm) || !der_read(&algorithm, DER_OID, &oid) ||
+	    !der_oid(ctx, oid, &arcs) || !der_read(&body, DER_OCTETS, ret))
 		return der_fail(ctx, in);
 	for (size_t i = 0; i < ARRAY_LEN(known); i++) {
 		if (!der_equals(oid, known[i].oid, known[i].len))
@@ -172,14 +168,13 @@ unwrap(struct builtin_ctx *ctx, struct der in, struct der *ret, bool *ret_rsa)
 		*ret_rsa = i == 0;
 		return BUILTIN_OK;
 	}
-	return builtin_fail(ctx, "x509: PKCS#8 wrapping contained private key "
-	    "with unknown algorithm: " STR_FMT,
+	return builtin_fail(ctx,
+	    "x509: PKCS#8 wrapping contained private key with unknown algorithm: " STR_FMT,
 	    STR_ARG(value_str(der_dotted(ctx, arcs))));
 }
 
 static enum builtin_status
-read_key(struct builtin_ctx *ctx, struct der in, enum form want,
-    struct private_key *ret)
+read_key(struct builtin_ctx *ctx, struct der in, enum form want, struct private_key *ret)
 {
 	enum form form = detect_form(in);
 	enum builtin_status status = BUILTIN_OK;
@@ -190,15 +185,16 @@ read_key(struct builtin_ctx *ctx, struct der in, enum form want,
 
 	*ret = (struct private_key){ 0 };
 	if (in.len > KEY_BYTES_MAX)
-		return builtin_fail(ctx, "x509: the private key is longer than "
-		    "%d bytes", KEY_BYTES_MAX);
+		return builtin_fail(ctx, "x509: the private key is longer than %d bytes",
+		    KEY_BYTES_MAX);
 	if (!builtin_charge_steps(ctx, KEY_WORK))
 		return BUILTIN_HALT;
 	if (form == FORM_NONE)
 		return der_fail(ctx, in);
 	if (form != want)
-		return builtin_fail(ctx, "x509: failed to parse private key "
-		    "(use %s instead for this key format)", readers[form]);
+		return builtin_fail(ctx,
+		    "x509: failed to parse private key (use %s instead for this key format)",
+		    readers[form]);
 	if (form == FORM_PKCS8)
 		status = unwrap(ctx, in, &inner, &rsa);
 	if (status != BUILTIN_OK)
@@ -208,8 +204,7 @@ read_key(struct builtin_ctx *ctx, struct der in, enum form want,
 	key = d2i_AutoPrivateKey(NULL, &at, (long)in.len);
 	ERR_clear_error();
 	if (key == NULL)
-		return builtin_fail(ctx, "x509: failed to parse EC private "
-		    "key");
+		return builtin_fail(ctx, "x509: failed to parse EC private key");
 	status = read_curve(ctx, key, ret);
 	EVP_PKEY_free(key);
 	return status;
@@ -229,8 +224,7 @@ rsa_value(struct builtin_ctx *ctx, const struct private_key *key)
 	list_add(ctx, &primes, der_number(ctx, key->parts[RSA_P]));
 	list_add(ctx, &primes, der_number(ctx, key->parts[RSA_Q]));
 	for (size_t i = 0; i < ARRAY_LEN(computed); i++)
-		record_set(&numbers, computed[i],
-		    der_number(ctx, key->parts[RSA_DP + i]));
+		record_set(&numbers, computed[i], der_number(ctx, key->parts[RSA_DP + i]));
 	record_set(&numbers, "CRTValues", value_array(NULL, 0));
 	record_set(&record, "N", der_number(ctx, key->parts[RSA_N]));
 	record_set(&record, "E", der_number(ctx, key->parts[RSA_E]));
@@ -249,8 +243,7 @@ key_value(struct builtin_ctx *ctx, const struct private_key *key)
 	if (key->kind == X509_KEY_RSA)
 		return rsa_value(ctx, key);
 	if (key->kind == X509_KEY_ED25519)
-		return der_base64(ctx,
-		    (struct der){ key->d.p, key->d.len + key->x.len });
+		return der_base64(ctx, (struct der){ key->d.p, key->d.len + key->x.len });
 	if (key->kind != X509_KEY_ECDSA || !record_new(ctx, 4, &record))
 		return value_object_from(NULL, 0);
 	record_set(&record, "Curve", value_object_from(NULL, 0));
@@ -270,8 +263,7 @@ jwk_bytes(struct builtin_ctx *ctx, struct der bytes)
 }
 
 static enum builtin_status
-jwk_value(struct builtin_ctx *ctx, const struct private_key *key,
-    struct value *ret)
+jwk_value(struct builtin_ctx *ctx, const struct private_key *key, struct value *ret)
 {
 	struct record jwk;
 
@@ -290,11 +282,10 @@ jwk_value(struct builtin_ctx *ctx, const struct private_key *key,
 		return BUILTIN_OK;
 	}
 	if (key->crv == NULL)
-		return builtin_fail(ctx, "failed to initialize "
-		    "*jwk.ecdsaPrivateKey from *ecdsa.PrivateKey: jwk: failed "
+		return builtin_fail(ctx,
+		    "failed to initialize *jwk.ecdsaPrivateKey from *ecdsa.PrivateKey: jwk: failed "
 		    "to get algorithm for converting ECDSA private key to JWK");
-	record_set(&jwk, "kty",
-	    value_string_c(key->y.p != NULL ? "EC" : "OKP"));
+	record_set(&jwk, "kty", value_string_c(key->y.p != NULL ? "EC" : "OKP"));
 	record_set(&jwk, "crv", value_string_c(key->crv));
 	record_set(&jwk, "x", jwk_bytes(ctx, key->x));
 	record_set(&jwk, "d", jwk_bytes(ctx, key->d));
@@ -310,8 +301,9 @@ static enum form
 form_from_pem_type(struct str type)
 {
 	return str_eq_c(type, "RSA PRIVATE KEY") ? FORM_PKCS1 :
-	    str_eq_c(type, "PRIVATE KEY") ? FORM_PKCS8 :
-	    str_eq_c(type, "EC PRIVATE KEY") ? FORM_SEC1 : FORM_NONE;
+	    str_eq_c(type, "PRIVATE KEY")	 ? FORM_PKCS8 :
+	    str_eq_c(type, "EC PRIVATE KEY")	 ? FORM_SEC1 :
+						   FORM_NONE;
 }
 
 /* Parses all private keys in a PEM text. With `jwk`, converts only the first,
@@ -324,13 +316,13 @@ read_keys(struct builtin_ctx *ctx, struct str text, bool jwk, struct list *ret)
 	struct value v;
 	struct pem pem;
 
-	while (status == BUILTIN_OK && ret->n < PEM_BLOCKS_MAX &&
-	    pem_read(text, &pem)) {
+	while (status == BUILTIN_OK && ret->n < PEM_BLOCKS_MAX && pem_read(text, &pem)) {
 		enum form form = form_from_pem_type(pem.type);
 
 		if (form != FORM_NONE)
-			status = read_key(ctx, (struct der){ (unsigned char *)
-			    pem.bytes.data, pem.bytes.len }, form, &key);
+			status = read_key(ctx,
+			    (struct der){ (unsigned char *)pem.bytes.data, pem.bytes.len }, form,
+			    &key);
 		if (form != FORM_NONE && status == BUILTIN_OK) {
 			v = VALUE_NIL;
 			if (!jwk)
@@ -355,8 +347,8 @@ decode_if_base64(struct str text, struct buf *bytes)
 }
 
 enum builtin_status
-builtin_crypto_parse_private_keys(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_crypto_parse_private_keys(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	struct buf bytes = { 0 };
 	struct list keys = { 0 };
@@ -367,16 +359,15 @@ builtin_crypto_parse_private_keys(struct builtin_ctx *ctx,
 		return BUILTIN_OK;
 	if (!builtin_charge_steps(ctx, args[0].len))
 		return BUILTIN_HALT;
-	status = read_keys(ctx, decode_if_base64(value_str(args[0]), &bytes), false,
-	    &keys);
+	status = read_keys(ctx, decode_if_base64(value_str(args[0]), &bytes), false, &keys);
 	buf_fini(&bytes);
 	*ret = value_array(keys.items, keys.n);
 	return status;
 }
 
 enum builtin_status
-builtin_crypto_x509_parse_rsa_private_key(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_crypto_x509_parse_rsa_private_key(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	struct str text = value_str(args[0]);
 	struct buf bytes = { 0 }, again = { 0 };
@@ -391,8 +382,7 @@ builtin_crypto_x509_parse_rsa_private_key(struct builtin_ctx *ctx,
 	if (!str_starts_with(text, STR("-----BEGIN"))) {
 		if (!base64_read(text, false, &bytes, &bad)) {
 			buf_fini(&bytes);
-			return builtin_fail(ctx,
-			    "illegal base64 data at input byte %zu", bad);
+			return builtin_fail(ctx, "illegal base64 data at input byte %zu", bad);
 		}
 		text = buf_str(&bytes);
 	}
@@ -417,22 +407,22 @@ decode_operand(struct builtin_ctx *ctx, struct value operand, struct buf *ret)
 		buf_add_str(ret, value_str(operand));
 		return BUILTIN_OK;
 	}
-	return base64_read(value_str(operand), false, ret, &bad) ? BUILTIN_OK :
+	return base64_read(value_str(operand), false, ret, &bad) ?
+	    BUILTIN_OK :
 	    builtin_fail(ctx, "illegal base64 data at input byte %zu", bad);
 }
 
 /* Reads the certificate chain. `first` receives the leaf's DER. */
 static enum builtin_status
-read_chain(struct builtin_ctx *ctx, struct str text, struct list *raw,
-    struct buf *first)
+read_chain(struct builtin_ctx *ctx, struct str text, struct list *raw, struct buf *first)
 {
 	bool any = false, key = false;
 	struct pem pem;
 
 	if (!str_starts_with(text, STR("-----BEGIN "))) {
 		buf_add_str(first, text);
-		list_add(ctx, raw, der_base64(ctx, (struct der){
-		    (const unsigned char *)text.p, text.len }));
+		list_add(ctx, raw,
+		    der_base64(ctx, (struct der){ (const unsigned char *)text.p, text.len }));
 		return BUILTIN_OK;
 	}
 	while (raw->n < PEM_BLOCKS_MAX && pem_read(text, &pem)) {
@@ -441,9 +431,9 @@ read_chain(struct builtin_ctx *ctx, struct str text, struct list *raw,
 		if (str_eq_c(pem.type, "CERTIFICATE")) {
 			if (raw->n == 0)
 				buf_add_str(first, buf_str(&pem.bytes));
-			list_add(ctx, raw, der_base64(ctx, (struct der){
-			    (unsigned char *)pem.bytes.data,
-			    pem.bytes.len }));
+			list_add(ctx, raw,
+			    der_base64(ctx,
+				(struct der){ (unsigned char *)pem.bytes.data, pem.bytes.len }));
 		}
 		text = pem.rest;
 		buf_fini(&pem.bytes);
@@ -451,13 +441,13 @@ read_chain(struct builtin_ctx *ctx, struct str text, struct list *raw,
 	if (raw->n > 0)
 		return BUILTIN_OK;
 	if (!any)
-		return builtin_fail(ctx, "tls: failed to find any PEM data in "
-		    "certificate input");
-	return builtin_fail(ctx, "tls: failed to find %s", key ?
-	    "certificate PEM data in certificate input, but did find a private "
-	    "key; PEM inputs may have been switched" :
-	    "\"CERTIFICATE\" PEM block in certificate input after skipping PEM "
-	    "blocks of other types");
+		return builtin_fail(ctx, "tls: failed to find any PEM data in certificate input");
+	return builtin_fail(ctx, "tls: failed to find %s",
+	    key ?
+		"certificate PEM data in certificate input, but did find a private key; PEM inputs "
+		"may have been switched" :
+		"\"CERTIFICATE\" PEM block in certificate input after skipping PEM blocks of other "
+		"types");
 }
 
 static enum builtin_status
@@ -471,33 +461,33 @@ read_pair_key(struct builtin_ctx *ctx, struct str text, struct private_key *ret)
 	if (!str_starts_with(text, STR("-----BEGIN"))) {
 		buf_add_str(&pem.bytes, text);
 	} else {
-		while (pem_read(text, &pem) &&
-		    !str_ends_with(pem.type, STR("PRIVATE KEY"))) {
+		while (pem_read(text, &pem) && !str_ends_with(pem.type, STR("PRIVATE KEY"))) {
 			any = true;
 			certificate |= str_eq_c(pem.type, "CERTIFICATE");
 			text = pem.rest;
 			buf_fini(&pem.bytes);
 		}
 		if (pem.type.p == NULL)
-			return builtin_fail(ctx, !any ? "tls: failed to find "
-			    "any PEM data in key input" : certificate ?
-			    "tls: found a certificate rather than a key in the "
-			    "PEM for the private key" : "tls: failed to find "
-			    "PEM block with type ending in \"PRIVATE KEY\" in "
-			    "key input");
+			return builtin_fail(ctx,
+			    !any ?
+				"tls: failed to find any PEM data in key input" :
+				certificate ?
+				"tls: found a certificate rather than a key in the PEM for the "
+				"private key" :
+				"tls: failed to find PEM block with type ending in \"PRIVATE KEY\" "
+				"in key input");
 	}
-	der = (struct der){ arena_memdup(ctx->arena, buf_str(&pem.bytes).p,
-	    pem.bytes.len), pem.bytes.len };
+	der = (struct der){ arena_memdup(ctx->arena, buf_str(&pem.bytes).p, pem.bytes.len),
+		pem.bytes.len };
 	buf_fini(&pem.bytes);
 	status = read_key(ctx, der, detect_form(der), ret);
-	return status == BUILTIN_ERROR ? builtin_fail(ctx,
-	    "tls: failed to parse private key") : status;
+	return status == BUILTIN_ERROR ? builtin_fail(ctx, "tls: failed to parse private key") :
+					 status;
 }
 
 /* Checks that the private key matches the certificate's public key. */
 static enum builtin_status
-check_pair(struct builtin_ctx *ctx, const struct certificate *cert,
-    const struct private_key *key)
+check_pair(struct builtin_ctx *ctx, const struct certificate *cert, const struct private_key *key)
 {
 	struct value private = key_value(ctx, key), public = VALUE_NIL;
 	const char *const parts[] = { key->kind == X509_KEY_RSA ? "N" : "X",
@@ -507,27 +497,24 @@ check_pair(struct builtin_ctx *ctx, const struct certificate *cert,
 	for (size_t i = 0; i < cert->fields.n; i++)
 		if (str_eq_c(value_str(cert->fields.pairs[i].key), "PublicKey"))
 	public = cert->fields.pairs[i].val;
-	if (cert->key_kind == X509_KEY_UNKNOWN ||
-	    cert->key_kind == X509_KEY_DSA)
+	if (cert->key_kind == X509_KEY_UNKNOWN || cert->key_kind == X509_KEY_DSA)
 		return builtin_fail(ctx, "tls: unknown public key algorithm");
 	if ((int64_t)key->kind != cert->key_kind)
-		return builtin_fail(ctx, "tls: private key type does not match "
-		    "public key type");
+		return builtin_fail(ctx, "tls: private key type does not match public key type");
 	if (key->kind == X509_KEY_ED25519)
 		ok = value_eq(public, der_base64(ctx, key->x));
 	for (size_t i = 0; key->kind != X509_KEY_ED25519 && i < 2; i++)
-		ok = ok && value_eq(*value_object_get_c(private, parts[i]),
-		    *value_object_get_c(public, parts[i]));
-	return ok ? BUILTIN_OK : builtin_fail(ctx,
-	    "tls: private key does not match public key");
+		ok = ok &&
+		    value_eq(*value_object_get_c(private, parts[i]),
+			*value_object_get_c(public, parts[i]));
+	return ok ? BUILTIN_OK : builtin_fail(ctx, "tls: private key does not match public key");
 }
 
 static enum builtin_status
-read_pair(struct builtin_ctx *ctx, const struct value *args,
-    struct buf texts[3], struct value *ret)
+read_pair(struct builtin_ctx *ctx, const struct value *args, struct buf texts[3], struct value *ret)
 {
-	static const char *const nulls[] = { "OCSPStaple",
-		"SignedCertificateTimestamps", "SupportedSignatureAlgorithms" };
+	static const char *const nulls[] = { "OCSPStaple", "SignedCertificateTimestamps",
+		"SupportedSignatureAlgorithms" };
 	struct list chain = { 0 };
 	struct certificate cert;
 	struct private_key key;
@@ -542,8 +529,7 @@ read_pair(struct builtin_ctx *ctx, const struct value *args,
 		status = read_chain(ctx, buf_str(&texts[0]), &chain, &texts[2]);
 	if (status == BUILTIN_OK)
 		status = read_pair_key(ctx, buf_str(&texts[1]), &key);
-	first = (struct der){ (const unsigned char *)buf_str(&texts[2]).p,
-		texts[2].len };
+	first = (struct der){ (const unsigned char *)buf_str(&texts[2]).p, texts[2].len };
 	if (status == BUILTIN_OK)
 		status = certificate_read(ctx, &first, &cert);
 	if (status == BUILTIN_OK && first.len > 0)
@@ -564,8 +550,8 @@ read_pair(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_crypto_x509_parse_keypair(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_crypto_x509_parse_keypair(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	struct buf texts[3] = { 0 };
 	enum builtin_status status = read_pair(ctx, args, texts, ret);

@@ -39,16 +39,14 @@ struct traits {
 static bool
 is_printable(uint32_t rune)
 {
-	return (rune >= 0x20 && rune <= 0x7e) ||
-	    (rune >= 0xa0 && rune <= 0xd7ff) ||
+	return (rune >= 0x20 && rune <= 0x7e) || (rune >= 0xa0 && rune <= 0xd7ff) ||
 	    (rune >= 0xe000 && rune <= 0xfffd && rune != 0xfeff);
 }
 
 static bool
 is_blank(struct str s, size_t i)
 {
-	return i >= s.len || s.p[i] == ' ' || s.p[i] == '\n' ||
-	    s.p[i] == '\t' || s.p[i] == '\r';
+	return i >= s.len || s.p[i] == ' ' || s.p[i] == '\n' || s.p[i] == '\t' || s.p[i] == '\r';
 }
 
 /* Returns true if the byte at `i` is an indicator that requires quoting. */
@@ -81,8 +79,8 @@ analyze_scalar(struct str s)
 		spaced = i > 0 && s.p[i - 1] == ' ';
 		broken = i > 0 && s.p[i - 1] == '\n';
 		t.lines = t.lines || rune == '\n';
-		t.breaks = t.breaks || rune == '\n' || rune == '\r' ||
-		    rune == 0x2028 || rune == 0x2029;
+		t.breaks = t.breaks || rune == '\n' || rune == '\r' || rune == 0x2028 ||
+		    rune == 0x2029;
 		if (n == 1 && is_indicator(s, i))
 			t.plain = false;
 		if (rune == '\n' && spaced)
@@ -137,8 +135,7 @@ add_double_quoted(struct sink *out, struct str s)
 	sink_byte(out, '"');
 	for (i = 0; i < s.len; i += n) {
 		n = utf8_decode(s.p + i, s.len - i, &rune);
-		at = rune == 0 || rune >= 0x80 ? NULL :
-						 strchr(special, (int)rune);
+		at = rune == 0 || rune >= 0x80 ? NULL : strchr(special, (int)rune);
 		if (at != NULL) {
 			sink_byte(out, '\\');
 			sink_byte(out, letters[at - special]);
@@ -221,8 +218,7 @@ fold_lines(struct str s, struct buf *out)
 	size_t i = 0, breaks;
 
 	while (i < s.len) {
-		if (!str_starts_with(str_from(s.p + i, s.len - i),
-			STR("\xc2\x85"))) {
+		if (!str_starts_with(str_from(s.p + i, s.len - i), STR("\xc2\x85"))) {
 			buf_add_byte(out, s.p[i++]);
 			continue;
 		}
@@ -230,8 +226,7 @@ fold_lines(struct str s, struct buf *out)
 			out->len--;
 		for (breaks = 0; i < s.len; i += s.p[i] == ' ' ? 1 : 2) {
 			if (s.p[i] != ' ' &&
-			    !str_starts_with(str_from(s.p + i, s.len - i),
-				STR("\xc2\x85")))
+			    !str_starts_with(str_from(s.p + i, s.len - i), STR("\xc2\x85")))
 				break;
 			breaks += s.p[i] != ' ';
 		}
@@ -252,8 +247,8 @@ has_control(struct str s)
 
 	for (size_t i = 0; i < s.len; i += n) {
 		n = utf8_decode(s.p + i, s.len - i, &rune);
-		if ((rune >= 0x7f && rune < 0xa0 && rune != 0x85) ||
-		    rune == 0xfffe || rune == 0xffff)
+		if ((rune >= 0x7f && rune < 0xa0 && rune != 0x85) || rune == 0xfffe ||
+		    rune == 0xffff)
 			return true;
 	}
 	return false;
@@ -273,8 +268,7 @@ add_string(struct writer *w, struct str s, size_t indent)
 	}
 	t = analyze_scalar(s);
 	if (has_control(s)) {
-		w->status = builtin_fail(w->ctx,
-		    "yaml: control characters are not allowed");
+		w->status = builtin_fail(w->ctx, "yaml: control characters are not allowed");
 		return;
 	}
 	if (t.lines && t.block)
@@ -303,8 +297,8 @@ add_number(struct writer *w, struct value v)
 	else if (v.tag == VALUE_INT || d - d != 0 || str_to_u64(text, &u))
 		sink_str(&w->out, text);
 	else
-		sink_str(&w->out, decimal_float_text(w->ctx,
-		    value_number_from_double(w->ctx->arena, d)));
+		sink_str(&w->out,
+		    decimal_float_text(w->ctx, value_number_from_double(w->ctx->arena, d)));
 }
 
 static bool
@@ -397,8 +391,7 @@ add_pair(struct writer *w, const struct value_pair *pair, size_t indent)
 	bool simple = key.len <= YAML_KEY_MAX && !analyze_scalar(key).breaks;
 
 	if (str_find(key, STR("\xc2\x85"), 0) >= 0) {
-		w->status = builtin_fail(w->ctx,
-		    "yaml: did not find expected ',' or '}'");
+		w->status = builtin_fail(w->ctx, "yaml: did not find expected ',' or '}'");
 		return;
 	}
 	sink_c(&w->out, simple ? "" : "? ");
@@ -442,8 +435,7 @@ static void
 add_value(struct writer *w, struct value v, size_t indent)
 {
 	if (w->out.full || !builtin_charge_steps(w->ctx, 16)) {
-		w->status = w->out.full ? builtin_memory_exceeded(w->ctx) :
-					  BUILTIN_HALT;
+		w->status = w->out.full ? builtin_memory_exceeded(w->ctx) : BUILTIN_HALT;
 		return;
 	}
 	switch (v.tag) {
@@ -471,8 +463,7 @@ add_value(struct writer *w, struct value v, size_t indent)
 }
 
 enum builtin_status
-builtin_yaml_marshal(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_yaml_marshal(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct writer w = { .ctx = ctx };
 	struct value v;

@@ -86,8 +86,7 @@ struct code_instr {
 	int32_t n;
 	const struct ir_stmt *stmt;
 };
-_Static_assert(sizeof(struct code_instr) == 32, "two instructions must fit in "
-    "a cache line");
+_Static_assert(sizeof(struct code_instr) == 32, "two instructions must fit in a cache line");
 
 /* Converts an instruction's byte offset to an IR operand. */
 static inline ir_operand
@@ -100,8 +99,7 @@ code_operand(int32_t bytes)
 static inline bool
 code_skips(const struct code_instr *in)
 {
-	return in->op == CODE_PLAIN ||
-	    (in->op >= CODE_EXTREME_OF && in->op <= CODE_NEAR_COMPARE);
+	return in->op == CODE_PLAIN || (in->op >= CODE_EXTREME_OF && in->op <= CODE_NEAR_COMPARE);
 }
 
 /* Returns the index that the instruction at `at` jumps to on failure. */

@@ -55,8 +55,7 @@ count_paths(struct codegen *m, const struct ir_block *block, unsigned uses)
 		struct path *path;
 
 		if (stmt->block != NULL)
-			count_paths(m, stmt->block,
-			    stmt->op == IR_SCAN ? 2 : uses);
+			count_paths(m, stmt->block, stmt->op == IR_SCAN ? 2 : uses);
 		if (!is_long_path(stmt))
 			continue;
 		index_name_path(m->func, stmt, &name);
@@ -64,10 +63,7 @@ count_paths(struct codegen *m, const struct ir_block *block, unsigned uses)
 		if (path == NULL) {
 			path = arena_zalloc(m->arena, sizeof(*path));
 			map_put(m->paths,
-			    str_from(arena_strndup(m->arena, name.data,
-					 name.len),
-				name.len),
-			    path);
+			    str_from(arena_strndup(m->arena, name.data, name.len), name.len), path);
 		}
 		path->uses += uses;
 	}
@@ -209,8 +205,7 @@ sort_keys(struct codegen *m, const struct ir_stmt *stmt)
 {
 	const struct value *constants = m->func->constants;
 	struct ir_stmt *sorted = arena_memdup(m->arena, stmt, sizeof(*stmt));
-	ir_operand *args = arena_memdup(m->arena, stmt->args,
-	    stmt->n_args * sizeof(*args));
+	ir_operand *args = arena_memdup(m->arena, stmt->args, stmt->n_args * sizeof(*args));
 
 	for (unsigned i = 0; i < stmt->n_args; i += 2) {
 		ir_operand key = args[i], value = args[i + 1];
@@ -220,8 +215,7 @@ sort_keys(struct codegen *m, const struct ir_stmt *stmt)
 		if (!ir_is_constant(key))
 			return NULL;
 		for (; at > 0; at -= 2) {
-			order = value_cmp(constants[~key],
-			    constants[~args[at - 2]]);
+			order = value_cmp(constants[~key], constants[~args[at - 2]]);
 			if (order >= 0)
 				break;
 			args[at] = args[at - 2];
@@ -247,8 +241,7 @@ count_stmts(const struct ir_block *block)
 	uint32_t n = block->n;
 
 	for (uint32_t i = 0; i < block->n; i++)
-		if (block->stmts[i].block != NULL &&
-		    block->stmts[i].op != IR_SCAN)
+		if (block->stmts[i].block != NULL && block->stmts[i].op != IR_SCAN)
 			n += count_stmts(block->stmts[i].block);
 	return n;
 }
@@ -256,8 +249,7 @@ count_stmts(const struct ir_block *block)
 static uint8_t
 block_fuel(const struct ir_block *block)
 {
-	return (uint8_t)MIN(1 + count_stmts(block) / CODE_STATEMENTS,
-	    (uint32_t)CODE_STEPS_MAX);
+	return (uint8_t)MIN(1 + count_stmts(block) / CODE_STATEMENTS, (uint32_t)CODE_STEPS_MAX);
 }
 
 static void
@@ -333,18 +325,16 @@ find_same(enum ir_op op, enum code_op *ret)
 static void
 add_path(struct codegen *m, const struct ir_stmt *stmt)
 {
-	struct code_instr *instr = add(m,
-	    stmt->op == IR_INPUT ? CODE_INPUT : CODE_DATA, stmt);
+	struct code_instr *instr = add(m, stmt->op == IR_INPUT ? CODE_INPUT : CODE_DATA, stmt);
 	struct value key = stmt->op == IR_INPUT && stmt->n_args == 1 ?
-	    m->func->constants[~stmt->args[0]] : VALUE_UNDEF;
+	    m->func->constants[~stmt->args[0]] :
+	    VALUE_UNDEF;
 
 	instr->n = get_memo_slot(m, stmt);
 	instr->count = get_input_slot(m, stmt);
 	if (key.tag != VALUE_STRING || key.len < 2 || key.len > 16)
 		return;
-	instr->op = key.len < 4 ? CODE_FIELD_2 :
-	    key.len < 8		? CODE_FIELD_4 :
-				  CODE_FIELD_8;
+	instr->op = key.len < 4 ? CODE_FIELD_2 : key.len < 8 ? CODE_FIELD_4 : CODE_FIELD_8;
 	instr->a = stmt->args[0];
 }
 
@@ -410,8 +400,8 @@ add_stmt(struct codegen *m, const struct ir_stmt *stmt)
 static bool
 is_tested(const struct ir_stmt *stmt, const struct ir_stmt *next)
 {
-	return (stmt->op == IR_CALL || stmt->op == IR_CALL_BUILTIN) &&
-	    next->op == IR_NOT_FALSE && next->a == stmt->target;
+	return (stmt->op == IR_CALL || stmt->op == IR_CALL_BUILTIN) && next->op == IR_NOT_FALSE &&
+	    next->a == stmt->target;
 }
 
 /* Adds a statement, fused with the next one if that tests its result. Returns
@@ -431,8 +421,7 @@ add_tested(struct codegen *m, const struct ir_stmt *stmts, uint32_t n)
 /* Adds the `n_cut` statements that the most recent instruction skips on success
  * and falls back to otherwise. Returns the number of statements used. */
 static uint32_t
-add_fallback(struct codegen *m, const struct ir_stmt *stmts, uint32_t n_cut,
-    uint32_t n)
+add_fallback(struct codegen *m, const struct ir_stmt *stmts, uint32_t n_cut, uint32_t n)
 {
 	struct code_instr *cut = &vec_last(&m->draft.instrs);
 	label after = new_label(m);
@@ -453,7 +442,8 @@ static uint32_t
 add_extreme(struct codegen *m, const struct ir_stmt *stmts, uint32_t n)
 {
 	const struct intrinsic *intrinsic = n > 1 && stmts->op == IR_MAKE_ARRAY ?
-	    intrinsic_find(&stmts[1]) : NULL;
+	    intrinsic_find(&stmts[1]) :
+	    NULL;
 	struct code_instr *instr;
 
 	if (intrinsic == NULL || intrinsic->op != CODE_EXTREME ||
@@ -511,8 +501,7 @@ add_rules(struct codegen *m)
 	static const struct ir_stmt empty_stmt;
 	const struct ir_stmt *blocks = m->func->body->stmts + m->draft.index->first;
 	const struct ir_stmt *path = m->draft.index->path;
-	struct code_instr *instr = add(m, CODE_CHOOSE,
-	    path != NULL ? path : &empty_stmt);
+	struct code_instr *instr = add(m, CODE_CHOOSE, path != NULL ? path : &empty_stmt);
 	int32_t lists = (int32_t)m->func->n_locals;
 
 	instr->mode = path == NULL;
@@ -539,8 +528,7 @@ add_block(struct codegen *m, const struct ir_block *block)
 		const struct code_index *index = m->draft.index;
 		const struct ir_stmt *stmts = block->stmts + i;
 
-		if (index != NULL && block == m->func->body &&
-		    i == index->first) {
+		if (index != NULL && block == m->func->body && i == index->first) {
 			add_rules(m);
 			n = index->n;
 			continue;
@@ -663,9 +651,8 @@ find_queried_rule(const struct ir_func *query)
 {
 	const struct ir_stmt *call = query->body->stmts, *row = call + 1;
 
-	return query->body->n == 2 && call->op == IR_CALL &&
-		call->n_args == 0 && row->op == IR_RESULT && row->n_args == 1 &&
-		row->args[0] == call->target ?
+	return query->body->n == 2 && call->op == IR_CALL && call->n_args == 0 &&
+		row->op == IR_RESULT && row->n_args == 1 && row->args[0] == call->target ?
 	    call->func :
 	    NULL;
 }
@@ -679,8 +666,7 @@ generate_func(struct codegen *m, struct ir_func *func)
 
 	m->func = func;
 	m->draft.index = index_build(func, m->arena);
-	m->first_state = func->n_locals +
-	    (m->draft.index != NULL ? CODE_LISTS_LOCALS : 0);
+	m->first_state = func->n_locals + (m->draft.index != NULL ? CODE_LISTS_LOCALS : 0);
 	m->draft.n_args = func->n_args;
 	m->draft.n_locals = m->first_state;
 	m->draft.instrs.n = m->label_positions.n = 0;
@@ -696,8 +682,7 @@ generate_func(struct codegen *m, struct ir_func *func)
 		resolve_instr(m, &m->draft.instrs.items[i]);
 	*code = (struct code){
 		.steps = m->draft.index != NULL ? 1 : block_fuel(func->body),
-		.constants = code_reverse_constants(m->arena, func->constants,
-		    func->n_constants),
+		.constants = code_reverse_constants(m->arena, func->constants, func->n_constants),
 		.n_constants = func->n_constants,
 		.rule = func->kind == IR_QUERY ? find_queried_rule(func) : NULL,
 		.inlined = code,
@@ -721,8 +706,9 @@ void
 code_generate(struct ir_program *program, struct arena *arena)
 {
 	struct map paths = { 0 };
-	struct codegen m = { .arena = arena, .program = program, .paths = &paths,
-		.patterns = &program->patterns };
+	struct codegen m = {
+		.arena = arena, .program = program, .paths = &paths, .patterns = &program->patterns
+	};
 	const struct map_entry *entry;
 
 	for (size_t i = 0; i < program->n_funcs; i++) {
@@ -735,8 +721,7 @@ code_generate(struct ir_program *program, struct arena *arena)
 	for (size_t i = 0; (entry = map_next(&paths, &i)) != NULL;) {
 		struct path *path = entry->data;
 
-		path->slot = path->uses > 1 ? (int32_t)program->n_slots++ :
-					      CODE_NO_SLOT;
+		path->slot = path->uses > 1 ? (int32_t)program->n_slots++ : CODE_NO_SLOT;
 	}
 	for (size_t i = 0; i < program->n_funcs; i++)
 		if (!program->funcs[i]->cold)

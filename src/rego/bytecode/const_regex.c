@@ -46,8 +46,7 @@ add(struct map *patterns, struct str text)
 }
 
 void
-patterns_add(struct map *patterns, const struct ir_func *func,
-    const struct ir_stmt *call)
+patterns_add(struct map *patterns, const struct ir_func *func, const struct ir_stmt *call)
 {
 	static const struct {
 		const char *name;

@@ -47,8 +47,7 @@ jumps(const struct code_instr *instr)
 
 /* Appends a product, such as "L1 * L2 / L4 -> L6". */
 static void
-print_product(const struct ir_func *func, const struct code_instr *instr,
-    struct buf *out)
+print_product(const struct ir_func *func, const struct code_instr *instr, struct buf *out)
 {
 	for (unsigned i = 0; i < instr->stmt->n_args; i++) {
 		buf_add_c(out, i == 0 ? "" : i < instr->count ? " * " : " / ");
@@ -66,8 +65,7 @@ end_line(struct buf *out)
 }
 
 static void
-print_instr(const struct ir_func *func, uint32_t i,
-    const struct ast_loc **shown, struct buf *out)
+print_instr(const struct ir_func *func, uint32_t i, const struct ast_loc **shown, struct buf *out)
 {
 	const struct code_instr *instr = &func->code->inlined->instrs[i];
 	char name[16], to[16] = "";
@@ -79,8 +77,7 @@ print_instr(const struct ir_func *func, uint32_t i,
 	if (jumps(instr))
 		snprintf(to, sizeof(to), "-> %u", code_fails_to(instr, i));
 	buf_printf(out, "%4u %-12s %-6s ", i, name, to);
-	if (instr->stmt->op != IR_BLOCK && instr->op != CODE_JUMP &&
-	    instr->op != CODE_TURN) {
+	if (instr->stmt->op != IR_BLOCK && instr->op != CODE_JUMP && instr->op != CODE_TURN) {
 		if (instr->op == CODE_NEAR_ROUND || instr->op == CODE_NEAR_COMPARE)
 			print_product(func, instr, out);
 		else
@@ -89,8 +86,7 @@ print_instr(const struct ir_func *func, uint32_t i,
 			buf_add_c(out, ", not false");
 		if (code_skips(instr) && instr->op != CODE_PLAIN)
 			buf_printf(out, ", skip to %u", i + (uint32_t)instr->n);
-		ir_print_source(instr->stmt->loc, begin + PRINT_COLUMN, shown,
-		    out);
+		ir_print_source(instr->stmt->loc, begin + PRINT_COLUMN, shown, out);
 	}
 	end_line(out);
 }
@@ -103,9 +99,8 @@ code_print(const struct ir_func *func, struct buf *out)
 
 	if (code == NULL)
 		return;
-	buf_printf(out, "%s %s args=%u locals=%u steps=%u\n",
-	    ir_kind_name(func->kind), func->name, func->n_args,
-	    code->n_locals, code->steps);
+	buf_printf(out, "%s %s args=%u locals=%u steps=%u\n", ir_kind_name(func->kind), func->name,
+	    func->n_args, code->n_locals, code->steps);
 	for (uint32_t i = 0; i < code->n; i++)
 		print_instr(func, i, &shown, out);
 }
@@ -127,8 +122,7 @@ print_slot(const struct ir_program *program, unsigned slot, struct buf *out)
 }
 
 static void
-print_leaf_operand(const struct leaf *leaf, struct leaf_operand operand,
-    struct buf *out)
+print_leaf_operand(const struct leaf *leaf, struct leaf_operand operand, struct buf *out)
 {
 	unsigned number = leaf_operand_index(operand.at);
 

@@ -38,8 +38,7 @@ add_factor(struct product *product, ir_operand operand, bool above)
 		return false;
 	product->factors[product->n++] = operand;
 	if (above) {
-		product->factors[product->n - 1] =
-		    product->factors[product->n_above];
+		product->factors[product->n - 1] = product->factors[product->n_above];
 		product->factors[product->n_above++] = operand;
 	}
 	return true;
@@ -56,8 +55,7 @@ add_operand(struct finder *f, uint32_t at, ir_operand operand, bool above)
 		if (stmt->target != operand || product_stmt_is_read(stmt))
 			continue;
 		f->n_used++;
-		return f->reads[operand] == 1 &&
-		    add_operand(f, at, stmt->args[0], above) &&
+		return f->reads[operand] == 1 && add_operand(f, at, stmt->args[0], above) &&
 		    add_operand(f, at, stmt->args[1],
 			above == (intrinsic_find(stmt)->mode == VALUE_MUL));
 	}
@@ -82,13 +80,12 @@ writes_fresh_local(const struct ir_stmt *stmts, uint32_t at)
 	for (uint32_t i = 0; i < at; i++)
 		if (uses(&stmts[i], stmts[at].target))
 			return false;
-	return stmts[at].op != IR_DOT || (stmts[at].a != stmts[at].target &&
-	    stmts[at].b != stmts[at].target);
+	return stmts[at].op != IR_DOT ||
+	    (stmts[at].a != stmts[at].target && stmts[at].b != stmts[at].target);
 }
 
 bool
-product_find(const struct ir_stmt *stmts, uint32_t n, const uint32_t *reads,
-    struct product *ret)
+product_find(const struct ir_stmt *stmts, uint32_t n, const uint32_t *reads, struct product *ret)
 {
 	struct finder f = { stmts, reads };
 	const struct intrinsic *last = NULL;
@@ -104,15 +101,14 @@ product_find(const struct ir_stmt *stmts, uint32_t n, const uint32_t *reads,
 			return false;
 		n_products += multiplies(last);
 	}
-	if (last == NULL || (last->op != CODE_COMPARE &&
-	    (last->op != CODE_ROUND || last->mode == VALUE_ABS)))
+	if (last == NULL ||
+	    (last->op != CODE_COMPARE && (last->op != CODE_ROUND || last->mode == VALUE_ABS)))
 		return false;
-	f.product = (struct product){ .n_stmts = at + 1, .mode = last->mode,
-		.op = last->op == CODE_ROUND ? CODE_NEAR_ROUND :
-					       CODE_NEAR_COMPARE };
+	f.product = (struct product){ .n_stmts = at + 1,
+		.mode = last->mode,
+		.op = last->op == CODE_ROUND ? CODE_NEAR_ROUND : CODE_NEAR_COMPARE };
 	if (!add_operand(&f, at, stmts[at].args[0], true) ||
-	    (last->op == CODE_COMPARE &&
-		!add_operand(&f, at, stmts[at].args[1], false)) ||
+	    (last->op == CODE_COMPARE && !add_operand(&f, at, stmts[at].args[1], false)) ||
 	    f.n_used != n_products)
 		return false;
 	*ret = f.product;

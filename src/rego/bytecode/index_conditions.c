@@ -5,8 +5,7 @@
 enum { GLOB_MAX = 200 }; /* Bytes of a pattern. */
 
 void
-index_name_path(const struct ir_func *func, const struct ir_stmt *path,
-    struct buf *out)
+index_name_path(const struct ir_func *func, const struct ir_stmt *path, struct buf *out)
 {
 	buf_clear(out);
 	buf_add_byte(out, path->op == IR_INPUT ? 'i' : 'd');
@@ -30,9 +29,7 @@ get_document(struct reader *r, const struct ir_stmt *path, bool *ret_new)
 		document = arena_zalloc(r->arena, sizeof(*document));
 		document->id = r->func->n_args + (uint32_t)r->paths.n;
 		document->path = arena_memdup(r->arena, path, sizeof(*path));
-		map_put(&r->paths,
-		    str_from(arena_strndup(r->arena, name.data, name.len),
-			name.len),
+		map_put(&r->paths, str_from(arena_strndup(r->arena, name.data, name.len), name.len),
 		    document);
 	}
 	buf_fini(&name);
@@ -90,14 +87,12 @@ find_document(const struct reader *r, ir_operand operand, uint32_t *ret)
 }
 
 static void
-add(struct reader *r, ir_operand operand, enum index_test test,
-    struct value value)
+add(struct reader *r, ir_operand operand, enum index_test test, struct value value)
 {
 	uint32_t document;
 
 	if (!r->by_keys && find_document(r, operand, &document))
-		vec_push(&r->conditions,
-		    ((struct condition){ document, r->block, test, value }));
+		vec_push(&r->conditions, ((struct condition){ document, r->block, test, value }));
 }
 
 /* Adds a comparison with a constant on either side. */
@@ -130,39 +125,32 @@ add_members(struct reader *r, ir_operand operand, struct value in)
 static bool
 are_single_bytes(struct value delimiters)
 {
-	for (uint32_t i = 0;
-	     delimiters.tag == VALUE_ARRAY && i < delimiters.len; i++)
-		if (delimiters.items[i].tag != VALUE_STRING ||
-		    delimiters.items[i].len != 1)
+	for (uint32_t i = 0; delimiters.tag == VALUE_ARRAY && i < delimiters.len; i++)
+		if (delimiters.items[i].tag != VALUE_STRING || delimiters.items[i].len != 1)
 			return false;
 	return delimiters.tag == VALUE_ARRAY || delimiters.tag == VALUE_NULL;
 }
 
 /* Adds the literal prefix of a glob pattern as a condition, or else its suffix. */
 static void
-add_glob(struct reader *r, ir_operand operand, struct value pattern,
-    struct value delimiters)
+add_glob(struct reader *r, ir_operand operand, struct value pattern, struct value delimiters)
 {
 	struct str text = value_str(pattern);
 	size_t begin = 0, end = 0;
 
-	if (pattern.tag != VALUE_STRING || text.len > GLOB_MAX ||
-	    !are_single_bytes(delimiters))
+	if (pattern.tag != VALUE_STRING || text.len > GLOB_MAX || !are_single_bytes(delimiters))
 		return;
 	for (size_t i = 0; i < text.len; i++)
 		if (strchr("[]{}\\!,", text.p[i]) != NULL)
 			return; /* The pattern might be invalid. */
 	while (begin < text.len && strchr("*?", text.p[begin]) == NULL)
 		begin++;
-	while (end < text.len &&
-	    strchr("*?", text.p[text.len - 1 - end]) == NULL)
+	while (end < text.len && strchr("*?", text.p[text.len - 1 - end]) == NULL)
 		end++;
 	if (begin > 0)
-		add(r, operand, INDEX_PREFIX,
-		    value_string(str_from(text.p, begin)));
+		add(r, operand, INDEX_PREFIX, value_string(str_from(text.p, begin)));
 	else if (end > 0)
-		add(r, operand, INDEX_ENDS,
-		    value_string(str_from(text.p + text.len - end, end)));
+		add(r, operand, INDEX_ENDS, value_string(str_from(text.p + text.len - end, end)));
 }
 
 /* Adds the condition of a builtin call whose result is `tested`. Returns false
@@ -173,9 +161,8 @@ read_builtin(struct reader *r, const struct ir_stmt *stmt, bool tested)
 	static const struct {
 		const char *name;
 		enum index_test test;
-	} orders[] = { { "gt", INDEX_ABOVE }, { "gte", INDEX_FROM },
-		{ "lt", INDEX_BELOW }, { "lte", INDEX_UP_TO },
-		{ "equal", INDEX_EQUAL } };
+	} orders[] = { { "gt", INDEX_ABOVE }, { "gte", INDEX_FROM }, { "lt", INDEX_BELOW },
+		{ "lte", INDEX_UP_TO }, { "equal", INDEX_EQUAL } };
 	const struct value *constants = r->func->constants;
 	const char *name = stmt->builtin->name;
 	const ir_operand *args = stmt->args;
@@ -196,11 +183,9 @@ read_builtin(struct reader *r, const struct ir_stmt *stmt, bool tested)
 	}
 	if (!tested || stmt->n_args < 2 || !ir_is_constant(args[1]))
 		return false;
-	if (strcmp(name, "startswith") == 0 &&
-	    constants[~args[1]].tag == VALUE_STRING)
+	if (strcmp(name, "startswith") == 0 && constants[~args[1]].tag == VALUE_STRING)
 		add(r, args[0], INDEX_PREFIX, constants[~args[1]]);
-	else if (strcmp(name, "endswith") == 0 &&
-	    constants[~args[1]].tag == VALUE_STRING)
+	else if (strcmp(name, "endswith") == 0 && constants[~args[1]].tag == VALUE_STRING)
 		add(r, args[0], INDEX_ENDS, constants[~args[1]]);
 	else if (strcmp(name, "glob.match") == 0 && ir_is_constant(args[0]))
 		add_glob(r, args[2], constants[~args[0]], constants[~args[1]]);

@@ -52,8 +52,7 @@ inlined_size(const struct inliner *s, const struct ir_func *rule, unsigned depth
 	for (uint32_t i = 0; i < code->n && size < INLINE_NEVER; i++)
 		switch ((enum code_op)code->instrs[i].op) {
 		case CODE_RULE:
-			size += inlined_size(s, code->instrs[i].stmt->func,
-			    depth + 1);
+			size += inlined_size(s, code->instrs[i].stmt->func, depth + 1);
 			break;
 		case CODE_PLAIN:
 		case CODE_ASSIGN_ONCE: /* A conflict is reported by rerunning its function. */
@@ -75,13 +74,13 @@ choose_calls(const struct inliner *s, const struct ir_func *func, bool *ret)
 	const struct code *code = func->code;
 	uint32_t room = INLINE_INSTRS_MAX, loops = 0;
 
-	if (code == NULL || func->n_args > 0 || code->index != NULL ||
-	    code->n > INLINE_INSTRS_MAX)
+	if (code == NULL || func->n_args > 0 || code->index != NULL || code->n > INLINE_INSTRS_MAX)
 		return false;
 	for (uint32_t i = 0; i < code->n; i++) {
 		const struct code_instr *in = &code->instrs[i];
 		uint32_t size = in->op == CODE_RULE && loops == 0 ?
-		    inlined_size(s, in->stmt->func, 1) : INLINE_NEVER;
+		    inlined_size(s, in->stmt->func, 1) :
+		    INLINE_NEVER;
 
 		loops += in->op == CODE_SCAN;
 		loops -= in->op == CODE_TURN;
@@ -96,13 +95,11 @@ choose_calls(const struct inliner *s, const struct ir_func *func, bool *ret)
 static ir_operand
 relocate(const struct part *part, ir_operand operand)
 {
-	return ir_is_constant(operand) ? operand - part->constants :
-					 operand + part->locals;
+	return ir_is_constant(operand) ? operand - part->constants : operand + part->locals;
 }
 
 static const struct ir_stmt *
-relocate_stmt(struct inliner *s, const struct part *part,
-    const struct ir_stmt *stmt)
+relocate_stmt(struct inliner *s, const struct part *part, const struct ir_stmt *stmt)
 {
 	struct ir_stmt *copy = arena_memdup(s->arena, stmt, sizeof(*stmt));
 	ir_operand *args = arena_array(s->arena, stmt->n_args, sizeof(*args));
@@ -130,65 +127,56 @@ relocate_instr(struct inliner *s, const struct part *part, struct code_instr *in
 
 /* Adds an instruction that takes the operand of a return. */
 static void
-add_for_return(struct inliner *s, const struct code_instr *ret, enum code_op op,
-    enum ir_op ir, int32_t target, int32_t fail)
+add_for_return(struct inliner *s, const struct code_instr *ret, enum code_op op, enum ir_op ir,
+    int32_t target, int32_t fail)
 {
 	struct ir_stmt *stmt = arena_memdup(s->arena, ret->stmt, sizeof(*stmt));
 
 	stmt->op = (uint8_t)ir;
 	stmt->target = target / CELL;
-	vec_push(&s->draft.instrs, ((struct code_instr){ .op = (uint8_t)op,
-	    .target = target, .a = ret->a, .fail = fail, .stmt = stmt }));
+	vec_push(&s->draft.instrs,
+	    ((struct code_instr){
+		.op = (uint8_t)op, .target = target, .a = ret->a, .fail = fail, .stmt = stmt }));
 }
 
 static bool
 may_be_unset(const struct code *code, int32_t local)
 {
 	for (uint32_t i = 0; i < code->n; i++)
-		if (code->instrs[i].op == CODE_RESET &&
-		    code->instrs[i].target == local)
+		if (code->instrs[i].op == CODE_RESET && code->instrs[i].target == local)
 			return true;
 	return false;
 }
 
 /* Adds the instructions that replace a relocated return. */
 static void
-add_inlined_return(struct inliner *s, const struct part *part,
-    struct code_instr ret)
+add_inlined_return(struct inliner *s, const struct part *part, struct code_instr ret)
 {
 	const struct code_instr *call = part->call;
 
-	if (ret.a >= 0 &&
-	    may_be_unset(part->func->code, ret.a - part->locals * CELL))
-		add_for_return(s, &ret, CODE_IS_DEFINED, IR_IS_DEFINED, 0,
-		    ret.fail);
+	if (ret.a >= 0 && may_be_unset(part->func->code, ret.a - part->locals * CELL))
+		add_for_return(s, &ret, CODE_IS_DEFINED, IR_IS_DEFINED, 0, ret.fail);
 	if (call->test && ret.a >= 0)
 		add_for_return(s, &ret, CODE_NOT_FALSE, IR_NOT_FALSE, 0, AT_FAILED);
-	if (call->test && ret.a < 0 &&
-	    s->constants.items[~(ret.a / CELL)].tag == VALUE_FALSE)
+	if (call->test && ret.a < 0 && s->constants.items[~(ret.a / CELL)].tag == VALUE_FALSE)
 		add_for_return(s, &ret, CODE_JUMP, IR_BREAK, 0, AT_FAILED);
 	else
-		add_for_return(s, &ret, CODE_GIVE, IR_ASSIGN, call->target,
-		    AT_SUCCEEDED);
+		add_for_return(s, &ret, CODE_GIVE, IR_ASSIGN, call->target, AT_SUCCEEDED);
 }
 
-static void add_part(struct inliner *s, const struct part *part,
-    const bool *chosen);
+static void add_part(struct inliner *s, const struct part *part, const bool *chosen);
 
 /* Inlines the rule that an instruction of `part` calls. */
 static void
-add_rule(struct inliner *s, const struct part *part,
-    const struct code_instr *call)
+add_rule(struct inliner *s, const struct part *part, const struct code_instr *call)
 {
 	const struct ir_func *rule = call->stmt->func;
-	const struct part inner = { rule,
-		part->locals + (int32_t)part->func->code->n_locals,
+	const struct part inner = { rule, part->locals + (int32_t)part->func->code->n_locals,
 		(int32_t)s->constants.n, call, part->depth + 1 };
 
 	for (uint32_t i = 0; i < rule->n_constants; i++)
 		vec_push(&s->constants, rule->constants[i]);
-	s->draft.n_locals = MAX(s->draft.n_locals,
-	    (uint32_t)inner.locals + rule->code->n_locals);
+	s->draft.n_locals = MAX(s->draft.n_locals, (uint32_t)inner.locals + rule->code->n_locals);
 	s->steps += rule->code->steps;
 	add_part(s, &inner, NULL);
 }
@@ -196,15 +184,14 @@ add_rule(struct inliner *s, const struct part *part,
 /* Resolves the jumps of the instructions from `from` to `to`, which replace one
  * original instruction. In an inlined rule, only the exits remain unresolved. */
 static void
-resolve_jumps(struct inliner *s, uint32_t from, uint32_t to,
-    const struct code_instr *call, const int32_t *positions)
+resolve_jumps(struct inliner *s, uint32_t from, uint32_t to, const struct code_instr *call,
+    const int32_t *positions)
 {
 	for (uint32_t i = from; i < to; i++) {
 		struct code_instr *in = &s->draft.instrs.items[i];
 
 		if (call != NULL && in->fail < 0)
-			in->fail = in->fail == AT_SUCCEEDED ? (int32_t)to :
-							   positions[call->fail];
+			in->fail = in->fail == AT_SUCCEEDED ? (int32_t)to : positions[call->fail];
 		else if (call == NULL && in->fail >= 0)
 			in->fail = positions[in->fail];
 		if (call == NULL && code_skips(in))
@@ -264,8 +251,7 @@ inline_into_func(struct inliner *s, struct ir_func *func, const bool *chosen)
 	codes[0] = *inlined = *func->code;
 	codes[0].inlined = inlined->inlined = inlined;
 	inlined->steps = (uint8_t)MIN(s->steps, (uint32_t)CODE_STEPS_MAX);
-	inlined->constants = code_reverse_constants(s->arena, func->constants,
-	    s->constants.n);
+	inlined->constants = code_reverse_constants(s->arena, func->constants, s->constants.n);
 	inlined->n_constants = (uint32_t)s->constants.n;
 	draft_finish(&s->draft, s->arena, inlined);
 	func->code = codes;

@@ -17,8 +17,7 @@ struct copies {
 };
 
 const struct leaf_operand *
-leaf_reads(const struct leaf_instr *in, struct leaf_operand pair[2],
-    unsigned *ret_n)
+leaf_reads(const struct leaf_instr *in, struct leaf_operand pair[2], unsigned *ret_n)
 {
 	enum reads { NOTHING, A, AB, ARGS };
 	static const uint8_t reads[] = {
@@ -63,16 +62,15 @@ copies_write(struct copies *copies, const struct leaf_instr *in)
 }
 
 static void
-read_originals(struct leaf_instr *in, const struct copies *copies,
-    struct arena *arena)
+read_originals(struct leaf_instr *in, const struct copies *copies, struct arena *arena)
 {
 	struct leaf_operand pair[2], own[LEAF_ARGS_MAX] = { in->a, in->b };
 	unsigned n;
 	const struct leaf_operand *reads = leaf_reads(in, pair, &n);
 
 	for (unsigned i = 0; i < n; i++)
-		own[i] = reads[i].base == LEAF_LOCAL ?
-		    copies->of[leaf_operand_index(reads[i].at)] : reads[i];
+		own[i] = reads[i].base == LEAF_LOCAL ? copies->of[leaf_operand_index(reads[i].at)] :
+						       reads[i];
 	if (reads != pair) {
 		in->args = arena_memdup(arena, own, n * sizeof(*own));
 		return;
@@ -113,8 +111,8 @@ drop_moves(struct leaf_instr *instrs, uint32_t n, uint64_t *live)
 {
 	for (uint32_t i = n; i-- > 0;) {
 		struct leaf_instr *in = &instrs[i];
-		uint64_t target = leaf_writes(in) ?
-		    UINT64_C(1) << leaf_operand_index(in->target) : 0;
+		uint64_t target = leaf_writes(in) ? UINT64_C(1) << leaf_operand_index(in->target) :
+						    0;
 		struct leaf_operand pair[2];
 		const struct leaf_operand *reads;
 		unsigned n_reads;
@@ -158,8 +156,8 @@ fails_without(const struct leaf_instr *in, struct leaf_operand operand)
  * reaches the failure target of `has` without any effect. AHEAD_MAX bounds the
  * recursion. */
 static bool
-fails_to_same_target(const struct leaf_instr *instrs, const struct leaf_instr *has,
-    unsigned at, unsigned depth)
+fails_to_same_target(const struct leaf_instr *instrs, const struct leaf_instr *has, unsigned at,
+    unsigned depth)
 {
 	const struct leaf_instr *in = &instrs[thread_jumps(instrs, at)];
 
@@ -169,10 +167,8 @@ fails_to_same_target(const struct leaf_instr *instrs, const struct leaf_instr *h
 		return false;
 	if (fails_without(in, has->a))
 		return fails_to_same_target(instrs, has, in->fail, depth + 1);
-	return in->op == LEAF_HAS &&
-	    fails_to_same_target(instrs, has, in->fail, depth + 1) &&
-	    fails_to_same_target(instrs, has, (unsigned)(in - instrs) + 1,
-		depth + 1);
+	return in->op == LEAF_HAS && fails_to_same_target(instrs, has, in->fail, depth + 1) &&
+	    fails_to_same_target(instrs, has, (unsigned)(in - instrs) + 1, depth + 1);
 }
 
 static void
@@ -181,8 +177,7 @@ drop_tests(struct leaf_instr *instrs, uint32_t n)
 	for (uint32_t i = n; i-- > 0;) {
 		struct leaf_instr *in = &instrs[i];
 
-		if (in->op == LEAF_HAS &&
-		    fails_to_same_target(instrs, in, i + 1, 0)) {
+		if (in->op == LEAF_HAS && fails_to_same_target(instrs, in, i + 1, 0)) {
 			in->op = LEAF_JUMP;
 			in->fail = (uint16_t)(i + 1);
 		}
@@ -214,8 +209,7 @@ mark_kept(struct leaf_instr *instrs, uint32_t n, bool *keep)
 }
 
 void
-leaf_optimize(struct leaf_instr *instrs, uint32_t n, struct arena *arena,
-    struct leaf *leaf)
+leaf_optimize(struct leaf_instr *instrs, uint32_t n, struct arena *arena, struct leaf *leaf)
 {
 	uint64_t *live = mem_calloc(n, sizeof(*live));
 	uint16_t *moved = mem_calloc(n, sizeof(*moved));

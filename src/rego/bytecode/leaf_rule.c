@@ -31,9 +31,8 @@ struct leaf_compiler {
 static struct leaf_operand
 from_ir_operand(ir_operand operand)
 {
-	return ir_is_constant(operand) ?
-	    leaf_operand(LEAF_CONSTANT, (size_t)~operand) :
-	    leaf_operand(LEAF_LOCAL, (size_t)operand);
+	return ir_is_constant(operand) ? leaf_operand(LEAF_CONSTANT, (size_t)~operand) :
+					 leaf_operand(LEAF_LOCAL, (size_t)operand);
 }
 
 static struct leaf_operand
@@ -52,8 +51,8 @@ special(const struct leaf_compiler *s, enum special which)
 static struct value
 get_constant(const struct leaf_compiler *s, struct leaf_operand operand)
 {
-	return operand.base == LEAF_CONSTANT ?
-	    s->rule->constants[leaf_operand_index(operand.at)] : VALUE_UNDEF;
+	return operand.base == LEAF_CONSTANT ? s->rule->constants[leaf_operand_index(operand.at)] :
+					       VALUE_UNDEF;
 }
 
 /* Instructions */
@@ -64,12 +63,13 @@ add(struct leaf_compiler *s, enum leaf_op op)
 {
 	const struct code_instr *from = s->from;
 
-	vec_push(&s->instrs, ((struct leaf_instr){ .op = (uint8_t)op,
-	    .mode = from->mode,
-	    .target = (uint16_t)from->target,
-	    .fail = (uint16_t)code_fails_to(from, s->at),
-	    .a = operand_at(from->a),
-	    .b = operand_at(from->b) }));
+	vec_push(&s->instrs,
+	    ((struct leaf_instr){ .op = (uint8_t)op,
+		.mode = from->mode,
+		.target = (uint16_t)from->target,
+		.fail = (uint16_t)code_fails_to(from, s->at),
+		.a = operand_at(from->a),
+		.b = operand_at(from->b) }));
 	return &vec_last(&s->instrs);
 }
 
@@ -274,8 +274,7 @@ add_extreme(struct leaf_compiler *s)
 	for (unsigned i = MIN(1u, stmt->n_args - 1u); i < stmt->n_args; i++) {
 		struct leaf_instr *in = add(s, LEAF_EITHER);
 
-		in->a = i > 1 ? operand_at(s->from->target) :
-				from_ir_operand(stmt->args[0]);
+		in->a = i > 1 ? operand_at(s->from->target) : from_ir_operand(stmt->args[0]);
 		in->b = from_ir_operand(stmt->args[i]);
 	}
 	add_end(s, s->from->n);
@@ -377,8 +376,8 @@ add_instr(struct leaf_compiler *s)
 		add(s, equivalent_op(op));
 		break;
 	}
-	if (op == CODE_COMPARE || op == CODE_BOUND || op == CODE_MEMBER ||
-	    op == CODE_TYPE || op == CODE_AFFIX)
+	if (op == CODE_COMPARE || op == CODE_BOUND || op == CODE_MEMBER || op == CODE_TYPE ||
+	    op == CODE_AFFIX)
 		add_bool_result(s);
 }
 
@@ -408,8 +407,7 @@ add_all(struct leaf_compiler *s)
 	for (size_t i = 0; i < s->instrs.n; i++) {
 		uint16_t *fail = &s->instrs.items[i].fail;
 
-		*fail = (*fail & RESOLVED) != 0 ? *fail & (RESOLVED - 1) :
-						  positions[*fail];
+		*fail = (*fail & RESOLVED) != 0 ? *fail & (RESOLVED - 1) : positions[*fail];
 	}
 	return true;
 }
@@ -444,21 +442,18 @@ build_constants(const struct leaf_compiler *s)
 }
 
 const struct leaf *
-leaf_compile(const struct ir_program *program, const struct ir_func *rule,
-    struct arena *arena)
+leaf_compile(const struct ir_program *program, const struct ir_func *rule, struct arena *arena)
 {
 	const struct code *code = rule->code != NULL ? rule->code->inlined : NULL;
 	struct leaf_compiler s = { .arena = arena, .rule = rule, .code = code };
 	struct leaf *leaf = NULL;
 
-	if (code == NULL || rule->kind != IR_COMPLETE ||
-	    code->n > LEAF_CODE_MAX || code->n_constants > LEAF_CODE_MAX ||
-	    code->n_locals > LEAF_LOCALS)
+	if (code == NULL || rule->kind != IR_COMPLETE || code->n > LEAF_CODE_MAX ||
+	    code->n_constants > LEAF_CODE_MAX || code->n_locals > LEAF_LOCALS)
 		return NULL;
 	if (add_all(&s)) {
 		leaf = arena_alloc(arena, sizeof(*leaf));
-		*leaf = (struct leaf){ .constants = build_constants(&s),
-			.program = program };
+		*leaf = (struct leaf){ .constants = build_constants(&s), .program = program };
 		list_slots(&s, leaf);
 		leaf_optimize(s.instrs.items, (uint32_t)s.instrs.n, arena, leaf);
 	}

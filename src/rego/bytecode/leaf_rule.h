@@ -71,8 +71,7 @@ struct leaf_instr {
 		const struct value *keys; /* The keys of an OBJECT or the strings of a TEXT. */
 	};
 };
-_Static_assert(sizeof(struct leaf_instr) == 32, "two instructions must fit in "
-    "a cache line");
+_Static_assert(sizeof(struct leaf_instr) == 32, "two instructions must fit in a cache line");
 
 struct leaf {
 	const struct leaf_instr *instrs;
@@ -84,14 +83,13 @@ struct leaf {
 
 /* Compiles a rule to its immutable leaf form in `arena`. Returns NULL if it is
  * not a leaf rule. */
-const struct leaf *leaf_compile(const struct ir_program *program,
-    const struct ir_func *rule, struct arena *arena);
+const struct leaf *leaf_compile(const struct ir_program *program, const struct ir_func *rule,
+    struct arena *arena);
 
 static inline struct leaf_operand
 leaf_operand(enum leaf_base base, size_t number)
 {
-	return (struct leaf_operand){ (uint16_t)base,
-		(uint16_t)(number * sizeof(struct value)) };
+	return (struct leaf_operand){ (uint16_t)base, (uint16_t)(number * sizeof(struct value)) };
 }
 
 /* Converts a byte offset to a value index. */
@@ -104,8 +102,8 @@ leaf_operand_index(uint16_t at)
 /* leaf_opt.c */
 
 /* Returns the operands that an instruction reads, possibly stored in `pair`. */
-const struct leaf_operand *leaf_reads(const struct leaf_instr *in,
-    struct leaf_operand pair[2], unsigned *ret_n);
+const struct leaf_operand *leaf_reads(const struct leaf_instr *in, struct leaf_operand pair[2],
+    unsigned *ret_n);
 /* Returns true if execution can continue with the next instruction. */
 static inline bool
 leaf_falls_through(const struct leaf_instr *in)
@@ -125,8 +123,7 @@ leaf_writes(const struct leaf_instr *in)
 	return in->op == LEAF_MOVE || in->op >= LEAF_ARITH;
 }
 /* Optimizes `n` instructions that end with END, and stores the result in `leaf`. */
-void leaf_optimize(struct leaf_instr *instrs, uint32_t n, struct arena *arena,
-    struct leaf *leaf);
+void leaf_optimize(struct leaf_instr *instrs, uint32_t n, struct arena *arena, struct leaf *leaf);
 
 /* disassemble.c */
 

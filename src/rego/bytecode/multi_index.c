@@ -69,7 +69,8 @@ static const pair *
 find_bitmap(const struct code_index *index, const uint32_t *list)
 {
 	const struct index_set key = { list };
-	const struct index_set *found = index->sets.n == 0 ? NULL :
+	const struct index_set *found = index->sets.n == 0 ?
+	    NULL :
 	    bsearch(&key, index->sets.items, index->sets.n, sizeof(key), by_list);
 
 	return found != NULL ? found->bits : NULL;
@@ -77,12 +78,9 @@ find_bitmap(const struct code_index *index, const uint32_t *list)
 
 /* Returns the union of the lists as a bitmap, which may be built in `scratch`. */
 static const pair *
-bitmap_union(const struct code_index *index, const struct index_lists *lists,
-    pair *scratch)
+bitmap_union(const struct code_index *index, const struct index_lists *lists, pair *scratch)
 {
-	const pair *set = lists->at[1] == NULL ?
-	    find_bitmap(index, lists->at[0]) :
-	    NULL;
+	const pair *set = lists->at[1] == NULL ? find_bitmap(index, lists->at[0]) : NULL;
 	size_t n = bitmap_len(index);
 
 	if (set != NULL)
@@ -111,8 +109,7 @@ bitmap_to_list(const pair *set, size_t n, struct index_lists *lists)
 			for (uint64_t bits = set[i][half]; bits != 0; bits &= bits - 1) {
 				if (n_blocks == INDEX_FEW - 1)
 					return;
-				lists->few[n_blocks++] =
-				    (uint32_t)((2 * i + half) * WORD) +
+				lists->few[n_blocks++] = (uint32_t)((2 * i + half) * WORD) +
 				    (uint32_t)__builtin_ctzll(bits);
 			}
 	}

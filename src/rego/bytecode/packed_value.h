@@ -53,8 +53,7 @@ packed_load(const struct value *v)
 static ALWAYS_INLINE bool
 packed_is_short_string(struct packed_value v)
 {
-	return (v.head & ~PACKED_HEAD(0, 0, PACKED_SMALL - 1)) ==
-	    PACKED_HEAD(VALUE_STRING, 0, 0);
+	return (v.head & ~PACKED_HEAD(0, 0, PACKED_SMALL - 1)) == PACKED_HEAD(VALUE_STRING, 0, 0);
 }
 
 /* Returns true for an array or a set of at most PACKED_FEW elements. */
@@ -77,17 +76,15 @@ static ALWAYS_INLINE bool
 packed_is_fixed_point(struct packed_value v)
 {
 	return packed_is_int(v) ||
-	    (v.head & PACKED_HEAD(0xff, 0xff, 0)) ==
-	    PACKED_HEAD(VALUE_NUM, VALUE_FLAG_DECIMAL, 0);
+	    (v.head & PACKED_HEAD(0xff, 0xff, 0)) == PACKED_HEAD(VALUE_NUM, VALUE_FLAG_DECIMAL, 0);
 }
 
 /* Converts a fixed-point number, with a relative error of at most 2^-51. */
 static ALWAYS_INLINE double
 packed_to_double(struct packed_value v)
 {
-	static const double tenths[] = { 1e0, 1e-1, 1e-2, 1e-3, 1e-4, 1e-5,
-		1e-6, 1e-7, 1e-8, 1e-9, 1e-10, 1e-11, 1e-12, 1e-13, 1e-14,
-		1e-15, 1e-16, 1e-17, 1e-18, 1e-19 };
+	static const double tenths[] = { 1e0, 1e-1, 1e-2, 1e-3, 1e-4, 1e-5, 1e-6, 1e-7, 1e-8, 1e-9,
+		1e-10, 1e-11, 1e-12, 1e-13, 1e-14, 1e-15, 1e-16, 1e-17, 1e-18, 1e-19 };
 
 	return (double)v.i * tenths[packed_extent(v)];
 }
@@ -95,11 +92,9 @@ packed_to_double(struct packed_value v)
 /* Scales two fixed-point numbers to integers of a common unit. Returns false if
  * an operand is not such a number or the results could overflow. */
 static ALWAYS_INLINE bool
-packed_align(struct packed_value a, struct packed_value b, int64_t *ret_a,
-    int64_t *ret_b)
+packed_align(struct packed_value a, struct packed_value b, int64_t *ret_a, int64_t *ret_b)
 {
-	static const int64_t tens[] = { 1, 10, 100, 1000, 10000, 100000,
-		1000000, 10000000 };
+	static const int64_t tens[] = { 1, 10, 100, 1000, 10000, 100000, 1000000, 10000000 };
 	const uint64_t half = UINT64_C(1) << 38;
 
 	*ret_a = a.i;
@@ -120,8 +115,8 @@ packed_align(struct packed_value a, struct packed_value b, int64_t *ret_a,
 static ALWAYS_INLINE uint64_t
 packed_extra_size(struct packed_value v)
 {
-	return LIKELY((uint8_t)(packed_tag(v) - 1) < VALUE_STRING) ?
-	    packed_len(v) / sizeof(v) : PACKED_SMALL;
+	return LIKELY((uint8_t)(packed_tag(v) - 1) < VALUE_STRING) ? packed_len(v) / sizeof(v) :
+								     PACKED_SMALL;
 }
 
 /* Returns a factor of an approximate product, or NaN unless the value is a
@@ -153,8 +148,7 @@ approx_round(unsigned mode, double x, int64_t *ret)
 static ALWAYS_INLINE bool
 approx_differ(double a, double b)
 {
-	return (a > b ? a : b) * (1 - 2 * PACKED_EPSILON) > (a < b ? a : b) &&
-	    a + b > 0;
+	return (a > b ? a : b) * (1 - 2 * PACKED_EPSILON) > (a < b ? a : b) && a + b > 0;
 }
 
 /* Returns the greater or the lesser of two integers. */

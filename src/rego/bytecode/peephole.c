@@ -60,8 +60,7 @@ static bool
 always_fails(const struct flow *flow, const struct code_instr *in)
 {
 	return in->op == CODE_JUMP ||
-	    ((in->op == CODE_IS_DEFINED || in->op == CODE_RETURN) &&
-		!is_written(flow, in->a));
+	    ((in->op == CODE_IS_DEFINED || in->op == CODE_RETURN) && !is_written(flow, in->a));
 }
 
 static bool
@@ -76,8 +75,8 @@ static void
 follow(struct flow *flow, uint32_t i)
 {
 	const struct code_instr *in = &flow->instrs[i];
-	bool ends = in->op == CODE_END || in->op == CODE_GIVE ||
-	    in->op == CODE_RETURN || always_fails(flow, in);
+	bool ends = in->op == CODE_END || in->op == CODE_GIVE || in->op == CODE_RETURN ||
+	    always_fails(flow, in);
 
 	if (!ends)
 		flow->reached[i + 1] = true;
@@ -165,8 +164,7 @@ remove_dead_code(struct flow *flow)
 /* Copies the instructions that `keep` marks. A jump to a removed instruction
  * goes to the next kept one. */
 static void
-compact(struct draft *draft, const bool *keep, struct arena *arena,
-    struct code *code)
+compact(struct draft *draft, const bool *keep, struct arena *arena, struct code *code)
 {
 	uint32_t all = (uint32_t)draft->instrs.n, n = 0;
 	int32_t *moved = mem_calloc(all, sizeof(*moved));

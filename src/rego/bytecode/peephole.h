@@ -19,8 +19,8 @@ void draft_finish(struct draft *draft, struct arena *arena, struct code *code);
 
 /* Copies the constants in reverse order and returns their end, so that a
  * negative operand indexes them directly. */
-const struct value *code_reverse_constants(struct arena *arena,
-    const struct value *constants, size_t n);
+const struct value *code_reverse_constants(struct arena *arena, const struct value *constants,
+    size_t n);
 
 /* inline.c */
 
@@ -51,8 +51,8 @@ struct product {
 
 /* Returns true and fills `ret` if a product starts at the first statement.
  * `reads` holds the use counts of the locals. */
-bool product_find(const struct ir_stmt *stmts, uint32_t n,
-    const uint32_t *reads, struct product *ret);
+bool product_find(const struct ir_stmt *stmts, uint32_t n, const uint32_t *reads,
+    struct product *ret);
 
 /* Returns true if the statement only reads a document or a member. */
 bool product_stmt_is_read(const struct ir_stmt *stmt);

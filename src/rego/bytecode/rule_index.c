@@ -137,8 +137,7 @@ make_table(struct index_builder *f, const struct condition *conditions, size_t n
 
 	while (table.mask < SPARSE * n)
 		table.mask = 2 * table.mask + 1;
-	table.entries = arena_array(f->arena, table.mask + 1,
-	    sizeof(*table.entries));
+	table.entries = arena_array(f->arena, table.mask + 1, sizeof(*table.entries));
 	for (uint32_t i = 0; i <= table.mask; i++)
 		table.entries[i] = (struct index_entry){ .blocks = no_blocks };
 	for (size_t i = 0; i < n; i++) {
@@ -193,8 +192,7 @@ find_bucket(const struct index_scale *scale, struct value v)
 /* Finds a position like find_position(), among `n` integer bounds from `from`
  * on. The binary search is branchless, because its branches are unpredictable. */
 static inline uint32_t
-find_integer(const struct index_bound *bounds, uint32_t from, uint32_t n,
-    int64_t v)
+find_integer(const struct index_bound *bounds, uint32_t from, uint32_t n, int64_t v)
 {
 	while (n > 1) {
 		uint32_t half = n / 2;
@@ -241,8 +239,7 @@ make_scale(struct arena *arena, const struct index_bound *bounds, uint32_t n)
 	struct index_scale scale = { .last = n - 1 };
 	uint32_t *firsts;
 
-	if (n < 2 || !value_is_number(bounds[0].v) ||
-	    !value_is_number(bounds[n - 1].v))
+	if (n < 2 || !value_is_number(bounds[0].v) || !value_is_number(bounds[n - 1].v))
 		return scale;
 	scale.least = value_to_double(bounds[0].v);
 	scale.factor = n / (value_to_double(bounds[n - 1].v) - scale.least);
@@ -275,8 +272,7 @@ make_bounds(struct index_builder *f, const struct condition *conditions, size_t 
 	bounds = arena_array(f->arena, index->n_bounds + 1, sizeof(*bounds));
 	index->integers = true;
 	for (uint32_t i = 0; i <= index->n_bounds; i++) {
-		bounds[i] = (struct index_bound){ values[i],
-			{ no_blocks, no_blocks } };
+		bounds[i] = (struct index_bound){ values[i], { no_blocks, no_blocks } };
 		if (i < index->n_bounds && values[i].tag != VALUE_INT)
 			index->integers = false;
 	}
@@ -289,8 +285,8 @@ make_bounds(struct index_builder *f, const struct condition *conditions, size_t 
 /* Computes the range of positions for which the first block's conditions hold.
  * Returns the number of conditions used. */
 static size_t
-find_range(const struct code_index *index, const struct condition *conditions,
-    size_t n, uint32_t *first, uint32_t *last)
+find_range(const struct code_index *index, const struct condition *conditions, size_t n,
+    uint32_t *first, uint32_t *last)
 {
 	size_t i = 0;
 
@@ -321,8 +317,7 @@ make_ranges(struct index_builder *f, const struct condition *conditions, size_t 
 
 		i += find_range(f->index, conditions + i, n - i, &first, &last);
 		for (; first <= last; first++)
-			list_add(f, &bounds[first / 2].blocks[first % 2],
-			    block);
+			list_add(f, &bounds[first / 2].blocks[first % 2], block);
 		if (f->pending.n > SPREAD * n)
 			return false;
 	}
@@ -332,16 +327,14 @@ make_ranges(struct index_builder *f, const struct condition *conditions, size_t 
 /* Decision table rows */
 
 static bool
-is_same_path(const struct ir_func *func, const struct ir_stmt *a,
-    const struct ir_stmt *b)
+is_same_path(const struct ir_func *func, const struct ir_stmt *a, const struct ir_stmt *b)
 {
 	if (b == NULL || a->op != b->op || a->n_args != b->n_args)
 		return false;
 	for (unsigned i = 0; i < a->n_args; i++) {
 		struct value key = func->constants[~a->args[i]];
 
-		if (key.tag != VALUE_STRING ||
-		    !value_eq(key, func->constants[~b->args[i]]))
+		if (key.tag != VALUE_STRING || !value_eq(key, func->constants[~b->args[i]]))
 			return false;
 	}
 	return true;
@@ -350,8 +343,7 @@ is_same_path(const struct ir_func *func, const struct ir_stmt *a,
 /* Returns true if the glob pattern is the row's prefix followed by `*`, with at
  * most one delimiter. */
 static bool
-is_prefix_glob(struct value pattern, struct value delimiters,
-    struct index_row *row)
+is_prefix_glob(struct value pattern, struct value delimiters, struct index_row *row)
 {
 	if (row->test != INDEX_PREFIX || pattern.len != row->key.len + 1 ||
 	    pattern.text[row->key.len] != '*' || delimiters.len > 1)
@@ -398,8 +390,8 @@ has_only_conditions(const struct reader *r, const struct code_index *index,
 /* Converts a block to a row if possible. No statement may precede the blocks,
  * so that the first result cannot conflict with an earlier one. */
 static bool
-make_row(const struct reader *r, const struct code_index *index,
-    const struct condition *conditions, size_t n, struct index_row *row)
+make_row(const struct reader *r, const struct code_index *index, const struct condition *conditions,
+    size_t n, struct index_row *row)
 {
 	const struct ir_block *block;
 	const struct ir_stmt *last;
@@ -414,8 +406,7 @@ make_row(const struct reader *r, const struct code_index *index,
 	last = &block->stmts[block->n - 1];
 	row->key = conditions[0].value;
 	row->test = (uint8_t)conditions[0].test;
-	if ((last->op != IR_RETURN && last->op != IR_ASSIGN_ONCE) ||
-	    !ir_is_constant(last->a) ||
+	if ((last->op != IR_RETURN && last->op != IR_ASSIGN_ONCE) || !ir_is_constant(last->a) ||
 	    !has_only_conditions(r, index, block, n, row))
 		return false;
 	row->result = r->func->constants[~last->a];
@@ -428,14 +419,13 @@ static const struct index_row *
 copy_rows_aligned(struct arena *arena, const struct index_row *rows, size_t n)
 {
 	char *room = arena_array(arena, n + 1, sizeof(*rows));
-	struct index_row *kept = memcpy(room + -(uintptr_t)room % ARENA_LINE,
-	    rows, n * sizeof(*rows));
+	struct index_row *kept = memcpy(room + -(uintptr_t)room % ARENA_LINE, rows,
+	    n * sizeof(*rows));
 
 	for (struct index_row *row = kept; row < kept + n; row++)
 		if (row->key.tag == VALUE_STRING && row->key.len > 0 &&
 		    row->key.len <= INDEX_ROW_TEXT)
-			row->key.text = memcpy(row->text, row->key.text,
-			    row->key.len);
+			row->key.text = memcpy(row->text, row->key.text, row->key.len);
 	return kept;
 }
 
@@ -477,9 +467,7 @@ rank(struct reader *r)
 		value_to_rego(c->value, &name);
 		if (map_has(&known, buf_str(&name)))
 			continue;
-		map_put(&known,
-		    str_from(arena_strndup(r->arena, name.data, name.len),
-			name.len),
+		map_put(&known, str_from(arena_strndup(r->arena, name.data, name.len), name.len),
 		    r);
 		documents[c->document].distinct++;
 	}
@@ -497,8 +485,8 @@ struct condition_groups {
 
 /* Groups the most selective of a block's conditions on the document. */
 static void
-sort_block(struct condition_groups *sorted, const struct condition *conditions,
-    size_t n, uint32_t block)
+sort_block(struct condition_groups *sorted, const struct condition *conditions, size_t n,
+    uint32_t block)
 {
 	const struct condition *begins = NULL, *ends = NULL;
 	bool equal = false;
@@ -549,24 +537,20 @@ fill(struct code_index *index, struct condition_groups *sorted, struct arena *ar
 	for (uint32_t i = 0; i < index->n; i++)
 		all[i] = i;
 	index->all = all;
-	index->others = copy_list(arena, sorted->others.items,
-	    sorted->others.n);
+	index->others = copy_list(arena, sorted->others.items, sorted->others.n);
 	index->n_others = (uint32_t)sorted->others.n;
 	index->seed = hash_bytes("", 0);
 	index->equal = make_table(&f, sorted->equal.items, sorted->equal.n);
-	index->begins = make_affixes(&f, sorted->begins.items,
-	    sorted->begins.n);
+	index->begins = make_affixes(&f, sorted->begins.items, sorted->begins.n);
 	index->ends = make_affixes(&f, sorted->ends.items, sorted->ends.n);
 	make_lists(&f);
 	vec_fini(&f.pending);
-	index->offsets = arena_array(arena, index->n + 1,
-	    sizeof(*index->offsets));
+	index->offsets = arena_array(arena, index->n + 1, sizeof(*index->offsets));
 	return true;
 }
 
 static bool
-sort_and_fill(const struct reader *r, uint32_t document, bool with_rows,
-    struct code_index *index)
+sort_and_fill(const struct reader *r, uint32_t document, bool with_rows, struct code_index *index)
 {
 	struct condition_groups sorted = { 0 };
 	VEC(struct condition) own = { 0 }; /* The current block's conditions. */
@@ -576,9 +560,7 @@ sort_and_fill(const struct reader *r, uint32_t document, bool with_rows,
 
 	for (uint32_t block = 0; block < index->n; block++) {
 		own.n = 0;
-		for (; at < r->conditions.n &&
-		     r->conditions.items[at].block == block;
-		     at++)
+		for (; at < r->conditions.n && r->conditions.items[at].block == block; at++)
 			if (r->conditions.items[at].document == document)
 				vec_push(&own, r->conditions.items[at]);
 		sort_block(&sorted, own.items, own.n, block);
@@ -607,10 +589,10 @@ add_secondary_indexes(const struct reader *r, const struct document *documents,
 	for (size_t i = 0; i < INDEX_SECONDARY_MAX && documents[i].distinct > 1; i++) {
 		struct code_index *secondary = &all[index->n_secondary];
 
-		*secondary = (struct code_index){ .path = documents[i].path,
-			.first = index->first, .n = index->n };
-		if (secondary->path == NULL ||
-		    !sort_and_fill(r, documents[i].id, false, secondary))
+		*secondary = (struct code_index){
+			.path = documents[i].path, .first = index->first, .n = index->n
+		};
+		if (secondary->path == NULL || !sort_and_fill(r, documents[i].id, false, secondary))
 			continue;
 		multi_index_prepare(secondary, r->arena);
 		index->n_secondary++;
@@ -667,14 +649,11 @@ index_build(const struct ir_func *func, struct arena *arena)
 
 	while (index.first < body->n && body->stmts[index.first].op != IR_BLOCK)
 		index.first++;
-	while (index.first + index.n < body->n &&
-	    body->stmts[index.first + index.n].op == IR_BLOCK)
+	while (index.first + index.n < body->n && body->stmts[index.first + index.n].op == IR_BLOCK)
 		index.n++;
 	built = index.n < INDEX_MIN ? NULL : try_build(func, index, arena);
 	index.by_keys = true;
-	return built != NULL || index.n < INDEX_KEYS_MIN ?
-	    built :
-	    try_build(func, index, arena);
+	return built != NULL || index.n < INDEX_KEYS_MIN ? built : try_build(func, index, arena);
 }
 
 /* Lookup */
@@ -687,18 +666,16 @@ add_candidates(const struct code_index *index, const struct index_list *list,
 	if (list->first == INDEX_END)
 		return;
 	if (*n < INDEX_LISTS)
-		lists->at[*n] = list->second == INDEX_END ?
-		    &list->first :
-		    &index->lists[list->first];
+		lists->at[*n] = list->second == INDEX_END ? &list->first :
+							    &index->lists[list->first];
 	(*n)++;
 }
 
 static inline void
-find_affixes(const struct code_index *index, bool last, struct str text,
-    struct index_lists *lists, unsigned *n)
+find_affixes(const struct code_index *index, bool last, struct str text, struct index_lists *lists,
+    unsigned *n)
 {
-	const struct index_affixes *affixes = last ? &index->ends :
-						     &index->begins;
+	const struct index_affixes *affixes = last ? &index->ends : &index->begins;
 
 	for (uint32_t i = 0; i < affixes->n; i++) {
 		uint32_t len = affixes->lengths[i];
@@ -706,17 +683,14 @@ find_affixes(const struct code_index *index, bool last, struct str text,
 
 		if (len > text.len)
 			return;
-		hash = hash_text(index->seed,
-		    last ? text.p + text.len - len : text.p, len);
-		add_candidates(index,
-		    &find_entry(&affixes->table, hash)->blocks, lists, n);
+		hash = hash_text(index->seed, last ? text.p + text.len - len : text.p, len);
+		add_candidates(index, &find_entry(&affixes->table, hash)->blocks, lists, n);
 	}
 }
 
 /* Adds the candidates for an object's keys. Returns false if all blocks must run. */
 static bool
-find_keys(const struct code_index *index, struct value v,
-    struct index_lists *lists, unsigned n)
+find_keys(const struct code_index *index, struct value v, struct index_lists *lists, unsigned n)
 {
 	if (v.tag != VALUE_OBJECT || v.len > index->n)
 		return v.tag != VALUE_OBJECT && v.tag != VALUE_SET;
@@ -727,19 +701,17 @@ find_keys(const struct code_index *index, struct value v,
 			continue;
 		if (value_total_size(key) >= INDEX_VALUE_SIZE_MAX)
 			return false;
-		add_candidates(index, &find_entry(&index->equal,
-		    hash_value(index->seed, key))->blocks, lists, &n);
+		add_candidates(index,
+		    &find_entry(&index->equal, hash_value(index->seed, key))->blocks, lists, &n);
 	}
 	return n <= INDEX_LISTS;
 }
 
 void
-index_find(const struct code_index *index, struct value v,
-    struct index_lists *ret)
+index_find(const struct code_index *index, struct value v, struct index_lists *ret)
 {
 	bool affixes = index->begins.n > 0 || index->ends.n > 0;
-	uint64_t total_size = value_is_collection(v) ? value_total_size(v) :
-						 1 + v.len / sizeof(v);
+	uint64_t total_size = value_is_collection(v) ? value_total_size(v) : 1 + v.len / sizeof(v);
 	unsigned n = index->others[0] != INDEX_END;
 
 	index_lists_set(n > 0 ? index->others : NULL, ret);
@@ -751,16 +723,13 @@ index_find(const struct code_index *index, struct value v,
 
 		if (index->equal.mask > 1)
 			add_candidates(index,
-			    &find_entry(&index->equal,
-				hash_value(index->seed, v))
-				 ->blocks,
-			    ret, &n);
+			    &find_entry(&index->equal, hash_value(index->seed, v))->blocks, ret,
+			    &n);
 		find_affixes(index, false, value_str(v), ret, &n);
 		find_affixes(index, true, value_str(v), ret, &n);
 		if (index->n_bounds > 0) {
 			position = find_position(index, v);
-			add_candidates(index,
-			    &index->bounds[position / 2].blocks[position % 2],
+			add_candidates(index, &index->bounds[position / 2].blocks[position % 2],
 			    ret, &n);
 		}
 		if (n <= INDEX_LISTS)
@@ -773,15 +742,14 @@ index_find(const struct code_index *index, struct value v,
 
 /* Returns the matching row if it is the only candidate, or else NULL. */
 static inline const struct index_row *
-find_row(const struct code_index *index, struct value v,
-    const struct index_lists *lists)
+find_row(const struct code_index *index, struct value v, const struct index_lists *lists)
 {
 	const uint32_t *list = lists->at[0];
 	const struct index_row *row;
 	uint32_t len;
 
-	if (index->rows == NULL || list == NULL || lists->at[1] != NULL ||
-	    list[1] != INDEX_END || !value_defined(index->rows[*list].result))
+	if (index->rows == NULL || list == NULL || lists->at[1] != NULL || list[1] != INDEX_END ||
+	    !value_defined(index->rows[*list].result))
 		return NULL;
 	row = &index->rows[*list];
 	/* Range lookups are exact, but hash lookups must be verified. */
@@ -792,18 +760,15 @@ find_row(const struct code_index *index, struct value v,
 	len = row->key.len;
 	if (len > v.len ||
 	    (len > 0 &&
-		memcmp(v.text + (row->test == INDEX_ENDS ? v.len - len : 0),
-		    row->key.text, len) != 0))
+		memcmp(v.text + (row->test == INDEX_ENDS ? v.len - len : 0), row->key.text, len) !=
+		    0))
 		return NULL;
-	return row->stop != '\0' &&
-		memchr(v.text + len, row->stop, v.len - len) != NULL ?
-	    NULL :
-	    row;
+	return row->stop != '\0' && memchr(v.text + len, row->stop, v.len - len) != NULL ? NULL :
+											   row;
 }
 
 const struct index_row *
-index_choose(const struct code_index *index, struct value v,
-    struct index_lists *ret)
+index_choose(const struct code_index *index, struct value v, struct index_lists *ret)
 {
 	const struct index_row *row;
 

@@ -98,8 +98,7 @@ struct index_row {
 	char stop; /* A byte that must not follow the prefix, or NUL. */
 	char text[INDEX_ROW_TEXT]; /* The key's text, if it fits. */
 };
-_Static_assert(sizeof(struct index_row) == ARENA_LINE, "a row must fill one "
-    "cache line");
+_Static_assert(sizeof(struct index_row) == ARENA_LINE, "a row must fill one cache line");
 
 /* The bitmap form of a long block list. */
 struct index_set {
@@ -147,21 +146,19 @@ index_mix(uint64_t hash, uint64_t more)
 }
 
 /* Replaces the contents of `out` with a unique name for a document path. */
-void index_name_path(const struct ir_func *func, const struct ir_stmt *path,
-    struct buf *out);
+void index_name_path(const struct ir_func *func, const struct ir_stmt *path, struct buf *out);
 
 /* Builds the rule index of a function in `arena`. Returns NULL if an index
  * would not pay off. The index is immutable once code generation ends. */
 struct code_index *index_build(const struct ir_func *func, struct arena *arena);
 
 /* Finds the candidate lists for a document's value, which may be undefined. */
-void index_find(const struct code_index *index, struct value v,
-    struct index_lists *ret);
+void index_find(const struct code_index *index, struct value v, struct index_lists *ret);
 
 /* Finds the candidates like index_find(). If the only one is a matching row,
  * returns it and leaves the lists empty. Otherwise returns NULL. */
-const struct index_row *index_choose(const struct code_index *index,
-    struct value v, struct index_lists *ret);
+const struct index_row *index_choose(const struct code_index *index, struct value v,
+    struct index_lists *ret);
 
 /* Builds the bitmaps of a primary or secondary index in `arena`. */
 void multi_index_prepare(struct code_index *index, struct arena *arena);

@@ -34,8 +34,7 @@ count_write(struct counter *c, ir_operand local, uint32_t depth)
 	struct definition *w = &c->locals[local];
 
 	if (w->depth != 0 && w->depth < depth)
-		c->max_reads[local] = MAX(c->max_reads[local],
-		    (uint32_t)READS_MANY);
+		c->max_reads[local] = MAX(c->max_reads[local], (uint32_t)READS_MANY);
 	else
 		*w = (struct definition){ depth, 0 };
 }
@@ -47,8 +46,7 @@ count_stmt(struct counter *c, const struct ir_stmt *stmt, uint32_t depth)
 		count_read(c, stmt->args[i]);
 	for (uint32_t i = 0; stmt->op == IR_WITH && i < stmt->with->n; i++)
 		count_read(c, stmt->with->targets[i].value);
-	for (const char *field = ir_op_fields((enum ir_op)stmt->op);
-	    *field != '\0'; field++) {
+	for (const char *field = ir_op_fields((enum ir_op)stmt->op); *field != '\0'; field++) {
 		if (*field == 'a' || *field == 'p')
 			count_read(c, stmt->a);
 		else if (*field == 'b')

@@ -29,24 +29,22 @@ entry_cmp(const void *a, const void *b)
 }
 
 static void
-map_to_sorted_list(struct arena *arena, struct map *map,
-    struct annotation_list *ret)
+map_to_sorted_list(struct arena *arena, struct map *map, struct annotation_list *ret)
 {
 	const struct map_entry *entry;
 	size_t at = 0;
 
 	ret->items = arena_array(arena, map->n, sizeof(*ret->items));
 	while ((entry = map_next(map, &at)) != NULL)
-		ret->items[ret->n++] = (struct annotation_entry){ entry->key,
-			entry->data };
+		ret->items[ret->n++] = (struct annotation_entry){ entry->key, entry->data };
 	if (ret->n > 0)
 		qsort(ret->items, ret->n, sizeof(*ret->items), entry_cmp);
 	map_fini(map);
 }
 
 static void
-add_to_maps(struct arena *arena, struct map *packages, struct map *paths,
-    struct ast_annotation *a, struct rego_errors *errors)
+add_to_maps(struct arena *arena, struct map *packages, struct map *paths, struct ast_annotation *a,
+    struct rego_errors *errors)
 {
 	struct map *map = a->scope == SCOPE_PACKAGE ? packages : paths;
 	const struct ast_annotation *other;
@@ -59,22 +57,21 @@ add_to_maps(struct arena *arena, struct map *packages, struct map *paths,
 	if (other == NULL)
 		map_put(map, path, a);
 	else
-		rego_error_add(errors, REGO_TYPE, &a->loc,
-		    "%s annotation redeclared: %s:%u", ast_scope_name(a->scope),
-		    other->loc.file, other->loc.row);
+		rego_error_add(errors, REGO_TYPE, &a->loc, "%s annotation redeclared: %s:%u",
+		    ast_scope_name(a->scope), other->loc.file, other->loc.row);
 }
 
 void
-annotation_set_build(struct arena *arena, struct ast_module *const *modules,
-    size_t n, struct annotation_set *ret, struct rego_errors *errors)
+annotation_set_build(struct arena *arena, struct ast_module *const *modules, size_t n,
+    struct annotation_set *ret, struct rego_errors *errors)
 {
 	struct map packages = { 0 }, paths = { 0 };
 
 	*ret = (struct annotation_set){ 0 };
 	for (size_t m = 0; m < n; m++)
 		for (size_t i = 0; i < modules[m]->annotations.n; i++)
-			add_to_maps(arena, &packages, &paths,
-			    modules[m]->annotations.items[i], errors);
+			add_to_maps(arena, &packages, &paths, modules[m]->annotations.items[i],
+			    errors);
 	map_to_sorted_list(arena, &packages, &ret->packages);
 	map_to_sorted_list(arena, &paths, &ret->paths);
 }
@@ -96,22 +93,20 @@ find(const struct annotation_list *list, const struct ast_list *path, size_t n)
 }
 
 const struct ast_annotation *
-annotation_find_package(const struct annotation_set *set,
-    const struct ast_list *path)
+annotation_find_package(const struct annotation_set *set, const struct ast_list *path)
 {
 	return find(&set->packages, path, path->n);
 }
 
 const struct ast_annotation *
-annotation_find_document(const struct annotation_set *set,
-    const struct ast_list *path)
+annotation_find_document(const struct annotation_set *set, const struct ast_list *path)
 {
 	return find(&set->paths, path, path->n);
 }
 
 struct ast_annotations
-annotation_find_subpackages(struct arena *arena,
-    const struct annotation_set *set, const struct ast_list *path)
+annotation_find_subpackages(struct arena *arena, const struct annotation_set *set,
+    const struct ast_list *path)
 {
 	struct ast_annotations list = { 0 };
 
@@ -131,18 +126,15 @@ static void
 add_link(struct annotation_chain *chain, const struct ast_annotation *a)
 {
 	if (a != NULL)
-		chain->items[chain->n++] = (struct annotation_link){ a->path,
-			a };
+		chain->items[chain->n++] = (struct annotation_link){ a->path, a };
 }
 
 struct annotation_chain
-annotation_chain(struct arena *arena, const struct annotation_set *set,
-    const struct ast_rule *rule)
+annotation_chain(struct arena *arena, const struct annotation_set *set, const struct ast_rule *rule)
 {
 	struct ast_list path = annotation_rule_path(arena, rule);
 	const struct ast_list *package = &rule->module->package->list;
-	struct ast_annotations enclosing = annotation_find_subpackages(arena, set,
-	    package);
+	struct ast_annotations enclosing = annotation_find_subpackages(arena, set, package);
 	struct annotation_chain chain = { 0 };
 
 	chain.items = arena_array(arena, rule->own_annotations.n + enclosing.n + 3,
@@ -161,8 +153,7 @@ annotation_chain(struct arena *arena, const struct annotation_set *set,
 /* Compiler stages */
 
 enum call_kind { CALL_CHAIN, CALL_RULE, CALL__COUNT };
-static const char *const call_names[CALL__COUNT] = { "rego.metadata.chain",
-	"rego.metadata.rule" };
+static const char *const call_names[CALL__COUNT] = { "rego.metadata.chain", "rego.metadata.rule" };
 
 /* The metadata calls of a rule and the variables that replace them. */
 struct calls {
@@ -180,8 +171,7 @@ is_call(struct calls *calls, const struct ast_expr *expr, enum call_kind kind)
 	if (expr->kind != EXPR_CALL || expr->call.items[0]->kind != TERM_REF)
 		return false;
 	op = &expr->call.items[0]->list;
-	if (op->n != 3 || op->items[0]->kind != TERM_VAR ||
-	    !str_eq_c(op->items[0]->var, "rego"))
+	if (op->n != 3 || op->items[0]->kind != TERM_VAR || !str_eq_c(op->items[0]->var, "rego"))
 		return false;
 	name = operator_name(calls->c->temp, expr->call.items[0]);
 	return str_eq_c(name, call_names[kind]) &&
@@ -202,8 +192,7 @@ record_call(struct ast_visitor *visitor, struct ast_expr *expr)
 static bool
 has_calls(const struct calls *calls)
 {
-	return calls->first[CALL_CHAIN] != NULL ||
-	    calls->first[CALL_RULE] != NULL;
+	return calls->first[CALL_CHAIN] != NULL || calls->first[CALL_RULE] != NULL;
 }
 
 /* Replaces a call with `out = var`, or with `var` if it has no output operand. */
@@ -220,9 +209,8 @@ replace_call(struct ast_visitor *visitor, struct ast_expr *expr)
 		if (!is_call(calls, expr, k))
 			continue;
 		var = make_var(c, calls->var[k], loc);
-		*expr = expr->call.n > 1 ?
-		    *expr_eq(c, expr->call.items[1], var, loc) :
-		    *expr_of_term(c, var);
+		*expr = expr->call.n > 1 ? *expr_eq(c, expr->call.items[1], var, loc) :
+					   *expr_of_term(c, var);
 		expr->generated = true;
 		return true;
 	}
@@ -240,15 +228,13 @@ value_to_term(struct compiler *c, struct value v, const struct ast_loc *loc)
 	if (v.tag == VALUE_ARRAY) {
 		term->kind = TERM_ARRAY;
 		term->list.n = v.len;
-		term->list.items = arena_array(c->arena, v.len,
-		    sizeof(*term->list.items));
+		term->list.items = arena_array(c->arena, v.len, sizeof(*term->list.items));
 		for (size_t i = 0; i < v.len; i++)
 			term->list.items[i] = value_to_term(c, v.items[i], loc);
 	} else if (v.tag == VALUE_OBJECT) {
 		term->kind = TERM_OBJECT;
 		term->object.n = v.len;
-		term->object.pairs = arena_array(c->arena, v.len,
-		    sizeof(*term->object.pairs));
+		term->object.pairs = arena_array(c->arena, v.len, sizeof(*term->object.pairs));
 		for (size_t i = 0; i < v.len; i++)
 			term->object.pairs[i] = (struct ast_pair){
 				value_to_term(c, v.pairs[i].key, loc),
@@ -261,14 +247,12 @@ value_to_term(struct compiler *c, struct value v, const struct ast_loc *loc)
 static struct value
 chain_value(struct compiler *c, const struct ast_rule *rule)
 {
-	struct annotation_chain chain = annotation_chain(c->arena,
-	    &c->compiled->annotations, rule);
+	struct annotation_chain chain = annotation_chain(c->arena, &c->compiled->annotations, rule);
 	struct value *items = arena_array(c->arena, chain.n, sizeof(*items));
 
 	for (size_t i = 0; i < chain.n; i++) {
 		const struct annotation_link *link = &chain.items[i];
-		struct value_pair *pairs = arena_array(c->arena, 2,
-		    sizeof(*pairs));
+		struct value_pair *pairs = arena_array(c->arena, 2, sizeof(*pairs));
 		size_t n = 0;
 
 		pairs[n++] = (struct value_pair){ value_string_c("path"),
@@ -306,9 +290,9 @@ rewrite_rule(struct compiler *c, struct ast_rule *rule)
 
 		if (calls.first[k] == NULL)
 			continue;
-		eq = expr_capture(c, value_to_term(c, k == CALL_CHAIN ?
-		    chain_value(c, rule) : rule_value(c, rule),
-		    calls.first[k]->loc));
+		eq = expr_capture(c,
+		    value_to_term(c, k == CALL_CHAIN ? chain_value(c, rule) : rule_value(c, rule),
+			calls.first[k]->loc));
 		calls.var[k] = eq->call.items[1]->var;
 		exprs_add(c, &out, eq);
 	}

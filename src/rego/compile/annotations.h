@@ -32,17 +32,16 @@ struct annotation_chain {
 
 /* Indexes the parsed annotations of the modules in `arena`. Reports an error
  * for two annotations of the same scope on one path. */
-void annotation_set_build(struct arena *arena,
-    struct ast_module *const *modules, size_t n, struct annotation_set *ret,
-    struct rego_errors *errors);
+void annotation_set_build(struct arena *arena, struct ast_module *const *modules, size_t n,
+    struct annotation_set *ret, struct rego_errors *errors);
 
 /* Returns the package annotation at `path`, which starts with `data`, or NULL. */
-const struct ast_annotation *annotation_find_package(
-    const struct annotation_set *set, const struct ast_list *path);
+const struct ast_annotation *annotation_find_package(const struct annotation_set *set,
+    const struct ast_list *path);
 
 /* Returns the document or subpackages annotation at `path`, or NULL. */
-const struct ast_annotation *annotation_find_document(
-    const struct annotation_set *set, const struct ast_list *path);
+const struct ast_annotation *annotation_find_document(const struct annotation_set *set,
+    const struct ast_list *path);
 /* Returns the subpackages annotations of a package and its ancestors, outermost
  * first, in `arena`. */
 struct ast_annotations annotation_find_subpackages(struct arena *arena,
@@ -50,5 +49,5 @@ struct ast_annotations annotation_find_subpackages(struct arena *arena,
 /* Returns the chain of rego.metadata.chain(), in `arena`: the rule's
  * annotations, nearest first (or one empty link), then those of its document,
  * its package and the enclosing packages. */
-struct annotation_chain annotation_chain(struct arena *arena,
-    const struct annotation_set *set, const struct ast_rule *rule);
+struct annotation_chain annotation_chain(struct arena *arena, const struct annotation_set *set,
+    const struct ast_rule *rule);

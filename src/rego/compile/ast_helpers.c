@@ -126,8 +126,7 @@ body_set(struct compiler *c, struct ast_body *body, const struct exprs *exprs)
 	size_t n = exprs->list.n;
 
 	if (n > body->n)
-		body->exprs = arena_alloc_back(c->arena,
-		    n * sizeof(*body->exprs));
+		body->exprs = arena_alloc_back(c->arena, n * sizeof(*body->exprs));
 	body->n = n;
 	for (size_t i = 0; i < n; i++) {
 		body->exprs[i] = exprs->list.items[i];
@@ -151,8 +150,7 @@ is_lone_true(const struct ast_body *body)
 }
 
 void
-body_extend_all(struct compiler *c, struct ast_body *body,
-    const struct exprs *extra)
+body_extend_all(struct compiler *c, struct ast_body *body, const struct exprs *extra)
 {
 	struct exprs all = { 0 };
 
@@ -206,8 +204,7 @@ bool
 term_is_root_doc(const struct ast_term *term)
 {
 	return term->kind == TERM_REF && term->list.n == 1 &&
-	    term->list.items[0]->kind == TERM_VAR &&
-	    var_is_root(term->list.items[0]->var);
+	    term->list.items[0]->kind == TERM_VAR && var_is_root(term->list.items[0]->var);
 }
 
 static bool
@@ -215,9 +212,8 @@ find_non_constant(struct ast_visitor *visitor, struct ast_term *term)
 {
 	bool *found = visitor->ctx;
 
-	if (term->kind == TERM_VAR || term->kind == TERM_REF ||
-	    term->kind == TERM_CALL || term->kind == TERM_TEMPLATE ||
-	    ast_is_comp(term))
+	if (term->kind == TERM_VAR || term->kind == TERM_REF || term->kind == TERM_CALL ||
+	    term->kind == TERM_TEMPLATE || ast_is_comp(term))
 		*found = true;
 	return *found;
 }
@@ -226,8 +222,9 @@ bool
 term_is_constant(const struct ast_term *term)
 {
 	bool found = false;
-	struct ast_visitor visitor = { .term = find_non_constant, .ctx = &found,
-		.no_constants = true };
+	struct ast_visitor visitor = {
+		.term = find_non_constant, .ctx = &found, .no_constants = true
+	};
 
 	if (ast_is_constant(term))
 		return true;
@@ -249,8 +246,7 @@ bool
 term_has_eval(struct ast_term *term)
 {
 	bool found = false;
-	struct ast_visitor visitor = { .term = find_eval, .ctx = &found,
-		.no_constants = true };
+	struct ast_visitor visitor = { .term = find_eval, .ctx = &found, .no_constants = true };
 
 	if (term != NULL)
 		ast_walk_term(&visitor, term);
@@ -291,8 +287,7 @@ term_eq(const struct ast_term *a, const struct ast_term *b)
 			const struct ast_pair *x = &a->object.pairs[i];
 			const struct ast_pair *y = &b->object.pairs[i];
 
-			if (!term_eq(x->key, y->key) ||
-			    !term_eq(x->val, y->val))
+			if (!term_eq(x->key, y->key) || !term_eq(x->val, y->val))
 				return false;
 		}
 		return true;
@@ -320,8 +315,7 @@ source_term_set(struct compiler *c, struct str var, const struct ast_term *term)
 {
 	size_t number;
 
-	if (!var_gen_number(&c->gen.names, var, &number) ||
-	    number >= c->gen.next || c->in_added)
+	if (!var_gen_number(&c->gen.names, var, &number) || number >= c->gen.next || c->in_added)
 		return;
 	while (c->source_terms.n <= number)
 		vec_push(&c->source_terms, NULL);
@@ -333,19 +327,16 @@ source_term_get(const struct compiler *c, struct str var)
 {
 	size_t number;
 
-	return c->show_source_terms &&
-		var_gen_number(&c->gen.names, var, &number) &&
+	return c->show_source_terms && var_gen_number(&c->gen.names, var, &number) &&
 		number < c->source_terms.n ?
 	    c->source_terms.items[number] :
 	    NULL;
 }
 
-static void write_term(struct compiler *c, struct buf *out,
-    const struct ast_term *term);
+static void write_term(struct compiler *c, struct buf *out, const struct ast_term *term);
 
 static void
-write_items(struct compiler *c, struct buf *out, const struct ast_list *list,
-    size_t from)
+write_items(struct compiler *c, struct buf *out, const struct ast_list *list, size_t from)
 {
 	for (size_t i = from; i < list->n; i++) {
 		if (i > from)
@@ -355,16 +346,14 @@ write_items(struct compiler *c, struct buf *out, const struct ast_list *list,
 }
 
 static void
-write_ref(struct compiler *c, struct buf *out, const struct ast_list *ref,
-    size_t n)
+write_ref(struct compiler *c, struct buf *out, const struct ast_list *ref, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		const struct ast_term *part = ref->items[i];
 
 		if (i == 0) {
 			write_term(c, out, part);
-		} else if (part->kind == TERM_SCALAR &&
-		    part->scalar.tag == VALUE_STRING &&
+		} else if (part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING &&
 		    print_is_name(value_str(part->scalar))) {
 			buf_add_byte(out, '.');
 			buf_add_str(out, value_str(part->scalar));
@@ -457,8 +446,7 @@ operator_name(struct arena *arena, const struct ast_term *ref)
 	for (size_t i = 0; i < ref->list.n; i++) {
 		const struct ast_term *part = ref->list.items[i];
 
-		if (i > 0 && (part->kind != TERM_SCALAR ||
-				 part->scalar.tag != VALUE_STRING))
+		if (i > 0 && (part->kind != TERM_SCALAR || part->scalar.tag != VALUE_STRING))
 			return (struct str){ 0 };
 		len += 1 + (i == 0 ? part->var.len : part->scalar.len);
 	}

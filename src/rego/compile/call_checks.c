@@ -14,8 +14,7 @@ void_term(struct ast_visitor *visitor, struct ast_term *term)
 		return false;
 	builtin = compile_builtin(c, term->list.items[0]);
 	if (builtin != NULL && (builtin->flags & BUILTIN_VOID))
-		compile_error(c, REGO_TYPE, term->loc, "%s used as value",
-		    ref_text(c, term));
+		compile_error(c, REGO_TYPE, term->loc, "%s used as value", ref_text(c, term));
 	return false;
 }
 
@@ -57,8 +56,7 @@ erase_in_body(struct ast_visitor *visitor, struct ast_body *body)
 			exprs_add(c, &out, body->exprs[i]);
 	}
 	if (any && out.list.n == 0)
-		exprs_add(c, &out,
-		    expr_of_term(c, make_true(c, body->exprs[0]->loc)));
+		exprs_add(c, &out, expr_of_term(c, make_true(c, body->exprs[0]->loc)));
 	if (any)
 		body_set(c, body, &out);
 	return false;
@@ -104,18 +102,16 @@ print_closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 /* Wraps an argument as `{l | l = arg}`, so that an undefined argument yields an
  * empty set. */
 static struct ast_term *
-print_argument(struct compiler *c, struct ast_term *arg,
-    const struct var_set *safe)
+print_argument(struct compiler *c, struct ast_term *arg, const struct var_set *safe)
 {
 	struct var_set vars = { 0 };
 	struct ast_term *comp = make_true(c, arg->loc);
 	struct ast_term *var;
 
 	vars_collect_term(c->scratch, &vars, VARS_SAFETY, arg);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		if (!var_set_has(safe, e->var))
-			compile_error(c, REGO_COMPILE, arg->loc,
-			    "var " STR_FMT " is undeclared",
+			compile_error(c, REGO_COMPILE, arg->loc, "var " STR_FMT " is undeclared",
 			    STR_ARG(var_text(c, e->var)));
 	}
 	var = make_var(c, var_gen_new(&c->gen), arg->loc);
@@ -127,31 +123,28 @@ print_argument(struct compiler *c, struct ast_term *arg,
 }
 
 static void
-rewrite_print(struct compiler *c, struct ast_expr *expr,
-    const struct var_set *safe)
+rewrite_print(struct compiler *c, struct ast_expr *expr, const struct var_set *safe)
 {
 	struct ast_term *array = make_true(c, expr->loc), *parts[2];
 
 	array->kind = TERM_ARRAY;
 	array->list = make_list(c, expr->call.items + 1, expr->call.n - 1);
 	for (size_t i = 0; i < array->list.n; i++)
-		array->list.items[i] = print_argument(c, array->list.items[i],
-		    safe);
+		array->list.items[i] = print_argument(c, array->list.items[i], safe);
 	parts[0] = make_operator(c, STR("internal"), expr->loc);
-	list_append(c, &parts[0]->list,
-	    make_string(c, STR("print"), expr->loc));
+	list_append(c, &parts[0]->list, make_string(c, STR("print"), expr->loc));
 	parts[1] = array;
 	expr->call = make_list(c, parts, 2);
 }
 
 static void
-print_calls_expr(struct compiler *c, struct ast_expr *expr,
-    const struct var_set *known)
+print_calls_expr(struct compiler *c, struct ast_expr *expr, const struct var_set *known)
 {
 	struct var_set inside = { 0 };
 	struct print_ctx p = { c, &inside };
-	struct ast_visitor closures = { .term = print_closure_term,
-		.expr = print_closure_expr, .ctx = &p };
+	struct ast_visitor closures = {
+		.term = print_closure_term, .expr = print_closure_expr, .ctx = &p
+	};
 
 	if (expr->kind == EXPR_EVERY) /* `every` adds its own variables. */
 		var_set_add_all(c->scratch, &inside, known);
@@ -174,15 +167,14 @@ add_bound_vars(struct compiler *c, struct ast_expr *expr, struct var_set *bound,
 	var_set_add_all(c->scratch, bound, &outputs);
 	var_set_add_all(c->scratch, known, &outputs);
 	vars_collect_expr(c->scratch, &vars, 0, expr);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		if (var_is_generated(e->var))
 			(void)var_set_add(c->scratch, known, e->var);
 	}
 }
 
 void
-print_calls_body(struct compiler *c, struct ast_body *body,
-    const struct var_set *safe)
+print_calls_body(struct compiler *c, struct ast_body *body, const struct var_set *safe)
 {
 	struct ast_visitor erase = { .body = erase_in_body, .ctx = c };
 	struct var_set known = { 0 }, bound = { 0 };
@@ -205,8 +197,9 @@ print_calls_rule(struct compiler *c, struct ast_rule *rule)
 	struct var_set safe = { 0 };
 	struct print_ctx p = { c, &safe };
 	struct ast_visitor erase = { .body = erase_in_body, .ctx = c };
-	struct ast_visitor closures = { .term = print_closure_term,
-		.expr = print_closure_expr, .ctx = &p };
+	struct ast_visitor closures = {
+		.term = print_closure_term, .expr = print_closure_expr, .ctx = &p
+	};
 
 	if (!c->options->print) {
 		ast_walk_rule(&erase, rule);
@@ -227,8 +220,7 @@ stage_print_calls(struct compiler *c, struct ast_module *module)
 /* Undefined functions and arity */
 
 static void
-arity_error(struct compiler *c, const struct ast_expr *expr, int arity,
-    size_t given)
+arity_error(struct compiler *c, const struct ast_expr *expr, int arity, size_t given)
 {
 	const struct ast_term *operator= expr->call.items[0];
 	const struct builtin *builtin = compile_builtin(c, operator);
@@ -236,8 +228,8 @@ arity_error(struct compiler *c, const struct ast_expr *expr, int arity,
 
 	if (builtin == NULL) {
 		compile_error(c, REGO_TYPE, expr->loc,
-		    "function %s has arity %d, got %zu argument%s", name, arity,
-		    given, given == 1 ? "" : "s");
+		    "function %s has arity %d, got %zu argument%s", name, arity, given,
+		    given == 1 ? "" : "s");
 		return;
 	}
 	typing_arity_error(c, expr, builtin);
@@ -245,8 +237,7 @@ arity_error(struct compiler *c, const struct ast_expr *expr, int arity,
 
 /* Returns true if a `with` modifier on the expression replaces the builtin. */
 static bool
-is_replaced_here(struct compiler *c, const struct ast_expr *expr,
-    const struct builtin *builtin)
+is_replaced_here(struct compiler *c, const struct ast_expr *expr, const struct builtin *builtin)
 {
 	for (size_t i = 0; i < expr->n_with; i++)
 		if (compile_builtin(c, expr->with[i].target) == builtin)
@@ -255,13 +246,12 @@ is_replaced_here(struct compiler *c, const struct ast_expr *expr,
 }
 
 static void
-check_offline(struct compiler *c, const struct ast_expr *expr,
-    const struct builtin *builtin)
+check_offline(struct compiler *c, const struct ast_expr *expr, const struct builtin *builtin)
 {
 	if (builtin != NULL && (builtin->flags & BUILTIN_NETWORK) != 0 &&
 	    c->options->offline != NULL && !is_replaced_here(c, expr, builtin))
-		compile_error_nonfatal(c, REGO_TYPE, expr->loc, "%s: %s",
-		    c->options->offline, builtin->name);
+		compile_error_nonfatal(c, REGO_TYPE, expr->loc, "%s: %s", c->options->offline,
+		    builtin->name);
 }
 
 static bool
@@ -295,8 +285,7 @@ check_call(struct ast_visitor *visitor, struct ast_expr *expr)
 		arity_error(c, expr, arity, given - 1);
 		return true;
 	}
-	if (given == (size_t)arity ||
-	    (given == (size_t)arity + 1 && !expr_is(expr, "eq")))
+	if (given == (size_t)arity || (given == (size_t)arity + 1 && !expr_is(expr, "eq")))
 		return false;
 	arity_error(c, expr, arity, given);
 	return true;
@@ -313,8 +302,9 @@ undefined_funcs_body(struct compiler *c, struct ast_body *body)
 static void
 undefined_funcs_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .expr = check_call, .ctx = c,
-		.no_terms = !compile_has(c, HAS_ANY_COMPS) };
+	struct ast_visitor visitor = {
+		.expr = check_call, .ctx = c, .no_terms = !compile_has(c, HAS_ANY_COMPS)
+	};
 
 	ast_walk_rule(&visitor, rule);
 }
@@ -339,8 +329,7 @@ deprecated_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	builtin = compile_builtin(c, expr->call.items[0]);
 	if (builtin != NULL && (builtin->flags & BUILTIN_DEPRECATED))
 		compile_error_nonfatal(c, REGO_TYPE, expr->loc,
-		    "deprecated built-in function calls in expression: %s",
-		    builtin->name);
+		    "deprecated built-in function calls in expression: %s", builtin->name);
 	return false;
 }
 

@@ -22,8 +22,7 @@ compare_rows(const void *a, const void *b)
 }
 
 const struct builtin *
-capabilities_builtin(const struct rego_capabilities *capabilities,
-    struct str name)
+capabilities_builtin(const struct rego_capabilities *capabilities, struct str name)
 {
 	return bsearch(&name, capabilities->builtins, capabilities->n_builtins,
 	    sizeof(capabilities->builtins[0]), compare_name);
@@ -36,7 +35,7 @@ builtin_find_in(const struct builtin_set *set, struct str name)
 		if (str_eq_c(name, set->rows[i].name))
 			return &set->rows[i];
 	return set->capabilities == NULL ? builtin_find(name) :
-	    capabilities_builtin(set->capabilities, name);
+					   capabilities_builtin(set->capabilities, name);
 }
 
 static MUST_CHECK enum err
@@ -47,8 +46,7 @@ invalid_capabilities(struct diag *diag, const char *reason)
 
 /* Reads an array field of an object. A missing or null field yields an empty array. */
 static MUST_CHECK enum err
-get_array_field(struct value v, const char *name, struct value *ret,
-    struct diag *diag)
+get_array_field(struct value v, const char *name, struct value *ret, struct diag *diag)
 {
 	const struct value *list = value_object_get_c(v, name);
 
@@ -56,8 +54,7 @@ get_array_field(struct value v, const char *name, struct value *ret,
 	if (list == NULL || list->tag == VALUE_NULL)
 		return OK;
 	if (list->tag != VALUE_ARRAY)
-		return err_set(diag, ERR_SYNTAX, "invalid capabilities: %s "
-		    "must be an array", name);
+		return err_set(diag, ERR_SYNTAX, "invalid capabilities: %s must be an array", name);
 	*ret = *list;
 	return OK;
 }
@@ -80,16 +77,14 @@ feature_bit(struct str name)
 }
 
 static MUST_CHECK enum err
-read_features(struct arena *arena, struct value v, struct features *ret,
-    struct diag *diag)
+read_features(struct arena *arena, struct value v, struct features *ret, struct diag *diag)
 {
 	struct value list;
 	enum err e = get_array_field(v, "features", &list, diag);
 
 	for (size_t i = 0; i < list.len && e == OK; i++)
 		if (list.items[i].tag != VALUE_STRING)
-			return invalid_capabilities(diag,
-			    "features must be strings");
+			return invalid_capabilities(diag, "features must be strings");
 		else
 			ret->list |= feature_bit(value_str(list.items[i]));
 	if (e == OK)
@@ -98,14 +93,11 @@ read_features(struct arena *arena, struct value v, struct features *ret,
 		struct str keyword;
 
 		if (list.items[i].tag != VALUE_STRING)
-			return invalid_capabilities(diag,
-			    "future_keywords must be strings");
+			return invalid_capabilities(diag, "future_keywords must be strings");
 		keyword = value_str(list.items[i]);
 		ret->keywords |= future_keyword_bits(keyword);
-		if (future_keyword_bits(keyword) == 0 &&
-		    ret->unknown_keyword == NULL)
-			ret->unknown_keyword = arena_strndup(arena, keyword.p,
-			    keyword.len);
+		if (future_keyword_bits(keyword) == 0 && ret->unknown_keyword == NULL)
+			ret->unknown_keyword = arena_strndup(arena, keyword.p, keyword.len);
 	}
 	return e;
 }
@@ -113,8 +105,7 @@ read_features(struct arena *arena, struct value v, struct features *ret,
 /* Builtins */
 
 static MUST_CHECK enum err
-read_builtin(struct arena *arena, struct value v, struct builtin *ret,
-    struct diag *diag)
+read_builtin(struct arena *arena, struct value v, struct builtin *ret, struct diag *diag)
 {
 	const struct value *name = value_object_get_c(v, "name");
 	const struct value *decl = value_object_get_c(v, "decl");
@@ -127,17 +118,17 @@ read_builtin(struct arena *arena, struct value v, struct builtin *ret,
 		return invalid_capabilities(diag, "a builtin has no name");
 	text = value_str(*name);
 	known = builtin_find(text);
-	*ret = known != NULL ? *known : (struct builtin){ .help = "",
-		.name = arena_strndup(arena, text.p, text.len),
-		.type = "() any" };
+	*ret = known != NULL ? *known :
+			       (struct builtin){ .help = "",
+				       .name = arena_strndup(arena, text.p, text.len),
+				       .type = "() any" };
 	if (decl != NULL)
 		e = type_from_json(arena, *decl, &ret->decl, diag);
 	if (e != OK || decl == NULL)
 		return e;
 	if (ret->decl == NULL || ret->decl->kind != TYPE_FUNCTION)
 		return invalid_capabilities(diag,
-		    "a builtin's declaration must be a "
-		    "function type");
+		    "a builtin's declaration must be a function type");
 	/* The implementation cannot be called with a different number of operands. */
 	if (ret->decl->function.n != ret->arity) {
 		ret->arity = (unsigned)ret->decl->function.n;
@@ -152,8 +143,7 @@ read_builtin(struct arena *arena, struct value v, struct builtin *ret,
 
 /* Adds a builtin. The last definition of a name wins. */
 static void
-add_builtin(struct map *by_name, struct builtin *rows, size_t *n,
-    const struct builtin *row)
+add_builtin(struct map *by_name, struct builtin *rows, size_t *n, const struct builtin *row)
 {
 	struct str name = str_from_c(row->name);
 	struct builtin *entry = map_get(by_name, name);
@@ -166,8 +156,8 @@ add_builtin(struct map *by_name, struct builtin *rows, size_t *n,
 }
 
 static MUST_CHECK enum err
-read_builtins(struct arena *arena, struct value v,
-    struct rego_capabilities *capabilities, struct diag *diag)
+read_builtins(struct arena *arena, struct value v, struct rego_capabilities *capabilities,
+    struct diag *diag)
 {
 	struct map by_name = { 0 };
 	struct builtin *rows, row;
@@ -202,20 +192,18 @@ read_hosts(struct value v, struct value *ret, struct diag *diag)
 		return OK;
 	for (size_t i = 0; hosts->tag == VALUE_ARRAY && i < hosts->len; i++)
 		if (hosts->items[i].tag != VALUE_STRING)
-			return invalid_capabilities(diag,
-			    "allow_net hosts must be strings");
+			return invalid_capabilities(diag, "allow_net hosts must be strings");
 	*ret = *hosts;
 	return get_array_field(v, "allow_net", ret, diag);
 }
 
 enum err
-capabilities_read(struct arena *arena, struct str text,
-    const struct rego_capabilities **ret, struct diag *diag)
+capabilities_read(struct arena *arena, struct str text, const struct rego_capabilities **ret,
+    struct diag *diag)
 {
 	struct rego_capabilities *read = arena_zalloc(arena, sizeof(*read));
 	struct value v;
-	enum err e = value_from_json(arena, text, &json_limits_default, &v,
-	    diag);
+	enum err e = value_from_json(arena, text, &json_limits_default, &v, diag);
 
 	if (e == OK && v.tag != VALUE_OBJECT)
 		e = invalid_capabilities(diag, "expected a JSON object");

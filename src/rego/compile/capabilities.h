@@ -18,8 +18,8 @@ struct rego_capabilities {
 };
 
 /* Returns the builtin with that name in the capabilities, or NULL. */
-const struct builtin *capabilities_builtin(
-    const struct rego_capabilities *capabilities, struct str name);
+const struct builtin *capabilities_builtin(const struct rego_capabilities *capabilities,
+    struct str name);
 
 /* The custom builtins of a policy, in addition to the standard ones or those of
  * its capabilities. */
@@ -31,8 +31,7 @@ struct builtin_set {
 
 /* Finds a builtin in the set, then in its capabilities or the standard table.
  * Returns NULL if there is none. */
-const struct builtin *builtin_find_in(const struct builtin_set *set,
-    struct str name);
+const struct builtin *builtin_find_in(const struct builtin_set *set, struct str name);
 
 /* Parses a capabilities file into `arena`. Returns ERR_SYNTAX if it is invalid,
  * or ERR_LIMIT if it exceeds the JSON limits. */

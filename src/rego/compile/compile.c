@@ -45,8 +45,7 @@ static const struct stage stages[] = {
 };
 
 static PRINTF_LIKE(5, 0) void add_error(struct compiler *c, enum rego_code code,
-    const struct ast_loc *loc, struct error_details details, const char *fmt,
-    va_list ap)
+    const struct ast_loc *loc, struct error_details details, const char *fmt, va_list ap)
 {
 	struct buf text = { 0 };
 
@@ -58,16 +57,16 @@ static PRINTF_LIKE(5, 0) void add_error(struct compiler *c, enum rego_code code,
 		rego_error_details(c->errors, details.lines, details.json);
 	buf_fini(&text);
 	/* When modules reach the error limit, add a final error that says so. */
-	if (!c->is_query && c->errors->list.n ==
-	    (c->errors->limit != 0 ? c->errors->limit : REGO_ERRORS_MAX))
+	if (!c->is_query &&
+	    c->errors->list.n == (c->errors->limit != 0 ? c->errors->limit : REGO_ERRORS_MAX))
 		rego_error_add(c->errors, REGO_COMPILE, NULL, LIMIT_TEXT);
 	if (c->errors->limit_reached || c->is_query)
 		c->fatal = true;
 }
 
 void
-compile_error(struct compiler *c, enum rego_code code,
-    const struct ast_loc *loc, const char *fmt, ...)
+compile_error(struct compiler *c, enum rego_code code, const struct ast_loc *loc, const char *fmt,
+    ...)
 {
 	va_list ap;
 
@@ -78,8 +77,8 @@ compile_error(struct compiler *c, enum rego_code code,
 }
 
 void
-compile_error_nonfatal(struct compiler *c, enum rego_code code,
-    const struct ast_loc *loc, const char *fmt, ...)
+compile_error_nonfatal(struct compiler *c, enum rego_code code, const struct ast_loc *loc,
+    const char *fmt, ...)
 {
 	va_list ap;
 
@@ -89,9 +88,8 @@ compile_error_nonfatal(struct compiler *c, enum rego_code code,
 }
 
 void
-compile_error_details(struct compiler *c, enum rego_code code,
-    const struct ast_loc *loc, struct error_details details,
-    const char *fmt, ...)
+compile_error_details(struct compiler *c, enum rego_code code, const struct ast_loc *loc,
+    struct error_details details, const char *fmt, ...)
 {
 	va_list ap;
 
@@ -133,8 +131,7 @@ is_needed(const struct compiler *c, const struct ast_rule *rule)
 }
 
 void
-compile_prefetch(const struct compiler *c, struct ast_rule *const *at,
-    struct ast_rule *const *end)
+compile_prefetch(const struct compiler *c, struct ast_rule *const *at, struct ast_rule *const *end)
 {
 	enum { AHEAD = 4 }; /* At this distance, prefetch only the header. */
 
@@ -145,8 +142,7 @@ compile_prefetch(const struct compiler *c, struct ast_rule *const *at,
 }
 
 void
-compile_each_chain(struct compiler *c, struct ast_module *module,
-    compile_chain_fn *fn, void *ctx)
+compile_each_chain(struct compiler *c, struct ast_module *module, compile_chain_fn *fn, void *ctx)
 {
 	struct ast_rule **end = c->compiled->rules + c->compiled->n_rules;
 
@@ -171,8 +167,7 @@ each_branch(struct compiler *c, struct ast_rule *rule, void *ctx)
 }
 
 void
-compile_each_rule(struct compiler *c, struct ast_module *module,
-    compile_rule_fn *fn)
+compile_each_rule(struct compiler *c, struct ast_module *module, compile_rule_fn *fn)
 {
 	compile_each_chain(c, module, each_branch, &fn);
 }
@@ -180,8 +175,7 @@ compile_each_rule(struct compiler *c, struct ast_module *module,
 const struct renamed_vars *
 compile_end(struct compiler *c)
 {
-	const struct renamed_vars all = { { var_gen_end(&c->gen),
-	    var_gen_end(&c->other_gen) } };
+	const struct renamed_vars all = { { var_gen_end(&c->gen), var_gen_end(&c->other_gen) } };
 
 	vec_fini(&c->source_terms);
 	arena_free(c->scratch);
@@ -203,8 +197,7 @@ error_cmp(const struct rego_error *a, const struct rego_error *b)
 	if (order == 0 && a->loc.col != b->loc.col)
 		order = a->loc.col < b->loc.col ? -1 : 1;
 	if (order == 0)
-		order = strcmp(rego_code_text(a->code),
-		    rego_code_text(b->code));
+		order = strcmp(rego_code_text(a->code), rego_code_text(b->code));
 	return order != 0 ? order : strcmp(a->text, b->text);
 }
 
@@ -222,8 +215,7 @@ sort_errors(struct compiler *c)
 		struct rego_error error = list[i];
 		size_t at = i;
 
-		for (; at > c->n_errors && error_cmp(&list[at - 1], &error) > 0;
-		    at--)
+		for (; at > c->n_errors && error_cmp(&list[at - 1], &error) > 0; at--)
 			list[at] = list[at - 1];
 		list[at] = error;
 	}
@@ -236,9 +228,7 @@ sort_modules(struct compiled *compiled)
 		struct ast_module *module = compiled->modules[i];
 		size_t at = i;
 
-		for (; at > 0 &&
-		    strcmp(compiled->modules[at - 1]->file, module->file) > 0;
-		    at--)
+		for (; at > 0 && strcmp(compiled->modules[at - 1]->file, module->file) > 0; at--)
 			compiled->modules[at] = compiled->modules[at - 1];
 		compiled->modules[at] = module;
 	}
@@ -253,8 +243,7 @@ list_rules(struct compiled *compiled)
 
 	for (size_t m = 0; m < compiled->n_modules; m++)
 		n += compiled->modules[m]->n_rules;
-	compiled->rules = arena_array(compiled->arena, n,
-	    sizeof(*compiled->rules));
+	compiled->rules = arena_array(compiled->arena, n, sizeof(*compiled->rules));
 	for (size_t m = 0; m < compiled->n_modules; m++) {
 		struct ast_module *module = compiled->modules[m];
 		struct ast_rule **own = compiled->rules + compiled->n_rules;
@@ -271,8 +260,8 @@ compile_check_body_size(struct compiler *c, const struct ast_body *body)
 {
 	if (body->n <= COMPILE_BODY_MAX)
 		return true;
-	compile_error(c, REGO_COMPILE, body->exprs[0]->loc,
-	    "body has more than %d expressions", COMPILE_BODY_MAX);
+	compile_error(c, REGO_COMPILE, body->exprs[0]->loc, "body has more than %d expressions",
+	    COMPILE_BODY_MAX);
 	return false;
 }
 
@@ -344,8 +333,7 @@ custom_builtin_set(struct arena *arena, const struct rego_options *options)
 
 enum err
 compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
-    const struct rego_options *options, struct compiled **ret,
-    struct rego_errors *errors)
+    const struct rego_options *options, struct compiled **ret, struct rego_errors *errors)
 {
 	struct compiled *compiled = arena_zalloc(arena, sizeof(*compiled));
 	struct compiler c = {

@@ -88,21 +88,18 @@ rule_kind(const struct ast_rule *rule)
 /* Compiles the modules together, in place. They must live in `arena`, and they
  * become part of the immutable result. Returns ERR_SYNTAX and appends to
  * `errors` on failure. */
-MUST_CHECK enum err compile_modules(struct arena *arena,
-    struct ast_module **modules, size_t n, const struct rego_options *options,
-    struct compiled **ret, struct rego_errors *errors);
+MUST_CHECK enum err compile_modules(struct arena *arena, struct ast_module **modules, size_t n,
+    const struct rego_options *options, struct compiled **ret, struct rego_errors *errors);
 
 /* Returns the child with that key, or NULL. */
-const struct rule_node *rule_node_child(const struct rule_node *node,
-    struct value key);
+const struct rule_node *rule_node_child(const struct rule_node *node, struct value key);
 /* Follows the constant parts of a `data` ref through the rule tree as far as
  * nodes exist, and stores the number of parts followed (at least 1) in
  * `ret_used`. Returns NULL if the ref does not start with `data`. */
-const struct rule_node *compiled_walk(const struct compiled *compiled,
-    const struct ast_term *ref, size_t *ret_used);
+const struct rule_node *compiled_walk(const struct compiled *compiled, const struct ast_term *ref,
+    size_t *ret_used);
 /* Returns the node that the whole ref leads to, or NULL. */
-const struct rule_node *compiled_find(const struct compiled *compiled,
-    const struct ast_term *ref);
+const struct rule_node *compiled_find(const struct compiled *compiled, const struct ast_term *ref);
 
 /* A query variable that appears in the result bindings. */
 struct query_var {
@@ -125,9 +122,8 @@ struct compiled_query {
 /* Compiles an ad hoc query in place. The body and the result live in `arena`.
  * Names are resolved in `context`, a module without rules, which may be NULL.
  * Returns ERR_SYNTAX and appends to `errors` on failure. */
-MUST_CHECK enum err compile_query(struct arena *arena,
-    const struct compiled *compiled, struct ast_module *context,
-    struct ast_body body, const struct rego_options *options,
+MUST_CHECK enum err compile_query(struct arena *arena, const struct compiled *compiled,
+    struct ast_module *context, struct ast_body body, const struct rego_options *options,
     struct compiled_query *ret, struct rego_errors *errors);
 /* Builds the result of compile_query() for `path`, the text of a rule's path,
  * without running the stages. Returns false if the rule is a function or the

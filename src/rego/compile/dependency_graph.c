@@ -40,8 +40,7 @@ count_in_ref(const struct ast_list *ref, struct str var)
 	size_t n = 0;
 
 	for (size_t i = 0; i < ref->n; i++)
-		n += ref->items[i]->kind == TERM_VAR &&
-		    str_eq(ref->items[i]->var, var);
+		n += ref->items[i]->kind == TERM_VAR && str_eq(ref->items[i]->var, var);
 	return n;
 }
 
@@ -50,8 +49,7 @@ static bool
 is_narrowed_to_one(const struct walk *g, const struct ast_list *ref)
 {
 	for (size_t i = 1; i < ref->n; i++) {
-		const struct known_var *known = known_vars_get(g->known,
-		    ref->items[i]);
+		const struct known_var *known = known_vars_get(g->known, ref->items[i]);
 
 		if (known != NULL && known->n > 1)
 			return false;
@@ -70,11 +68,9 @@ selects_always(const struct walk *g, const struct ast_rule *rule)
 	for (size_t i = 1; i < ref->n && i < rule->path.n; i++) {
 		const struct ast_term *part = ref->items[i];
 
-		if (part->kind == TERM_SCALAR ||
-		    rule->path.items[i]->kind != TERM_SCALAR)
+		if (part->kind == TERM_SCALAR || rule->path.items[i]->kind != TERM_SCALAR)
 			continue;
-		if (part->kind == TERM_VAR &&
-		    !var_set_has(g->bound, part->var) &&
+		if (part->kind == TERM_VAR && !var_set_has(g->bound, part->var) &&
 		    count_in_ref(ref, part->var) == 1)
 			continue;
 		if (one && known_vars_get(g->known, part) != NULL)
@@ -169,8 +165,7 @@ follow(struct walk *g, const struct rule_node *node, size_t i)
 static void
 follow_ref(struct walk *g, const struct ast_list *ref)
 {
-	if (ref->items[0]->kind != TERM_VAR ||
-	    !str_eq(ref->items[0]->var, STR("data")))
+	if (ref->items[0]->kind != TERM_VAR || !str_eq(ref->items[0]->var, STR("data")))
 		return;
 	g->ref = ref;
 	follow(g, g->compiled->root, 1);
@@ -216,12 +211,12 @@ number_rules(struct compiler *c, struct rule_graph *graph)
 	for (size_t i = 0; i < compiled->n_rules; i++) {
 		struct ast_rule *first = compiled->rules[i];
 
-		for (struct ast_rule *rule = first; rule != NULL;
-		    rule = rule->else_rule) {
+		for (struct ast_rule *rule = first; rule != NULL; rule = rule->else_rule) {
 			rule->has = first->has;
 			rule->number = (uint32_t)graph->n;
 			rule->path = rule != first && rule->head.ref == first->head.ref ?
-			    first->path : rule_path(c->arena, rule);
+			    first->path :
+			    rule_path(c->arena, rule);
 			graph->nodes[graph->n++].rule = rule;
 		}
 	}
@@ -234,9 +229,8 @@ was_in_head(const struct ast_rule *rule, const struct ast_expr *expr)
 {
 	const struct ast_term *value = rule->head.value;
 
-	return value != NULL && value->kind == TERM_VAR && expr->generated &&
-	    expr_is_eq(expr) && expr->call.items[1]->kind == TERM_VAR &&
-	    expr->call.items[2]->kind == TERM_REF &&
+	return value != NULL && value->kind == TERM_VAR && expr->generated && expr_is_eq(expr) &&
+	    expr->call.items[1]->kind == TERM_VAR && expr->call.items[2]->kind == TERM_REF &&
 	    str_eq(expr->call.items[1]->var, value->var);
 }
 
@@ -245,8 +239,7 @@ was_in_head(const struct ast_rule *rule, const struct ast_expr *expr)
 static bool
 add_plain_edges(struct walk *g, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .term = collect_plain_refs, .ctx = g,
-		.no_constants = true };
+	struct ast_visitor visitor = { .term = collect_plain_refs, .ctx = g, .no_constants = true };
 	static const struct known_vars none;
 
 	g->known = &none;
@@ -258,8 +251,7 @@ add_plain_edges(struct walk *g, struct ast_rule *rule)
 static void
 add_edges(struct compiler *c, struct walk *g, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .term = collect_refs, .ctx = g,
-		.no_constants = true };
+	struct ast_visitor visitor = { .term = collect_refs, .ctx = g, .no_constants = true };
 	struct known_vars known = { 0 };
 	struct var_set bound = { 0 };
 
@@ -286,8 +278,7 @@ add_edges(struct compiler *c, struct walk *g, struct ast_rule *rule)
 static void
 reverse_edges(struct compiler *c, struct rule_graph *graph)
 {
-	uint32_t *first = arena_zalloc(c->arena,
-	    (graph->n + 2) * sizeof(*first));
+	uint32_t *first = arena_zalloc(c->arena, (graph->n + 2) * sizeof(*first));
 
 	/* Count with an offset of two, so that the fill pass leaves each start
 	 * index in place. */
@@ -297,8 +288,7 @@ reverse_edges(struct compiler *c, struct rule_graph *graph)
 	}
 	for (size_t i = 2; i < graph->n + 2; i++)
 		first[i] += first[i - 1];
-	graph->dependents = arena_array(c->arena, first[graph->n + 1],
-	    sizeof(*graph->dependents));
+	graph->dependents = arena_array(c->arena, first[graph->n + 1], sizeof(*graph->dependents));
 	for (size_t i = 0; i < graph->n; i++) {
 		for (size_t k = 0; k < graph->nodes[i].edges.n; k++) {
 			uint32_t to = graph->nodes[i].edges.items[k].to;
@@ -347,15 +337,13 @@ location_cmp(const void *a, const void *b)
 	const struct ast_rule *y = *(struct ast_rule *const *)b;
 	int order = 0;
 
-	if (x->loc.file != y->loc.file && x->loc.file != NULL &&
-	    y->loc.file != NULL)
+	if (x->loc.file != y->loc.file && x->loc.file != NULL && y->loc.file != NULL)
 		order = strcmp(x->loc.file, y->loc.file);
 	if (order == 0)
 		order = (x->loc.row > y->loc.row) - (x->loc.row < y->loc.row);
 	if (order == 0)
 		order = (x->loc.col > y->loc.col) - (x->loc.col < y->loc.col);
-	return order != 0 ? order : (x->number > y->number) -
-	    (x->number < y->number);
+	return order != 0 ? order : (x->number > y->number) - (x->number < y->number);
 }
 
 /* Sorts rules by source location, skipping the sort if they are already in order. */
@@ -378,8 +366,8 @@ struct order_step {
 
 /* Returns a search frame with the rule's unvisited dependencies, sorted by location. */
 static struct order_step
-step_into(const struct rule_graph *graph, struct ast_rule *rule,
-    const bool *visited, struct arena *arena)
+step_into(const struct rule_graph *graph, struct ast_rule *rule, const bool *visited,
+    struct arena *arena)
 {
 	const struct rule_dependencies *node = &graph->nodes[rule->number];
 	struct order_step step = { .rule = rule,
@@ -396,9 +384,8 @@ step_into(const struct rule_graph *graph, struct ast_rule *rule,
  * depth-first search. Each rule is visited once, so `steps` needs one entry per
  * rule. */
 static size_t
-order_from(const struct rule_graph *graph, struct arena *arena,
-    struct ast_rule *start, struct order_step *steps, bool *visited,
-    struct ast_rule **order, size_t n_order)
+order_from(const struct rule_graph *graph, struct arena *arena, struct ast_rule *start,
+    struct order_step *steps, bool *visited, struct ast_rule **order, size_t n_order)
 {
 	size_t n = 0;
 	struct ast_rule *enter = visited[start->number] ? NULL : start;
@@ -439,14 +426,12 @@ graph_topological_order(const struct rule_graph *graph, struct arena *arena)
 		rules[i] = graph->nodes[i].rule;
 	sort_by_location(rules, graph->n);
 	for (size_t i = 0; i < graph->n; i++)
-		n = order_from(graph, arena, rules[i], steps, visited, order,
-		    n);
+		n = order_from(graph, arena, rules[i], steps, visited, order, n);
 	return order;
 }
 
 uint32_t *
-graph_affected(struct compiler *c, struct arena *arena,
-    const struct ast_list *ref, size_t *ret_n)
+graph_affected(struct compiler *c, struct arena *arena, const struct ast_list *ref, size_t *ret_n)
 {
 	const struct rule_graph *graph = c->compiled->graph;
 	struct walk g = walk_init(c->compiled, arena, graph->n);

@@ -8,8 +8,7 @@
 #include "rego/compile/internal.h"
 
 static struct ast_expr *
-negate_body(struct compiler *c, struct ast_body body, bool braces,
-    const struct ast_expr *from)
+negate_body(struct compiler *c, struct ast_body body, bool braces, const struct ast_expr *from)
 {
 	struct ast_expr *expr = ast_new_expr(c->arena, EXPR_NOT_BODY);
 
@@ -35,8 +34,7 @@ logic_to_not(struct compiler *c, struct ast_expr *expr)
 
 	for (size_t i = 0; i < logic.n; i++) {
 		const struct ast_operand *operand = &logic.operands[i];
-		struct ast_expr *fails = negate_body(c, operand->body,
-		    operand->braces, expr);
+		struct ast_expr *fails = negate_body(c, operand->body, operand->braces, expr);
 
 		if (expr->kind == EXPR_AND) {
 			fails = negate_expr(c, fails);

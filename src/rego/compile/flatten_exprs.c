@@ -12,8 +12,7 @@
 static bool
 check_head_ref(struct compiler *c, const struct ast_rule *rule)
 {
-	const struct rego_capabilities *capabilities =
-	    c->compiled->options.capabilities;
+	const struct rego_capabilities *capabilities = c->compiled->options.capabilities;
 	unsigned general = FEATURE_HEAD_REFS | FEATURE_V1 | FEATURE_V2, list;
 	const struct ast_term *ref = rule->head.ref;
 	size_t n = ref->list.n;
@@ -23,19 +22,18 @@ check_head_ref(struct compiler *c, const struct ast_rule *rule)
 	if ((list & general) != 0)
 		return true;
 	if ((list & FEATURE_HEAD_STRINGS) == 0 && n > 2) {
-		compile_error(c, REGO_COMPILE, &rule->loc, "rule heads with "
-		    "refs are not supported: %s", ref_text(c, ref));
+		compile_error(c, REGO_COMPILE, &rule->loc,
+		    "rule heads with refs are not supported: %s", ref_text(c, ref));
 		return false;
 	}
 	for (size_t i = 1; i < n; i++) {
 		const struct ast_term *part = ref->list.items[i];
 
 		if ((rule_kind(rule) == RULE_SINGLE_VALUE && i + 1 == n) ||
-		    (part->kind == TERM_SCALAR &&
-			part->scalar.tag == VALUE_STRING))
+		    (part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING))
 			continue;
-		compile_error(c, REGO_TYPE, &rule->loc, "rule heads with "
-		    "general refs (containing variables) are not supported: %s",
+		compile_error(c, REGO_TYPE, &rule->loc,
+		    "rule heads with general refs (containing variables) are not supported: %s",
 		    ref_text(c, ref));
 		allowed = false;
 	}
@@ -59,10 +57,8 @@ head_refs_rule(struct compiler *c, struct ast_rule *rule)
 		/* Use an unshared operator, because locals have not been renamed yet. */
 		capture->call.items[0] = make_operator(c, STR("eq"), part->loc);
 		ref->items[i] = capture->call.items[1];
-		if (i + 1 == ref->n && rule->head.key != NULL &&
-		    term_eq(rule->head.key, part))
-			rule->head.key = make_var(c, ref->items[i]->var,
-			    part->loc);
+		if (i + 1 == ref->n && rule->head.key != NULL && term_eq(rule->head.key, part))
+			rule->head.key = make_var(c, ref->items[i]->var, part->loc);
 		body_extend(c, &rule->body, capture);
 	}
 }
@@ -85,13 +81,13 @@ hoist_call(struct compiler *c, struct ast_term *term, struct exprs *support)
 	struct ast_expr *expr;
 
 	for (size_t i = 1; i < term->list.n; i++)
-		term->list.items[i] = hoist_term(c, term->list.items[i],
-		    support);
+		term->list.items[i] = hoist_term(c, term->list.items[i], support);
 	expr = expr_of_term(c, term);
 	expr->kind = EXPR_CALL;
 	expr->call = term->list;
-	*term = (struct ast_term){ .kind = TERM_VAR, .loc = term->loc,
-		.var = var_gen_new(&c->gen) };
+	*term = (struct ast_term){
+		.kind = TERM_VAR, .loc = term->loc, .var = var_gen_new(&c->gen)
+	};
 	list_append(c, &expr->call, term);
 	expr->generated = true;
 	exprs_add(c, support, expr);
@@ -116,15 +112,12 @@ hoist_ref(struct compiler *c, struct ast_term *term, struct exprs *support)
 			source_term_set(c, term->list.items[i]->var, call);
 	}
 	head = term->list.items[0];
-	if (head->kind == TERM_VAR || head->kind == TERM_SCALAR ||
-	    head->kind == TERM_REF)
+	if (head->kind == TERM_VAR || head->kind == TERM_SCALAR || head->kind == TERM_REF)
 		return;
 	capture = expr_capture(c, head);
 	exprs_add(c, support, capture);
-	source_term_set(c, capture->call.items[1]->var,
-	    ast_copy_term(c->arena, head));
-	term->list.items[0] = make_var(c, capture->call.items[1]->var,
-	    head->loc);
+	source_term_set(c, capture->call.items[1]->var, ast_copy_term(c->arena, head));
+	term->list.items[0] = make_var(c, capture->call.items[1]->var, head->loc);
 }
 
 static void
@@ -161,8 +154,7 @@ hoist_term(struct compiler *c, struct ast_term *term, struct exprs *support)
 		/* fall through */
 	case TERM_ARRAY:
 		for (size_t i = 0; i < term->list.n; i++)
-			term->list.items[i] = hoist_term(c, term->list.items[i],
-			    support);
+			term->list.items[i] = hoist_term(c, term->list.items[i], support);
 		break;
 	case TERM_OBJECT:
 		ast_term_sort(c->scratch, term);
@@ -184,8 +176,8 @@ hoist_term(struct compiler *c, struct ast_term *term, struct exprs *support)
 
 /* Hoists a term of `expr`. The hoisted expressions inherit its `with` modifiers. */
 static struct ast_term *
-hoist_operand(struct compiler *c, const struct ast_expr *expr,
-    struct ast_term *term, struct exprs *out)
+hoist_operand(struct compiler *c, const struct ast_expr *expr, struct ast_term *term,
+    struct exprs *out)
 {
 	size_t from = out->list.n;
 
@@ -205,10 +197,8 @@ hoist_every(struct compiler *c, struct ast_expr *expr, struct exprs *out)
 
 	capture->with = expr->with;
 	capture->n_with = expr->n_with;
-	every->domain = make_var(c, capture->call.items[1]->var,
-	    every->domain->loc);
-	capture->call.items[2] = hoist_operand(c, capture,
-	    capture->call.items[2], out);
+	every->domain = make_var(c, capture->call.items[1]->var, every->domain->loc);
+	capture->call.items[2] = hoist_operand(c, capture, capture->call.items[2], out);
 	exprs_add(c, out, capture);
 	expr_terms_body(c, &every->body);
 	exprs_add(c, out, expr);
@@ -225,8 +215,7 @@ hoist_expr(struct compiler *c, struct ast_expr *expr, struct exprs *out)
 		break;
 	case EXPR_CALL:
 		for (size_t i = 1; i < expr->call.n; i++)
-			expr->call.items[i] = hoist_operand(c, expr,
-			    expr->call.items[i], out);
+			expr->call.items[i] = hoist_operand(c, expr, expr->call.items[i], out);
 		break;
 	case EXPR_EVERY:
 		hoist_every(c, expr, out);
@@ -259,8 +248,7 @@ expr_terms_rule(struct compiler *c, struct ast_rule *rule)
 	struct exprs support = { 0 };
 
 	for (size_t i = 0; i < head->args.n; i++)
-		head->args.items[i] = hoist_term(c, head->args.items[i],
-		    &support);
+		head->args.items[i] = hoist_term(c, head->args.items[i], &support);
 	if (head->key != NULL)
 		head->key = hoist_term(c, head->key, &support);
 	if (head->value != NULL)
@@ -278,8 +266,7 @@ stage_expr_terms(struct compiler *c, struct ast_module *module)
 /* Refs in comprehension heads and rule heads */
 
 static void
-capture_if_eval(struct compiler *c, struct ast_term **term,
-    struct ast_body *body)
+capture_if_eval(struct compiler *c, struct ast_term **term, struct ast_body *body)
 {
 	struct ast_expr *capture;
 
@@ -305,8 +292,7 @@ comp_term(struct ast_visitor *visitor, struct ast_term *term)
 void
 comp_terms_body(struct compiler *c, struct ast_body *body)
 {
-	struct ast_visitor visitor = { .term = comp_term, .ctx = c,
-		.no_constants = true };
+	struct ast_visitor visitor = { .term = comp_term, .ctx = c, .no_constants = true };
 
 	ast_walk_body(&visitor, body);
 }
@@ -314,8 +300,7 @@ comp_terms_body(struct compiler *c, struct ast_body *body)
 static void
 comp_terms_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .term = comp_term, .ctx = c,
-		.no_constants = true };
+	struct ast_visitor visitor = { .term = comp_term, .ctx = c, .no_constants = true };
 
 	ast_walk_rule(&visitor, rule);
 }
@@ -366,8 +351,8 @@ equals_body(struct compiler *c, struct ast_body *body)
 /* Refs and comprehensions in operands */
 
 static struct ast_term *
-capture_dynamic(struct compiler *c, const struct ast_expr *expr,
-    struct ast_term *term, struct exprs *out)
+capture_dynamic(struct compiler *c, const struct ast_expr *expr, struct ast_term *term,
+    struct exprs *out)
 {
 	struct ast_expr *capture = expr_capture(c, term);
 
@@ -379,8 +364,8 @@ capture_dynamic(struct compiler *c, const struct ast_expr *expr,
 }
 
 static struct ast_term *
-hoist_dynamic(struct compiler *c, const struct ast_expr *expr,
-    struct ast_term *term, struct exprs *out)
+hoist_dynamic(struct compiler *c, const struct ast_expr *expr, struct ast_term *term,
+    struct exprs *out)
 {
 	if (term->is_constant)
 		return term;
@@ -392,16 +377,14 @@ hoist_dynamic(struct compiler *c, const struct ast_expr *expr,
 		return term;
 	case TERM_REF:
 		for (size_t i = 1; i < term->list.n; i++)
-			term->list.items[i] = hoist_dynamic(c, expr,
-			    term->list.items[i], out);
+			term->list.items[i] = hoist_dynamic(c, expr, term->list.items[i], out);
 		return capture_dynamic(c, expr, term, out);
 	case TERM_SET:
 		ast_term_sort(c->scratch, term);
 		/* fall through */
 	case TERM_ARRAY:
 		for (size_t i = 0; i < term->list.n; i++)
-			term->list.items[i] = hoist_dynamic(c, expr,
-			    term->list.items[i], out);
+			term->list.items[i] = hoist_dynamic(c, expr, term->list.items[i], out);
 		return term;
 	case TERM_OBJECT:
 		ast_term_sort(c->scratch, term);
@@ -423,13 +406,12 @@ hoist_dynamic(struct compiler *c, const struct ast_expr *expr,
 
 /* Hoists from inside a term, but leaves a top-level ref or comprehension in place. */
 static struct ast_term *
-hoist_dynamic_children(struct compiler *c, const struct ast_expr *expr,
-    struct ast_term *term, struct exprs *out)
+hoist_dynamic_children(struct compiler *c, const struct ast_expr *expr, struct ast_term *term,
+    struct exprs *out)
 {
 	if (term->kind == TERM_REF) {
 		for (size_t i = 1; i < term->list.n; i++)
-			term->list.items[i] = hoist_dynamic(c, expr,
-			    term->list.items[i], out);
+			term->list.items[i] = hoist_dynamic(c, expr, term->list.items[i], out);
 		return term;
 	}
 	if (ast_is_comp(term)) {
@@ -452,14 +434,12 @@ dynamic_expr(struct compiler *c, struct ast_expr *expr, struct exprs *out)
 		for (size_t i = 1; i < expr->call.n; i++) {
 			struct ast_term **operand = &expr->call.items[i];
 
-			*operand = eq ?
-			    hoist_dynamic_children(c, expr, *operand, out) :
-			    hoist_dynamic(c, expr, *operand, out);
+			*operand = eq ? hoist_dynamic_children(c, expr, *operand, out) :
+					hoist_dynamic(c, expr, *operand, out);
 		}
 		break;
 	case EXPR_EVERY:
-		expr->every->domain = hoist_dynamic(c, expr, expr->every->domain,
-		    out);
+		expr->every->domain = hoist_dynamic(c, expr, expr->every->domain, out);
 		dynamic_terms_body(c, &expr->every->body);
 		break;
 	case EXPR_NOT_BODY:

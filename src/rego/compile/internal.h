@@ -65,8 +65,7 @@ bool compile_check_body_size(struct compiler *c, const struct ast_body *body);
 /* Callbacks that process a module, a rule, or a rule with its `else` chain. */
 typedef void compile_module_fn(struct compiler *c, struct ast_module *module);
 typedef void compile_rule_fn(struct compiler *c, struct ast_rule *rule);
-typedef void compile_chain_fn(struct compiler *c, struct ast_rule *first,
-    void *ctx);
+typedef void compile_chain_fn(struct compiler *c, struct ast_rule *first, void *ctx);
 
 /* Sets HAS_* flags on the current rule. They also cover its `else` branches. */
 void compile_set_flags(struct compiler *c, unsigned has);
@@ -82,19 +81,18 @@ compile_has(const struct compiler *c, unsigned has)
 void compile_prefetch(const struct compiler *c, struct ast_rule *const *at,
     struct ast_rule *const *end);
 /* Calls `fn` for each rule of the module that passes the stage's filter. */
-void compile_each_chain(struct compiler *c, struct ast_module *module,
-    compile_chain_fn *fn, void *ctx);
+void compile_each_chain(struct compiler *c, struct ast_module *module, compile_chain_fn *fn,
+    void *ctx);
 /* Calls `fn` for each rule that passes the stage's filter, and for each of its
  * `else` branches. */
-void compile_each_rule(struct compiler *c, struct ast_module *module,
-    compile_rule_fn *fn);
+void compile_each_rule(struct compiler *c, struct ast_module *module, compile_rule_fn *fn);
 
 /* Reports an error that stops the compilation after this stage. */
-void compile_error(struct compiler *c, enum rego_code code,
-    const struct ast_loc *loc, const char *fmt, ...) PRINTF_LIKE(4, 5);
+void compile_error(struct compiler *c, enum rego_code code, const struct ast_loc *loc,
+    const char *fmt, ...) PRINTF_LIKE(4, 5);
 /* Reports an error but lets later stages run, so that they can find more. */
-void compile_error_nonfatal(struct compiler *c, enum rego_code code,
-    const struct ast_loc *loc, const char *fmt, ...) PRINTF_LIKE(4, 5);
+void compile_error_nonfatal(struct compiler *c, enum rego_code code, const struct ast_loc *loc,
+    const char *fmt, ...) PRINTF_LIKE(4, 5);
 
 /* Details of an error, as text lines (NULL if there are none) and as JSON. */
 struct error_details {
@@ -102,9 +100,8 @@ struct error_details {
 };
 
 /* Reports a non-fatal error with details. */
-void compile_error_details(struct compiler *c, enum rego_code code,
-    const struct ast_loc *loc, struct error_details details,
-    const char *fmt, ...) PRINTF_LIKE(5, 6);
+void compile_error_details(struct compiler *c, enum rego_code code, const struct ast_loc *loc,
+    struct error_details details, const char *fmt, ...) PRINTF_LIKE(5, 6);
 
 /* Stages */
 
@@ -192,8 +189,7 @@ void stage_data_conflicts(struct compiler *c);
 /* Single-body forms of the stages, for queries */
 
 /* Normalizes syntax variants and sets the HAS_* flags. */
-void normalize_body(struct compiler *c, struct ast_body *body,
-    bool not_keyword);
+void normalize_body(struct compiler *c, struct ast_body *body, bool not_keyword);
 /* Resolves the names in a query against `c->module`. */
 void resolve_query(struct compiler *c, struct ast_body *body);
 
@@ -210,8 +206,7 @@ void templates_body(struct compiler *c, struct ast_body *body);
 void void_calls_body(struct compiler *c, struct ast_body *body);
 
 /* Erases or rewrites print() calls. `safe` holds the variables bound outside. */
-void print_calls_body(struct compiler *c, struct ast_body *body,
-    const struct var_set *safe);
+void print_calls_body(struct compiler *c, struct ast_body *body, const struct var_set *safe);
 
 /* Hoists nested calls into separate expressions. */
 void expr_terms_body(struct compiler *c, struct ast_body *body);
@@ -226,8 +221,8 @@ void with_values_body(struct compiler *c, struct ast_body *body);
 void undefined_funcs_body(struct compiler *c, struct ast_body *body);
 /* Reorders a body for safety. `safe` holds the variables bound outside, and
  * `scope` is appended to error messages. */
-void safety_body(struct compiler *c, struct ast_body *body,
-    const struct var_set *safe, const char *scope);
+void safety_body(struct compiler *c, struct ast_body *body, const struct var_set *safe,
+    const char *scope);
 
 /* Rewrites `==` as `=` in a query for partial evaluation. */
 void equals_body(struct compiler *c, struct ast_body *body);
@@ -242,8 +237,7 @@ void types_body(struct compiler *c, struct ast_body *body);
 void deprecated_body(struct compiler *c, struct ast_body *body);
 
 /* Adds the variables that `:=` and `some` declare outside of comprehensions. */
-void declared_vars(struct arena *arena, const struct ast_body *body,
-    struct var_set *set);
+void declared_vars(struct arena *arena, const struct ast_body *body, struct var_set *set);
 
 /* AST helpers (ast_helpers.c). New nodes live in `c->arena`. */
 
@@ -253,32 +247,27 @@ void root_var_to_ref(struct compiler *c, struct ast_term *term);
 void root_vars(struct compiler *c, struct var_set *set);
 
 /* Creates a variable term. */
-struct ast_term *make_var(struct compiler *c, struct str var,
-    const struct ast_loc *loc);
+struct ast_term *make_var(struct compiler *c, struct str var, const struct ast_loc *loc);
 
 /* Creates a string term that borrows `s`. */
-struct ast_term *make_string(struct compiler *c, struct str s,
-    const struct ast_loc *loc);
+struct ast_term *make_string(struct compiler *c, struct str s, const struct ast_loc *loc);
 
 /* Creates the term `true`. */
 struct ast_term *make_true(struct compiler *c, const struct ast_loc *loc);
 /* Creates an operator, which is a ref of one variable. */
-struct ast_term *make_operator(struct compiler *c, struct str name,
-    const struct ast_loc *loc);
+struct ast_term *make_operator(struct compiler *c, struct str name, const struct ast_loc *loc);
 
 /* Copies an array of term pointers into a new list. */
-struct ast_list make_list(struct compiler *c, struct ast_term *const *items,
-    size_t n);
+struct ast_list make_list(struct compiler *c, struct ast_term *const *items, size_t n);
 
 /* Appends to a list by copying it, so lists that share its array do not change. */
-void list_append(struct compiler *c, struct ast_list *list,
-    struct ast_term *item);
+void list_append(struct compiler *c, struct ast_list *list, struct ast_term *item);
 
 /* Creates an expression that consists of one term. */
 struct ast_expr *expr_of_term(struct compiler *c, struct ast_term *term);
 /* Creates `left = right`. All such expressions share one operator term. */
-struct ast_expr *expr_eq(struct compiler *c, struct ast_term *left,
-    struct ast_term *right, const struct ast_loc *loc);
+struct ast_expr *expr_eq(struct compiler *c, struct ast_term *left, struct ast_term *right,
+    const struct ast_loc *loc);
 /* Creates `local = term` with a fresh variable, marked as generated. */
 struct ast_expr *expr_capture(struct compiler *c, struct ast_term *term);
 
@@ -296,21 +285,17 @@ exprs_add(struct compiler *c, struct exprs *exprs, struct ast_expr *expr)
 }
 
 /* Replaces the expressions of a body and renumbers them. */
-void body_set(struct compiler *c, struct ast_body *body,
-    const struct exprs *exprs);
+void body_set(struct compiler *c, struct ast_body *body, const struct exprs *exprs);
 
 /* Creates a body with one expression. */
 struct ast_body body_of_expr(struct compiler *c, struct ast_expr *expr);
 /* Appends an expression to a body, replacing a lone `true`. */
-void body_extend(struct compiler *c, struct ast_body *body,
-    struct ast_expr *expr);
+void body_extend(struct compiler *c, struct ast_body *body, struct ast_expr *expr);
 /* Appends several expressions to a body, replacing a lone `true`. */
-void body_extend_all(struct compiler *c, struct ast_body *body,
-    const struct exprs *extra);
+void body_extend_all(struct compiler *c, struct ast_body *body, const struct exprs *extra);
 
 /* Records the term that a generated variable replaces. */
-void source_term_set(struct compiler *c, struct str var,
-    const struct ast_term *term);
+void source_term_set(struct compiler *c, struct str var, const struct ast_term *term);
 
 /* Returns the term that a generated variable replaces, or NULL if there is none
  * or `show_source_terms` is false. */
@@ -369,19 +354,17 @@ const char *list_text(struct compiler *c, const struct ast_list *ref, size_t n);
 struct str var_text(struct compiler *c, struct str var);
 
 /* Returns the builtin that a ref or a variable names, or NULL. */
-const struct builtin *compile_builtin(struct compiler *c,
-    const struct ast_term *operator);
+const struct builtin *compile_builtin(struct compiler *c, const struct ast_term *operator);
 /* Returns the arity of a function or builtin, or -1 if it is undefined. */
 int compile_arity(struct compiler *c, const struct ast_term *operator);
 /* Returns the arity like compile_arity(), given the result of compile_builtin(). */
 int compile_arity_resolved(struct compiler *c, const struct ast_term *operator,
-    const struct builtin *builtin);
+    const struct builtin * builtin);
 /* Reports a builtin call with too many or too few operands. */
 void typing_arity_error(struct compiler *c, const struct ast_expr *expr,
     const struct builtin *builtin);
 /* Returns the node at exactly this path if it has rules, or else NULL. */
-const struct rule_node *compile_rules_exact(struct compiler *c,
-    const struct ast_term *ref);
+const struct rule_node *compile_rules_exact(struct compiler *c, const struct ast_term *ref);
 /* Returns data.<package>.<current head ref> in `arena`. */
 struct ast_list rule_path(struct arena *arena, const struct ast_rule *rule);
 
@@ -397,5 +380,5 @@ void logic_to_not(struct compiler *c, struct ast_expr *expr);
 /* output_vars.c */
 
 /* Adds to `ret` the variables that `expr` binds, given that `safe` is bound. */
-void expr_output_vars(struct compiler *c, struct ast_expr *expr,
-    const struct var_set *safe, struct var_set *ret);
+void expr_output_vars(struct compiler *c, struct ast_expr *expr, const struct var_set *safe,
+    struct var_set *ret);

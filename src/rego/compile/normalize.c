@@ -53,8 +53,8 @@ normalize_term(struct ast_visitor *visitor, struct ast_term *term)
 		if (term->list.items[0]->kind != TERM_VAR)
 			return false;
 		record_var(c, term->list.items[0]->var);
-		ast_walk_list(visitor, &(struct ast_list){ term->list.items + 1,
-		    term->list.n - 1 });
+		ast_walk_list(visitor,
+		    &(struct ast_list){ term->list.items + 1, term->list.n - 1 });
 		return true;
 	case TERM_ARRAY:
 	case TERM_SET:
@@ -103,8 +103,7 @@ normalize_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 		compile_set_flags(n->c, HAS_WITH);
 	if (expr->negated && n->not_keyword)
 		negation_to_body(n->c, expr);
-	if (expr->kind == EXPR_EVERY || expr->kind == EXPR_NOT_BODY ||
-	    ast_is_logic(expr))
+	if (expr->kind == EXPR_EVERY || expr->kind == EXPR_NOT_BODY || ast_is_logic(expr))
 		compile_set_flags(n->c, HAS_BODIES);
 	if (expr->kind != EXPR_SOME || expr->symbols.items[0]->kind != TERM_VAR)
 		return false;
@@ -117,15 +116,15 @@ normalize_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static bool
 check_body(struct ast_visitor *visitor, struct ast_body *body)
 {
-	return !compile_check_body_size(((struct normalizer *)visitor->ctx)->c,
-	    body);
+	return !compile_check_body_size(((struct normalizer *)visitor->ctx)->c, body);
 }
 
 static struct ast_visitor
 normalize_visitor(struct normalizer *n)
 {
-	return (struct ast_visitor){ .term = normalize_term,
-		.expr = normalize_expr, .ctx = n, .no_constants = true };
+	return (struct ast_visitor){
+		.term = normalize_term, .expr = normalize_expr, .ctx = n, .no_constants = true
+	};
 }
 
 void
@@ -149,8 +148,7 @@ unshare_head(struct compiler *c, struct ast_head *head)
 		head->ref = ast_copy_term(c->arena, head->ref);
 	head->args = make_list(c, head->args.items, head->args.n);
 	for (size_t i = 0; i < head->args.n; i++)
-		head->args.items[i] = ast_copy_term(c->arena,
-		    head->args.items[i]);
+		head->args.items[i] = ast_copy_term(c->arena, head->args.items[i]);
 }
 
 static void
@@ -166,15 +164,13 @@ set_head_flags(struct compiler *c, const struct ast_head *head)
 static void
 normalize_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct normalizer n = { c,
-		c->module->not_keyword || c->options->not_keyword };
+	struct normalizer n = { c, c->module->not_keyword || c->options->not_keyword };
 	struct ast_visitor visitor = normalize_visitor(&n);
 
 	rule->module = c->module;
-	if (rule->module->package->list.n + rule->head.ref->list.n >
-	    COMPILE_PATH_MAX)
-		compile_error(c, REGO_COMPILE, &rule->head.loc,
-		    "path has more than %d parts", COMPILE_PATH_MAX);
+	if (rule->module->package->list.n + rule->head.ref->list.n > COMPILE_PATH_MAX)
+		compile_error(c, REGO_COMPILE, &rule->head.loc, "path has more than %d parts",
+		    COMPILE_PATH_MAX);
 	unshare_head(c, &rule->head);
 	visitor.body = check_body;
 	ast_walk_rule(&visitor, rule);
@@ -185,8 +181,8 @@ void
 stage_normalize(struct compiler *c, struct ast_module *module)
 {
 	if (module->package->list.n > COMPILE_PATH_MAX)
-		compile_error(c, REGO_COMPILE, module->package->loc,
-		    "path has more than %d parts", COMPILE_PATH_MAX);
+		compile_error(c, REGO_COMPILE, module->package->loc, "path has more than %d parts",
+		    COMPILE_PATH_MAX);
 	else
 		compile_each_rule(c, module, normalize_rule);
 }

@@ -4,8 +4,7 @@
 #include "rego/compile/unify_safety.h"
 
 bool
-ref_is_safe(struct arena *arena, struct ast_term *ref,
-    const struct var_set *safe)
+ref_is_safe(struct arena *arena, struct ast_term *ref, const struct var_set *safe)
 {
 	struct ast_term *head = ref->list.items[0];
 	struct var_set vars = { 0 };
@@ -39,12 +38,11 @@ output_term(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 static void
-term_output_vars(struct arena *arena, struct ast_expr *expr,
-    const struct var_set *safe, struct var_set *ret)
+term_output_vars(struct arena *arena, struct ast_expr *expr, const struct var_set *safe,
+    struct var_set *ret)
 {
 	struct outputs o = { arena, safe, ret };
-	struct ast_visitor visitor = { .term = output_term, .ctx = &o,
-		.no_constants = true };
+	struct ast_visitor visitor = { .term = output_term, .ctx = &o, .no_constants = true };
 
 	if (expr->kind == EXPR_EVERY)
 		ast_walk_term(&visitor, expr->every->domain);
@@ -70,21 +68,20 @@ binds_only_left(const struct ast_expr *expr, const struct var_set *safe)
 }
 
 static void
-eq_output_vars(struct compiler *c, struct ast_expr *expr,
-    const struct var_set *safe, struct var_set *ret)
+eq_output_vars(struct compiler *c, struct ast_expr *expr, const struct var_set *safe,
+    struct var_set *ret)
 {
 	struct arena *passing = c->temp;
 	struct var_set own = { 0 }, basis = { 0 }, left = { 0 }, unified = { 0 };
 
 	if (binds_only_left(expr, safe)) {
 		if (!var_set_has(safe, expr->call.items[1]->var))
-			(void)var_set_add(c->scratch, ret,
-			    expr->call.items[1]->var);
+			(void)var_set_add(c->scratch, ret, expr->call.items[1]->var);
 		return;
 	}
 	/* The safe set can be large, so copy only this expression's variables. */
 	vars_collect_list(passing, &own, VARS_SKIP_CLOSURES, &expr->call, 1);
-	VAR_SET_EACH(e, &own) {
+	VAR_SET_EACH (e, &own) {
 		if (var_set_has(safe, e->var))
 			(void)var_set_add(passing, &basis, e->var);
 	}
@@ -92,13 +89,12 @@ eq_output_vars(struct compiler *c, struct ast_expr *expr,
 	/* The variables that `:=` binds cannot make its right side safe. */
 	if (expr->from_assignment) {
 		vars_collect_term(passing, &left, 0, expr->call.items[1]);
-		VAR_SET_EACH(e, &left)
-		var_set_remove(&basis, e->var);
+		VAR_SET_EACH (e, &left)
+			var_set_remove(&basis, e->var);
 	}
-	unify_outputs(passing, &basis, expr->call.items[1], expr->call.items[2],
-	    &unified);
+	unify_outputs(passing, &basis, expr->call.items[1], expr->call.items[2], &unified);
 	var_set_add_all(passing, &basis, &unified);
-	VAR_SET_EACH(e, &basis) {
+	VAR_SET_EACH (e, &basis) {
 		if (!var_set_has(safe, e->var))
 			(void)var_set_add(c->scratch, ret, e->var);
 	}
@@ -107,11 +103,11 @@ eq_output_vars(struct compiler *c, struct ast_expr *expr,
 
 /* Operands beyond a call's arity are outputs once its inputs are safe. */
 static void
-call_output_vars(struct compiler *c, struct ast_expr *expr,
-    const struct var_set *safe, struct var_set *ret)
+call_output_vars(struct compiler *c, struct ast_expr *expr, const struct var_set *safe,
+    struct var_set *ret)
 {
-	const unsigned skip = VARS_SKIP_CLOSURES | VARS_SKIP_SETS |
-	    VARS_SKIP_OBJECT_KEYS | VARS_SKIP_REF_HEAD;
+	const unsigned skip = VARS_SKIP_CLOSURES | VARS_SKIP_SETS | VARS_SKIP_OBJECT_KEYS |
+	    VARS_SKIP_REF_HEAD;
 	int arity = compile_arity(c, expr->call.items[0]);
 	struct var_set outputs = { 0 }, inputs = { 0 };
 	struct ast_list operands = expr->call;
@@ -122,20 +118,18 @@ call_output_vars(struct compiler *c, struct ast_expr *expr,
 	if ((size_t)arity + 1 < operands.n) {
 		operands.n = (size_t)arity + 1;
 		vars_collect_list(c->scratch, &inputs, skip, &operands, 1);
-		VAR_SET_EACH(e, &inputs) {
-			if (!var_set_has(&outputs, e->var) &&
-			    !var_set_has(safe, e->var))
+		VAR_SET_EACH (e, &inputs) {
+			if (!var_set_has(&outputs, e->var) && !var_set_has(safe, e->var))
 				return;
 		}
-		vars_collect_list(c->scratch, &outputs, skip, &expr->call,
-		    (size_t)arity + 1);
+		vars_collect_list(c->scratch, &outputs, skip, &expr->call, (size_t)arity + 1);
 	}
 	var_set_add_all(c->scratch, ret, &outputs);
 }
 
 void
-expr_output_vars(struct compiler *c, struct ast_expr *expr,
-    const struct var_set *safe, struct var_set *ret)
+expr_output_vars(struct compiler *c, struct ast_expr *expr, const struct var_set *safe,
+    struct var_set *ret)
 {
 	if (expr->negated || expr->kind == EXPR_NOT_BODY)
 		return;

@@ -19,8 +19,7 @@ iterates_term(struct ast_visitor *visitor, struct ast_term *term)
 	head = term->list.items[0];
 	if (term->list.n == 1 && head->kind == TERM_VAR) {
 		builtin = builtin_find(head->var);
-		*found |= builtin != NULL &&
-		    (builtin->flags & BUILTIN_RELATION) != 0;
+		*found |= builtin != NULL && (builtin->flags & BUILTIN_RELATION) != 0;
 	}
 	return *found;
 }
@@ -67,25 +66,22 @@ capture_value(struct compiler *c, struct ast_expr *expr, struct str name)
 static bool
 declares_only(const struct ast_expr *expr)
 {
-	return expr->kind == EXPR_SOME &&
-	    expr->symbols.items[0]->kind == TERM_VAR;
+	return expr->kind == EXPR_SOME && expr->symbols.items[0]->kind == TERM_VAR;
 }
 
 /* Captures the value of each expression in a variable. If the query iterates or
  * has several expressions, the value must also not be false. `written` receives
  * the source expressions in order. */
 static void
-capture_values(struct compiler *c, struct ast_body *body,
-    struct compiled_query *query, struct ast_body *written)
+capture_values(struct compiler *c, struct ast_body *body, struct compiled_query *query,
+    struct ast_body *written)
 {
 	bool check = iterates(body) || body->n > 1;
 	struct exprs out = { 0 };
 
-	written->exprs = arena_array(c->arena, body->n,
-	    sizeof(*written->exprs));
+	written->exprs = arena_array(c->arena, body->n, sizeof(*written->exprs));
 	query->exprs = arena_zalloc(c->arena, body->n * sizeof(struct str));
-	query->expr_locs = arena_array(c->arena, body->n,
-	    sizeof(struct ast_loc));
+	query->expr_locs = arena_array(c->arena, body->n, sizeof(struct ast_loc));
 	for (size_t i = 0; i < body->n; i++)
 		exprs_add(c, &out, body->exprs[i]);
 	for (size_t i = 0; i < body->n; i++) {
@@ -97,11 +93,9 @@ capture_values(struct compiler *c, struct ast_body *body,
 			continue;
 		query->expr_locs[query->n_exprs++] = *expr->loc;
 		written->exprs[written->n++] = expr;
-		if (expr->negated || expr_is(expr, "assign") ||
-		    expr_is(expr, "eq"))
+		if (expr->negated || expr_is(expr, "assign") || expr_is(expr, "eq"))
 			continue;
-		name = ast_numbered_name(c->arena, STR("$term"),
-		    (unsigned)i + 1, STR(""));
+		name = ast_numbered_name(c->arena, STR("$term"), (unsigned)i + 1, STR(""));
 		var = capture_value(c, expr, name);
 		if (var == NULL)
 			continue;
@@ -118,8 +112,8 @@ capture_values(struct compiler *c, struct ast_body *body,
 /* Sorts the result expressions into evaluation order, and drops those that a
  * stage removed. */
 static void
-order_exprs(struct compiler *c, const struct ast_body *body,
-    const struct ast_body *written, struct compiled_query *query)
+order_exprs(struct compiler *c, const struct ast_body *body, const struct ast_body *written,
+    struct compiled_query *query)
 {
 	struct str *exprs = arena_array(c->arena, written->n, sizeof(*exprs));
 	struct ast_loc *locs = arena_array(c->arena, written->n, sizeof(*locs));
@@ -141,21 +135,18 @@ order_exprs(struct compiler *c, const struct ast_body *body,
 
 /* Collects the variables of the result bindings, with their source names. */
 static void
-collect_result_vars(struct compiler *c, struct ast_body *body,
-    struct compiled_query *query)
+collect_result_vars(struct compiler *c, struct ast_body *body, struct compiled_query *query)
 {
 	struct var_set vars = { 0 };
 
 	vars_collect_body(c->scratch, &vars, VARS_SAFETY, body);
 	query->vars = arena_array(c->arena, vars.n, sizeof(*query->vars));
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		struct str name = var_text(c, e->var);
 
-		if (var_is_root(e->var) || var_is_wildcard(name) ||
-		    var_is_generated(name))
+		if (var_is_root(e->var) || var_is_wildcard(name) || var_is_generated(name))
 			continue;
-		query->vars[query->n_vars++] =
-		    (struct query_var){ .var = e->var, .name = name };
+		query->vars[query->n_vars++] = (struct query_var){ .var = e->var, .name = name };
 	}
 }
 
@@ -207,8 +198,7 @@ is_plain_rule_ref(const struct compiled *compiled, const struct ast_body *body)
 	const struct ast_expr *expr = body->exprs[0];
 	const struct rule_node *node;
 
-	if (body->n != 1 || expr->kind != EXPR_TERM || expr->negated ||
-	    expr->n_with > 0)
+	if (body->n != 1 || expr->kind != EXPR_TERM || expr->negated || expr->n_with > 0)
 		return false;
 	node = compiled_find(compiled, expr->term);
 	if (node == NULL || node->n_rules == 0 || node->rules[0]->head.has_args)
@@ -223,15 +213,13 @@ static void
 run_stages(struct compiler *c, struct ast_body *body)
 {
 	for (size_t i = 0; i < ARRAY_LEN(query_stages) && !c->fatal; i++)
-		if (query_stages[i].needs == 0 ||
-		    compile_has(c, query_stages[i].needs))
+		if (query_stages[i].needs == 0 || compile_has(c, query_stages[i].needs))
 			query_stages[i].fn(c, body);
 }
 
 enum err
-compile_query(struct arena *arena, const struct compiled *compiled,
-    struct ast_module *context, struct ast_body body,
-    const struct rego_options *options, struct compiled_query *ret,
+compile_query(struct arena *arena, const struct compiled *compiled, struct ast_module *context,
+    struct ast_body body, const struct rego_options *options, struct compiled_query *ret,
     struct rego_errors *errors)
 {
 	struct compiled_query query = { 0 };
@@ -251,8 +239,7 @@ compile_query(struct arena *arena, const struct compiled *compiled,
 	};
 
 	if (body.n == 0)
-		compile_error(&c, REGO_COMPILE, NULL,
-		    "empty query cannot be compiled");
+		compile_error(&c, REGO_COMPILE, NULL, "empty query cannot be compiled");
 	if (!c.fatal && compile_check_body_size(&c, &body)) {
 		normalize_body(&c, &body, false);
 		if (context != NULL)
@@ -291,7 +278,9 @@ compile_rule_query(struct arena *arena, const struct compiled *compiled,
 	if (!is_plain_rule_ref(compiled, &body))
 		return false;
 	body.exprs = arena_memdup(arena, &expr, sizeof(expr));
-	*ret = (struct compiled_query){ .body = body, .expr_locs = loc, .n_exprs = 1,
+	*ret = (struct compiled_query){ .body = body,
+		.expr_locs = loc,
+		.n_exprs = 1,
 		.exprs = &capture_value(&c, expr, STR("$term1"))->var };
 	return true;
 }

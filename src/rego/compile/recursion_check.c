@@ -24,8 +24,7 @@ struct frame {
 
 /* Searches for a path from `start` back to itself. Returns its length, or 0. */
 static size_t
-search_cycle(struct cycles *g, size_t start, bool static_only,
-    struct frame *path)
+search_cycle(struct cycles *g, size_t start, bool static_only, struct frame *path)
 {
 	size_t n = 0;
 
@@ -72,9 +71,8 @@ enum { CONDITIONS_MAX = 2 }; /* Conditions shown in a message. */
  * once per variable. Returns false if there are none or too many, or if a
  * variable needs two values or an impossible one. */
 static bool
-find_conditions(struct compiler *c, const struct ast_rule *rule,
-    const struct ast_list *ref, const struct ast_rule *target,
-    size_t parts[CONDITIONS_MAX], size_t *ret_n)
+find_conditions(struct compiler *c, const struct ast_rule *rule, const struct ast_list *ref,
+    const struct ast_rule *target, size_t parts[CONDITIONS_MAX], size_t *ret_n)
 {
 	size_t n = 0;
 
@@ -82,8 +80,7 @@ find_conditions(struct compiler *c, const struct ast_rule *rule,
 		const struct ast_term *part = target->path.items[k];
 		size_t i = 0;
 
-		if (ref->items[k]->kind == TERM_SCALAR ||
-		    part->kind != TERM_SCALAR ||
+		if (ref->items[k]->kind == TERM_SCALAR || part->kind != TERM_SCALAR ||
 		    origin_is_constant(c, rule, ref, k))
 			continue;
 		while (i < n && !term_eq(ref->items[parts[i]], ref->items[k]))
@@ -92,8 +89,7 @@ find_conditions(struct compiler *c, const struct ast_rule *rule,
 			return false;
 		if (i < n)
 			continue;
-		if (n == CONDITIONS_MAX ||
-		    !origin_admits(c, rule, ref, k, part->scalar))
+		if (n == CONDITIONS_MAX || !origin_admits(c, rule, ref, k, part->scalar))
 			return false;
 		parts[n++] = k;
 	}
@@ -113,8 +109,7 @@ explain(struct cycles *g, const struct frame *path, size_t i, struct buf *out)
 	bool has_conditions = find_conditions(g->c, rule, ref, target, parts, &n);
 
 	g->c->show_source_terms = true;
-	buf_printf(out, " (%s",
-	    list_text(g->c, ref, MIN(ref->n, target->path.n)));
+	buf_printf(out, " (%s", list_text(g->c, ref, MIN(ref->n, target->path.n)));
 	if (i > 0)
 		buf_printf(out, " in %s", rule_text(g, rule));
 	buf_printf(out, " %s %s", has_conditions ? "refers to" : "could refer to",
@@ -141,14 +136,12 @@ report_cycle(struct cycles *g, size_t start, const struct frame *path, size_t n)
 			first_dynamic = i;
 	}
 	for (size_t i = 0; i < n; i++)
-		buf_printf(&text, "%s -> ",
-		    rule_text(g, g->nodes[path[i].node].rule));
+		buf_printf(&text, "%s -> ", rule_text(g, g->nodes[path[i].node].rule));
 	buf_add_c(&text, rule_text(g, rule));
 	if (first_dynamic < n)
 		explain(g, path, first_dynamic, &text);
-	compile_error(g->c, REGO_RECURSION, &rule->loc,
-	    "rule %s %s recursive: %s", rule_text(g, rule),
-	    first_dynamic < n ? "may be" : "is", buf_cstr(&text));
+	compile_error(g->c, REGO_RECURSION, &rule->loc, "rule %s %s recursive: %s",
+	    rule_text(g, rule), first_dynamic < n ? "may be" : "is", buf_cstr(&text));
 	buf_fini(&text);
 }
 

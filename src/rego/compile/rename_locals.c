@@ -30,8 +30,7 @@ struct locals {
 	const struct scope *args;
 };
 
-static void local_body(struct locals *l, struct ast_body *body,
-    const struct var_set *used);
+static void local_body(struct locals *l, struct ast_body *body, const struct var_set *used);
 
 /* Scopes */
 
@@ -47,12 +46,10 @@ static struct declaration *
 scope_get_or_add(struct locals *l, struct str var)
 {
 	struct scope *scope = l->scope;
-	size_t at = (size_t)(var_set_add(l->c->scratch, &scope->names, var) -
-	    scope->names.entries);
+	size_t at = (size_t)(var_set_add(l->c->scratch, &scope->names, var) - scope->names.entries);
 
 	if (at == scope->list.n)
-		avec_push(l->c->scratch, &scope->list,
-		    (struct declaration){ .occ = OCC_NEW });
+		avec_push(l->c->scratch, &scope->list, (struct declaration){ .occ = OCC_NEW });
 	return &scope->list.items[at];
 }
 
@@ -93,7 +90,7 @@ insert(struct locals *l, struct str var, struct str gen, enum occurrence occ)
 }
 
 static void PRINTF_LIKE(3, 4)
-local_error(struct locals *l, const struct ast_loc *loc, const char *fmt, ...)
+    local_error(struct locals *l, const struct ast_loc *loc, const char *fmt, ...)
 {
 	struct buf text = { 0 };
 	va_list ap;
@@ -108,8 +105,8 @@ local_error(struct locals *l, const struct ast_loc *loc, const char *fmt, ...)
 
 /* Declares `var` in the innermost scope. Returns false after reporting an error. */
 static bool
-declare(struct locals *l, struct str var, enum occurrence occ,
-    const struct ast_loc *loc, struct str *ret_gen)
+declare(struct locals *l, struct str var, enum occurrence occ, const struct ast_loc *loc,
+    struct str *ret_gen)
 {
 	static const char *const verbs[] = {
 		[OCC_SEEN] = "referenced",
@@ -124,8 +121,7 @@ declare(struct locals *l, struct str var, enum occurrence occ,
 		return false;
 	}
 	if (d != NULL && d->occ != OCC_NEW) {
-		local_error(l, loc, "var " STR_FMT " %s above", STR_ARG(var),
-		    verbs[d->occ]);
+		local_error(l, loc, "var " STR_FMT " %s above", STR_ARG(var), verbs[d->occ]);
 		return false;
 	}
 	gen = var_gen_new(&l->c->gen);
@@ -169,8 +165,7 @@ operator_shadowed(struct locals *l, const struct ast_term *operator)
 {
 	const struct declaration *d;
 
-	if (operator->kind != TERM_REF || operator->list.items[0]->kind !=
-	    TERM_VAR)
+	if (operator->kind != TERM_REF || operator->list.items[0]->kind != TERM_VAR)
 		return false;
 	d = find_declaration(l, operator->list.items[0]->var);
 	return d != NULL && !str_eq(d->gen, operator->list.items[0]->var);
@@ -243,8 +238,7 @@ local_with(struct ast_visitor *visitor, struct ast_with *with)
 		return true;
 	if (target->kind == TERM_VAR && str_eq(target->var, d->gen))
 		*target = *make_operator(l->c, STR("input"), target->loc);
-	else if (target->kind == TERM_REF &&
-	    target->list.items[0]->kind == TERM_VAR &&
+	else if (target->kind == TERM_REF && target->list.items[0]->kind == TERM_VAR &&
 	    str_eq(target->list.items[0]->var, d->gen))
 		target->list.items[0]->var = STR("input");
 	return true;
@@ -253,8 +247,9 @@ local_with(struct ast_visitor *visitor, struct ast_with *with)
 static struct ast_visitor
 local_visitor(struct locals *l)
 {
-	return (struct ast_visitor){ .term = local_term, .with = local_with,
-		.ctx = l, .no_constants = true };
+	return (struct ast_visitor){
+		.term = local_term, .with = local_with, .ctx = l, .no_constants = true
+	};
 }
 
 /* Expressions */
@@ -279,8 +274,7 @@ assign_to(struct locals *l, struct ast_term *term)
 	};
 
 	if (term->kind == TERM_VAR) {
-		(void)declare(l, term->var, OCC_ASSIGNED, term->loc,
-		    &term->var);
+		(void)declare(l, term->var, OCC_ASSIGNED, term->loc, &term->var);
 	} else if (term->kind == TERM_ARRAY) {
 		for (size_t i = 0; i < term->list.n; i++)
 			assign_to(l, term->list.items[i]);
@@ -290,16 +284,13 @@ assign_to(struct locals *l, struct ast_term *term)
 	} else if (term_is_root_doc(term)) {
 		struct str gen;
 
-		if (declare(l, term->list.items[0]->var, OCC_ASSIGNED,
-			term->loc, &gen)) {
+		if (declare(l, term->list.items[0]->var, OCC_ASSIGNED, term->loc, &gen)) {
 			term->kind = TERM_VAR;
 			term->var = gen;
 		}
 	} else {
 		local_error(l, term->loc, "cannot assign to %s",
-		    term->kind == TERM_SCALAR ?
-			value_type_name(term->scalar) :
-			names[term->kind]);
+		    term->kind == TERM_SCALAR ? value_type_name(term->scalar) : names[term->kind]);
 	}
 }
 
@@ -309,8 +300,7 @@ local_assign(struct locals *l, struct ast_expr *expr)
 	struct ast_visitor visitor = local_visitor(l);
 
 	if (expr->negated) {
-		local_error(l, expr->loc,
-		    "cannot assign vars inside negated expression");
+		local_error(l, expr->loc, "cannot assign vars inside negated expression");
 		return;
 	}
 	ast_walk_term(&visitor, expr->call.items[2]);
@@ -332,23 +322,20 @@ local_some_in(struct locals *l, struct ast_expr *expr)
 	struct ast_expr without_modifiers;
 	const struct str *names;
 	struct var_set bound = { 0 }, domain = { 0 }, outputs = { 0 };
-	const unsigned skip = VARS_SKIP_REF_HEAD | VARS_SKIP_OBJECT_KEYS |
-	    VARS_SKIP_CLOSURES;
+	const unsigned skip = VARS_SKIP_REF_HEAD | VARS_SKIP_OBJECT_KEYS | VARS_SKIP_CLOSURES;
 	bool duplicate = false;
 
 	in = call->items[call->n - 1];
 	val = call->items[call->n - 2];
-	key = call->n == 4 ? call->items[1] :
-			     make_var(c, var_gen_new(&c->gen), NULL);
+	key = call->n == 4 ? call->items[1] : make_var(c, var_gen_new(&c->gen), NULL);
 	vars_collect_term(c->scratch, &bound, skip, key);
 	vars_collect_term(c->scratch, &bound, skip, val);
 	vars_collect_term(c->scratch, &domain, VARS_SKIP_CLOSURES, in);
-	VAR_SET_EACH(e, &bound) {
+	VAR_SET_EACH (e, &bound) {
 		if (var_is_wildcard(e->var) || !var_set_has(&domain, e->var))
 			continue;
 		duplicate = true;
-		local_error(l, expr->loc, "var " STR_FMT " assigned before",
-		    STR_ARG(e->var));
+		local_error(l, expr->loc, "var " STR_FMT " assigned before", STR_ARG(e->var));
 	}
 	if (duplicate)
 		return;
@@ -402,8 +389,7 @@ local_some(struct locals *l, struct ast_expr *expr)
 }
 
 static bool
-declare_every(struct locals *l, struct ast_term *term,
-    const struct ast_loc *loc)
+declare_every(struct locals *l, struct ast_term *term, const struct ast_loc *loc)
 {
 	if (term->kind != TERM_VAR || var_is_wildcard(term->var))
 		return true;
@@ -422,8 +408,7 @@ local_every(struct locals *l, struct ast_expr *expr)
 	ast_walk_withs(&visitor, expr);
 	l->scope = &scope;
 	if (every->key == NULL)
-		every->key = make_var(l->c, var_gen_new(&l->c->gen),
-		    every->value->loc);
+		every->key = make_var(l->c, var_gen_new(&l->c->gen), every->value->loc);
 	else if (!declare_every(l, every->key, expr->loc))
 		goto out;
 	if (declare_every(l, every->value, expr->loc))
@@ -443,8 +428,7 @@ local_implicit(struct locals *l, struct ast_body *body, const char *context)
 		struct ast_expr *inner = body->exprs[i];
 
 		if (expr_is_assign(inner))
-			local_error(l, inner->loc,
-			    "cannot assign vars inside %s", context);
+			local_error(l, inner->loc, "cannot assign vars inside %s", context);
 		else
 			(void)local_expr(l, inner);
 	}
@@ -453,8 +437,7 @@ local_implicit(struct locals *l, struct ast_body *body, const char *context)
 /* Rewrites a body that is a scope only if it has braces. A nested `and` or `or`
  * creates its own scopes, so it counts as having braces. */
 static void
-local_closure(struct locals *l, struct ast_body *body, bool *braces,
-    const char *context)
+local_closure(struct locals *l, struct ast_body *body, bool *braces, const char *context)
 {
 	struct scope scope = { .outer = l->scope };
 	struct var_set used = { 0 };
@@ -475,15 +458,14 @@ local_not(struct locals *l, struct ast_expr *expr)
 	struct ast_visitor visitor = local_visitor(l);
 
 	ast_walk_withs(&visitor, expr);
-	local_closure(l, &expr->body, &expr->explicit_body,
-	    "negated expression");
+	local_closure(l, &expr->body, &expr->explicit_body, "negated expression");
 }
 
 static void
 local_logic(struct locals *l, struct ast_expr *expr)
 {
 	const char *context = expr->kind == EXPR_AND ? "implicit and operand" :
-						    "implicit or operand";
+						       "implicit or operand";
 	struct ast_visitor visitor = local_visitor(l);
 
 	for (size_t i = 0; i < expr->logic.n; i++) {
@@ -531,8 +513,7 @@ local_expr(struct locals *l, struct ast_expr *expr)
 /* Unused variables */
 
 static const struct ast_loc *
-declaration_location(struct locals *l, const struct ast_body *body,
-    struct str var, struct str gen)
+declaration_location(struct locals *l, const struct ast_body *body, struct str var, struct str gen)
 {
 	for (size_t i = 0; i < body->n; i++) {
 		struct ast_body one = { .exprs = &body->exprs[i], .n = 1 };
@@ -546,8 +527,7 @@ declaration_location(struct locals *l, const struct ast_body *body,
 }
 
 static const struct ast_loc *
-assignment_location(struct locals *l, const struct ast_body *body,
-    struct str gen)
+assignment_location(struct locals *l, const struct ast_body *body, struct str gen)
 {
 	for (size_t i = 0; i < body->n; i++) {
 		struct var_set set = { 0 };
@@ -562,8 +542,8 @@ assignment_location(struct locals *l, const struct ast_body *body,
 /* Reports unused variables. `written` holds the declarations from before the
  * rewrite. */
 static void
-check_unused(struct locals *l, const struct ast_body *body,
-    const struct ast_body *written, const struct var_set *used)
+check_unused(struct locals *l, const struct ast_body *body, const struct ast_body *written,
+    const struct var_set *used)
 {
 	struct scope *scope = l->scope;
 	struct var_set in_body = { 0 };
@@ -575,13 +555,11 @@ check_unused(struct locals *l, const struct ast_body *body,
 		const struct declaration *d = &scope->list.items[i];
 		struct str var = scope->names.entries[i].var;
 
-		if (d->occ != OCC_ASSIGNED || d->count > 1 ||
-		    var_is_wildcard(var) || var_set_has(used, var) ||
-		    var_set_has(used, d->gen))
+		if (d->occ != OCC_ASSIGNED || d->count > 1 || var_is_wildcard(var) ||
+		    var_set_has(used, var) || var_set_has(used, d->gen))
 			continue;
 		l->reported_unused = true;
-		compile_error_nonfatal(l->c, REGO_COMPILE,
-		    assignment_location(l, body, d->gen),
+		compile_error_nonfatal(l->c, REGO_COMPILE, assignment_location(l, body, d->gen),
 		    "assigned var " STR_FMT " unused", STR_ARG(var));
 	}
 	if (l->reported_unused)
@@ -590,8 +568,8 @@ check_unused(struct locals *l, const struct ast_body *body,
 		const struct declaration *d = &scope->list.items[i];
 		struct str var = scope->names.entries[i].var;
 
-		if (d->occ != OCC_DECLARED || var_is_generated(var) ||
-		    var_set_has(used, var) || var_set_has(used, d->gen))
+		if (d->occ != OCC_DECLARED || var_is_generated(var) || var_set_has(used, var) ||
+		    var_set_has(used, d->gen))
 			continue;
 		if (!collected)
 			vars_collect_body(l->c->scratch, &in_body, 0, body);
@@ -617,8 +595,7 @@ copy_declarations(struct compiler *c, const struct ast_body *body)
 		if (copy.kind != EXPR_SOME && i > 0)
 			continue;
 		if (copy.kind != EXPR_SOME)
-			copy = (struct ast_expr){ .kind = EXPR_SOME,
-				.loc = copy.loc };
+			copy = (struct ast_expr){ .kind = EXPR_SOME, .loc = copy.loc };
 		exprs_add(c, &copies, arena_memdup(c->scratch, &copy, sizeof(copy)));
 	}
 	return (struct ast_body){ copies.list.items, copies.list.n };
@@ -636,8 +613,7 @@ local_body(struct locals *l, struct ast_body *body, const struct var_set *used)
 			exprs_add(c, &left, body->exprs[i]);
 	}
 	if (left.list.n == 0)
-		exprs_add(c, &left,
-		    expr_of_term(c, make_true(c, body->exprs[0]->loc)));
+		exprs_add(c, &left, expr_of_term(c, make_true(c, body->exprs[0]->loc)));
 	body_set(c, body, &left);
 	check_unused(l, body, &written, used);
 }
@@ -669,8 +645,7 @@ local_argument(struct ast_visitor *visitor, struct ast_term *term)
 			count_use(l, term->var);
 			term->var = d->gen;
 		} else {
-			d = l->args != NULL ? scope_get(l->args, term->var) :
-					      NULL;
+			d = l->args != NULL ? scope_get(l->args, term->var) : NULL;
 			if (d != NULL)
 				gen = d->gen;
 			else if (l->args != NULL && var_is_wildcard(term->var))
@@ -688,8 +663,7 @@ local_argument(struct ast_visitor *visitor, struct ast_term *term)
 		return true;
 	case TERM_CALL:
 		if (l->args == NULL) /* An `else` branch shares its rule's arguments. */
-			local_error(l, term->loc,
-			    "rule arguments cannot contain calls");
+			local_error(l, term->loc, "rule arguments cannot contain calls");
 		return true;
 	case TERM_SCALAR:
 	case TERM_SET:
@@ -752,7 +726,7 @@ rename_builtin_names(struct locals *l, struct ast_rule *rule)
 	const struct str *names;
 
 	vars_collect_body(c->scratch, &all, VARS_SAFETY, &rule->body);
-	VAR_SET_EACH(e, &all) {
+	VAR_SET_EACH (e, &all) {
 		if (builtin_find(e->var) != NULL)
 			(void)var_set_add(c->scratch, &vars, e->var);
 	}
@@ -763,16 +737,13 @@ rename_builtin_names(struct locals *l, struct ast_rule *rule)
 		struct ast_expr *expr = rule->body.exprs[i];
 
 		for (size_t w = 0; w < expr->n_with; w++) {
-			vars_collect_term(c->scratch, &in_with, 0,
-			    expr->with[w].target);
-			vars_collect_term(c->scratch, &in_with, 0,
-			    expr->with[w].value);
+			vars_collect_term(c->scratch, &in_with, 0, expr->with[w].target);
+			vars_collect_term(c->scratch, &in_with, 0, expr->with[w].value);
 		}
 	}
 	names = var_set_sorted(c->scratch, &vars);
 	for (size_t i = 0; i < vars.n_live; i++)
-		if (!var_set_has(&in_body, names[i]) &&
-		    !var_set_has(&in_with, names[i]) &&
+		if (!var_set_has(&in_body, names[i]) && !var_set_has(&in_with, names[i]) &&
 		    find_declaration(l, names[i]) == NULL)
 			insert(l, names[i], var_gen_new(&c->gen), OCC_SEEN);
 }
@@ -799,35 +770,31 @@ walk_head_but_name(struct ast_visitor *visitor, struct ast_head *head)
 }
 
 static void
-remove_used_args(struct locals *l, struct var_set *unused,
-    const struct var_set *used)
+remove_used_args(struct locals *l, struct var_set *unused, const struct var_set *used)
 {
 	struct var_set args = { 0 };
 
-	VAR_SET_EACH(e, unused) {
+	VAR_SET_EACH (e, unused) {
 		const struct declaration *d = scope_get(l->scope, e->var);
 
 		if (var_set_has(used, e->var) || (d != NULL && d->count > 1))
 			(void)var_set_add(l->c->scratch, &args, e->var);
 	}
-	VAR_SET_EACH(e, &args)
-	var_set_remove(unused, e->var);
+	VAR_SET_EACH (e, &args)
+		var_set_remove(unused, e->var);
 }
 
 /* Rewrites a rule or an `else` branch. The rule fills `rule_args`, and its
  * branches read it. */
 static void
-local_rule(struct compiler *c, struct ast_rule *rule, bool is_else,
-    struct scope *rule_args, struct var_set *unused)
+local_rule(struct compiler *c, struct ast_rule *rule, bool is_else, struct scope *rule_args,
+    struct var_set *unused)
 {
 	struct scope scope = { 0 };
-	struct locals l = { .c = c, .scope = &scope,
-		.args = is_else ? rule_args : NULL };
+	struct locals l = { .c = c, .scope = &scope, .args = is_else ? rule_args : NULL };
 	struct ast_visitor args = { .term = local_argument, .ctx = &l };
-	struct ast_visitor nested = { .term = nested_head, .ctx = &l,
-		.no_constants = true };
-	struct ast_visitor rename = { .term = rename_head, .ctx = &l,
-		.no_constants = true };
+	struct ast_visitor nested = { .term = nested_head, .ctx = &l, .no_constants = true };
+	struct ast_visitor rename = { .term = rename_head, .ctx = &l, .no_constants = true };
 	struct var_set used = { 0 };
 
 	ast_walk_list(&args, &rule->head.args);
@@ -854,11 +821,12 @@ local_chain(struct compiler *c, struct ast_rule *first, void *ctx)
 		vars_collect_list(c->scratch, &unused, 0, &first->head.args, 0);
 	for (struct ast_rule *r = first; r != NULL; r = r->else_rule)
 		local_rule(c, r, r != first, &args, &unused);
-	VAR_SET_EACH(e, &unused) {
+	VAR_SET_EACH (e, &unused) {
 		if (!var_is_wildcard(e->var))
 			compile_error_nonfatal(c, REGO_COMPILE, &first->head.loc,
 			    "unused argument " STR_FMT ". (hint: use"
-			    " _ (wildcard variable) instead)", STR_ARG(e->var));
+			    " _ (wildcard variable) instead)",
+			    STR_ARG(e->var));
 	}
 }
 

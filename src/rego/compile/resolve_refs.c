@@ -23,8 +23,7 @@ declared_by(struct arena *arena, const struct ast_expr *expr, struct var_set *se
 				continue;
 			}
 			for (size_t a = 1; a + 1 < symbol->list.n; a++)
-				vars_collect_term(arena, set, 0,
-				    symbol->list.items[a]);
+				vars_collect_term(arena, set, 0, symbol->list.items[a]);
 		}
 		break;
 	case EXPR_EVERY:
@@ -44,8 +43,7 @@ declared_by(struct arena *arena, const struct ast_expr *expr, struct var_set *se
 }
 
 void
-declared_vars(struct arena *arena, const struct ast_body *body,
-    struct var_set *set)
+declared_vars(struct arena *arena, const struct ast_body *body, struct var_set *set)
 {
 	for (size_t i = 0; i < body->n; i++)
 		declared_by(arena, body->exprs[i], set);
@@ -99,8 +97,8 @@ find_name(struct resolve *r, struct str var)
  * import share its terms, so those terms carry the location of the last use.
  * OPA reports errors in such refs at that location. */
 static struct ast_list
-global_path(struct resolve *r, const struct global *global,
-    const struct ast_loc *loc, struct ast_term *const *tail, size_t n_tail)
+global_path(struct resolve *r, const struct global *global, const struct ast_loc *loc,
+    struct ast_term *const *tail, size_t n_tail)
 {
 	struct compiler *c = r->c;
 	const struct ast_list *base = global->ref;
@@ -152,8 +150,7 @@ resolve_ref(struct resolve *r, struct ast_term *term)
 	if (global == NULL)
 		return;
 	global->used = true;
-	term->list = global_path(r, global, head->loc, term->list.items + 1,
-	    term->list.n - 1);
+	term->list = global_path(r, global, head->loc, term->list.items + 1, term->list.n - 1);
 }
 
 static void
@@ -304,8 +301,7 @@ argument_vars(struct ast_visitor *visitor, struct ast_term *term)
 		if (!term_is_root_doc(term) || r->c->fatal)
 			return false;
 		compile_error(r->c, REGO_COMPILE, &r->rule->loc,
-		    "args must not shadow " STR_FMT
-		    " (use a different variable name)",
+		    "args must not shadow " STR_FMT " (use a different variable name)",
 		    STR_ARG(term->list.items[0]->var));
 		return true;
 	case TERM_SCALAR:
@@ -350,8 +346,7 @@ import_name(const struct ast_import *import)
 	last = path->items[path->n - 1];
 	if (last->kind == TERM_VAR)
 		return last->var;
-	return last->scalar.tag == VALUE_STRING ? value_str(last->scalar) :
-						  (struct str){ 0 };
+	return last->scalar.tag == VALUE_STRING ? value_str(last->scalar) : (struct str){ 0 };
 }
 
 static bool
@@ -366,12 +361,10 @@ import_is_language(const struct ast_import *import)
 }
 
 static void
-add_names(struct arena *arena, const struct ast_module *module,
-    struct var_set *names)
+add_names(struct arena *arena, const struct ast_module *module, struct var_set *names)
 {
 	for (size_t i = 0; i < module->n_rules; i++)
-		(void)var_set_add(arena, names,
-		    module->rules[i]->head.ref->list.items[0]->var);
+		(void)var_set_add(arena, names, module->rules[i]->head.ref->list.items[0]->var);
 }
 
 /* Returns, for each module, the rule names of its package across all modules. */
@@ -380,8 +373,7 @@ collect_packages(struct compiler *c, struct arena *arena)
 {
 	const struct compiled *compiled = c->compiled;
 	struct var_set packages = { 0 }; /* Keyed by package path. */
-	const struct var_set **names = arena_array(arena, compiled->n_modules,
-	    sizeof(*names));
+	const struct var_set **names = arena_array(arena, compiled->n_modules, sizeof(*names));
 
 	for (size_t m = 0; m < compiled->n_modules; m++) {
 		const struct ast_module *module = compiled->modules[m];
@@ -399,8 +391,7 @@ collect_packages(struct compiler *c, struct arena *arena)
 static void
 collect_imports(struct resolve *r, struct ast_module *module)
 {
-	r->list = arena_array(r->c->arena, module->n_imports,
-	    sizeof(r->list[0]));
+	r->list = arena_array(r->c->arena, module->n_imports, sizeof(r->list[0]));
 	for (size_t i = 0; i < module->n_imports; i++) {
 		struct ast_import *import = &module->imports[i];
 		size_t at;
@@ -409,8 +400,8 @@ collect_imports(struct resolve *r, struct ast_module *module)
 			continue;
 		if (import->path->kind == TERM_VAR)
 			root_var_to_ref(r->c, import->path);
-		at = (size_t)(var_set_add(r->c->arena, &r->imports,
-				  import_name(import)) - r->imports.entries);
+		at = (size_t)(var_set_add(r->c->arena, &r->imports, import_name(import)) -
+		    r->imports.entries);
 		r->list[at] = (struct global){ .ref = &import->path->list };
 	}
 }
@@ -418,9 +409,8 @@ collect_imports(struct resolve *r, struct ast_module *module)
 static const char *
 import_text(struct compiler *c, const struct ast_import *import)
 {
-	return arena_printf(c->arena, "import %s%s" STR_FMT,
-	    ref_text(c, import->path), import->alias.len > 0 ? " as " : "",
-	    STR_ARG(import->alias));
+	return arena_printf(c->arena, "import %s%s" STR_FMT, ref_text(c, import->path),
+	    import->alias.len > 0 ? " as " : "", STR_ARG(import->alias));
 }
 
 static void
@@ -434,8 +424,8 @@ report_unused_imports(struct resolve *r, struct ast_module *module)
 			continue;
 		e = var_set_get(&r->imports, import_name(import));
 		if (e != NULL && !r->list[e - r->imports.entries].used)
-			compile_error_nonfatal(r->c, REGO_COMPILE, &import->loc,
-			    "%s unused", import_text(r->c, import));
+			compile_error_nonfatal(r->c, REGO_COMPILE, &import->loc, "%s unused",
+			    import_text(r->c, import));
 	}
 }
 
@@ -448,8 +438,7 @@ resolve_chain(struct compiler *c, struct ast_rule *rule, void *ctx)
 }
 
 static void
-resolve_module(struct compiler *c, struct ast_module *module,
-    const struct var_set *names)
+resolve_module(struct compiler *c, struct ast_module *module, const struct var_set *names)
 {
 	struct resolve r = { .c = c, .names = names };
 
@@ -529,8 +518,7 @@ override_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	target = expr->call.items[1];
 	if (term_is_root_doc(target))
 		compile_error_nonfatal(c, REGO_COMPILE, expr->loc,
-		    "variables must not shadow " STR_FMT
-		    " (use a different variable name)",
+		    "variables must not shadow " STR_FMT " (use a different variable name)",
 		    STR_ARG(target->list.items[0]->var));
 	return false;
 }
@@ -564,8 +552,7 @@ stage_root_overrides(struct compiler *c, struct ast_module *module)
 
 		if (name->kind == TERM_VAR && var_is_root(name->var))
 			compile_error_nonfatal(c, REGO_COMPILE, &rule->loc,
-			    "rules must not shadow " STR_FMT
-			    " (use a different rule name)",
+			    "rules must not shadow " STR_FMT " (use a different rule name)",
 			    STR_ARG(name->var));
 	}
 	compile_each_rule(c, module, override_rule);

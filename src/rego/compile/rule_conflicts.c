@@ -47,15 +47,13 @@ add_conflict(struct conflict *conflict, struct ast_rule *rule)
 	size_t at = 0, n = 0;
 
 	for (size_t i = 0; i < conflict->found.n; i++) {
-		struct ast_list other_path = rule_path(c->scratch,
-		    conflict->found.items[i]);
+		struct ast_list other_path = rule_path(c->scratch, conflict->found.items[i]);
 
 		if (is_prefix(&other_path, &path))
 			return;
 	}
 	for (size_t i = 0; i < conflict->found.n; i++) {
-		struct ast_list other_path = rule_path(c->scratch,
-		    conflict->found.items[i]);
+		struct ast_list other_path = rule_path(c->scratch, conflict->found.items[i]);
 
 		if (!is_prefix(&path, &other_path))
 			conflict->found.items[n++] = conflict->found.items[i];
@@ -63,8 +61,7 @@ add_conflict(struct conflict *conflict, struct ast_rule *rule)
 	conflict->found.n = n;
 	avec_push(c->scratch, &conflict->found, rule);
 	for (at = conflict->found.n - 1; at > 0; at--) {
-		struct ast_list other_path = rule_path(c->scratch,
-		    conflict->found.items[at - 1]);
+		struct ast_list other_path = rule_path(c->scratch, conflict->found.items[at - 1]);
 
 		if (path_cmp(&other_path, &path) <= 0)
 			break;
@@ -80,8 +77,7 @@ rules_below(struct conflict *conflict, const struct rule_node *node)
 		const struct rule_node *child = node->children[i];
 
 		for (size_t r = 0; r < child->n_rules; r++) {
-			if (!conflict->functions_only ||
-			    child->rules[r]->head.args.n > 0)
+			if (!conflict->functions_only || child->rules[r]->head.args.n > 0)
 				add_conflict(conflict, child->rules[r]);
 		}
 		rules_below(conflict, child);
@@ -97,25 +93,24 @@ path_text(struct compiler *c, const struct ast_rule *rule)
 }
 
 static void
-report_conflict(struct compiler *c, const struct rule_node *node,
-    const struct conflict *conflict, const char *name)
+report_conflict(struct compiler *c, const struct rule_node *node, const struct conflict *conflict,
+    const char *name)
 {
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < conflict->found.n; i++) {
 		const struct ast_rule *rule = conflict->found.items[i];
 
-		buf_printf(&text, "\n  rule %s at %s:%u", path_text(c, rule),
-		    rule->loc.file, rule->loc.row);
+		buf_printf(&text, "\n  rule %s at %s:%u", path_text(c, rule), rule->loc.file,
+		    rule->loc.row);
 	}
-	compile_error(c, REGO_TYPE, &node->rules[0]->loc,
-	    "rule %s conflicts with:%s", name, buf_cstr(&text));
+	compile_error(c, REGO_TYPE, &node->rules[0]->loc, "rule %s conflicts with:%s", name,
+	    buf_cstr(&text));
 	buf_fini(&text);
 }
 
 static void
-report_defaults(struct compiler *c, const struct rule_node *node,
-    const char *name)
+report_defaults(struct compiler *c, const struct rule_node *node, const char *name)
 {
 	struct buf text = { 0 };
 	const struct ast_rule *first = NULL;
@@ -125,8 +120,8 @@ report_defaults(struct compiler *c, const struct rule_node *node,
 
 		if (!rule->is_default)
 			continue;
-		buf_printf(&text, "%s%s:%u", first == NULL ? "" : ", ",
-		    rule->loc.file, rule->loc.row);
+		buf_printf(&text, "%s%s:%u", first == NULL ? "" : ", ", rule->loc.file,
+		    rule->loc.row);
 		if (first == NULL)
 			first = rule;
 	}
@@ -178,8 +173,7 @@ static bool
 refs_overlap(const struct ast_list *a, const struct ast_list *b)
 {
 	for (size_t i = 0; i < a->n && i < b->n; i++) {
-		if (term_is_ground(a->items[i]) &&
-		    term_is_ground(b->items[i]) &&
+		if (term_is_ground(a->items[i]) && term_is_ground(b->items[i]) &&
 		    !term_eq(a->items[i], b->items[i]))
 			return false;
 	}
@@ -224,11 +218,10 @@ check_node(struct compiler *c, const struct rule_node *node)
 	if (conflict.found.n > 0)
 		report_conflict(c, node, &conflict, path_text(c, last));
 	else if ((summary.single && summary.multi && kinds_overlap(node)) ||
-	    summary.arities_differ ||
-	    (summary.complete > 0 && summary.partial > 0) ||
+	    summary.arities_differ || (summary.complete > 0 && summary.partial > 0) ||
 	    (summary.sets && summary.objects_of_sets))
-		compile_error(c, REGO_TYPE, &node->rules[0]->loc,
-		    "conflicting rules %s found", path_text(c, last));
+		compile_error(c, REGO_TYPE, &node->rules[0]->loc, "conflicting rules %s found",
+		    path_text(c, last));
 	else if (summary.defaults > 1)
 		report_defaults(c, node, path_text(c, last));
 }
@@ -250,8 +243,7 @@ report_data_conflict(struct compiler *c, const struct rule_node *node)
 	struct buf path = { 0 };
 	size_t n = 0;
 
-	for (const struct rule_node *at = node; at->parent != NULL;
-	    at = at->parent)
+	for (const struct rule_node *at = node; at->parent != NULL; at = at->parent)
 		nodes[n++] = at;
 	while (n > 0) {
 		if (path.len > 0)
@@ -269,14 +261,13 @@ report_data_conflict(struct compiler *c, const struct rule_node *node)
 static void
 check_data(struct compiler *c, const struct rule_node *node, struct value at)
 {
-	if (!value_defined(at) ||
-	    (node->parent != NULL && node->key.tag != VALUE_STRING))
+	if (!value_defined(at) || (node->parent != NULL && node->key.tag != VALUE_STRING))
 		return;
 	if (node->n_rules > 0)
 		report_data_conflict(c, node);
 	for (size_t i = 0; i < node->n_children; i++)
-		check_data(c, node->children[i], at.tag == VALUE_OBJECT ?
-		    value_get(at, node->children[i]->key) : at);
+		check_data(c, node->children[i],
+		    at.tag == VALUE_OBJECT ? value_get(at, node->children[i]->key) : at);
 }
 
 /* The modules whose package path equals a rule's path, sorted by file name. */
@@ -295,19 +286,15 @@ check_packages(struct compiler *c, const struct ast_module *module,
 		if (ground_prefix(&path) < path.n)
 			continue;
 		for (size_t m = 0; m < packages->found.n; m++) {
-			const struct ast_module *other =
-			    packages->found.items[m];
+			const struct ast_module *other = packages->found.items[m];
 			const struct ast_list *package = &other->package->list;
 
-			if (package->n != path.n || other == module ||
-			    !is_prefix(package, &path))
+			if (package->n != path.n || other == module || !is_prefix(package, &path))
 				continue;
 			compile_error(c, REGO_TYPE, &module->package_loc,
-			    "package %s conflicts with rule %s defined at "
-			    "%s:%u",
+			    "package %s conflicts with rule %s defined at %s:%u",
 			    list_text(c, package, package->n) + strlen("data."),
-			    ref_text(c, rule->head.ref), rule->loc.file,
-			    rule->loc.row);
+			    ref_text(c, rule->head.ref), rule->loc.file, rule->loc.row);
 		}
 	}
 }

@@ -42,7 +42,7 @@ child_position(const struct rule_node *node, struct value key, bool *found)
 
 	*found = false;
 	for (size_t mid = search_hint_index(node->hints, key, high); low < high;
-	    mid = low + (high - low) / 2) {
+	     mid = low + (high - low) / 2) {
 		int order = value_key_cmp(node->children[mid]->key, key);
 
 		if (order == 0) {
@@ -79,17 +79,17 @@ get_or_add_child(struct compiler *c, struct rule_node *node, struct value key)
 	child->key = key;
 	/* Copy the key for cache locality, since every ref lookup compares it. */
 	if (key.tag == VALUE_STRING && key.len > 0)
-		child->key = value_string(str_from(memcpy(arena_alloc_back(c->arena,
-		    key.len), key.text, key.len), key.len));
+		child->key = value_string(str_from(memcpy(arena_alloc_back(c->arena, key.len),
+						       key.text, key.len),
+		    key.len));
 	child->parent = node;
 	if ((node->n_children & (node->n_children - 1)) == 0) {
-		children = arena_array(c->arena,
-		    MAX(node->n_children * 2, (size_t)1), sizeof(*children));
+		children = arena_array(c->arena, MAX(node->n_children * 2, (size_t)1),
+		    sizeof(*children));
 		for (size_t i = 0; i < node->n_children; i++)
 			children[i] = node->children[i];
 	}
-	memmove(children + at + 1, children + at,
-	    (node->n_children - at) * sizeof(*children));
+	memmove(children + at + 1, children + at, (node->n_children - at) * sizeof(*children));
 	children[at] = child;
 	node->children = children;
 	node->n_children++;
@@ -97,8 +97,8 @@ get_or_add_child(struct compiler *c, struct rule_node *node, struct value key)
 }
 
 static struct rule_node *
-get_or_add_path(struct compiler *c, struct rule_node *node,
-    const struct ast_list *path, size_t from, size_t to)
+get_or_add_path(struct compiler *c, struct rule_node *node, const struct ast_list *path,
+    size_t from, size_t to)
 {
 	for (size_t i = from; i < to; i++)
 		node = get_or_add_child(c, node, path->items[i]->scalar);
@@ -111,8 +111,7 @@ node_add_rule(struct compiler *c, struct rule_node *node, struct ast_rule *rule)
 	struct ast_rule **rules = node->rules;
 
 	if ((node->n_rules & (node->n_rules - 1)) == 0) {
-		rules = arena_array(c->arena, MAX(node->n_rules * 2, (size_t)1),
-		    sizeof(*rules));
+		rules = arena_array(c->arena, MAX(node->n_rules * 2, (size_t)1), sizeof(*rules));
 		for (size_t i = 0; i < node->n_rules; i++)
 			rules[i] = node->rules[i];
 		node->rules = rules;
@@ -141,8 +140,7 @@ build_search_hints(struct arena *arena, struct rule_node *node)
 	node->hints = (struct search_hints){ indexes, HASH_BITS - bits };
 	for (size_t i = 0; i < n; i++)
 		if (node->children[i]->key.tag == VALUE_STRING)
-			indexes[search_hint_hash(value_str(node->children[i]
-							       ->key)) >>
+			indexes[search_hint_hash(value_str(node->children[i]->key)) >>
 			    node->hints.shift] = (uint16_t)i;
 }
 
@@ -159,16 +157,14 @@ stage_rule_tree(struct compiler *c)
 	for (size_t m = 0; m < compiled->n_modules; m++) {
 		struct ast_module *module = compiled->modules[m];
 		const struct ast_list *names = &module->package->list;
-		struct rule_node *package = get_or_add_path(c, compiled->root,
-		    names, 1, names->n);
+		struct rule_node *package = get_or_add_path(c, compiled->root, names, 1, names->n);
 
 		for (size_t i = 0; i < module->n_rules; i++) {
 			struct ast_rule *rule = module->rules[i];
 			struct ast_list path = rule_path(c->scratch, rule);
 
 			node_add_rule(c,
-			    get_or_add_path(c, package, &path, names->n,
-				ground_prefix(&path)),
+			    get_or_add_path(c, package, &path, names->n, ground_prefix(&path)),
 			    rule);
 		}
 		arena_reset(c->scratch);
@@ -182,8 +178,7 @@ stage_rule_tree(struct compiler *c)
 }
 
 const struct rule_node *
-compiled_walk(const struct compiled *compiled, const struct ast_term *ref,
-    size_t *ret_used)
+compiled_walk(const struct compiled *compiled, const struct ast_term *ref, size_t *ret_used)
 {
 	const struct rule_node *node = compiled->root;
 	size_t i = 1;
@@ -230,8 +225,9 @@ compile_builtin(struct compiler *c, const struct ast_term *operator)
 	struct str name;
 
 	/* Skip building the name if no built-in function can match it. */
-	if (own->n == 0 && own->capabilities == NULL && operator->kind == TERM_REF &&
-	    ast_is_var(operator->list.items[0], "data"))
+	if (own->n == 0 &&
+	    own->capabilities == NULL &&
+	    operator->kind == TERM_REF && ast_is_var(operator->list.items[0], "data"))
 		return NULL;
 	name = operator_name(c->scratch, operator);
 	return name.len == 0 ? NULL : builtin_find_in(own, name);
@@ -245,12 +241,11 @@ compile_arity(struct compiler *c, const struct ast_term *operator)
 
 int
 compile_arity_resolved(struct compiler *c, const struct ast_term *operator,
-    const struct builtin *builtin)
+    const struct builtin * builtin)
 {
 	const struct rule_node *node;
 
-	if (builtin != NULL && (builtin->flags & BUILTIN_HOST) != 0 &&
-	    !c->compiled->options.host)
+	if (builtin != NULL && (builtin->flags & BUILTIN_HOST) != 0 && !c->compiled->options.host)
 		return -1;
 	if (builtin != NULL)
 		return (int)builtin->arity;

@@ -30,14 +30,11 @@ static struct var_set *
 get_unsafe_vars(struct safety *s, struct ast_expr *expr)
 {
 	struct arena *scratch = s->c->scratch;
-	struct str key = str_from(arena_memdup(scratch, &expr, sizeof(expr)),
-	    sizeof(expr));
-	size_t at = (size_t)(var_set_add(scratch, &s->indexes, key) -
-	    s->indexes.entries);
+	struct str key = str_from(arena_memdup(scratch, &expr, sizeof(expr)), sizeof(expr));
+	size_t at = (size_t)(var_set_add(scratch, &s->indexes, key) - s->indexes.entries);
 
 	if (at == s->unsafe.n)
-		avec_push(scratch, &s->unsafe,
-		    (struct unsafe_expr){ .expr = expr });
+		avec_push(scratch, &s->unsafe, (struct unsafe_expr){ .expr = expr });
 	return &s->unsafe.items[at].vars;
 }
 
@@ -69,8 +66,7 @@ closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	closures->found |= expr->kind == EXPR_EVERY || expr->kind == EXPR_NOT_BODY;
 	if (expr->kind == EXPR_EVERY) {
 		ast_walk_term(visitor, expr->every->domain);
-		vars_collect_body(closures->arena, closures->set, 0,
-		    &expr->every->body);
+		vars_collect_body(closures->arena, closures->set, 0, &expr->every->body);
 		return true;
 	}
 	if (expr->kind == EXPR_NOT_BODY) {
@@ -83,12 +79,12 @@ closure_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 /* Adds the variables in the expression's closures. Returns false if it has no
  * closures. */
 static bool
-vars_in_closures(struct arena *arena, struct ast_expr *expr,
-    struct var_set *set)
+vars_in_closures(struct arena *arena, struct ast_expr *expr, struct var_set *set)
 {
 	struct closures closures = { arena, set, false };
-	struct ast_visitor visitor = { .term = closure_term,
-		.expr = closure_expr, .ctx = &closures, .no_constants = true };
+	struct ast_visitor visitor = {
+		.term = closure_term, .expr = closure_expr, .ctx = &closures, .no_constants = true
+	};
 
 	ast_walk_expr(&visitor, expr);
 	return closures.found;
@@ -144,14 +140,11 @@ scheduler_init(struct scheduler *p, struct compiler *c, const struct ast_body *b
 		struct candidate *candidate = &p->candidates[i];
 
 		candidate->expr = body->exprs[i];
-		candidate->has_closures = compile_has(c,
-					      HAS_ANY_COMPS | HAS_BODIES) &&
-		    vars_in_closures(scratch, candidate->expr,
-			&candidate->closed);
+		candidate->has_closures = compile_has(c, HAS_ANY_COMPS | HAS_BODIES) &&
+		    vars_in_closures(scratch, candidate->expr, &candidate->closed);
 		p->has_closures |= candidate->has_closures;
-		vars_collect_expr(scratch, &candidate->vars, SAFETY_SKIP,
-		    candidate->expr);
-		VAR_SET_EACH(e, &candidate->vars) {
+		vars_collect_expr(scratch, &candidate->vars, SAFETY_SKIP, candidate->expr);
+		VAR_SET_EACH (e, &candidate->vars) {
 			if (var_set_has(outer, e->var))
 				(void)var_set_add(scratch, &p->safe, e->var);
 		}
@@ -197,14 +190,13 @@ await_vars(struct scheduler *p, struct candidate *candidate)
 	struct var_set all = { 0 };
 
 	vars_collect_expr(scratch, &all, 0, candidate->expr);
-	VAR_SET_EACH(e, &all) {
+	VAR_SET_EACH (e, &all) {
 		struct var_entry *awaited;
 
 		if (var_set_has(&p->safe, e->var))
 			continue;
 		awaited = var_set_add(scratch, &p->awaited, e->var);
-		awaited->data = arena_memdup(scratch,
-		    &(struct waiter){ candidate, awaited->data },
+		awaited->data = arena_memdup(scratch, &(struct waiter){ candidate, awaited->data },
 		    sizeof(struct waiter));
 	}
 }
@@ -218,8 +210,7 @@ make_safe(struct scheduler *p, struct str var)
 	if (awaited == NULL)
 		return;
 	for (struct waiter *w = awaited->data; w != NULL; w = w->next) {
-		size_t turn = p->turn - p->turn % p->n +
-		    (size_t)(w->it - p->candidates);
+		size_t turn = p->turn - p->turn % p->n + (size_t)(w->it - p->candidates);
 
 		if (!w->it->done && !w->it->queued)
 			queue_push(p, turn > p->turn ? turn : turn + p->n);
@@ -232,10 +223,10 @@ make_safe(struct scheduler *p, struct str var)
  * Returns true if they are exactly its outputs: the expression then depends on
  * itself and cannot be placed. */
 static bool
-closes_over_itself(struct arena *scratch, const struct scheduler *p,
-    struct candidate *candidate, const struct var_set *outputs)
+closes_over_itself(struct arena *scratch, const struct scheduler *p, struct candidate *candidate,
+    const struct var_set *outputs)
 {
-	VAR_SET_EACH(e, &candidate->closed) {
+	VAR_SET_EACH (e, &candidate->closed) {
 		if (!candidate->tried && var_set_has(&p->body_vars, e->var) &&
 		    !var_set_has(p->outer, e->var))
 			(void)var_set_add(scratch, &candidate->needed, e->var);
@@ -254,8 +245,7 @@ closes_over_itself(struct arena *scratch, const struct scheduler *p,
 /* Computes a candidate's outputs. It may be retried once per variable, so
  * retries use an arena that is reset each time. */
 static void
-find_outputs(struct scheduler *p, const struct candidate *candidate,
-    struct var_set *ret)
+find_outputs(struct scheduler *p, const struct candidate *candidate, struct var_set *ret)
 {
 	struct arena *scratch = p->c->scratch;
 
@@ -284,11 +274,10 @@ is_ready(struct scheduler *p, struct candidate *candidate, struct var_set *outpu
 	bool first = !candidate->tried;
 
 	/* The expression has no unbound variables. */
-	if (first && !candidate->has_closures &&
-	    var_set_is_subset(&candidate->vars, &p->safe))
+	if (first && !candidate->has_closures && var_set_is_subset(&candidate->vars, &p->safe))
 		return true;
 	find_outputs(p, candidate, outputs);
-	VAR_SET_EACH(e, &candidate->vars) {
+	VAR_SET_EACH (e, &candidate->vars) {
 		if (first &&
 		    (candidate->has_closures ? !var_set_has(p->outer, e->var) :
 					       !is_bound(p, outputs, e->var)))
@@ -296,7 +285,7 @@ is_ready(struct scheduler *p, struct candidate *candidate, struct var_set *outpu
 	}
 	if (closes_over_itself(scratch, p, candidate, outputs))
 		return false;
-	VAR_SET_EACH(e, &candidate->unsafe) {
+	VAR_SET_EACH (e, &candidate->unsafe) {
 		if (is_bound(p, outputs, e->var))
 			var_set_remove(&candidate->unsafe, e->var);
 	}
@@ -306,8 +295,7 @@ is_ready(struct scheduler *p, struct candidate *candidate, struct var_set *outpu
 static void
 try_candidate(struct scheduler *p, size_t turn)
 {
-	struct candidate *candidate =
-	    &p->candidates[turn < p->n ? turn : turn % p->n];
+	struct candidate *candidate = &p->candidates[turn < p->n ? turn : turn % p->n];
 	struct var_set outputs = { 0 };
 
 	p->turn = turn;
@@ -315,8 +303,8 @@ try_candidate(struct scheduler *p, size_t turn)
 	candidate->done = is_ready(p, candidate, &outputs);
 	if (candidate->done) {
 		avec_push(p->c->scratch, &p->placed, candidate);
-		VAR_SET_EACH(e, &outputs)
-		make_safe(p, e->var);
+		VAR_SET_EACH (e, &outputs)
+			make_safe(p, e->var);
 	} else if (!candidate->tried) {
 		await_vars(p, candidate);
 	}
@@ -347,8 +335,7 @@ reorder(struct safety *s, struct ast_body *body)
 		struct candidate *candidate = &p.candidates[i];
 
 		if (candidate->unsafe.n_live > 0)
-			var_set_add_all(c->scratch,
-			    get_unsafe_vars(s, candidate->expr),
+			var_set_add_all(c->scratch, get_unsafe_vars(s, candidate->expr),
 			    &candidate->unsafe);
 		else if (!candidate->done)
 			avec_push(c->scratch, &p.placed, candidate);
@@ -367,7 +354,7 @@ reorder(struct safety *s, struct ast_body *body)
 static void
 add_outer(struct safety *s, const struct var_set *vars)
 {
-	VAR_SET_EACH(e, vars) {
+	VAR_SET_EACH (e, vars) {
 		if (var_set_has(&s->outer, e->var))
 			continue;
 		(void)var_set_add(s->c->scratch, &s->outer, e->var);
@@ -376,8 +363,7 @@ add_outer(struct safety *s, const struct var_set *vars)
 }
 
 static void
-safety_closure(struct safety *s, struct ast_body *body,
-    const struct ast_comp *comp)
+safety_closure(struct safety *s, struct ast_body *body, const struct ast_comp *comp)
 {
 	struct arena *scratch = s->c->scratch;
 	struct var_set terms = { 0 }, bound = { 0 };
@@ -388,11 +374,9 @@ safety_closure(struct safety *s, struct ast_body *body,
 		vars_collect_term(scratch, &terms, 0, comp->term);
 		vars_collect_body(scratch, &bound, SAFETY_SKIP, body);
 	}
-	VAR_SET_EACH(e, &terms) {
-		if (!var_set_has(&bound, e->var) &&
-		    !var_set_has(&s->outer, e->var))
-			(void)var_set_add(scratch, get_unsafe_vars(s, s->current),
-			    e->var);
+	VAR_SET_EACH (e, &terms) {
+		if (!var_set_has(&bound, e->var) && !var_set_has(&s->outer, e->var))
+			(void)var_set_add(scratch, get_unsafe_vars(s, s->current), e->var);
 	}
 	reorder(s, body);
 }
@@ -438,8 +422,9 @@ static void
 safety_in_closures(struct safety *s, const struct scheduler *p)
 {
 	size_t n_added = s->added.n;
-	struct ast_visitor visitor = { .term = safety_term,
-		.expr = safety_expr, .ctx = s, .no_constants = true };
+	struct ast_visitor visitor = {
+		.term = safety_term, .expr = safety_expr, .ctx = s, .no_constants = true
+	};
 
 	for (size_t i = 0; i < p->placed.n; i++) {
 		const struct candidate *candidate = p->placed.items[i];
@@ -470,32 +455,29 @@ assigned_vars(struct safety *s, struct var_set *set)
 		struct ast_expr *expr = s->unsafe.items[i].expr;
 
 		if (expr->from_assignment && expr_is_eq(expr))
-			vars_collect_term(s->c->scratch, set, 0,
-			    expr->call.items[1]);
+			vars_collect_term(s->c->scratch, set, 0, expr->call.items[1]);
 	}
 }
 
 static void
-report_var(struct compiler *c, struct str name, const struct ast_loc *loc,
-    const char *scope)
+report_var(struct compiler *c, struct str name, const struct ast_loc *loc, const char *scope)
 {
-	static const char *const keywords[] = { "in", "every", "contains", "if",
-		"not", "and", "or" };
+	static const char *const keywords[] = { "in", "every", "contains", "if", "not", "and",
+		"or" };
 	bool future = false;
 
 	for (size_t i = 0; i < ARRAY_LEN(keywords); i++)
 		future |= str_eq_c(name, keywords[i]);
 	if (future)
-		compile_error(c, REGO_UNSAFE_VAR, loc, "var " STR_FMT
-		    " is unsafe%s (hint: `import future.keywords." STR_FMT
+		compile_error(c, REGO_UNSAFE_VAR, loc,
+		    "var " STR_FMT " is unsafe%s (hint: `import future.keywords." STR_FMT
 		    "` to import a future keyword)",
 		    STR_ARG(name), scope, STR_ARG(name));
 	else if (var_is_wildcard(name))
-		compile_error(c, REGO_UNSAFE_VAR, loc, "var _ is unsafe%s",
-		    scope);
+		compile_error(c, REGO_UNSAFE_VAR, loc, "var _ is unsafe%s", scope);
 	else
-		compile_error(c, REGO_UNSAFE_VAR, loc,
-		    "var " STR_FMT " is unsafe%s", STR_ARG(name), scope);
+		compile_error(c, REGO_UNSAFE_VAR, loc, "var " STR_FMT " is unsafe%s", STR_ARG(name),
+		    scope);
 }
 
 /* Reports unsafe source variables, and returns false if there are none.
@@ -511,22 +493,19 @@ report_vars(struct safety *s, const char *scope)
 	for (size_t i = 0; i < s->unsafe.n; i++) {
 		struct unsafe_expr *u = &s->unsafe.items[i];
 
-		VAR_SET_EACH(e, &u->vars) {
-			struct var_entry *own = var_set_add(c->scratch, &first,
-			    e->var);
+		VAR_SET_EACH (e, &u->vars) {
+			struct var_entry *own = var_set_add(c->scratch, &first, e->var);
 
-			if (own->loc == NULL ||
-			    loc_cmp(u->expr->loc, own->loc) < 0)
+			if (own->loc == NULL || loc_cmp(u->expr->loc, own->loc) < 0)
 				own->loc = u->expr->loc;
 			others |= !var_is_generated(var_text(c, e->var)) &&
 			    !var_set_has(&assigned, e->var);
 		}
 	}
-	VAR_SET_EACH(e, &first) {
+	VAR_SET_EACH (e, &first) {
 		struct str name = var_text(c, e->var);
 
-		if (var_is_generated(name) ||
-		    (others && var_set_has(&assigned, e->var)))
+		if (var_is_generated(name) || (others && var_set_has(&assigned, e->var)))
 			continue;
 		report_var(c, name, e->loc, scope);
 		reported = true;
@@ -545,17 +524,17 @@ report(struct safety *s, const char *scope)
 		struct unsafe_expr *u = &s->unsafe.items[i];
 		size_t n = known.n_live;
 
-		VAR_SET_EACH(e, &u->vars)
-		(void)var_set_add(s->c->scratch, &known, e->var);
+		VAR_SET_EACH (e, &u->vars)
+			(void)var_set_add(s->c->scratch, &known, e->var);
 		if (known.n_live > n)
-			compile_error(s->c, REGO_UNSAFE_VAR, u->expr->loc,
-			    "expression is unsafe%s", scope);
+			compile_error(s->c, REGO_UNSAFE_VAR, u->expr->loc, "expression is unsafe%s",
+			    scope);
 	}
 }
 
 void
-safety_body(struct compiler *c, struct ast_body *body,
-    const struct var_set *safe, const char *scope)
+safety_body(struct compiler *c, struct ast_body *body, const struct var_set *safe,
+    const char *scope)
 {
 	struct safety s = { .c = c, .outer = var_set_copy(c->scratch, safe) };
 
@@ -580,8 +559,7 @@ rule_scope(struct compiler *c, const struct ast_rule *rule)
 		const struct ast_list *other_ref = &other->head.ref->list;
 
 		if (other->loc.row == rule->loc.row &&
-		    strcmp(list_text(c, other_ref, ground_prefix(other_ref)),
-			name) != 0)
+		    strcmp(list_text(c, other_ref, ground_prefix(other_ref)), name) != 0)
 			return arena_printf(c->arena, " in rule %s", name);
 	}
 	return "";
@@ -621,17 +599,15 @@ safety_head_rule(struct compiler *c, struct ast_rule *rule)
 		return;
 	vars_collect_body(c->scratch, &bound, VARS_SAFETY, &rule->body);
 	vars_collect_list(c->scratch, &bound, 0, &head->args, 0);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		struct str name;
 
 		if (var_set_has(&bound, e->var))
 			continue;
 		name = var_text(c, e->var);
 		if (!var_is_generated(name))
-			compile_error(c, REGO_UNSAFE_VAR, e->loc,
-			    "var " STR_FMT " is unsafe%s",
-			    STR_ARG(var_is_wildcard(name) ? STR("_") : name),
-			    rule_scope(c, rule));
+			compile_error(c, REGO_UNSAFE_VAR, e->loc, "var " STR_FMT " is unsafe%s",
+			    STR_ARG(var_is_wildcard(name) ? STR("_") : name), rule_scope(c, rule));
 	}
 }
 

@@ -37,8 +37,8 @@ part_term(struct compiler *c, struct ast_expr *part)
 		builtin = builtin_find(name);
 	if (builtin != NULL && (builtin->flags & BUILTIN_RELATION)) {
 		compile_error(c, REGO_COMPILE, part->loc,
-		    "illegal call to relation built-in '%s' that may cause "
-		    "multiple outputs", builtin->name);
+		    "illegal call to relation built-in '%s' that may cause multiple outputs",
+		    builtin->name);
 		return NULL;
 	}
 	call = make_true(c, part->loc);
@@ -54,12 +54,11 @@ check_bound(struct templates *t, struct ast_term *term)
 	struct var_set vars = { 0 };
 
 	vars_collect_term(c->scratch, &vars, VARS_SAFETY, term);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		struct str name = var_text(c, e->var);
 
 		if (!var_set_has(t->safe, e->var))
-			compile_error(c, REGO_COMPILE, term->loc,
-			    "var " STR_FMT " is undeclared",
+			compile_error(c, REGO_COMPILE, term->loc, "var " STR_FMT " is undeclared",
 			    STR_ARG(var_is_wildcard(name) ? STR("_") : name));
 	}
 }
@@ -67,12 +66,11 @@ check_bound(struct templates *t, struct ast_term *term)
 static bool
 is_constant_rule(const struct ast_rule *rule)
 {
-	const struct ast_term *first = rule->body.n == 1 &&
-		rule->body.exprs[0]->kind == EXPR_TERM ?
-	    rule->body.exprs[0]->term : NULL;
+	const struct ast_term *first = rule->body.n == 1 && rule->body.exprs[0]->kind == EXPR_TERM ?
+	    rule->body.exprs[0]->term :
+	    NULL;
 
-	return first != NULL && first->kind == TERM_SCALAR &&
-	    first->scalar.tag == VALUE_TRUE &&
+	return first != NULL && first->kind == TERM_SCALAR && first->scalar.tag == VALUE_TRUE &&
 	    term_is_constant(rule->head.value);
 }
 
@@ -80,8 +78,7 @@ is_constant_rule(const struct ast_rule *rule)
 static bool
 is_always_defined(struct compiler *c, const struct ast_term *ref)
 {
-	const struct rule_node *node = ref->kind == TERM_REF ?
-	    compile_rules_exact(c, ref) : NULL;
+	const struct rule_node *node = ref->kind == TERM_REF ? compile_rules_exact(c, ref) : NULL;
 	const struct ast_rule *first = node != NULL ? node->rules[0] : NULL;
 
 	if (first == NULL || first->head.args.n > 0)
@@ -106,8 +103,7 @@ part_set(struct templates *t, struct ast_expr *part)
 		return NULL;
 	set = make_true(c, term->loc);
 	/* A `with` modifier cannot change a variable. */
-	if (term->kind == TERM_VAR ||
-	    (part->n_with == 0 && is_always_defined(c, term))) {
+	if (term->kind == TERM_VAR || (part->n_with == 0 && is_always_defined(c, term))) {
 		set->kind = TERM_SET;
 		set->list = make_list(c, &term, 1);
 		return set;
@@ -134,16 +130,14 @@ rewrite_call(struct templates *t, struct ast_term *term)
 
 	for (size_t i = 0; i < term->parts.n; i++) {
 		struct ast_expr *part = term->parts.exprs[i];
-		struct ast_term *item = ast_is_constant_part(part) ?
-		    part->term : part_set(t, part);
+		struct ast_term *item = ast_is_constant_part(part) ? part->term : part_set(t, part);
 
 		if (item != NULL)
 			list_append(c, &list, item);
 	}
 	array->kind = TERM_ARRAY;
 	array->list = list;
-	list_append(c, &operator->list,
-	    make_string(c, STR("template_string"), term->loc));
+	list_append(c, &operator->list, make_string(c, STR("template_string"), term->loc));
 	term->kind = TERM_CALL;
 	term->list = make_list(c, (struct ast_term *[]){ operator, array }, 2);
 }
@@ -195,10 +189,9 @@ template_term(struct ast_visitor *visitor, struct ast_term *term)
 	}
 	if (term->kind != TERM_TEMPLATE)
 		return false;
-	if (builtin_find_in(&t->c->compiled->custom_builtins,
-	    STR("internal.template_string")) == NULL) {
-		compile_error(t->c, REGO_COMPILE, term->loc,
-		    "template-strings are not supported");
+	if (builtin_find_in(&t->c->compiled->custom_builtins, STR("internal.template_string")) ==
+	    NULL) {
+		compile_error(t->c, REGO_COMPILE, term->loc, "template-strings are not supported");
 		return true;
 	}
 	if (!rewrite_constant(t->c, term))
@@ -231,15 +224,16 @@ template_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static struct ast_visitor
 templates_visitor(struct templates *t)
 {
-	return (struct ast_visitor){ .term = template_term,
-		.expr = template_expr, .ctx = t, .no_constants = true };
+	return (struct ast_visitor){
+		.term = template_term, .expr = template_expr, .ctx = t, .no_constants = true
+	};
 }
 
 /* Rewrites the templates in a body. `ret_safe` receives the variables bound
  * inside and outside it. */
 static void
-templates_in_body(struct compiler *c, struct ast_body *body,
-    const struct var_set *outer, struct var_set *ret_safe)
+templates_in_body(struct compiler *c, struct ast_body *body, const struct var_set *outer,
+    struct var_set *ret_safe)
 {
 	struct templates t = { c, ret_safe };
 	struct ast_visitor visitor = templates_visitor(&t);

@@ -44,8 +44,8 @@ name_length(const struct ast_head *head)
 
 /* Returns a copy of the first `n` parts of the ref, with part `at` renamed. */
 static struct ast_term *
-copy_renamed_ref(struct arena *arena, const struct ast_term *ref, size_t at,
-    size_t n, const char *name)
+copy_renamed_ref(struct arena *arena, const struct ast_term *ref, size_t at, size_t n,
+    const char *name)
 {
 	struct ast_term *copy = ast_copy_term(arena, ref);
 	struct ast_term *part = copy->list.items[at];
@@ -66,15 +66,14 @@ set_ref(struct ast_head *head, struct ast_term *ref)
 }
 
 static void
-rename_rule(struct arena *arena, struct ast_rule *rule, size_t at,
-    size_t number)
+rename_rule(struct arena *arena, struct ast_rule *rule, size_t at, size_t number)
 {
 	const char *name = arena_printf(arena, STR_FMT "#%02zu",
 	    STR_ARG(part_name(rule->head.ref->list.items[at])), number);
 
 	for (; rule != NULL; rule = rule->else_rule)
-		set_ref(&rule->head, copy_renamed_ref(arena, rule->head.ref, at,
-		    rule->head.ref->list.n, name));
+		set_ref(&rule->head,
+		    copy_renamed_ref(arena, rule->head.ref, at, rule->head.ref->list.n, name));
 }
 
 /* Parameterized tests */
@@ -156,22 +155,21 @@ cases_rule(struct arena *arena, const struct ast_rule *rule, size_t n)
 	struct ast_rule *cases = arena_memdup(arena, rule, sizeof(*rule));
 	struct ast_term *key = ast_new_term(arena, TERM_ARRAY);
 	struct body_prefix extent = { .body = &rule->body };
-	struct ast_visitor visitor = { .term = extend_term,
-		.expr = extend_expr, .ctx = &extent };
+	struct ast_visitor visitor = { .term = extend_term, .expr = extend_expr, .ctx = &extent };
 
 	key->loc = &rule->head.loc;
 	key->list.n = ref->n - n;
-	key->list.items = arena_array(arena, key->list.n,
-	    sizeof(*key->list.items));
+	key->list.items = arena_array(arena, key->list.n, sizeof(*key->list.items));
 	for (size_t i = n; i < ref->n; i++) {
 		ast_walk_term(&visitor, ref->items[i]);
 		key->list.items[i - n] = ast_copy_term(arena, ref->items[i]);
 	}
-	cases->head = (struct ast_head){ .loc = rule->head.loc, .key = key,
-		.contains = true, .has_contains_keyword = true };
-	set_ref(&cases->head, copy_renamed_ref(arena, rule->head.ref, n - 1, n,
-	    arena_printf(arena, CASES_PREFIX STR_FMT,
-	    STR_ARG(part_name(ref->items[n - 1])))));
+	cases->head = (struct ast_head){
+		.loc = rule->head.loc, .key = key, .contains = true, .has_contains_keyword = true
+	};
+	set_ref(&cases->head,
+	    copy_renamed_ref(arena, rule->head.ref, n - 1, n,
+		arena_printf(arena, CASES_PREFIX STR_FMT, STR_ARG(part_name(ref->items[n - 1])))));
 	cases->synthetic = true;
 	cases->body = ast_copy_body(arena, &rule->body);
 	cases->body.n = MAX(MIN(extent.n, cases->body.n), 1);
@@ -196,8 +194,8 @@ is_keyed(const struct ast_rule *rule, size_t n)
 /* Counts an occurrence of a test path in `seen`, and returns the number of
  * earlier ones. */
 static size_t
-count_path(struct arena *arena, struct map *seen,
-    const struct ast_module *module, const struct ast_head *head, size_t n)
+count_path(struct arena *arena, struct map *seen, const struct ast_module *module,
+    const struct ast_head *head, size_t n)
 {
 	struct buf path = { 0 };
 	size_t *number;
@@ -207,8 +205,8 @@ count_path(struct arena *arena, struct map *seen,
 	number = map_get(seen, buf_str(&path));
 	if (number == NULL) {
 		number = arena_zalloc(arena, sizeof(*number));
-		IGNORE_RESULT(map_put(seen, str_from(arena_strndup(arena,
-		    path.data, path.len), path.len), number));
+		IGNORE_RESULT(map_put(seen,
+		    str_from(arena_strndup(arena, path.data, path.len), path.len), number));
 	}
 	buf_fini(&path);
 	return (*number)++;

@@ -21,5 +21,4 @@ bool test_rules_is_todo(struct str name);
 
 /* Rewrites the test rules of parsed modules in place. The modules must live in
  * `arena`. */
-void test_rules_rewrite(struct arena *arena, struct ast_module *const *modules,
-    size_t n);
+void test_rules_rewrite(struct arena *arena, struct ast_module *const *modules, size_t n);

@@ -43,11 +43,9 @@ type_error_cmp(const struct type_error *a, const struct type_error *b)
 
 /* Merges errors into the sorted list, keeping only as many as are reported. */
 static void
-keep_first(struct typing *t, struct type_errors *all,
-    const struct type_errors *found)
+keep_first(struct typing *t, struct type_errors *all, const struct type_errors *found)
 {
-	size_t limit = t->c->errors->limit != 0 ? t->c->errors->limit :
-						  REGO_ERRORS_MAX;
+	size_t limit = t->c->errors->limit != 0 ? t->c->errors->limit : REGO_ERRORS_MAX;
 
 	for (size_t i = 0; i < found->list.n; i++) {
 		struct type_error error = found->list.items[i];
@@ -58,8 +56,7 @@ keep_first(struct typing *t, struct type_errors *all,
 		else if (type_error_cmp(&vec_last(&all->list), &error) <= 0)
 			continue;
 		at = all->list.n - 1;
-		for (; at > 0 && type_error_cmp(&all->list.items[at - 1],
-				     &error) > 0; at--)
+		for (; at > 0 && type_error_cmp(&all->list.items[at - 1], &error) > 0; at--)
 			all->list.items[at] = all->list.items[at - 1];
 		all->list.items[at] = error;
 	}
@@ -72,8 +69,7 @@ report(struct typing *t, const struct type_errors *errors)
 		const struct type_error *error = &errors->list.items[i];
 
 		compile_error_details(t->c, REGO_TYPE, error->loc,
-		    (struct error_details){ error->details, error->json }, "%s",
-		    error->text);
+		    (struct error_details){ error->details, error->json }, "%s", error->text);
 	}
 }
 
@@ -92,11 +88,9 @@ default_var(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 static const struct type *
-function_type(struct typing *t, const struct type_env *env,
-    const struct ast_head *head)
+function_type(struct typing *t, const struct type_env *env, const struct ast_head *head)
 {
-	struct type_arg *args = arena_zalloc(t->arena,
-	    head->args.n * sizeof(*args));
+	struct type_arg *args = arena_zalloc(t->arena, head->args.n * sizeof(*args));
 	void *ctx[2] = { t, (void *)env };
 	struct ast_visitor visitor = { .term = default_var, .ctx = ctx };
 	const struct type *result;
@@ -109,29 +103,24 @@ function_type(struct typing *t, const struct type_env *env,
 	/* The value comes from a function in a module that is not being compiled. */
 	if (result == NULL && t->c->options->partial)
 		result = &type_any;
-	return type_function(t->arena, args, head->args.n,
-	    (struct type_arg){ .type = result });
+	return type_function(t->arena, args, head->args.n, (struct type_arg){ .type = result });
 }
 
 /* Wraps `type` in one object type for each path part from `from` on. */
 static const struct type *
-nested_objects(struct typing *t, const struct type_env *env,
-    const struct ast_list *path, size_t from, const struct type *type)
+nested_objects(struct typing *t, const struct type_env *env, const struct ast_list *path,
+    size_t from, const struct type *type)
 {
 	for (size_t i = path->n; i > from && type != NULL; i--) {
-		const struct type *key = type_of_term(t, env,
-		    path->items[i - 1]);
+		const struct type *key = type_of_term(t, env, path->items[i - 1]);
 
-		type = key == NULL ?
-		    NULL :
-		    type_object_open(t->arena, NULL, 0, key, type);
+		type = key == NULL ? NULL : type_object_open(t->arena, NULL, 0, key, type);
 	}
 	return type;
 }
 
 static const struct type *
-rule_type(struct typing *t, const struct type_env *env,
-    const struct ast_rule *rule)
+rule_type(struct typing *t, const struct type_env *env, const struct ast_rule *rule)
 {
 	const struct ast_head *head = &rule->head;
 	const struct type *type;
@@ -145,13 +134,11 @@ rule_type(struct typing *t, const struct type_env *env,
 	} else {
 		type = type_of_term(t, env, head->value);
 	}
-	return nested_objects(t, env, &rule->path, ground_prefix(&rule->path),
-	    type);
+	return nested_objects(t, env, &rule->path, ground_prefix(&rule->path), type);
 }
 
 static void
-check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule,
-    struct type_errors *all)
+check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule, struct type_errors *all)
 {
 	struct type_errors errors = { 0 };
 	struct type_env *outer = rules;
@@ -170,8 +157,7 @@ check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule,
 	if (errors.list.n > 0) {
 		/* Give the rule type any, so that its dependents do not fail too. */
 		keep_first(t, all, &errors);
-		type_node_put(t->rules_arena, rules->tree, &rule->path,
-		    rule->path.n, &type_any);
+		type_node_put(t->rules_arena, rules->tree, &rule->path, rule->path.n, &type_any);
 		return;
 	}
 	type = rule_type(t, env, rule);
@@ -179,8 +165,7 @@ check_rule(struct typing *t, struct type_env *rules, struct ast_rule *rule,
 	if (t->replaced != NULL && t->replaced[rule->number])
 		type = type_without_empty(t->arena, type);
 	if (type != NULL)
-		type_node_insert(t, rules->tree, &rule->path,
-		    ground_prefix(&rule->path), type);
+		type_node_insert(t, rules->tree, &rule->path, ground_prefix(&rule->path), type);
 }
 
 void
@@ -226,8 +211,7 @@ stage_types(struct compiler *c)
 void
 types_body(struct compiler *c, struct ast_body *body)
 {
-	struct type_env rules = { .tree = c->compiled->types,
-		.vars = c->compiled->types };
+	struct type_env rules = { .tree = c->compiled->types, .vars = c->compiled->types };
 	struct type_errors errors = { 0 };
 	struct typing t;
 
@@ -243,13 +227,11 @@ types_body(struct compiler *c, struct ast_body *body)
 const struct type *
 typing_builtin_type(struct typing *t, const struct builtin *builtin)
 {
-	return builtin->decl != NULL ? builtin->decl :
-	    type_from_decl(t->arena, builtin->type);
+	return builtin->decl != NULL ? builtin->decl : type_from_decl(t->arena, builtin->type);
 }
 
 void
-typing_arity_error(struct compiler *c, const struct ast_expr *expr,
-    const struct builtin *builtin)
+typing_arity_error(struct compiler *c, const struct ast_expr *expr, const struct builtin *builtin)
 {
 	struct type_error error;
 	struct type_env *none;
@@ -257,12 +239,11 @@ typing_arity_error(struct compiler *c, const struct ast_expr *expr,
 
 	typing_init(&t, c);
 	none = type_env_new(&t, NULL);
-	error = typing_call_error(&t, none, expr->loc, &expr->call,
-	    "arity mismatch", typing_builtin_type(&t, builtin), false);
+	error = typing_call_error(&t, none, expr->loc, &expr->call, "arity mismatch",
+	    typing_builtin_type(&t, builtin), false);
 	c->fatal = true;
 	compile_error_details(c, REGO_TYPE, error.loc,
-	    (struct error_details){ error.details, error.json }, "%s",
-	    error.text);
+	    (struct error_details){ error.details, error.json }, "%s", error.text);
 	typing_fini(&t);
 }
 
@@ -278,8 +259,7 @@ type_on_path(const struct type_node *node, const struct ast_list *path)
 }
 
 bool
-compiled_same_type(const struct compiled *a, const struct compiled *b,
-    const struct ast_list *path)
+compiled_same_type(const struct compiled *a, const struct compiled *b, const struct ast_list *path)
 {
 	return type_cmp(type_on_path(a->types, path), type_on_path(b->types, path)) == 0;
 }

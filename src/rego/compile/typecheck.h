@@ -78,23 +78,22 @@ struct type_node *type_tree_new(struct arena *arena);
 struct type_env *type_env_new(struct typing *t, const struct type_env *next);
 
 /* Returns the child with that key, or NULL. */
-struct type_node *type_node_child(const struct type_node *node,
-    const struct ast_term *key);
+struct type_node *type_node_child(const struct type_node *node, const struct ast_term *key);
 /* Returns the node that parts `from` to `to` - 1 of a path lead to, creating
  * nodes as needed. Returns NULL if a key is composite. */
 struct type_node *type_node_make(struct arena *arena, struct type_node *node,
     const struct ast_list *path, size_t from, size_t to);
 /* Sets the type at the first `n` parts of a path, replacing any earlier type. */
-void type_node_put(struct arena *arena, struct type_node *node,
-    const struct ast_list *path, size_t n, const struct type *type);
+void type_node_put(struct arena *arena, struct type_node *node, const struct ast_list *path,
+    size_t n, const struct type *type);
 /* Merges a type into the type at a path and into the objects above it. Only for
  * the tree of rule types. */
-void type_node_insert(struct typing *t, struct type_node *node,
-    const struct ast_list *path, size_t n, const struct type *type);
+void type_node_insert(struct typing *t, struct type_node *node, const struct ast_list *path,
+    size_t n, const struct type *type);
 
 /* Sets the type of a variable in the environment. */
-void type_env_put_var(struct typing *t, const struct type_env *env,
-    const struct ast_term *var, const struct type *type);
+void type_env_put_var(struct typing *t, const struct type_env *env, const struct ast_term *var,
+    const struct type *type);
 /* Returns one type that describes the node and its descendants. */
 const struct type *type_node_extent(struct typing *t, struct type_node *node);
 
@@ -107,8 +106,7 @@ const struct type *type_of_ref(struct typing *t, const struct type_env *env,
     const struct ast_list *ref, size_t n);
 /* Converts a constant term to a JSON value for use as a key. Returns false if
  * it is not constant. */
-bool type_key_from_term(struct typing *t, const struct ast_term *term,
-    struct value *ret);
+bool type_key_from_term(struct typing *t, const struct ast_term *term, struct value *ret);
 /* Copies the types of a tree into `arena`, which must be the tree's own arena. */
 void type_tree_persist(struct arena *arena, struct type_node *tree);
 
@@ -116,22 +114,21 @@ void type_tree_persist(struct arena *arena, struct type_node *tree);
 
 /* Assigns types to the variables in `term` so that it has `type`. With `add`,
  * they are united with the existing types. Returns false on a mismatch. */
-bool typing_unify_term(struct typing *t, const struct type_env *env,
-    const struct ast_term *term, const struct type *type, bool add);
+bool typing_unify_term(struct typing *t, const struct type_env *env, const struct ast_term *term,
+    const struct type *type, bool add);
 
 /* Unifies the types of two terms. Returns false on a mismatch. */
-bool typing_unify_terms(struct typing *t, const struct type_env *env,
-    const struct ast_term *a, const struct ast_term *b);
+bool typing_unify_terms(struct typing *t, const struct type_env *env, const struct ast_term *a,
+    const struct ast_term *b);
 /* Unifies two terms whose types are already inferred. */
-bool typing_unify_typed(struct typing *t, const struct type_env *env,
-    const struct ast_term *a, const struct type *type_a,
-    const struct ast_term *b, const struct type *type_b);
+bool typing_unify_typed(struct typing *t, const struct type_env *env, const struct ast_term *a,
+    const struct type *type_a, const struct ast_term *b, const struct type *type_b);
 
 /* Refs (typecheck_refs.c) */
 
 /* Checks the refs of an expression, except those in comprehensions. */
-void typing_refs(struct typing *t, const struct type_env *env,
-    struct ast_expr *expr, struct type_errors *errors);
+void typing_refs(struct typing *t, const struct type_env *env, struct ast_expr *expr,
+    struct type_errors *errors);
 
 /* Schemas (typecheck_schema.c) */
 
@@ -140,8 +137,8 @@ void typing_input(struct typing *t, const struct ast_rule *rule);
 /* Returns a bit mask of the annotation scopes that declare schemas. */
 unsigned typing_scopes(const struct compiler *c);
 /* Applies the schema annotations of a rule to `env`. */
-void typing_annotations(struct typing *t, struct type_env *env,
-    const struct ast_rule *rule, struct type_errors *errors);
+void typing_annotations(struct typing *t, struct type_env *env, const struct ast_rule *rule,
+    struct type_errors *errors);
 
 /* Bodies (typecheck_body.c) */
 
@@ -150,11 +147,9 @@ void typing_annotations(struct typing *t, struct type_env *env,
 struct type_env *typing_body(struct typing *t, const struct type_env *env,
     const struct ast_body *body, struct type_errors *errors);
 /* Builds a call error with the message `text` and "have:" and "want:" details. */
-struct type_error typing_call_error(struct typing *t,
-    const struct type_env *env, const struct ast_loc *loc,
-    const struct ast_list *call, const char *text, const struct type *function,
-    bool with_result);
+struct type_error typing_call_error(struct typing *t, const struct type_env *env,
+    const struct ast_loc *loc, const struct ast_list *call, const char *text,
+    const struct type *function, bool with_result);
 
 /* Returns the function type of a builtin. */
-const struct type *typing_builtin_type(struct typing *t,
-    const struct builtin *builtin);
+const struct type *typing_builtin_type(struct typing *t, const struct builtin *builtin);

@@ -18,8 +18,8 @@ buf_to_arena(struct typing *t, struct buf *text)
 }
 
 static struct type_error
-match_error(struct typing *t, const struct ast_loc *loc,
-    const struct type *left, const struct type *right)
+match_error(struct typing *t, const struct ast_loc *loc, const struct type *left,
+    const struct type *right)
 {
 	struct buf details = { 0 }, json = { 0 };
 
@@ -35,11 +35,9 @@ match_error(struct typing *t, const struct ast_loc *loc,
 }
 
 static const struct type **
-operand_types(struct typing *t, const struct type_env *env,
-    const struct ast_list *call)
+operand_types(struct typing *t, const struct type_env *env, const struct ast_list *call)
 {
-	const struct type **types = arena_array(t->c->scratch, call->n,
-	    sizeof(*types));
+	const struct type **types = arena_array(t->c->scratch, call->n, sizeof(*types));
 
 	for (size_t i = 1; i < call->n; i++)
 		types[i - 1] = type_of_term(t, env, call->items[i]);
@@ -48,9 +46,8 @@ operand_types(struct typing *t, const struct type_env *env,
 
 /* Builds a call error. `have` holds the operand types. */
 static struct type_error
-call_error(struct typing *t, const struct ast_loc *loc,
-    const struct ast_list *call, const struct type *const *have,
-    const char *text, const struct type *function, bool with_result)
+call_error(struct typing *t, const struct ast_loc *loc, const struct ast_list *call,
+    const struct type *const *have, const char *text, const struct type *function, bool with_result)
 {
 	struct type_error error = { .loc = loc };
 	struct buf details = { 0 }, json = { 0 };
@@ -61,18 +58,15 @@ call_error(struct typing *t, const struct ast_loc *loc,
 	type_call_to_json(have, call->n - 1, function, with_result, &json);
 	error.json = buf_to_arena(t, &json);
 	error.details = buf_to_arena(t, &details);
-	error.text = arena_printf(t->arena, "%s: %s",
-	    ref_text(t->c, call->items[0]), text);
+	error.text = arena_printf(t->arena, "%s: %s", ref_text(t->c, call->items[0]), text);
 	return error;
 }
 
 struct type_error
-typing_call_error(struct typing *t, const struct type_env *env,
-    const struct ast_loc *loc, const struct ast_list *call, const char *text,
-    const struct type *function, bool with_result)
+typing_call_error(struct typing *t, const struct type_env *env, const struct ast_loc *loc,
+    const struct ast_list *call, const char *text, const struct type *function, bool with_result)
 {
-	return call_error(t, loc, call, operand_types(t, env, call), text,
-	    function, with_result);
+	return call_error(t, loc, call, operand_types(t, env, call), text, function, with_result);
 }
 
 /* Calls */
@@ -83,16 +77,14 @@ operand_type(const struct type *function, size_t i)
 {
 	if (i < function->function.n)
 		return function->function.args[i].type;
-	return i == function->function.n &&
-		function->function.result.type != NULL ?
+	return i == function->function.n && function->function.result.type != NULL ?
 	    function->function.result.type :
 	    function->function.variadic;
 }
 
 static bool
-check_operands(struct typing *t, const struct type_env *env,
-    const struct ast_expr *expr, const struct type *function,
-    struct type_error *ret)
+check_operands(struct typing *t, const struct type_env *env, const struct ast_expr *expr,
+    const struct type *function, struct type_error *ret)
 {
 	const struct ast_list *call = &expr->call;
 	const struct type *const *have = operand_types(t, env, call);
@@ -101,22 +93,20 @@ check_operands(struct typing *t, const struct type_env *env,
 		const struct type *want = operand_type(function, i);
 
 		if (type_is_unknown(have[i]) || type_unifies(have[i], want)) {
-			if (typing_unify_term(t, env, call->items[i + 1], want,
-				false))
+			if (typing_unify_term(t, env, call->items[i + 1], want, false))
 				continue;
 			/* Show the types that unification has inferred so far. */
 			have = operand_types(t, env, call);
 		}
-		*ret = call_error(t, expr->loc, call, have,
-		    "invalid argument(s)", function, true);
+		*ret = call_error(t, expr->loc, call, have, "invalid argument(s)", function, true);
 		return false;
 	}
 	return true;
 }
 
 static bool
-check_function(struct typing *t, const struct type_env *env,
-    const struct ast_expr *expr, struct type_error *ret)
+check_function(struct typing *t, const struct type_env *env, const struct ast_expr *expr,
+    struct type_error *ret)
 {
 	const struct ast_list *call = &expr->call;
 	const struct ast_term *operator= call->items[0];
@@ -133,21 +123,19 @@ check_function(struct typing *t, const struct type_env *env,
 	}
 	max_operands = type->function.n + (type->function.result.type != NULL);
 	if (call->n - 1 > max_operands && type->function.variadic == NULL) {
-		*ret = typing_call_error(t, env, expr->loc, call,
-		    "too many arguments", type, true);
+		*ret = typing_call_error(t, env, expr->loc, call, "too many arguments", type, true);
 		return false;
 	}
 	if (call->n - 1 < type->function.n) {
-		*ret = typing_call_error(t, env, expr->loc, call,
-		    "too few arguments", type, true);
+		*ret = typing_call_error(t, env, expr->loc, call, "too few arguments", type, true);
 		return false;
 	}
 	return check_operands(t, env, expr, type, ret);
 }
 
 static bool
-check_eq(struct typing *t, const struct type_env *env,
-    const struct ast_expr *expr, struct type_error *ret)
+check_eq(struct typing *t, const struct type_env *env, const struct ast_expr *expr,
+    struct type_error *ret)
 {
 	const struct ast_term *a = expr->call.items[1];
 	const struct ast_term *b = expr->call.items[2];
@@ -163,9 +151,8 @@ check_eq(struct typing *t, const struct type_env *env,
 /* The `in` operator */
 
 static bool
-check_member(struct typing *t, const struct type_env *env,
-    const struct ast_expr *expr, const struct ast_term *term,
-    const struct type *type, struct type_error *ret)
+check_member(struct typing *t, const struct type_env *env, const struct ast_expr *expr,
+    const struct ast_term *term, const struct type *type, struct type_error *ret)
 {
 	const struct type *have = type_of_term(t, env, term);
 
@@ -180,8 +167,8 @@ check_member(struct typing *t, const struct type_env *env,
 
 /* Checks `in`, whose operand types depend on the collection and cannot be declared. */
 static bool
-check_in(struct typing *t, const struct type_env *env,
-    const struct ast_expr *expr, bool keyed, struct type_error *ret)
+check_in(struct typing *t, const struct type_env *env, const struct ast_expr *expr, bool keyed,
+    struct type_error *ret)
 {
 	struct ast_term *const *operands = expr->call.items + 1;
 	size_t arity = keyed ? 3 : 2;
@@ -193,8 +180,7 @@ check_in(struct typing *t, const struct type_env *env,
 	values = type_values(t->arena, collection);
 	if (values == NULL)
 		return true;
-	if (keyed && !check_member(t, env, expr, operands[0],
-			 type_keys(t->arena, collection), ret))
+	if (keyed && !check_member(t, env, expr, operands[0], type_keys(t->arena, collection), ret))
 		return false;
 	return check_member(t, env, expr, operands[arity - 2], values, ret);
 }
@@ -204,8 +190,7 @@ is_internal(const struct ast_expr *expr, const char *name)
 {
 	const struct ast_term *ref = expr->call.items[0];
 
-	return ref->kind == TERM_REF && ref->list.n == 2 &&
-	    ref->list.items[0]->kind == TERM_VAR &&
+	return ref->kind == TERM_REF && ref->list.n == 2 && ref->list.items[0]->kind == TERM_VAR &&
 	    str_eq(ref->list.items[0]->var, STR("internal")) &&
 	    ref->list.items[1]->kind == TERM_SCALAR &&
 	    ref->list.items[1]->scalar.tag == VALUE_STRING &&
@@ -216,8 +201,8 @@ is_internal(const struct ast_expr *expr, const char *name)
 
 /* Checks that each replaced function has the arity of its replacement. */
 static bool
-check_withs(struct typing *t, const struct type_env *env,
-    const struct ast_expr *expr, struct type_error *ret)
+check_withs(struct typing *t, const struct type_env *env, const struct ast_expr *expr,
+    struct type_error *ret)
 {
 	for (size_t i = 0; i < expr->n_with; i++) {
 		const struct ast_with *with = &expr->with[i];
@@ -228,8 +213,7 @@ check_withs(struct typing *t, const struct type_env *env,
 		if (target == NULL || target->kind != TYPE_FUNCTION)
 			continue;
 		value = type_of_term(t, env, with->value);
-		if (value == NULL || value->kind != TYPE_FUNCTION ||
-		    type_unifies(target, value))
+		if (value == NULL || value->kind != TYPE_FUNCTION || type_unifies(target, value))
 			continue;
 		have = arena_array(t->arena, value->function.n, sizeof(*have));
 		*ret = (struct type_error){ .loc = &with->loc };
@@ -237,10 +221,8 @@ check_withs(struct typing *t, const struct type_env *env,
 			have[k] = value->function.args[k].type;
 			ret->unknown |= type_is_unknown(have[k]);
 		}
-		type_print_call(have, value->function.n, target, false,
-		    &details);
-		type_call_to_json(have, value->function.n, target, false,
-		    &json);
+		type_print_call(have, value->function.n, target, false, &details);
+		type_call_to_json(have, value->function.n, target, false, &json);
 		ret->details = buf_to_arena(t, &details);
 		ret->json = buf_to_arena(t, &json);
 		ret->text = arena_printf(t->arena, "%s: arity mismatch",
@@ -266,8 +248,7 @@ relax(struct typing *t, struct type_node *tree, const uint32_t *rules, size_t n,
 		if (replaced != NULL && term_eq(&ref, replaced))
 			continue;
 		if (rule->module != module) /* Consecutive rules usually share a module. */
-			package = type_node_make(t->arena, tree, &rule->path, 0,
-			    in_package);
+			package = type_node_make(t->arena, tree, &rule->path, 0, in_package);
 		module = rule->module;
 		node = type_node_make(t->arena, package, &rule->path, in_package,
 		    ground_prefix(&rule->path));
@@ -312,8 +293,8 @@ env_inside(struct typing *t, const struct type_env *next, struct type_node *tree
 
 /* Returns the union of a document's type and the type of its replacement. */
 static const struct type *
-replaced_type(struct typing *t, const struct type_env *env,
-    const struct ast_with *with, const struct type *target)
+replaced_type(struct typing *t, const struct type_env *env, const struct ast_with *with,
+    const struct type *target)
 {
 	const struct ast_list *ref = &with->target->list;
 	const struct type *value, *type = NULL;
@@ -328,8 +309,7 @@ replaced_type(struct typing *t, const struct type_env *env,
 
 /* Returns the environment for checking an expression with `with` modifiers. */
 static const struct type_env *
-env_with(struct typing *t, const struct type_env *env,
-    const struct ast_expr *expr)
+env_with(struct typing *t, const struct type_env *env, const struct ast_expr *expr)
 {
 	const struct type_env *inner = env;
 	struct type_node *replaced = NULL;
@@ -352,8 +332,7 @@ env_with(struct typing *t, const struct type_env *env,
 		if (replaced == NULL)
 			replaced = type_tree_new(t->c->scratch);
 		type_node_put(t->c->scratch, replaced, &with->target->list,
-		    ground_prefix(&with->target->list),
-		    replaced_type(t, env, with, target));
+		    ground_prefix(&with->target->list), replaced_type(t, env, with, target));
 	}
 	return replaced == NULL ? inner : env_inside(t, inner, replaced);
 }
@@ -361,8 +340,8 @@ env_with(struct typing *t, const struct type_env *env,
 /* Expressions */
 
 static bool
-check_expr(struct typing *t, const struct type_env *env,
-    const struct ast_expr *expr, struct type_error *ret)
+check_expr(struct typing *t, const struct type_env *env, const struct ast_expr *expr,
+    struct type_error *ret)
 {
 	if (!check_withs(t, env, expr, ret))
 		return false;
@@ -370,8 +349,7 @@ check_expr(struct typing *t, const struct type_env *env,
 		return true;
 	if (expr_is_eq(expr))
 		return check_eq(t, env, expr, ret);
-	if (is_internal(expr, "member_2") &&
-	    !check_in(t, env, expr, false, ret))
+	if (is_internal(expr, "member_2") && !check_in(t, env, expr, false, ret))
 		return false;
 	if (is_internal(expr, "member_3") && !check_in(t, env, expr, true, ret))
 		return false;
@@ -392,8 +370,7 @@ check_closure(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (!ast_is_comp(term))
 		return false;
-	(void)typing_body(closures->t, closures->env, &term->comp->body,
-	    &errors);
+	(void)typing_body(closures->t, closures->env, &term->comp->body, &errors);
 	if (errors.list.n == 0)
 		return false;
 	/* Only the errors of the last failing comprehension are reported. */
@@ -402,16 +379,15 @@ check_closure(struct ast_visitor *visitor, struct ast_term *term)
 }
 
 static void
-check_in_body(struct typing *t, const struct type_env *env,
-    struct ast_expr *expr, struct type_errors *errors)
+check_in_body(struct typing *t, const struct type_env *env, struct ast_expr *expr,
+    struct type_errors *errors)
 {
-	const struct type_env *inner = expr->n_with > 0 ?
-	    env_with(t, env, expr) :
-	    env;
+	const struct type_env *inner = expr->n_with > 0 ? env_with(t, env, expr) : env;
 	struct type_errors inside = { 0 };
 	struct closures closures = { t, inner, &inside };
-	struct ast_visitor visitor = { .term = check_closure,
-		.ctx = &closures, .no_constants = true };
+	struct ast_visitor visitor = {
+		.term = check_closure, .ctx = &closures, .no_constants = true
+	};
 	struct type_error error = { 0 };
 
 	if (compile_has(t->c, HAS_ANY_COMPS))
@@ -427,8 +403,8 @@ check_in_body(struct typing *t, const struct type_env *env,
 }
 
 struct type_env *
-typing_body(struct typing *t, const struct type_env *env,
-    const struct ast_body *body, struct type_errors *errors)
+typing_body(struct typing *t, const struct type_env *env, const struct ast_body *body,
+    struct type_errors *errors)
 {
 	struct type_env *inner = type_env_new(t, env);
 

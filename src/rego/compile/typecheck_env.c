@@ -28,8 +28,8 @@ type_env_new(struct typing *t, const struct type_env *next)
  * key. A string is its own name. Other names are built in `text` and start with
  * a byte that is invalid in UTF-8. */
 static inline bool
-key_name(const struct type_node *node, const struct ast_term *key,
-    struct buf *text, struct str *ret)
+key_name(const struct type_node *node, const struct ast_term *key, struct buf *text,
+    struct str *ret)
 {
 	if (node->is_top) {
 		*ret = key->var;
@@ -82,8 +82,7 @@ type_node_child(const struct type_node *node, const struct ast_term *key)
 
 /* Returns the child, creating it if needed, and invalidates the node's cached type. */
 static struct type_node *
-add_child(struct arena *arena, struct type_node *node,
-    const struct ast_term *key)
+add_child(struct arena *arena, struct type_node *node, const struct ast_term *key)
 {
 	struct type_node *child;
 	struct buf text = { 0 };
@@ -103,14 +102,13 @@ add_child(struct arena *arena, struct type_node *node,
 	/* Allocate from the side block, so that the child list can still grow
 	 * in place. */
 	e->data = child = arena_alloc_back(arena, sizeof(*child));
-	*child = (struct type_node){
-		.key = key->kind == TERM_SCALAR ? key->scalar : VALUE_UNDEF };
+	*child = (struct type_node){ .key = key->kind == TERM_SCALAR ? key->scalar : VALUE_UNDEF };
 	return child;
 }
 
 struct type_node *
-type_node_make(struct arena *arena, struct type_node *node,
-    const struct ast_list *path, size_t from, size_t to)
+type_node_make(struct arena *arena, struct type_node *node, const struct ast_list *path,
+    size_t from, size_t to)
 {
 	for (size_t i = from; i < to && node != NULL; i++)
 		node = add_child(arena, node, path->items[i]);
@@ -118,8 +116,8 @@ type_node_make(struct arena *arena, struct type_node *node,
 }
 
 void
-type_node_put(struct arena *arena, struct type_node *node,
-    const struct ast_list *path, size_t n, const struct type *type)
+type_node_put(struct arena *arena, struct type_node *node, const struct ast_list *path, size_t n,
+    const struct type *type)
 {
 	node = type_node_make(arena, node, path, 0, n);
 	if (node != NULL)
@@ -127,8 +125,8 @@ type_node_put(struct arena *arena, struct type_node *node,
 }
 
 void
-type_env_put_var(struct typing *t, const struct type_env *env,
-    const struct ast_term *var, const struct type *type)
+type_env_put_var(struct typing *t, const struct type_env *env, const struct ast_term *var,
+    const struct type *type)
 {
 	add_child(t->c->scratch, env->vars, var)->type = type;
 }
@@ -141,8 +139,8 @@ open_object(struct typing *t, const struct type *key, const struct type *val)
 
 /* Widens an object type so that the path of `n` keys leads to `type`. */
 static const struct type *
-widen_object(struct typing *t, const struct type *object,
-    const struct value *keys, size_t n, const struct type *type)
+widen_object(struct typing *t, const struct type *object, const struct value *keys, size_t n,
+    const struct type *type)
 {
 	const struct type *key = type_of_value(t->arena, keys[0]);
 	struct type_prop *props;
@@ -156,14 +154,12 @@ widen_object(struct typing *t, const struct type *object,
 	}
 	props = n_props == 0 ?
 	    NULL :
-	    arena_memdup(t->arena, object->object.props,
-		n_props * sizeof(*props));
+	    arena_memdup(t->arena, object->object.props, n_props * sizeof(*props));
 	return type_object_open(t->arena, props, n_props, key, type);
 }
 
 /* Merges two types, combining objects that have only dynamic properties. */
-static const struct type *merge(struct typing *t, const struct type *a,
-    const struct type *b);
+static const struct type *merge(struct typing *t, const struct type *a, const struct type *b);
 
 static bool
 has_no_props(const struct type *t)
@@ -185,8 +181,7 @@ merge_objects(struct typing *t, const struct type *a, const struct type *b)
 /* Merges an object type into the matching member of a union. Returns NULL if
  * there is none. */
 static const struct type *
-merge_into_union(struct typing *t, const struct type *object,
-    const struct type *all)
+merge_into_union(struct typing *t, const struct type *object, const struct type *all)
 {
 	const struct type *merged = NULL;
 	bool done = false;
@@ -196,10 +191,8 @@ merge_into_union(struct typing *t, const struct type *object,
 
 		if (!done && has_no_props(member) && member->object.open) {
 			member = open_object(t,
-			    type_or(t->arena, member->object.key,
-				object->object.key),
-			    type_or(t->arena, member->object.val,
-				object->object.val));
+			    type_or(t->arena, member->object.key, object->object.key),
+			    type_or(t->arena, member->object.val, object->object.val));
 			done = true;
 		}
 		merged = type_or(t->arena, merged, member);
@@ -228,8 +221,7 @@ merge(struct typing *t, const struct type *a, const struct type *b)
 }
 
 static bool
-path_keys(struct typing *t, const struct ast_list *path, size_t from, size_t n,
-    struct value **ret)
+path_keys(struct typing *t, const struct ast_list *path, size_t from, size_t n, struct value **ret)
 {
 	struct value *keys = arena_array(t->arena, n, sizeof(*keys));
 
@@ -244,8 +236,8 @@ path_keys(struct typing *t, const struct ast_list *path, size_t from, size_t n,
 
 /* Merges the types of a node's descendants into the object type at `top`. */
 static void
-absorb(struct typing *t, struct type_node *top, const struct type_node *node,
-    struct value *keys, size_t n)
+absorb(struct typing *t, struct type_node *top, const struct type_node *node, struct value *keys,
+    size_t n)
 {
 	for (size_t i = 0; i < node->children.n && n < COMPILE_PATH_MAX; i++) {
 		const struct type_node *child = node->children.entries[i].data;
@@ -257,14 +249,13 @@ absorb(struct typing *t, struct type_node *top, const struct type_node *node,
 		if (child->type == NULL)
 			absorb(t, top, child, keys, n + 1);
 		else
-			top->type = widen_object(t, object, keys, n + 1,
-			    child->type);
+			top->type = widen_object(t, object, keys, n + 1, child->type);
 	}
 }
 
 void
-type_node_insert(struct typing *t, struct type_node *node,
-    const struct ast_list *path, size_t n, const struct type *type)
+type_node_insert(struct typing *t, struct type_node *node, const struct ast_list *path, size_t n,
+    const struct type *type)
 {
 	struct value *keys;
 
@@ -275,11 +266,9 @@ type_node_insert(struct typing *t, struct type_node *node,
 		if (node == NULL)
 			return;
 		object = type_unwrap(node->type);
-		if (i + 1 < n && object != NULL &&
-		    object->kind == TYPE_OBJECT &&
+		if (i + 1 < n && object != NULL && object->kind == TYPE_OBJECT &&
 		    path_keys(t, path, i + 1, n, &keys))
-			node->type = widen_object(t, object, keys, n - i - 1,
-			    type);
+			node->type = widen_object(t, object, keys, n - i - 1, type);
 	}
 	node->type = merge(t, node->type, type);
 	type = type_unwrap(type);
@@ -322,8 +311,8 @@ keep_types(struct arena *arena, struct map *copies, struct type_node *node)
 {
 	node->type = type_copy(arena, copies, node->type);
 	node->extent = NULL;
-	VAR_SET_EACH(e, &node->children)
-	keep_types(arena, copies, e->data);
+	VAR_SET_EACH (e, &node->children)
+		keep_types(arena, copies, e->data);
 }
 
 void
@@ -353,8 +342,7 @@ type_key_from_term(struct typing *t, const struct ast_term *term, struct value *
 }
 
 static const struct type *
-type_of_comp(struct typing *t, const struct type_env *env,
-    const struct ast_term *term)
+type_of_comp(struct typing *t, const struct type_env *env, const struct ast_term *term)
 {
 	const struct ast_comp *comp = term->comp;
 	struct type_errors errors = { 0 };
@@ -366,9 +354,8 @@ type_of_comp(struct typing *t, const struct type_env *env,
 	val = type_of_term(t, env, comp->term);
 	if (term->kind == TERM_OBJECT_COMP)
 		return open_object(t, type_of_term(t, env, comp->key), val);
-	return term->kind == TERM_SET_COMP ?
-	    type_set(t->arena, val) :
-	    type_array(t->arena, NULL, 0, val);
+	return term->kind == TERM_SET_COMP ? type_set(t->arena, val) :
+					     type_array(t->arena, NULL, 0, val);
 }
 
 /* Returns true if a non-constant key sorts after `than` in OPA's order. */
@@ -383,11 +370,9 @@ is_later(const struct ast_term *key, const struct ast_term *than)
 }
 
 static const struct type *
-type_of_object(struct typing *t, const struct type_env *env,
-    const struct ast_term *term)
+type_of_object(struct typing *t, const struct type_env *env, const struct ast_term *term)
 {
-	struct type_prop *props = arena_array(t->arena, term->object.n,
-	    sizeof(*props));
+	struct type_prop *props = arena_array(t->arena, term->object.n, sizeof(*props));
 	const struct ast_pair *other = NULL;
 	size_t n = 0;
 
@@ -401,20 +386,18 @@ type_of_object(struct typing *t, const struct type_env *env,
 	}
 	if (other == NULL)
 		return type_object(t->arena, props, n);
-	return type_object_open(t->arena, props, n,
-	    type_of_term(t, env, other->key), type_of_term(t, env, other->val));
+	return type_object_open(t->arena, props, n, type_of_term(t, env, other->key),
+	    type_of_term(t, env, other->val));
 }
 
 static const struct type *
-type_of_list(struct typing *t, const struct type_env *env,
-    const struct ast_term *term)
+type_of_list(struct typing *t, const struct type_env *env, const struct ast_term *term)
 {
 	const struct type **items, *of = NULL;
 
 	if (term->kind == TERM_SET) {
 		for (size_t i = 0; i < term->list.n; i++)
-			of = type_or(t->arena, of,
-			    type_of_term(t, env, term->list.items[i]));
+			of = type_or(t->arena, of, type_of_term(t, env, term->list.items[i]));
 		return type_set(t->arena, of);
 	}
 	items = arena_array(t->arena, term->list.n, sizeof(*items));
@@ -424,8 +407,7 @@ type_of_list(struct typing *t, const struct type_env *env,
 }
 
 const struct type *
-type_of_term(struct typing *t, const struct type_env *env,
-    const struct ast_term *term)
+type_of_term(struct typing *t, const struct type_env *env, const struct ast_term *term)
 {
 	switch (term->kind) {
 	case TERM_SCALAR:
@@ -445,8 +427,7 @@ type_of_term(struct typing *t, const struct type_env *env,
 		return type_of_ref(t, env, &term->list, term->list.n);
 	case TERM_VAR:
 		for (; env != NULL; env = env->next) {
-			const struct type_node *node =
-			    type_node_child(env->tree, term);
+			const struct type_node *node = type_node_child(env->tree, term);
 
 			if (node != NULL)
 				return node->type;
@@ -479,8 +460,8 @@ builtin_type(struct typing *t, const struct ast_list *ref, size_t n)
 
 /* Returns the type that parts `i` to `n` - 1 of a ref select from `type`. */
 static const struct type *
-select_parts(struct typing *t, const struct type *type,
-    const struct ast_list *ref, size_t i, size_t n)
+select_parts(struct typing *t, const struct type *type, const struct ast_list *ref, size_t i,
+    size_t n)
 {
 	for (; i < n && type != NULL; i++) {
 		struct value key;
@@ -488,9 +469,7 @@ select_parts(struct typing *t, const struct type *type,
 		if (ref->items[i]->kind != TERM_SCALAR) {
 			if (type_is_empty(type))
 				return &type_any;
-			type = ast_is_comp(ref->items[i]) ?
-			    NULL :
-			    type_values(t->arena, type);
+			type = ast_is_comp(ref->items[i]) ? NULL : type_values(t->arena, type);
 		} else {
 			(void)type_key_from_term(t, ref->items[i], &key);
 			type = type_select(t->arena, type, key);
@@ -501,22 +480,20 @@ select_parts(struct typing *t, const struct type *type,
 
 /* Looks up a ref below `node`. Returns false if this environment does not have it. */
 static bool
-find_ref(struct typing *t, struct type_node *node,
-    const struct ast_list *ref, size_t n, const struct type **ret)
+find_ref(struct typing *t, struct type_node *node, const struct ast_list *ref, size_t n,
+    const struct type **ret)
 {
 	size_t i = 1;
 
 	for (; i < n; i++) {
 		struct type_node *child = type_node_child(node, ref->items[i]);
 
-		if (child != NULL &&
-		    (node->type != NULL || term_is_constant(ref->items[i]))) {
+		if (child != NULL && (node->type != NULL || term_is_constant(ref->items[i]))) {
 			node = child;
 			continue;
 		}
 		if (node->type != NULL || !term_is_constant(ref->items[i])) {
-			*ret = select_parts(t, type_node_extent(t, node), ref,
-			    i, n);
+			*ret = select_parts(t, type_node_extent(t, node), ref, i, n);
 			return true;
 		}
 		return false;
@@ -526,8 +503,7 @@ find_ref(struct typing *t, struct type_node *node,
 }
 
 const struct type *
-type_of_ref(struct typing *t, const struct type_env *env,
-    const struct ast_list *ref, size_t n)
+type_of_ref(struct typing *t, const struct type_env *env, const struct ast_list *ref, size_t n)
 {
 	const struct ast_term *head = ref->items[0];
 	const struct type *type;

@@ -31,8 +31,7 @@ part_text(struct compiler *c, const struct ast_list *ref, size_t n)
 	return text;
 }
 
-static void add_term(struct compiler *c, const struct ast_term *term,
-    struct buf *out);
+static void add_term(struct compiler *c, const struct ast_term *term, struct buf *out);
 
 static void
 add_terms(struct compiler *c, const struct ast_list *list, struct buf *out)
@@ -51,20 +50,18 @@ add_terms(struct compiler *c, const struct ast_list *list, struct buf *out)
 static void
 add_term(struct compiler *c, const struct ast_term *term, struct buf *out)
 {
-	const struct ast_term *subject = term->kind == TERM_VAR ?
-	    source_term_get(c, term->var) :
-	    NULL;
+	const struct ast_term *subject = term->kind == TERM_VAR ? source_term_get(c, term->var) :
+								  NULL;
 	const struct ast_list one = { (struct ast_term **)&term, 1 };
 
 	if (subject != NULL) {
 		add_term(c, subject, out);
 	} else if (term->kind == TERM_SCALAR) {
-		buf_printf(out, "{\"type\":\"%s\",\"value\":",
-		    value_type_name(term->scalar));
+		buf_printf(out, "{\"type\":\"%s\",\"value\":", value_type_name(term->scalar));
 		value_to_json(term->scalar, JSON_COMPACT, out);
 		buf_add_byte(out, '}');
-	} else if (term->kind == TERM_REF || term->kind == TERM_ARRAY ||
-	    term->kind == TERM_SET || term->kind == TERM_CALL) {
+	} else if (term->kind == TERM_REF || term->kind == TERM_ARRAY || term->kind == TERM_SET ||
+	    term->kind == TERM_CALL) {
 		buf_printf(out, "{\"type\":\"%s\",\"value\":",
 		    term->kind == TERM_REF	? "ref" :
 			term->kind == TERM_CALL ? "call" :
@@ -74,8 +71,7 @@ add_term(struct compiler *c, const struct ast_term *term, struct buf *out)
 		buf_add_byte(out, '}');
 	} else {
 		buf_add_c(out, "{\"type\":\"var\",\"value\":");
-		value_to_json(value_string_c(part_text(c, &one, 1)),
-		    JSON_COMPACT, out);
+		value_to_json(value_string_c(part_text(c, &one, 1)), JSON_COMPACT, out);
 		buf_add_byte(out, '}');
 	}
 }
@@ -92,8 +88,8 @@ begin_json(struct ref_check *r, size_t i, struct buf *json)
 }
 
 static void
-invalid_json(struct ref_check *r, size_t i, const struct type *have,
-    const struct type *want, const struct value *one_of, struct buf *json)
+invalid_json(struct ref_check *r, size_t i, const struct type *have, const struct type *want,
+    const struct value *one_of, struct buf *json)
 {
 	begin_json(r, i, json);
 	if (have != NULL) {
@@ -111,14 +107,12 @@ invalid_json(struct ref_check *r, size_t i, const struct type *have,
 }
 
 static void
-add_ref_error(struct ref_check *r, const char *text, struct buf *details,
-    struct buf *json)
+add_ref_error(struct ref_check *r, const char *text, struct buf *details, struct buf *json)
 {
 	struct type_error error = {
 		.loc = r->ref->items[0]->loc,
 		.text = text,
-		.details = arena_strndup(r->t->arena, details->data,
-		    details->len),
+		.details = arena_strndup(r->t->arena, details->data, details->len),
 		.json = arena_strndup(r->t->arena, json->data, json->len),
 	};
 
@@ -137,16 +131,15 @@ undefined_text(struct ref_check *r)
 /* Reports that part `i` is not a valid key. `one_of` lists the valid keys if
  * they are known; otherwise `want` is their type. */
 static void
-invalid_part(struct ref_check *r, size_t i, const struct type *have,
-    const struct type *want, const struct value *one_of)
+invalid_part(struct ref_check *r, size_t i, const struct type *have, const struct type *want,
+    const struct value *one_of)
 {
 	struct compiler *c = r->t->c;
 	struct buf out = { 0 }, json = { 0 };
 	struct ast_list part = { r->ref->items + i, 1 };
 	int pad = (int)strlen(part_text(c, r->ref, i)) + 1;
 
-	buf_printf(&out, "%s\n%*s^\n%*s", part_text(c, r->ref, r->ref->n), pad,
-	    "", pad, "");
+	buf_printf(&out, "%s\n%*s^\n%*s", part_text(c, r->ref, r->ref->n), pad, "", pad, "");
 	if (have != NULL) {
 		buf_add_c(&out, "have (type): ");
 		type_print(have, &out);
@@ -182,20 +175,16 @@ outside_of_array(struct ref_check *r, size_t i, const struct type *array)
 	int pad;
 
 	array = type_unwrap(array);
-	if (array->kind != TYPE_ARRAY || array->array.rest != NULL ||
-	    index.tag != VALUE_INT)
+	if (array->kind != TYPE_ARRAY || array->array.rest != NULL || index.tag != VALUE_INT)
 		return false;
 	length = array->array.list.n;
 	if (index.i >= 0 && (uint64_t)index.i < length)
 		return false;
 	pad = (int)strlen(part_text(r->t->c, r->ref, i)) + 1;
-	buf_printf(&out, "%s\n%*s^\n%*sindex %" PRId64
-	    " out of bounds for array of length %zu",
-	    part_text(r->t->c, r->ref, r->ref->n), pad, "", pad, "", index.i,
-	    length);
+	buf_printf(&out, "%s\n%*s^\n%*sindex %" PRId64 " out of bounds for array of length %zu",
+	    part_text(r->t->c, r->ref, r->ref->n), pad, "", pad, "", index.i, length);
 	begin_json(r, i, &json);
-	buf_printf(&json, ",\"index\":%" PRId64 ",\"length\":%zu}", index.i,
-	    length);
+	buf_printf(&json, ",\"index\":%" PRId64 ",\"length\":%zu}", index.i, length);
 	add_ref_error(r, undefined_text(r), &out, &json);
 	return true;
 }
@@ -221,8 +210,7 @@ unsupported_part(struct ref_check *r, size_t i, const struct type *have)
 
 	if (have != NULL && have->kind == TYPE_FUNCTION) {
 		n -= is_generated_part(r, n - 1);
-		text = arena_printf(r->t->arena,
-		    "function %s used as reference, not called",
+		text = arena_printf(r->t->arena, "function %s used as reference, not called",
 		    part_text(c, r->ref, n));
 	}
 	buf_printf(&out, "%s\n", all);
@@ -238,14 +226,13 @@ unsupported_part(struct ref_check *r, size_t i, const struct type *have)
 }
 
 static void
-collect_keys(struct arena *arena, const struct type *type, struct value **keys,
-    size_t *n, size_t *cap)
+collect_keys(struct arena *arena, const struct type *type, struct value **keys, size_t *n,
+    size_t *cap)
 {
 	type = type_unwrap(type);
 	if (type != NULL && type->kind == TYPE_UNION) {
 		for (size_t i = 0; i < type->members.n; i++)
-			collect_keys(arena, type->members.items[i], keys, n,
-			    cap);
+			collect_keys(arena, type->members.items[i], keys, n, cap);
 		return;
 	}
 	if (type == NULL || type->kind != TYPE_OBJECT)
@@ -271,11 +258,10 @@ keys_of_type(struct arena *arena, const struct type *type)
 static struct value
 keys_of_node(struct arena *arena, const struct type_node *node)
 {
-	struct value *keys = arena_array(arena, node->children.n,
-	    sizeof(*keys));
+	struct value *keys = arena_array(arena, node->children.n, sizeof(*keys));
 	size_t n = 0;
 
-	VAR_SET_EACH(e, &node->children) {
+	VAR_SET_EACH (e, &node->children) {
 		const struct type_node *child = e->data;
 
 		if (value_defined(child->key))
@@ -346,8 +332,7 @@ is_misspelled(struct value name, struct value keys)
 			continue;
 		key = value_str(keys.items[i]);
 		near |= str_starts_with(key, written) ||
-		    (str_distance(key, written) <= EDITS_MAX &&
-			differs_in_non_digit(key, written));
+		    (str_distance(key, written) <= EDITS_MAX && differs_in_non_digit(key, written));
 	}
 	return near;
 }
@@ -403,8 +388,7 @@ check_parts(struct ref_check *r, const struct type *type, size_t i)
 				invalid_part(r, i, have, keys, &one_of);
 				return;
 			}
-		} else if (!typing_unify_term(r->t, r->env, part, keys,
-			       false)) {
+		} else if (!typing_unify_term(r->t, r->env, part, keys, false)) {
 			invalid_part(r, i, type_of_part(r, i), keys, NULL);
 			return;
 		}
@@ -469,14 +453,12 @@ check_unknown(struct ref_check *r)
 /* Checks part `i` as a key of `node` in `env`. If the key is missing, restarts
  * the ref in the next environment. */
 static void
-check_nodes(struct ref_check *r, const struct type_env *env,
-    struct type_node *node, size_t i)
+check_nodes(struct ref_check *r, const struct type_env *env, struct type_node *node, size_t i)
 {
 	while (i < r->ref->n) {
 		struct type_node *child;
 
-		if (!check_package_part(r, node, i) ||
-		    !check_variable_part(r, node, i))
+		if (!check_package_part(r, node, i) || !check_variable_part(r, node, i))
 			return;
 		child = type_node_child(node, r->ref->items[i]);
 		if (child == NULL) {
@@ -530,8 +512,9 @@ visit_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static void
 check_terms(struct ref_check *r, struct ast_expr *expr)
 {
-	struct ast_visitor visitor = { .term = visit_term,
-		.expr = visit_expr, .ctx = r, .no_constants = true };
+	struct ast_visitor visitor = {
+		.term = visit_term, .expr = visit_expr, .ctx = r, .no_constants = true
+	};
 
 	if (expr->kind != EXPR_CALL) {
 		ast_walk_expr_terms(&visitor, expr);
@@ -546,8 +529,9 @@ typing_refs(struct typing *t, const struct type_env *env, struct ast_expr *expr,
     struct type_errors *errors)
 {
 	struct ref_check r = { t, env, errors, NULL };
-	struct ast_visitor visitor = { .term = visit_term,
-		.expr = visit_expr, .ctx = &r, .no_constants = true };
+	struct ast_visitor visitor = {
+		.term = visit_term, .expr = visit_expr, .ctx = &r, .no_constants = true
+	};
 
 	ast_walk_expr(&visitor, expr);
 }

@@ -11,11 +11,10 @@ schema_type(struct typing *t, size_t i, struct diag *diag)
 	const struct rego_options *options = t->c->options;
 
 	if (t->schemas == NULL)
-		t->schemas = arena_zalloc(t->arena,
-		    options->n_schemas * sizeof(*t->schemas));
+		t->schemas = arena_zalloc(t->arena, options->n_schemas * sizeof(*t->schemas));
 	if (t->schemas[i] == NULL)
-		IGNORE_RESULT(schema_to_type(t->arena, options->schemas[i].schema,
-		    &t->schemas[i], diag));
+		IGNORE_RESULT(schema_to_type(t->arena, options->schemas[i].schema, &t->schemas[i],
+		    diag));
 	return t->schemas[i];
 }
 
@@ -35,8 +34,7 @@ stage_input_schema(struct compiler *c)
 	if (i == options->n_schemas)
 		return;
 	arena = arena_new();
-	if (schema_to_type(arena, options->schemas[i].schema, &type, &diag) ==
-	    OK)
+	if (schema_to_type(arena, options->schemas[i].schema, &type, &diag) == OK)
 		c->compiled->input = type_copy(c->arena, &copies, type);
 	else
 		compile_error(c, REGO_TYPE, NULL, "%s", diag.text);
@@ -50,21 +48,19 @@ typing_input(struct typing *t, const struct ast_rule *rule)
 	const struct rego_options *options = t->c->options;
 	const char *package;
 
-	if (options->n_inputs == 0 || t->c->compiled->input != NULL ||
-	    t->input_for == rule->module)
+	if (options->n_inputs == 0 || t->c->compiled->input != NULL || t->input_for == rule->module)
 		return;
 	t->input_for = rule->module;
 	package = ref_text(t->c, rule->module->package);
 	if (t->inputs == NULL)
-		t->inputs = arena_zalloc(t->arena,
-		    options->n_inputs * sizeof(*t->inputs));
+		t->inputs = arena_zalloc(t->arena, options->n_inputs * sizeof(*t->inputs));
 	t->input = NULL;
 	for (size_t i = 0; i < options->n_inputs; i++) {
 		if (strcmp(package, options->inputs[i].package) != 0)
 			continue;
 		if (t->inputs[i] == NULL)
-			MUST(schema_to_type(t->arena, options->inputs[i].schema,
-			    &t->inputs[i], NULL) == OK);
+			MUST(schema_to_type(t->arena, options->inputs[i].schema, &t->inputs[i],
+				 NULL) == OK);
 		t->input = t->inputs[i];
 	}
 	t->input_of_package = t->input != NULL;
@@ -79,8 +75,7 @@ ref_matches_path(const struct ast_list *ref, struct value path)
 	for (uint32_t i = 0; i < path.len; i++) {
 		const struct ast_term *part = ref->items[i + 1];
 
-		if (part->kind != TERM_SCALAR ||
-		    !value_eq(part->scalar, path.items[i]))
+		if (part->kind != TERM_SCALAR || !value_eq(part->scalar, path.items[i]))
 			return false;
 	}
 	return true;
@@ -89,8 +84,7 @@ ref_matches_path(const struct ast_list *ref, struct value path)
 /* Returns the type of an annotation's schema, or NULL if it is ignored or
  * invalid. Sets `ret_error` if it is invalid. */
 static const struct type *
-annotated_type(struct typing *t, const struct ast_schema *schema,
-    const char **ret_error)
+annotated_type(struct typing *t, const struct ast_schema *schema, const char **ret_error)
 {
 	const struct rego_options *options = t->c->options;
 	const struct type *type = NULL;
@@ -98,8 +92,7 @@ annotated_type(struct typing *t, const struct ast_schema *schema,
 
 	*ret_error = NULL;
 	if (schema->schema == NULL) {
-		if (schema_to_type(t->arena, schema->definition, &type,
-			&diag) == OK)
+		if (schema_to_type(t->arena, schema->definition, &type, &diag) == OK)
 			return type;
 		*ret_error = arena_strdup(t->arena, diag.text);
 		return NULL;
@@ -107,24 +100,22 @@ annotated_type(struct typing *t, const struct ast_schema *schema,
 	if (options->n_schemas == 0)
 		return NULL;
 	for (size_t i = 0; i < options->n_schemas; i++) {
-		if (!ref_matches_path(&schema->schema->list,
-			options->schemas[i].path))
+		if (!ref_matches_path(&schema->schema->list, options->schemas[i].path))
 			continue;
 		type = schema_type(t, i, &diag);
 		if (type == NULL)
 			*ret_error = arena_strdup(t->arena, diag.text);
 		return type;
 	}
-	*ret_error = arena_printf(t->arena, "undefined schema: %s",
-	    ref_text(t->c, schema->schema));
+	*ret_error = arena_printf(t->arena, "undefined schema: %s", ref_text(t->c, schema->schema));
 	return NULL;
 }
 
 /* Wraps `type` in one single-property object per path part. The objects allow
  * the same dynamic properties as `like`. */
 static const struct type *
-wrap_in_objects(struct typing *t, struct ast_term *const *path, size_t n,
-    const struct type *type, const struct type *like)
+wrap_in_objects(struct typing *t, struct ast_term *const *path, size_t n, const struct type *type,
+    const struct type *like)
 {
 	while (n-- > 0) {
 		struct type_prop *prop = arena_zalloc(t->arena, sizeof(*prop));
@@ -133,8 +124,7 @@ wrap_in_objects(struct typing *t, struct ast_term *const *path, size_t n,
 			return like;
 		prop->type = type;
 		type = like->object.open ?
-		    type_object_open(t->arena, prop, 1, like->object.key,
-			like->object.val) :
+		    type_object_open(t->arena, prop, 1, like->object.key, like->object.val) :
 		    type_object(t->arena, prop, 1);
 	}
 	return type;
@@ -142,8 +132,8 @@ wrap_in_objects(struct typing *t, struct ast_term *const *path, size_t n,
 
 /* Returns `type` with the type at the path replaced. */
 static const struct type *
-override(struct typing *t, const struct type *type,
-    struct ast_term *const *path, size_t n, const struct type *replacement)
+override(struct typing *t, const struct type *type, struct ast_term *const *path, size_t n,
+    const struct type *replacement)
 {
 	struct type_prop *props, *at = NULL;
 	const struct type *object = type_unwrap(type);
@@ -168,12 +158,10 @@ override(struct typing *t, const struct type *type,
 		at->type = replacement;
 	} else {
 		props[n_props].key = key;
-		props[n_props++].type = wrap_in_objects(t, path + 1, n - 1,
-		    replacement, object);
+		props[n_props++].type = wrap_in_objects(t, path + 1, n - 1, replacement, object);
 	}
 	return object->object.open ?
-	    type_object_open(t->arena, props, n_props, object->object.key,
-		object->object.val) :
+	    type_object_open(t->arena, props, n_props, object->object.key, object->object.val) :
 	    type_object(t->arena, props, n_props);
 }
 
@@ -181,8 +169,7 @@ static void
 apply(struct typing *t, struct type_env *env, const struct ast_rule *rule,
     const struct ast_annotation *annotation, struct type_errors *errors)
 {
-	for (size_t i = 0; annotation != NULL && i < annotation->n_schemas;
-	    i++) {
+	for (size_t i = 0; annotation != NULL && i < annotation->n_schemas; i++) {
 		const struct ast_schema *schema = &annotation->schemas[i];
 		const struct ast_list *path = &schema->path->list;
 		struct type_error error = { .loc = &rule->loc };
@@ -194,8 +181,8 @@ apply(struct typing *t, struct type_env *env, const struct ast_rule *rule,
 		if (type == NULL)
 			continue;
 		if (path->n > 1)
-			type = override(t, type_of_ref(t, env, path, 1),
-			    path->items + 1, path->n - 1, type);
+			type = override(t, type_of_ref(t, env, path, 1), path->items + 1,
+			    path->n - 1, type);
 		type_node_put(t->c->scratch, env->tree, path, 1, type);
 	}
 }
@@ -206,8 +193,7 @@ static bool
 has_schema(const struct compiler *c, const struct ast_annotation *annotation)
 {
 	for (size_t i = 0; i < annotation->n_schemas; i++)
-		if (annotation->schemas[i].schema == NULL ||
-		    c->options->n_schemas > 0)
+		if (annotation->schemas[i].schema == NULL || c->options->n_schemas > 0)
 			return true;
 	return false;
 }
@@ -218,8 +204,7 @@ typing_scopes(const struct compiler *c)
 	unsigned scopes = 0;
 
 	for (size_t m = 0; m < c->compiled->n_modules; m++) {
-		const struct ast_annotations *all =
-		    &c->compiled->modules[m]->annotations;
+		const struct ast_annotations *all = &c->compiled->modules[m]->annotations;
 
 		for (size_t i = 0; i < all->n; i++)
 			if (has_schema(c, all->items[i]))
@@ -246,8 +231,8 @@ load_package_annotations(struct typing *t, const struct ast_module *module)
 }
 
 void
-typing_annotations(struct typing *t, struct type_env *env,
-    const struct ast_rule *rule, struct type_errors *errors)
+typing_annotations(struct typing *t, struct type_env *env, const struct ast_rule *rule,
+    struct type_errors *errors)
 {
 	const struct annotation_set *set = &t->c->compiled->annotations;
 	struct ast_list path = { rule->path.items, ground_prefix(&rule->path) };

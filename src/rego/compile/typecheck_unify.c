@@ -2,58 +2,52 @@
 #include "rego/compile/typecheck.h"
 
 static bool
-unify_any(struct typing *t, const struct type_env *env,
-    const struct ast_term *term)
+unify_any(struct typing *t, const struct type_env *env, const struct ast_term *term)
 {
 	if (term->kind == TERM_OBJECT) {
 		for (size_t i = 0; i < term->object.n; i++) {
 			const struct ast_pair *pair = &term->object.pairs[i];
 
-			(void)typing_unify_term(t, env, pair->key, &type_any,
-			    true);
-			(void)typing_unify_term(t, env, pair->val, &type_any,
-			    true);
+			(void)typing_unify_term(t, env, pair->key, &type_any, true);
+			(void)typing_unify_term(t, env, pair->val, &type_any, true);
 		}
 		return true;
 	}
 	for (size_t i = 0; i < term->list.n; i++)
-		(void)typing_unify_term(t, env, term->list.items[i], &type_any,
-		    true);
+		(void)typing_unify_term(t, env, term->list.items[i], &type_any, true);
 	return true;
 }
 
 /* Unifies a collection term with any member of a union type. */
 static bool
-unify_members(struct typing *t, const struct type_env *env,
-    const struct ast_term *term, const struct type *type)
+unify_members(struct typing *t, const struct type_env *env, const struct ast_term *term,
+    const struct type *type)
 {
 	bool found = false;
 
 	if (type_is_any(type))
 		return unify_any(t, env, term);
 	for (size_t i = 0; i < type->members.n; i++)
-		found |= typing_unify_term(t, env, term, type->members.items[i],
-		    true);
+		found |= typing_unify_term(t, env, term, type->members.items[i], true);
 	return found;
 }
 
 static bool
-unify_array(struct typing *t, const struct type_env *env,
-    const struct ast_list *list, const struct type *type, bool add)
+unify_array(struct typing *t, const struct type_env *env, const struct ast_list *list,
+    const struct type *type, bool add)
 {
 	if (list->n != type->array.list.n && type->array.rest == NULL)
 		return false;
 	for (size_t i = 0; i < list->n; i++) {
-		if (!typing_unify_term(t, env, list->items[i],
-			type_element(type, i), add))
+		if (!typing_unify_term(t, env, list->items[i], type_element(type, i), add))
 			return false;
 	}
 	return true;
 }
 
 static bool
-unify_object(struct typing *t, const struct type_env *env,
-    const struct ast_term *term, const struct type *type, bool add)
+unify_object(struct typing *t, const struct type_env *env, const struct ast_term *term,
+    const struct type *type, bool add)
 {
 	if (term->object.n != type->object.n && type->object.val == NULL)
 		return false;
@@ -63,21 +57,19 @@ unify_object(struct typing *t, const struct type_env *env,
 		struct value key;
 
 		if (!type_key_from_term(t, pair->key, &key)) {
-			(void)typing_unify_term(t, env, pair->val, &type_any,
-			    add);
+			(void)typing_unify_term(t, env, pair->val, &type_any, add);
 			continue;
 		}
 		val = type_select(t->arena, type, key);
-		if (val == NULL ||
-		    !typing_unify_term(t, env, pair->val, val, add))
+		if (val == NULL || !typing_unify_term(t, env, pair->val, val, add))
 			return false;
 	}
 	return true;
 }
 
 static bool
-unify_set(struct typing *t, const struct type_env *env,
-    const struct ast_list *list, const struct type *type, bool add)
+unify_set(struct typing *t, const struct type_env *env, const struct ast_list *list,
+    const struct type *type, bool add)
 {
 	for (size_t i = 0; i < list->n; i++) {
 		if (!typing_unify_term(t, env, list->items[i], type->of, add))
@@ -87,8 +79,8 @@ unify_set(struct typing *t, const struct type_env *env,
 }
 
 static bool
-unify_collection(struct typing *t, const struct type_env *env,
-    const struct ast_term *term, const struct type *type, bool add)
+unify_collection(struct typing *t, const struct type_env *env, const struct ast_term *term,
+    const struct type *type, bool add)
 {
 	if (term->kind != TERM_SET)
 		type = type_unwrap(type);
@@ -106,8 +98,8 @@ unify_collection(struct typing *t, const struct type_env *env,
 }
 
 bool
-typing_unify_term(struct typing *t, const struct type_env *env,
-    const struct ast_term *term, const struct type *type, bool add)
+typing_unify_term(struct typing *t, const struct type_env *env, const struct ast_term *term,
+    const struct type *type, bool add)
 {
 	const struct type *known;
 
@@ -140,16 +132,16 @@ typing_unify_term(struct typing *t, const struct type_env *env,
 
 /* Unifies a partly unknown collection with a variable of unknown type. */
 static bool
-unify_with_var(struct typing *t, const struct type_env *env,
-    const struct ast_term *term, const struct ast_term *var)
+unify_with_var(struct typing *t, const struct type_env *env, const struct ast_term *term,
+    const struct ast_term *var)
 {
 	return typing_unify_term(t, env, term, &type_any, false) &&
 	    typing_unify_term(t, env, var, type_of_term(t, env, term), false);
 }
 
 static bool
-unify_arrays(struct typing *t, const struct type_env *env,
-    const struct ast_list *a, const struct ast_list *b)
+unify_arrays(struct typing *t, const struct type_env *env, const struct ast_list *a,
+    const struct ast_list *b)
 {
 	if (a->n != b->n)
 		return false;
@@ -171,8 +163,8 @@ value_at(const struct ast_term *object, const struct ast_term *key)
 }
 
 static bool
-unify_objects(struct typing *t, const struct type_env *env,
-    const struct ast_term *a, const struct ast_term *b)
+unify_objects(struct typing *t, const struct type_env *env, const struct ast_term *a,
+    const struct ast_term *b)
 {
 	if (a->object.n != b->object.n)
 		return false;
@@ -180,8 +172,7 @@ unify_objects(struct typing *t, const struct type_env *env,
 		const struct ast_pair *pair = &a->object.pairs[i];
 		const struct ast_term *other = value_at(b, pair->key);
 
-		if (other == NULL ||
-		    !typing_unify_terms(t, env, pair->val, other))
+		if (other == NULL || !typing_unify_terms(t, env, pair->val, other))
 			return false;
 	}
 	return true;
@@ -189,21 +180,18 @@ unify_objects(struct typing *t, const struct type_env *env,
 
 /* Unifies two terms whose types are both partly unknown. */
 static bool
-unify_unknown(struct typing *t, const struct type_env *env,
-    const struct ast_term *a, const struct ast_term *b, bool *ret_known)
+unify_unknown(struct typing *t, const struct type_env *env, const struct ast_term *a,
+    const struct ast_term *b, bool *ret_known)
 {
 	*ret_known = true;
 	if (a->kind == TERM_ARRAY)
-		return b->kind == TERM_ARRAY ?
-		    unify_arrays(t, env, &a->list, &b->list) :
-		    b->kind == TERM_VAR && unify_with_var(t, env, a, b);
+		return b->kind == TERM_ARRAY ? unify_arrays(t, env, &a->list, &b->list) :
+					       b->kind == TERM_VAR && unify_with_var(t, env, a, b);
 	if (a->kind == TERM_OBJECT)
-		return b->kind == TERM_OBJECT ?
-		    unify_objects(t, env, a, b) :
-		    b->kind == TERM_VAR && unify_with_var(t, env, a, b);
+		return b->kind == TERM_OBJECT ? unify_objects(t, env, a, b) :
+						b->kind == TERM_VAR && unify_with_var(t, env, a, b);
 	if (a->kind == TERM_VAR &&
-	    (b->kind == TERM_VAR || b->kind == TERM_ARRAY ||
-		b->kind == TERM_OBJECT))
+	    (b->kind == TERM_VAR || b->kind == TERM_ARRAY || b->kind == TERM_OBJECT))
 		return b->kind == TERM_VAR ? unify_with_var(t, env, a, b) :
 					     unify_with_var(t, env, b, a);
 	if (a->kind == TERM_VAR && b->kind == TERM_REF)
@@ -215,8 +203,8 @@ unify_unknown(struct typing *t, const struct type_env *env,
 }
 
 bool
-typing_unify_terms(struct typing *t, const struct type_env *env,
-    const struct ast_term *a, const struct ast_term *b)
+typing_unify_terms(struct typing *t, const struct type_env *env, const struct ast_term *a,
+    const struct ast_term *b)
 {
 	const struct type *type_a = type_of_term(t, env, a);
 
@@ -224,9 +212,8 @@ typing_unify_terms(struct typing *t, const struct type_env *env,
 }
 
 bool
-typing_unify_typed(struct typing *t, const struct type_env *env,
-    const struct ast_term *a, const struct type *type_a,
-    const struct ast_term *b, const struct type *type_b)
+typing_unify_typed(struct typing *t, const struct type_env *env, const struct ast_term *a,
+    const struct type *type_a, const struct ast_term *b, const struct type *type_b)
 {
 	bool unknown_a = type_is_unknown(type_a);
 	bool unknown_b = type_is_unknown(type_b);

@@ -18,8 +18,7 @@ struct unifier {
 };
 
 enum {
-	MARK_SKIP = VARS_SKIP_REF_HEAD | VARS_SKIP_OBJECT_KEYS |
-	    VARS_SKIP_CLOSURES,
+	MARK_SKIP = VARS_SKIP_REF_HEAD | VARS_SKIP_OBJECT_KEYS | VARS_SKIP_CLOSURES,
 };
 
 static bool
@@ -55,14 +54,13 @@ mark_safe(struct unifier *u, struct str var)
 			struct var_set needs = own->needs;
 
 			*own = (struct unknown){ .var = { NULL, 0 } };
-			VAR_SET_EACH(e, &needs)
-			avec_push(u->arena, &work, e->var);
+			VAR_SET_EACH (e, &needs)
+				avec_push(u->arena, &work, e->var);
 		}
 		for (size_t i = 0; i < u->unknown.n; i++) {
 			struct unknown *other = &u->unknown.items[i];
 
-			if (other->var.len == 0 ||
-			    !var_set_has(&other->needs, next))
+			if (other->var.len == 0 || !var_set_has(&other->needs, next))
 				continue;
 			var_set_remove(&other->needs, next);
 			if (other->needs.n_live == 0) {
@@ -79,8 +77,7 @@ mark_unknown(struct unifier *u, struct str var, struct str need)
 	struct unknown *own = find_unknown(u, var);
 
 	if (own == NULL) {
-		avec_push(u->arena, &u->unknown,
-		    (struct unknown){ .var = var });
+		avec_push(u->arena, &u->unknown, (struct unknown){ .var = var });
 		own = &vec_last(&u->unknown);
 	}
 	(void)var_set_add(u->arena, &own->needs, need);
@@ -92,8 +89,8 @@ mark_all_safe(struct unifier *u, struct ast_term *term)
 	struct var_set vars = { 0 };
 
 	vars_collect_term(u->arena, &vars, MARK_SKIP, term);
-	VAR_SET_EACH(e, &vars)
-	mark_safe(u, e->var);
+	VAR_SET_EACH (e, &vars)
+		mark_safe(u, e->var);
 }
 
 /* Unifies a variable with a collection. If either is safe, so is the other. */
@@ -108,7 +105,7 @@ unify_collection(struct unifier *u, struct str var, struct ast_term *term)
 		return;
 	}
 	vars_collect_term(u->arena, &vars, MARK_SKIP, term);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		if (!is_safe(u, e->var)) {
 			mark_unknown(u, var, e->var);
 			open = true;
@@ -209,8 +206,7 @@ unify(struct unifier *u, struct ast_term *a, struct ast_term *b)
 			}
 		}
 	} else if (is_collection(a)) {
-		if (b->kind == TERM_REF || b->kind == TERM_CALL ||
-		    ast_is_comp(b))
+		if (b->kind == TERM_REF || b->kind == TERM_CALL || ast_is_comp(b))
 			unify_source(u, b, a);
 	} else {
 		unify_source(u, a, b);
@@ -218,8 +214,8 @@ unify(struct unifier *u, struct ast_term *a, struct ast_term *b)
 }
 
 void
-unify_outputs(struct arena *arena, const struct var_set *safe,
-    struct ast_term *a, struct ast_term *b, struct var_set *ret)
+unify_outputs(struct arena *arena, const struct var_set *safe, struct ast_term *a,
+    struct ast_term *b, struct var_set *ret)
 {
 	struct unifier u = { .arena = arena, .safe = safe, .unified = ret };
 

@@ -21,8 +21,7 @@ known_vars_get(const struct known_vars *known, const struct ast_term *term)
 }
 
 bool
-known_vars_allow(const struct known_vars *known, const struct ast_term *term,
-    struct value value)
+known_vars_allow(const struct known_vars *known, const struct ast_term *term, struct value value)
 {
 	const struct known_var *var = known_vars_get(known, term);
 
@@ -47,17 +46,15 @@ add_members(struct values *to, struct value v)
 	if (!value_is_collection(v) || to->n + v.len > NARROW_VALUES_MAX)
 		return false;
 	for (uint32_t i = 0; i < v.len; i++)
-		to->items[to->n++] = v.tag == VALUE_OBJECT ?
-		    v.pairs[i].val :
-		    v.items[i];
+		to->items[to->n++] = v.tag == VALUE_OBJECT ? v.pairs[i].val : v.items[i];
 	return true;
 }
 
 /* Computes the possible values of a ref such as `xs[i].name`. A constant part
  * selects one member, and any other part selects all. */
 static bool
-possible_ref_values(struct compiler *c, const struct known_vars *known,
-    const struct ast_list *ref, struct values *ret)
+possible_ref_values(struct compiler *c, const struct known_vars *known, const struct ast_list *ref,
+    struct values *ret)
 {
 	struct values current;
 
@@ -66,8 +63,7 @@ possible_ref_values(struct compiler *c, const struct known_vars *known,
 	for (size_t i = 1; i < ref->n; i++) {
 		const struct ast_term *part = ref->items[i];
 		struct values next = {
-			.items = arena_array(c->scratch, NARROW_VALUES_MAX,
-			    sizeof(struct value)),
+			.items = arena_array(c->scratch, NARROW_VALUES_MAX, sizeof(struct value)),
 		};
 
 		for (size_t k = 0; k < current.n; k++) {
@@ -89,8 +85,8 @@ possible_ref_values(struct compiler *c, const struct known_vars *known,
 }
 
 static bool
-possible_values(struct compiler *c, const struct known_vars *known,
-    const struct ast_term *term, struct values *ret)
+possible_values(struct compiler *c, const struct known_vars *known, const struct ast_term *term,
+    struct values *ret)
 {
 	const struct known_var *var;
 	struct value value;
@@ -104,8 +100,7 @@ possible_values(struct compiler *c, const struct known_vars *known,
 	}
 	if (term->kind == TERM_REF)
 		return possible_ref_values(c, known, &term->list, ret);
-	if (!term_is_constant(term) ||
-	    term_to_value(c->scratch, term, &value) != OK)
+	if (!term_is_constant(term) || term_to_value(c->scratch, term, &value) != OK)
 		return false;
 	ret->items = arena_memdup(c->scratch, &value, sizeof(value));
 	ret->n = 1;
@@ -113,8 +108,7 @@ possible_values(struct compiler *c, const struct known_vars *known,
 }
 
 void
-known_vars_add(struct compiler *c, struct known_vars *known,
-    const struct ast_expr *expr)
+known_vars_add(struct compiler *c, struct known_vars *known, const struct ast_expr *expr)
 {
 	if (!expr_is_eq(expr) || expr->negated || expr->n_with > 0)
 		return;

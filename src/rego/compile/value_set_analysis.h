@@ -19,11 +19,9 @@ struct known_vars {
 
 /* Records the possible values of a variable that `expr` binds, in the scratch
  * arena. Call it for the expressions of a body in order. */
-void known_vars_add(struct compiler *c, struct known_vars *known,
-    const struct ast_expr *expr);
+void known_vars_add(struct compiler *c, struct known_vars *known, const struct ast_expr *expr);
 /* Returns the possible values of a variable term, or NULL if they are unknown. */
-const struct known_var *known_vars_get(const struct known_vars *known,
-    const struct ast_term *term);
+const struct known_var *known_vars_get(const struct known_vars *known, const struct ast_term *term);
 /* Returns false only if the term cannot have this value. */
-bool known_vars_allow(const struct known_vars *known,
-    const struct ast_term *term, struct value value);
+bool known_vars_allow(const struct known_vars *known, const struct ast_term *term,
+    struct value value);

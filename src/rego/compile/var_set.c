@@ -43,8 +43,8 @@ same_bytes(const char *a, const char *b, size_t len)
 	enum { WORD = 4 };
 
 	if (len < WORD)
-		return len == 0 || (a[0] == b[0] && a[len / 2] == b[len / 2] &&
-		    a[len - 1] == b[len - 1]);
+		return len == 0 ||
+		    (a[0] == b[0] && a[len / 2] == b[len / 2] && a[len - 1] == b[len - 1]);
 	for (size_t at = 0; at < len - WORD; at += WORD)
 		if (memcmp(a + at, b + at, WORD) != 0)
 			return false;
@@ -64,8 +64,7 @@ find_slot(const struct var_set *set, struct str var, uint32_t hash)
 {
 	uint32_t mask = set->n_slots - 1, at = hash & mask;
 
-	while (set->slots[at] != 0 &&
-	    !entry_matches(&set->entries[set->slots[at] - 1], var, hash))
+	while (set->slots[at] != 0 && !entry_matches(&set->entries[set->slots[at] - 1], var, hash))
 		at = (at + 1) & mask;
 	return &set->slots[at];
 }
@@ -129,8 +128,7 @@ grow(struct arena *arena, struct var_set *set)
 	size_t cap = set->cap;
 
 	assert(cap < UINT32_MAX / 4);
-	set->entries = avec_grow(arena, set->entries, &cap,
-	    sizeof(*set->entries));
+	set->entries = avec_grow(arena, set->entries, &cap, sizeof(*set->entries));
 	set->cap = (uint32_t)cap;
 }
 
@@ -192,10 +190,9 @@ var_set_remove(struct var_set *set, struct str var)
 }
 
 void
-var_set_add_all(struct arena *arena, struct var_set *set,
-    const struct var_set *from)
+var_set_add_all(struct arena *arena, struct var_set *set, const struct var_set *from)
 {
-	VAR_SET_EACH(e, from) {
+	VAR_SET_EACH (e, from) {
 		struct var_entry *own = var_set_add(arena, set, e->var);
 
 		if (own->loc == NULL)
@@ -210,11 +207,9 @@ var_set_copy(struct arena *arena, const struct var_set *from)
 
 	copy.entries = arena_array(arena, from->cap, sizeof(*copy.entries));
 	if (from->n > 0)
-		memcpy(copy.entries, from->entries,
-		    from->n * sizeof(*copy.entries));
+		memcpy(copy.entries, from->entries, from->n * sizeof(*copy.entries));
 	if (from->n_slots > 0)
-		copy.slots = arena_memdup(arena, from->slots,
-		    from->n_slots * sizeof(*copy.slots));
+		copy.slots = arena_memdup(arena, from->slots, from->n_slots * sizeof(*copy.slots));
 	return copy;
 }
 
@@ -230,8 +225,8 @@ var_set_sorted(struct arena *arena, const struct var_set *set)
 	struct str *names = arena_array(arena, set->n_live, sizeof(*names));
 	size_t n = 0;
 
-	VAR_SET_EACH(e, set)
-	names[n++] = e->var;
+	VAR_SET_EACH (e, set)
+		names[n++] = e->var;
 	if (n > 1)
 		qsort(names, n, sizeof(*names), by_name);
 	return names;
@@ -240,7 +235,7 @@ var_set_sorted(struct arena *arena, const struct var_set *set)
 bool
 var_set_is_subset(const struct var_set *a, const struct var_set *b)
 {
-	VAR_SET_EACH(e, a) {
+	VAR_SET_EACH (e, a) {
 		if (!var_set_has(b, e->var))
 			return false;
 	}
@@ -309,8 +304,7 @@ collect_inside(const struct collect *c, const struct ast_term *term)
 {
 	switch (term->kind) {
 	case TERM_REF:
-		collect_list(c, &term->list,
-		    (c->skip & VARS_SKIP_REF_HEAD) != 0);
+		collect_list(c, &term->list, (c->skip & VARS_SKIP_REF_HEAD) != 0);
 		break;
 	case TERM_CALL:
 		collect_call(c, &term->list);
@@ -360,9 +354,8 @@ binds_directly(const struct ast_expr *expr, struct str var)
 		const struct ast_term *operand = call->items[i];
 		const struct ast_list *operator= & call->items[0]->list;
 		bool eq = call->items[0]->kind == TERM_REF &&
-		    operator->n == 1 &&
-		    operator->items[0]->kind == TERM_VAR &&
-		    str_eq(operator->items[0]->var, STR("eq"));
+			  operator->n == 1 && operator->items[0]->kind == TERM_VAR &&
+			  str_eq(operator->items[0]->var, STR("eq"));
 
 		if (operand->kind == TERM_VAR && str_eq(operand->var, var) &&
 		    (eq || (expr->generated && i + 1 == call->n)))
@@ -379,15 +372,14 @@ collect_implicit_not(const struct collect *c, const struct ast_body *body)
 	struct var_set all = { 0 };
 
 	vars_collect_body(c->arena, &all, VARS_SAFETY, body);
-	VAR_SET_EACH(e, &all) {
+	VAR_SET_EACH (e, &all) {
 		size_t occurrences = 0;
 		bool bound = false;
 
 		for (size_t i = 0; i < body->n; i++) {
 			struct var_set one = { 0 };
 
-			vars_collect_expr(c->arena, &one, VARS_SAFETY,
-			    body->exprs[i]);
+			vars_collect_expr(c->arena, &one, VARS_SAFETY, body->exprs[i]);
 			occurrences += var_set_has(&one, e->var);
 			bound |= binds_directly(body->exprs[i], e->var);
 		}
@@ -511,8 +503,7 @@ var_gen_new(struct var_gen *gen)
 	struct str var;
 
 	do {
-		var = ast_numbered_name(gen->arena, gen->names.prefix,
-		    gen->next++, STR("__"));
+		var = ast_numbered_name(gen->arena, gen->names.prefix, gen->next++, STR("__"));
 	} while (var_set_has(&gen->used, var));
 	return var;
 }
@@ -527,8 +518,8 @@ var_gen_number(const struct var_names *names, struct str var, size_t *ret)
 	    !str_ends_with(var, STR("__")))
 		return false;
 	digits = str_from(var.p + prefix.len, var.len - prefix.len - 2);
-	if ((digits.len > 1 && digits.p[0] == '0') ||
-	    !str_to_u64(digits, &number) || number > UINT_MAX)
+	if ((digits.len > 1 && digits.p[0] == '0') || !str_to_u64(digits, &number) ||
+	    number > UINT_MAX)
 		return false;
 	*ret = (size_t)number;
 	return true;

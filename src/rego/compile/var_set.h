@@ -37,15 +37,13 @@ var_set_has(const struct var_set *set, struct str var)
 	return var_set_get(set, var) != NULL;
 }
 /* Adds a variable if it is missing, and returns its entry. */
-struct var_entry *var_set_add(struct arena *arena, struct var_set *set,
-    struct str var);
+struct var_entry *var_set_add(struct arena *arena, struct var_set *set, struct str var);
 
 /* Removes a variable if it is present. Other entries keep their positions. */
 void var_set_remove(struct var_set *set, struct str var);
 
 /* Adds all variables of `from`, keeping the first location of each. */
-void var_set_add_all(struct arena *arena, struct var_set *set,
-    const struct var_set *from);
+void var_set_add_all(struct arena *arena, struct var_set *set, const struct var_set *from);
 /* Returns a copy whose entries have the same positions. */
 struct var_set var_set_copy(struct arena *arena, const struct var_set *from);
 /* Returns true if `a` is a subset of `b`. */
@@ -55,12 +53,11 @@ bool var_set_is_subset(const struct var_set *a, const struct var_set *b);
 bool var_set_eq(const struct var_set *a, const struct var_set *b);
 
 /* Returns the `n_live` variable names in sorted order, in `arena`. */
-const struct str *var_set_sorted(struct arena *arena,
-    const struct var_set *set);
+const struct str *var_set_sorted(struct arena *arena, const struct var_set *set);
 
 #define VAR_SET_EACH(e, set) \
-	for (struct var_entry *e = (set)->entries; \
-	    e != NULL && e < (set)->entries + (set)->n; e++) \
+	for (struct var_entry *e = (set)->entries; e != NULL && e < (set)->entries + (set)->n; \
+	     e++) \
 		if (e->live)
 
 /* Flags that exclude parts of the AST from variable collection. */
@@ -141,8 +138,7 @@ struct str var_gen_new(struct var_gen *gen);
 /* Parses the number from a generated name. Returns false for any other name. */
 bool var_gen_number(const struct var_names *names, struct str var, size_t *ret);
 /* Records the source name of a generated variable. */
-void var_gen_set_source_name(struct var_gen *gen, struct str var,
-    struct str written);
+void var_gen_set_source_name(struct var_gen *gen, struct str var, struct str written);
 /* Finishes the generator and returns its source names, moved from the heap to
  * its arena. */
 struct var_names var_gen_end(struct var_gen *gen);

@@ -46,8 +46,8 @@ is_var(const struct ast_term *term, struct str var)
 /* Returns the other side of the first `=` on the variable, or NULL. Sets
  * `ret_builtin` if a builtin call binds the variable. */
 static const struct ast_term *
-find_binding(struct compiler *c, const struct ast_body *body, size_t n,
-    struct str var, const struct builtin **ret_builtin)
+find_binding(struct compiler *c, const struct ast_body *body, size_t n, struct str var,
+    const struct builtin **ret_builtin)
 {
 	const struct ast_term *found = NULL;
 
@@ -56,8 +56,7 @@ find_binding(struct compiler *c, const struct ast_body *body, size_t n,
 		const struct ast_list *call = &expr->call;
 		const struct builtin *builtin;
 
-		if (expr->kind != EXPR_CALL || expr->negated ||
-		    expr->n_with > 0)
+		if (expr->kind != EXPR_CALL || expr->negated || expr->n_with > 0)
 			continue;
 		if (expr_is_eq(expr)) {
 			for (size_t k = 1; k <= 2 && found == NULL; k++)
@@ -81,13 +80,9 @@ resolve_collection(struct compiler *c, const struct ast_body *body, size_t n,
 {
 	const struct builtin *builtin = NULL;
 
-	for (size_t i = 0; i <= MIN(n, CHAIN_MAX) && term != NULL &&
-	     term->kind == TERM_VAR; i++)
+	for (size_t i = 0; i <= MIN(n, CHAIN_MAX) && term != NULL && term->kind == TERM_VAR; i++)
 		term = find_binding(c, body, n, term->var, &builtin);
-	return term != NULL && term->kind != TERM_SCALAR &&
-		term_is_constant(term) ?
-	    term :
-	    NULL;
+	return term != NULL && term->kind != TERM_SCALAR && term_is_constant(term) ? term : NULL;
 }
 
 static size_t
@@ -101,8 +96,8 @@ constant_prefix(const struct ast_list *ref)
 }
 
 static bool
-describe_ref(struct compiler *c, const struct ast_body *body, size_t n,
-    const char *name, const struct ast_term *term, struct buf *out)
+describe_ref(struct compiler *c, const struct ast_body *body, size_t n, const char *name,
+    const struct ast_term *term, struct buf *out)
 {
 	const struct ast_list *ref = &term->list;
 	const struct ast_term *members;
@@ -114,8 +109,7 @@ describe_ref(struct compiler *c, const struct ast_body *body, size_t n,
 		return true;
 	}
 	if (is_var(ref->items[0], STR("data"))) {
-		buf_printf(out, " (%s comes from rule %s, whose value isn't "
-				"known at compile time)",
+		buf_printf(out, " (%s comes from rule %s, whose value isn't known at compile time)",
 		    name, list_text(c, ref, constant_prefix(ref)));
 		return true;
 	}
@@ -124,13 +118,11 @@ describe_ref(struct compiler *c, const struct ast_body *body, size_t n,
 	members = resolve_collection(c, body, n, ref->items[0]);
 	if (members == NULL)
 		return false;
-	count = members->kind == TERM_OBJECT ? members->object.n :
-					       members->list.n;
+	count = members->kind == TERM_OBJECT ? members->object.n : members->list.n;
 	if (count > MEMBERS_SHOWN)
 		buf_printf(out, " (%s is one of %zu values)", name, count);
 	else
-		buf_printf(out, " (%s is one of %s)", name,
-		    ref_text(c, members));
+		buf_printf(out, " (%s is one of %s)", name, ref_text(c, members));
 	return true;
 }
 
@@ -144,8 +136,8 @@ list_has(const struct ast_list *list, size_t from, struct str var)
 }
 
 static void
-describe_head(struct compiler *c, const struct ast_rule *rule, const char *name,
-    struct str var, struct buf *out)
+describe_head(struct compiler *c, const struct ast_rule *rule, const char *name, struct str var,
+    struct buf *out)
 {
 	const struct ast_head *head = &rule->head;
 	const char *role = NULL;
@@ -169,16 +161,13 @@ struct origin {
 };
 
 static struct origin
-find_origin(struct compiler *c, const struct ast_body *body, size_t n,
-    const struct ast_term *var)
+find_origin(struct compiler *c, const struct ast_body *body, size_t n, const struct ast_term *var)
 {
 	struct origin origin = { .var = var->var };
 
 	for (size_t depth = 0; depth <= CHAIN_MAX; depth++) {
-		origin.term = find_binding(c, body, n, origin.var,
-		    &origin.builtin);
-		if (origin.builtin != NULL || origin.term == NULL ||
-		    origin.term->kind != TERM_VAR)
+		origin.term = find_binding(c, body, n, origin.var, &origin.builtin);
+		if (origin.builtin != NULL || origin.term == NULL || origin.term->kind != TERM_VAR)
 			break;
 		origin.var = origin.term->var;
 	}
@@ -186,8 +175,8 @@ find_origin(struct compiler *c, const struct ast_body *body, size_t n,
 }
 
 void
-origin_describe(struct compiler *c, const struct ast_rule *rule,
-    const struct ast_list *ref, size_t i, struct buf *out)
+origin_describe(struct compiler *c, const struct ast_rule *rule, const struct ast_list *ref,
+    size_t i, struct buf *out)
 {
 	const struct ast_term *term = ref->items[i];
 	const struct ast_body *body = &rule->body;
@@ -199,48 +188,42 @@ origin_describe(struct compiler *c, const struct ast_rule *rule,
 		return;
 	if (source_term_get(c, term->var) != NULL) {
 		term = source_term_get(c, term->var);
-		if (term->kind == TERM_REF &&
-		    is_var(term->list.items[0], STR("data")))
-			buf_add_c(out, " (rule values aren't known at compile "
-				       "time)");
+		if (term->kind == TERM_REF && is_var(term->list.items[0], STR("data")))
+			buf_add_c(out, " (rule values aren't known at compile time)");
 		return;
 	}
 	origin = find_origin(c, body, n, term);
 	if (origin.builtin != NULL)
-		buf_printf(out, " (%s is computed by %s)", name,
-		    origin.builtin->name);
+		buf_printf(out, " (%s is computed by %s)", name, origin.builtin->name);
 	else if (origin.term == NULL || origin.term->kind != TERM_REF ||
 	    !describe_ref(c, body, n, name, origin.term, out))
 		describe_head(c, rule, name, origin.var, out);
 }
 
 bool
-origin_admits(struct compiler *c, const struct ast_rule *rule,
-    const struct ast_list *ref, size_t i, struct value value)
+origin_admits(struct compiler *c, const struct ast_rule *rule, const struct ast_list *ref, size_t i,
+    struct value value)
 {
 	const struct type *type;
 	struct origin origin;
 
 	if (ref->items[i]->kind != TERM_VAR)
 		return true;
-	origin = find_origin(c, &rule->body, count_before(&rule->body, ref),
-	    ref->items[i]);
+	origin = find_origin(c, &rule->body, count_before(&rule->body, ref), ref->items[i]);
 	if (origin.builtin == NULL)
 		return true;
 	type = origin.builtin->decl != NULL ? origin.builtin->decl :
-	    type_from_decl(c->scratch, origin.builtin->type);
-	return type_unifies(type->function.result.type,
-	    type_of_value(c->scratch, value));
+					      type_from_decl(c->scratch, origin.builtin->type);
+	return type_unifies(type->function.result.type, type_of_value(c->scratch, value));
 }
 
 bool
-origin_is_constant(struct compiler *c, const struct ast_rule *rule,
-    const struct ast_list *ref, size_t i)
+origin_is_constant(struct compiler *c, const struct ast_rule *rule, const struct ast_list *ref,
+    size_t i)
 {
 	const struct ast_term *term = ref->items[i];
 
 	if (term->kind == TERM_VAR)
-		term = find_origin(c, &rule->body, count_before(&rule->body,
-		    ref), term).term;
+		term = find_origin(c, &rule->body, count_before(&rule->body, ref), term).term;
 	return term != NULL && term->kind == TERM_SCALAR;
 }

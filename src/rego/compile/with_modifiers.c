@@ -7,8 +7,7 @@ enum with_value { WITH_INVALID, WITH_AS_IS, WITH_EVALUATE };
 static bool
 begins_with(const struct ast_term *term, const char *root)
 {
-	return term->kind == TERM_REF &&
-	    term->list.items[0]->kind == TERM_VAR &&
+	return term->kind == TERM_REF && term->list.items[0]->kind == TERM_VAR &&
 	    str_eq_c(term->list.items[0]->var, root);
 }
 
@@ -25,8 +24,7 @@ builtin_to_ref(struct compiler *c, struct ast_term *term)
 static bool
 is_function_value(struct compiler *c, const struct ast_term *value)
 {
-	return compiled_find(c->compiled, value) != NULL ||
-	    compile_builtin(c, value) != NULL;
+	return compiled_find(c->compiled, value) != NULL || compile_builtin(c, value) != NULL;
 }
 
 static bool
@@ -53,8 +51,7 @@ with_data(struct compiler *c, const struct ast_with *with)
 		    NULL;
 		if (!last && node != NULL && node->n_rules > 0) {
 			compile_error(c, REGO_COMPILE, with->target->loc,
-			    "with keyword cannot partially replace virtual "
-			    "document(s)");
+			    "with keyword cannot partially replace virtual document(s)");
 			return WITH_INVALID;
 		}
 	}
@@ -66,28 +63,22 @@ with_data(struct compiler *c, const struct ast_with *with)
 }
 
 static enum with_value
-with_builtin(struct compiler *c, const struct builtin *builtin,
-    const struct ast_with *with)
+with_builtin(struct compiler *c, const struct builtin *builtin, const struct ast_with *with)
 {
-	static const char prefix[] =
-	    "with keyword replacing built-in function: ";
+	static const char prefix[] = "with keyword replacing built-in function: ";
 	const struct ast_loc *loc = with->target->loc;
 
-	if (strcmp(builtin->name, "eq") == 0 ||
-	    strcmp(builtin->name, "rego.metadata.chain") == 0 ||
+	if (strcmp(builtin->name, "eq") == 0 || strcmp(builtin->name, "rego.metadata.chain") == 0 ||
 	    strcmp(builtin->name, "rego.metadata.rule") == 0)
-		compile_error(c, REGO_COMPILE, loc,
-		    "%sreplacement of \"%s\" invalid", prefix, builtin->name);
+		compile_error(c, REGO_COMPILE, loc, "%sreplacement of \"%s\" invalid", prefix,
+		    builtin->name);
 	else if (strncmp(builtin->name, "internal.", 9) == 0)
 		compile_error(c, REGO_COMPILE, loc,
-		    "%sreplacement of internal function \"%s\" invalid", prefix,
-		    builtin->name);
+		    "%sreplacement of internal function \"%s\" invalid", prefix, builtin->name);
 	else if (builtin->flags & BUILTIN_RELATION)
-		compile_error(c, REGO_COMPILE, loc,
-		    "%starget must not be a relation", prefix);
+		compile_error(c, REGO_COMPILE, loc, "%starget must not be a relation", prefix);
 	else if (builtin->flags & BUILTIN_VOID)
-		compile_error(c, REGO_COMPILE, loc,
-		    "%starget must not be a void function", prefix);
+		compile_error(c, REGO_COMPILE, loc, "%starget must not be a void function", prefix);
 	else if (is_function_value(c, with->value))
 		return WITH_AS_IS;
 	else
@@ -104,16 +95,14 @@ check_with(struct compiler *c, struct ast_with *with)
 	builtin = compile_builtin(c, with->target);
 	if (begins_with(with->target, "data"))
 		return with_data(c, with);
-	if (begins_with(with->target, "input") ||
-	    (builtin == NULL && c->options->partial))
+	if (begins_with(with->target, "input") || (builtin == NULL && c->options->partial))
 		return term_has_eval(with->value) ? WITH_EVALUATE : WITH_AS_IS;
 	if (builtin != NULL) {
 		builtin_to_ref(c, with->target);
 		return with_builtin(c, builtin, with);
 	}
 	compile_error(c, REGO_TYPE, with->target->loc,
-	    "with keyword target must reference existing input, data, "
-	    "or a function");
+	    "with keyword target must reference existing input, data, or a function");
 	return WITH_INVALID;
 }
 
@@ -139,8 +128,7 @@ with_body(struct ast_visitor *visitor, struct ast_body *body)
 			if (kind != WITH_EVALUATE)
 				continue;
 			capture = expr_capture(c, with->value);
-			with->value = make_var(c, capture->call.items[1]->var,
-			    with->value->loc);
+			with->value = make_var(c, capture->call.items[1]->var, with->value->loc);
 			exprs_add(c, &out, capture);
 		}
 		exprs_add(c, &out, expr);
@@ -161,8 +149,9 @@ with_values_body(struct compiler *c, struct ast_body *body)
 static void
 with_values_rule(struct compiler *c, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .body = with_body, .ctx = c,
-		.no_terms = !compile_has(c, HAS_ANY_COMPS) };
+	struct ast_visitor visitor = {
+		.body = with_body, .ctx = c, .no_terms = !compile_has(c, HAS_ANY_COMPS)
+	};
 
 	ast_walk_rule(&visitor, rule);
 }

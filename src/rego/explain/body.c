@@ -7,8 +7,7 @@
 static bool
 is_inside(const struct ast_loc *inner, const struct ast_loc *outer)
 {
-	return inner->offset >= outer->offset &&
-	    inner->offset < outer->offset + outer->text.len;
+	return inner->offset >= outer->offset && inner->offset < outer->offset + outer->text.len;
 }
 
 const struct ast_expr *
@@ -22,16 +21,14 @@ body_source_expr(const struct ast_body *body, const struct ast_expr *expr)
 		const struct ast_expr *other = body->exprs[i];
 
 		if (!other->generated && is_inside(expr->loc, other->loc) &&
-		    (found == NULL ||
-			other->loc->text.len < found->loc->text.len))
+		    (found == NULL || other->loc->text.len < found->loc->text.len))
 			found = other;
 	}
 	return found != NULL ? found : expr;
 }
 
 size_t
-body_satisfied_len(struct explainer *ex, const struct context *context,
-    const struct ast_body *body)
+body_satisfied_len(struct explainer *ex, const struct context *context, const struct ast_body *body)
 {
 	struct prefix prefix = { context, body, body->n };
 	size_t holds = 0, fails = body->n;
@@ -89,17 +86,16 @@ explain_every(struct explainer *ex, unsigned indent, const struct prefix *prefix
 	}
 	for (uint32_t i = 0; i < domain.len && !ex->stopped; i++) {
 		struct context member = context;
-		struct value key = domain.tag == VALUE_OBJECT ?
-		    domain.pairs[i].key : domain.tag == VALUE_SET ?
-		    domain.items[i] : value_int(i);
-		struct value v = domain.tag == VALUE_OBJECT ?
-		    domain.pairs[i].val : domain.items[i];
+		struct value key = domain.tag == VALUE_OBJECT ? domain.pairs[i].key :
+		    domain.tag == VALUE_SET		      ? domain.items[i] :
+								value_int(i);
+		struct value v = domain.tag == VALUE_OBJECT ? domain.pairs[i].val : domain.items[i];
 
 		if (every->key != NULL)
-			context_add(ex, &member, explain_new_equation(ex, every->key,
-			    explain_new_constant(ex, key)));
-		context_add(ex, &member, explain_new_equation(ex, every->value,
-		    explain_new_constant(ex, v)));
+			context_add(ex, &member,
+			    explain_new_equation(ex, every->key, explain_new_constant(ex, key)));
+		context_add(ex, &member,
+		    explain_new_equation(ex, every->value, explain_new_constant(ex, v)));
 		if (body_satisfied_len(ex, &member, &every->body) == every->body.n)
 			continue;
 		if (explain_line_begin(ex, indent)) {
@@ -125,13 +121,11 @@ explain_comprehensions(struct explainer *ex, unsigned indent, const struct prefi
 		struct context context;
 		struct vm_rows rows;
 
-		if (!expr->generated || expr->kind != EXPR_CALL ||
-		    expr->call.n != 3 ||
+		if (!expr->generated || expr->kind != EXPR_CALL || expr->call.n != 3 ||
 		    (written != NULL && !is_inside(expr->loc, written->loc)))
 			continue;
 		comp = expr->call.items[2];
-		if ((comp->kind != TERM_ARRAY_COMP &&
-			comp->kind != TERM_SET_COMP &&
+		if ((comp->kind != TERM_ARRAY_COMP && comp->kind != TERM_SET_COMP &&
 			comp->kind != TERM_OBJECT_COMP) ||
 		    !subquery_term(ex, &before, expr, comp, &rows) ||
 		    rows.list.items[0].values[0].len > 0)
@@ -214,8 +208,7 @@ explain_success(struct explainer *ex, unsigned indent, const struct context *con
 		const struct ast_expr *expr = body->exprs[i];
 
 		if (expr->generated || expr->loc->row == 0 ||
-		    (expr->kind == EXPR_TERM &&
-			expr->term->kind == TERM_SCALAR))
+		    (expr->kind == EXPR_TERM && expr->term->kind == TERM_SCALAR))
 			continue;
 		n++;
 		if (!explain_line_begin(ex, indent))

@@ -147,9 +147,9 @@ read_comparison(struct search *s, const struct frame *f, const struct ast_expr *
 	struct vm_rows rows;
 	bool swap;
 
-	if (!(calls(expr, "gt") || calls(expr, "gte") || calls(expr, "lt") ||
-	    calls(expr, "lte") || calls(expr, "equal") || calls(expr, "neq") ||
-	    (calls(expr, "eq") && !expr->generated && !expr->from_assignment)) ||
+	if (!(calls(expr, "gt") || calls(expr, "gte") || calls(expr, "lt") || calls(expr, "lte") ||
+		calls(expr, "equal") || calls(expr, "neq") ||
+		(calls(expr, "eq") && !expr->generated && !expr->from_assignment)) ||
 	    !subquery_terms(s->ex, &f->prefix, expr, terms, 2, &rows))
 		return false;
 	values = rows.list.items[0].values;
@@ -177,8 +177,7 @@ add_comparison(struct search *s, const struct rego_comparison *comparison)
 
 /* Searches the operands of an expression, except for the variable `output`. */
 static void
-search_expr(struct search *s, const struct frame *f, const struct ast_expr *expr,
-    struct str output)
+search_expr(struct search *s, const struct frame *f, const struct ast_expr *expr, struct str output)
 {
 	struct rego_comparison comparison;
 	bool compares, from_input = false;
@@ -230,7 +229,8 @@ search_rules(struct search *s, const struct context *outer, const struct subject
 		for (; rule != NULL && !holds && s->bodies++ < BODIES_MAX; rule = rule->else_rule) {
 			struct context context = explain_rule_context(s->ex, outer, rule, subject);
 			struct frame f = { { &context, &rule->body,
-				body_satisfied_len(s->ex, &context, &rule->body) }, rule, args };
+					       body_satisfied_len(s->ex, &context, &rule->body) },
+				rule, args };
 
 			holds = f.prefix.n == rule->body.n;
 			if (holds == holding)

@@ -6,16 +6,17 @@
 /* Single rules */
 
 struct context
-explain_rule_context(struct explainer *ex, const struct context *outer,
-    const struct ast_rule *rule, const struct subject *subject)
+explain_rule_context(struct explainer *ex, const struct context *outer, const struct ast_rule *rule,
+    const struct subject *subject)
 {
 	struct context context = *outer;
 	struct ast_term *key = rule->head.key;
 	size_t n = rule->head.ref->list.n;
 
 	for (size_t i = 0; i < subject->n_args && i < rule->head.args.n; i++)
-		context_add(ex, &context, explain_new_equation(ex, rule->head.args.items[i],
-		    explain_new_constant(ex, subject->args[i])));
+		context_add(ex, &context,
+		    explain_new_equation(ex, rule->head.args.items[i],
+			explain_new_constant(ex, subject->args[i])));
 	if (!value_defined(subject->key))
 		return context;
 	if (rule->head.value != NULL)
@@ -36,12 +37,10 @@ add_location(struct explainer *ex, const struct ast_rule *rule)
 
 /* Appends the value or the members of a rule whose body holds. */
 static void
-add_result(struct explainer *ex, const struct context *context,
-    const struct ast_rule *rule)
+add_result(struct explainer *ex, const struct context *context, const struct ast_rule *rule)
 {
 	struct prefix prefix = { context, &rule->body, rule->body.n };
-	const struct ast_term *term = rule->head.value != NULL ?
-	    rule->head.value : rule->head.key;
+	const struct ast_term *term = rule->head.value != NULL ? rule->head.value : rule->head.key;
 	struct vm_rows rows = { 0 };
 
 	IGNORE_RESULT(subquery_term(ex, &prefix, NULL, term, &rows));
@@ -91,8 +90,8 @@ explain_rule(struct explainer *ex, unsigned indent, const struct context *outer,
 
 /* Returns true if the rule or one of its `else` branches holds. */
 static bool
-chain_holds(struct explainer *ex, const struct context *outer,
-    const struct ast_rule *rule, const struct subject *subject)
+chain_holds(struct explainer *ex, const struct context *outer, const struct ast_rule *rule,
+    const struct subject *subject)
 {
 	for (; rule != NULL; rule = rule->else_rule) {
 		struct context context = explain_rule_context(ex, outer, rule, subject);
@@ -144,8 +143,7 @@ node_call(struct explainer *ex, const struct subject *subject)
 
 /* Appends text such as "data.p.f(1) is undefined", and returns the value. */
 static struct value
-explain_value(struct explainer *ex, const struct context *outer,
-    const struct subject *subject)
+explain_value(struct explainer *ex, const struct context *outer, const struct subject *subject)
 {
 	struct ast_body none = { 0 };
 	struct prefix prefix = { outer, &none, 0 };
@@ -154,8 +152,8 @@ explain_value(struct explainer *ex, const struct context *outer,
 	struct vm_rows rows = { 0 };
 	const char *failure = NULL;
 
-	if (subquery_term(ex, &prefix, NULL, subject->n_args > 0 ?
-	    node_call(ex, subject) : ref, &rows))
+	if (subquery_term(ex, &prefix, NULL, subject->n_args > 0 ? node_call(ex, subject) : ref,
+		&rows))
 		value = rows.list.items[0].values[0];
 	else
 		failure = ex->failure;
@@ -264,8 +262,7 @@ explain_no_child(struct explainer *ex, unsigned indent, const struct subject *su
 {
 	const struct ast_term *ref;
 
-	if (!value_defined(subject->key) ||
-	    rule_node_child(subject->node, subject->key) != NULL ||
+	if (!value_defined(subject->key) || rule_node_child(subject->node, subject->key) != NULL ||
 	    !explain_line_begin(ex, indent))
 		return;
 	ref = node_ref(ex, subject->node, VALUE_UNDEF);
@@ -287,16 +284,14 @@ explain_ref_rules(struct explainer *ex, unsigned indent, const struct prefix *pr
 	if (ref->kind != TERM_REF)
 		return;
 	subject.node = compiled_walk(ex->plan->compiled, ref, &used);
-	if (subject.node == NULL || (subject.node->n_rules > 0 &&
-	    subject.node->rules[0]->head.args.n > 0))
+	if (subject.node == NULL ||
+	    (subject.node->n_rules > 0 && subject.node->rules[0]->head.args.n > 0))
 		return;
-	if (used < ref->list.n &&
-	    subquery_term(ex, prefix, expr, ref->list.items[used], &rows))
+	if (used < ref->list.n && subquery_term(ex, prefix, expr, ref->list.items[used], &rows))
 		subject.key = rows.list.items[0].values[0];
 	if (subject.node->n_rules == 0) {
 		/* explain_missing() reports a missing constant key. */
-		if (used < ref->list.n &&
-		    ref->list.items[used]->kind != TERM_SCALAR)
+		if (used < ref->list.n && ref->list.items[used]->kind != TERM_SCALAR)
 			explain_no_child(ex, indent, &subject);
 		return;
 	}
@@ -320,21 +315,20 @@ explain_call_rules(struct explainer *ex, unsigned indent, const struct prefix *p
 	subject.n_args = subject.node->rules[0]->head.args.n;
 	if (expr->call.n - 1 < subject.n_args)
 		return;
-	if (!subquery_terms(ex, prefix, expr, expr->call.items + 1, subject.n_args,
-	    &rows))
+	if (!subquery_terms(ex, prefix, expr, expr->call.items + 1, subject.n_args, &rows))
 		return;
 	subject.args = rows.list.items[0].values;
 	context = context_detached(ex, prefix, expr);
 	explain_node(ex, indent, &context, &subject);
 }
 
-static void explain_rules_within(struct explainer *ex, unsigned indent,
-    const struct prefix *prefix, const struct ast_expr *expr, unsigned steps);
+static void explain_rules_within(struct explainer *ex, unsigned indent, const struct prefix *prefix,
+    const struct ast_expr *expr, unsigned steps);
 
 /* Explains the rules that a variable's value comes from. */
 static void
-explain_origin(struct explainer *ex, unsigned indent, const struct prefix *prefix,
-    struct str var, unsigned steps)
+explain_origin(struct explainer *ex, unsigned indent, const struct prefix *prefix, struct str var,
+    unsigned steps)
 {
 	for (size_t i = prefix->n; i > 0; i--) {
 		struct prefix before = { prefix->context, prefix->body, i - 1 };
@@ -384,8 +378,7 @@ explain_referenced_rules(struct explainer *ex, unsigned indent, const struct pre
 /* Finds the node and the key that a single-ref query refers to. Returns false
  * for other queries. */
 static bool
-query_subject(const struct explainer *ex, const struct compiled_query *query,
-    struct subject *ret)
+query_subject(const struct explainer *ex, const struct compiled_query *query, struct subject *ret)
 {
 	const struct ast_term *ref;
 	const struct ast_expr *expr;
@@ -394,9 +387,8 @@ query_subject(const struct explainer *ex, const struct compiled_query *query,
 	if (query->n_exprs != 1 || query->body.n == 0)
 		return false;
 	expr = query->body.exprs[0];
-	if (query->body.n != 1 || expr->kind != EXPR_CALL ||
-	    expr->call.n != 3 || expr->n_with > 0 || expr->negated ||
-	    expr->call.items[1]->kind != TERM_REF)
+	if (query->body.n != 1 || expr->kind != EXPR_CALL || expr->call.n != 3 ||
+	    expr->n_with > 0 || expr->negated || expr->call.items[1]->kind != TERM_REF)
 		return false;
 	ref = expr->call.items[1];
 	ret->key = VALUE_UNDEF;
@@ -425,8 +417,7 @@ query_body(struct explainer *ex, const struct compiled_query *query)
 	test->loc = &query->expr_locs[0];
 	test->term = ast_new_term(ex->arena, TERM_VAR);
 	test->term->var = query->exprs[0];
-	body.exprs = arena_array(ex->arena, query->body.n + 1,
-	    sizeof(struct ast_expr *));
+	body.exprs = arena_array(ex->arena, query->body.n + 1, sizeof(struct ast_expr *));
 	while (body.n < query->body.n) {
 		body.exprs[body.n] = query->body.exprs[body.n];
 		body.n++;
@@ -479,8 +470,7 @@ void
 explain_query(const struct plan *plan, const struct compiled_query *query,
     const struct rego_eval *eval, struct buf *out)
 {
-	struct explainer ex = { .plan = plan, .eval = *eval, .arena = arena_new(),
-		.out = out };
+	struct explainer ex = { .plan = plan, .eval = *eval, .arena = arena_new(), .out = out };
 
 	explain(&ex, query);
 	arena_free(ex.arena);
@@ -491,8 +481,7 @@ explain_near_miss(const struct plan *plan, const struct compiled_query *query,
     const struct rego_eval *eval, struct buf *out)
 {
 	struct buf lines = { 0 };
-	struct explainer ex = { .plan = plan, .eval = *eval, .arena = arena_new(),
-		.out = &lines };
+	struct explainer ex = { .plan = plan, .eval = *eval, .arena = arena_new(), .out = &lines };
 	bool found;
 
 	ex.eval.limits.fuel = EXPLAIN_NEAR_FUEL;

@@ -40,27 +40,24 @@ struct prefix {
 
 /* Evaluates a prefix and returns true if it has solutions. `*ret` then has one
  * row of variable values per solution. */
-bool subquery_body(struct explainer *ex, const struct prefix *prefix,
-    const struct query_var *vars, size_t n_vars, struct vm_rows *ret);
+bool subquery_body(struct explainer *ex, const struct prefix *prefix, const struct query_var *vars,
+    size_t n_vars, struct vm_rows *ret);
 
 /* Returns true if a prefix has a solution. */
 bool subquery_holds(struct explainer *ex, const struct prefix *prefix);
 /* Evaluates a term after a prefix, under the `with` modifiers of `expr`, which
  * may be NULL. Returns false if it is undefined. */
-bool subquery_term(struct explainer *ex, const struct prefix *prefix,
-    const struct ast_expr *expr, const struct ast_term *term,
-    struct vm_rows *ret);
+bool subquery_term(struct explainer *ex, const struct prefix *prefix, const struct ast_expr *expr,
+    const struct ast_term *term, struct vm_rows *ret);
 /* Evaluates several terms like subquery_term(), with one column each. */
-bool subquery_terms(struct explainer *ex, const struct prefix *prefix,
-    const struct ast_expr *expr, struct ast_term *const *terms, size_t n,
-    struct vm_rows *ret);
+bool subquery_terms(struct explainer *ex, const struct prefix *prefix, const struct ast_expr *expr,
+    struct ast_term *const *terms, size_t n, struct vm_rows *ret);
 
 /* Creates a constant term. */
 struct ast_term *explain_new_constant(struct explainer *ex, struct value v);
 
 /* Creates `a = b`. */
-struct ast_expr *explain_new_equation(struct explainer *ex, struct ast_term *a,
-    struct ast_term *b);
+struct ast_expr *explain_new_equation(struct explainer *ex, struct ast_term *a, struct ast_term *b);
 /* Returns the context for a body nested in `expr`: the prefix and the `with`
  * modifiers of `expr`. */
 struct context context_nested(struct explainer *ex, const struct prefix *prefix,
@@ -82,8 +79,7 @@ bool explain_line_begin(struct explainer *ex, unsigned indent);
 void explain_line_end(struct explainer *ex);
 
 /* Writes a whole line, unless the line limit is reached. */
-void explain_line(struct explainer *ex, unsigned indent, const char *fmt, ...)
-    PRINTF_LIKE(3, 4);
+void explain_line(struct explainer *ex, unsigned indent, const char *fmt, ...) PRINTF_LIKE(3, 4);
 
 /* Appends a value, truncated if it is long. */
 void explain_add_value(struct explainer *ex, struct value v);
@@ -113,8 +109,7 @@ void explain_missing(struct explainer *ex, unsigned indent, const struct prefix 
 /* body.c */
 
 /* Returns the source expression from which `expr` was generated, or `expr`. */
-const struct ast_expr *body_source_expr(const struct ast_body *body,
-    const struct ast_expr *expr);
+const struct ast_expr *body_source_expr(const struct ast_body *body, const struct ast_expr *expr);
 /* Returns the length of the longest prefix that has a solution. */
 size_t body_satisfied_len(struct explainer *ex, const struct context *context,
     const struct ast_body *body);

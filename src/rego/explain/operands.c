@@ -19,9 +19,9 @@ is_equation(const struct ast_expr *expr)
 {
 	const struct ast_term *operator= expr->call.items[0];
 
-	return expr->call.n == 3 && operator->kind == TERM_REF &&
-	    operator->list.n == 1 &&
-	    str_eq_c(operator->list.items[0]->var, "eq");
+	return expr->call.n == 3 &&
+	       operator->kind == TERM_REF && operator->list.n == 1 &&
+	       str_eq_c(operator->list.items[0]->var, "eq");
 }
 
 bool
@@ -119,8 +119,7 @@ find_bound(struct explainer *ex, const struct prefix *prefix, struct var_set *re
 {
 	struct ast_body done = { prefix->body->exprs, prefix->n };
 
-	vars_collect_body(ex->arena, ret, VARS_SAFETY,
-	    (struct ast_body *)&prefix->context->before);
+	vars_collect_body(ex->arena, ret, VARS_SAFETY, (struct ast_body *)&prefix->context->before);
 	vars_collect_body(ex->arena, ret, VARS_SAFETY, &done);
 }
 
@@ -158,13 +157,14 @@ domains_only(struct explainer *ex, struct parts *parts)
 
 /* Collects the operands of an expression, excluding the operator. */
 static void
-find_parts(struct explainer *ex, const struct prefix *prefix,
-    const struct ast_expr *expr, const struct var_set *bound, struct parts *ret)
+find_parts(struct explainer *ex, const struct prefix *prefix, const struct ast_expr *expr,
+    const struct var_set *bound, struct parts *ret)
 {
 	struct ast_visitor visitor = { .term = visit_term, .ctx = ret };
 
-	*ret = (struct parts){ .arena = ex->arena, .prefix = prefix,
-		.bound = bound, .whole = expr->loc->text };
+	*ret = (struct parts){
+		.arena = ex->arena, .prefix = prefix, .bound = bound, .whole = expr->loc->text
+	};
 	/* A lone variable is its own operand. */
 	if (expr->kind == EXPR_TERM && expr->term->kind == TERM_VAR)
 		ret->whole = (struct str){ 0 };
@@ -176,8 +176,7 @@ find_parts(struct explainer *ex, const struct prefix *prefix,
 		return;
 	/* After an assignment, show only the variable. */
 	for (size_t i = 1; i < expr->call.n; i++)
-		if (i == 1 || !expr->from_assignment ||
-		    !is_bound(bound, expr->call.items[1]))
+		if (i == 1 || !expr->from_assignment || !is_bound(bound, expr->call.items[1]))
 			ast_walk_term(&visitor, expr->call.items[i]);
 	if (str_starts_with(expr->loc->text, STR("some ")))
 		domains_only(ex, ret);
@@ -231,14 +230,14 @@ static void
 record_near_miss(struct explainer *ex, struct str path, struct value key, struct value near)
 {
 	if (ex->near == NULL && str_starts_with(path, STR("input")))
-		ex->near = arena_printf(ex->arena, STR_FMT " has no \"" STR_FMT
-		    "\": did you mean \"" STR_FMT "\"?", STR_ARG(path),
+		ex->near = arena_printf(ex->arena,
+		    STR_FMT " has no \"" STR_FMT "\": did you mean \"" STR_FMT "\"?", STR_ARG(path),
 		    STR_ARG(value_str(key)), STR_ARG(value_str(near)));
 }
 
 static void
-explain_absent(struct explainer *ex, unsigned indent, const struct ast_term *ref,
-    size_t n, struct value at)
+explain_absent(struct explainer *ex, unsigned indent, const struct ast_term *ref, size_t n,
+    struct value at)
 {
 	struct value key = ref->list.items[n]->scalar;
 	const struct value *near = NULL;
@@ -250,8 +249,8 @@ explain_absent(struct explainer *ex, unsigned indent, const struct ast_term *ref
 	plan_print_path(&head, 0, &path);
 	if (at.tag == VALUE_OBJECT && key.tag == VALUE_STRING)
 		near = find_similar_key(at, key);
-	buf_printf(ex->out, "%s ", path.len > 0 && !var_is_generated(
-	    buf_str(&path)) ? buf_cstr(&path) : "it");
+	buf_printf(ex->out, "%s ",
+	    path.len > 0 && !var_is_generated(buf_str(&path)) ? buf_cstr(&path) : "it");
 	if (!value_is_collection(at)) {
 		buf_printf(ex->out, "is %s, which has no ", value_type_name(at));
 		explain_add_value(ex, key);
@@ -369,6 +368,7 @@ explain_types(struct explainer *ex, unsigned indent, const struct prefix *prefix
 	b = rows.list.items[0].values[1];
 	if ((value_is_number(a) && is_number_text(ex, b)) ||
 	    (value_is_number(b) && is_number_text(ex, a)))
-		explain_line(ex, indent, "hint: a number is compared with a "
-		    "string; convert the string with to_number()");
+		explain_line(ex, indent,
+		    "hint: a number is compared with a string; convert the string with "
+		    "to_number()");
 }

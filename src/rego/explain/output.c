@@ -108,7 +108,7 @@ explain_add_source(struct explainer *ex, struct str text)
 	if (at >= 0) {
 		text = str_from(text.p + at + 4, text.len - (size_t)at - 4);
 		text.len = str_find(text, STR("\n"), 0) < 0 ? text.len :
-		    (size_t)str_find(text, STR("\n"), 0);
+							      (size_t)str_find(text, STR("\n"), 0);
 	}
 	while (n < text.len && text.p[n] != '\n' && text.p[n] != '\r')
 		n++;

@@ -47,8 +47,7 @@ fresh_name(struct explainer *ex)
 
 /* Returns the expression with the given `with` modifiers before its own. */
 static struct ast_expr *
-apply_withs(struct explainer *ex, const struct ast_with *with, size_t n_with,
-    struct ast_expr *expr)
+apply_withs(struct explainer *ex, const struct ast_with *with, size_t n_with, struct ast_expr *expr)
 {
 	struct ast_expr *copy;
 
@@ -84,8 +83,7 @@ static void
 join_withs(struct explainer *ex, struct context *context, const struct context *outer,
     const struct ast_with *more, size_t n_more)
 {
-	struct ast_with *with = arena_array(ex->arena, outer->n_with + n_more,
-	    sizeof(*with));
+	struct ast_with *with = arena_array(ex->arena, outer->n_with + n_more, sizeof(*with));
 
 	for (size_t i = 0; i < outer->n_with; i++)
 		with[i] = outer->with[i];
@@ -96,8 +94,7 @@ join_withs(struct explainer *ex, struct context *context, const struct context *
 }
 
 struct context
-context_nested(struct explainer *ex, const struct prefix *prefix,
-    const struct ast_expr *expr)
+context_nested(struct explainer *ex, const struct prefix *prefix, const struct ast_expr *expr)
 {
 	struct context context = { .before = prefix_body(ex, prefix, 0) };
 
@@ -108,18 +105,15 @@ context_nested(struct explainer *ex, const struct prefix *prefix,
 static bool
 is_document(const struct ast_term *target)
 {
-	const struct ast_term *head = target->kind == TERM_REF ?
-	    target->list.items[0] : target;
+	const struct ast_term *head = target->kind == TERM_REF ? target->list.items[0] : target;
 
 	return head->kind == TERM_VAR && var_is_root(head->var);
 }
 
 struct context
-context_detached(struct explainer *ex, const struct prefix *prefix,
-    const struct ast_expr *expr)
+context_detached(struct explainer *ex, const struct prefix *prefix, const struct ast_expr *expr)
 {
-	struct ast_with *with = arena_array(ex->arena, expr->n_with,
-	    sizeof(*with));
+	struct ast_with *with = arena_array(ex->arena, expr->n_with, sizeof(*with));
 	struct context context = { 0 };
 
 	for (size_t i = 0; i < expr->n_with; i++) {
@@ -127,12 +121,10 @@ context_detached(struct explainer *ex, const struct prefix *prefix,
 
 		with[i] = expr->with[i];
 		/* The replacement of a function may be a function, so keep the ref. */
-		if (with[i].value->kind == TERM_REF &&
-		    !is_document(with[i].target))
+		if (with[i].value->kind == TERM_REF && !is_document(with[i].target))
 			continue;
 		if (subquery_term(ex, prefix, NULL, with[i].value, &rows))
-			with[i].value = explain_new_constant(ex,
-			    rows.list.items[0].values[0]);
+			with[i].value = explain_new_constant(ex, rows.list.items[0].values[0]);
 	}
 	join_withs(ex, &context, prefix->context, with, expr->n_with);
 	return context;
@@ -143,8 +135,7 @@ context_add(struct explainer *ex, struct context *context, struct ast_expr *expr
 {
 	struct ast_body more = { 0 };
 
-	more.exprs = arena_array(ex->arena, context->before.n + 1,
-	    sizeof(struct ast_expr *));
+	more.exprs = arena_array(ex->arena, context->before.n + 1, sizeof(struct ast_expr *));
 	for (size_t i = 0; i < context->before.n; i++)
 		more.exprs[more.n++] = context->before.exprs[i];
 	more.exprs[more.n++] = apply_withs(ex, context->with, context->n_with, expr);
@@ -160,8 +151,7 @@ first_line(struct explainer *ex, const char *text)
 {
 	size_t n = strcspn(text, "\n");
 
-	return arena_strndup(ex->arena, text,
-	    n > 0 && text[n - 1] == ':' ? n - 1 : n);
+	return arena_strndup(ex->arena, text, n > 0 && text[n - 1] == ':' ? n - 1 : n);
 }
 
 static void
@@ -171,8 +161,8 @@ record_failure(struct explainer *ex, enum err e, const struct rego_errors *error
 
 	if (e == ERR_LIMIT || e == ERR_CANCELLED)
 		ex->stopped = true;
-	ex->failure = arena_printf(ex->arena, "%s: %s",
-	    rego_code_text(error->code), first_line(ex, error->text));
+	ex->failure = arena_printf(ex->arena, "%s: %s", rego_code_text(error->code),
+	    first_line(ex, error->text));
 }
 
 /* Runs a query and deducts the fuel that it used. Returns true if it has solutions. */
@@ -194,8 +184,7 @@ run_subquery(struct explainer *ex, const struct compiled_query *query, struct vm
 	eval.builtin_errors = &builtins;
 	e = plan_query(ex->plan, ex->arena, query, &func, &errors);
 	if (e == OK)
-		e = vm_run(&ex->plan->program, func, &eval, ex->arena, &rows,
-		    &errors);
+		e = vm_run(&ex->plan->program, func, &eval, ex->arena, &rows, &errors);
 	ex->eval.limits.fuel -= MIN(used, ex->eval.limits.fuel - 1);
 	if (e != OK) {
 		record_failure(ex, e, &errors);
@@ -208,8 +197,8 @@ run_subquery(struct explainer *ex, const struct compiled_query *query, struct vm
 }
 
 bool
-subquery_body(struct explainer *ex, const struct prefix *prefix,
-    const struct query_var *vars, size_t n_vars, struct vm_rows *ret)
+subquery_body(struct explainer *ex, const struct prefix *prefix, const struct query_var *vars,
+    size_t n_vars, struct vm_rows *ret)
 {
 	struct compiled_query query = {
 		.body = prefix_body(ex, prefix, 0),
@@ -229,35 +218,31 @@ subquery_holds(struct explainer *ex, const struct prefix *prefix)
 }
 
 bool
-subquery_terms(struct explainer *ex, const struct prefix *prefix,
-    const struct ast_expr *expr, struct ast_term *const *terms, size_t n,
-    struct vm_rows *ret)
+subquery_terms(struct explainer *ex, const struct prefix *prefix, const struct ast_expr *expr,
+    struct ast_term *const *terms, size_t n, struct vm_rows *ret)
 {
 	const struct context *context = prefix->context;
-	struct compiled_query query = { .body = prefix_body(ex, prefix, n),
-		.n_vars = n };
+	struct compiled_query query = { .body = prefix_body(ex, prefix, n), .n_vars = n };
 
 	query.vars = arena_zalloc(ex->arena, n * sizeof(*query.vars));
 	for (size_t i = 0; i < n; i++) {
 		struct ast_expr *equation;
 
 		query.vars[i].var = fresh_name(ex);
-		equation = explain_new_equation(ex, make_variable(ex, query.vars[i].var),
-		    terms[i]);
+		equation = explain_new_equation(ex, make_variable(ex, query.vars[i].var), terms[i]);
 		if (expr != NULL) {
 			equation->with = expr->with;
 			equation->n_with = expr->n_with;
 		}
-		query.body.exprs[query.body.n++] = apply_withs(ex, context->with,
-		    context->n_with, equation);
+		query.body.exprs[query.body.n++] = apply_withs(ex, context->with, context->n_with,
+		    equation);
 	}
 	return run_subquery(ex, &query, ret);
 }
 
 bool
-subquery_term(struct explainer *ex, const struct prefix *prefix,
-    const struct ast_expr *expr, const struct ast_term *term,
-    struct vm_rows *ret)
+subquery_term(struct explainer *ex, const struct prefix *prefix, const struct ast_expr *expr,
+    const struct ast_term *term, struct vm_rows *ret)
 {
 	struct ast_term *one = (struct ast_term *)term;
 

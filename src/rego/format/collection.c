@@ -10,17 +10,13 @@
 /* -- entries -------------------------------------------------------------- */
 
 struct entries
-entries_from_list(struct writer *w, const struct ast_list *list, size_t from,
-    bool group_unions)
+entries_from_list(struct writer *w, const struct ast_list *list, size_t from, bool group_unions)
 {
-	struct entries entries = { .n = list->n - from,
-		.group_unions = group_unions };
+	struct entries entries = { .n = list->n - from, .group_unions = group_unions };
 
-	entries.items = arena_array(w->arena, entries.n,
-	    sizeof(*entries.items));
+	entries.items = arena_array(w->arena, entries.n, sizeof(*entries.items));
 	for (size_t i = 0; i < entries.n; i++)
-		entries.items[i] = (struct ast_pair){ list->items[from + i],
-			NULL };
+		entries.items[i] = (struct ast_pair){ list->items[from + i], NULL };
 	return entries;
 }
 
@@ -31,8 +27,7 @@ find_unlocated_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	bool *found = visitor->ctx;
 
-	if (term->kind == TERM_VAR &&
-	    str_starts_with(term->var, STR("__local")))
+	if (term->kind == TERM_VAR && str_starts_with(term->var, STR("__local")))
 		*found = true;
 	if (term->kind == TERM_CALL && term->list.n == 3 &&
 	    same_location(term->list.items[0]->loc, term->list.items[1]->loc))
@@ -72,8 +67,7 @@ indexed_pair_cmp(const void *a, const void *b)
 static void
 sort_by_location(struct writer *w, struct entries *entries)
 {
-	struct indexed_pair *items = arena_array(w->arena, entries->n,
-	    sizeof(*items));
+	struct indexed_pair *items = arena_array(w->arena, entries->n, sizeof(*items));
 
 	for (size_t i = 0; i < entries->n; i++)
 		items[i] = (struct indexed_pair){ entries->items[i], i };
@@ -86,8 +80,7 @@ sort_by_location(struct writer *w, struct entries *entries)
 static bool
 begins_line(const struct entries *entries, size_t i)
 {
-	return i > 0 && entries->items[i].key->loc->row >
-	    entries->items[i - 1].key->loc->row;
+	return i > 0 && entries->items[i].key->loc->row > entries->items[i - 1].key->loc->row;
 }
 
 static bool
@@ -171,8 +164,8 @@ write_all(struct writer *w, const struct entries *entries, bool unlocated)
 }
 
 enum write_status
-write_entries(struct writer *w, struct entries *entries,
-    const struct ast_loc *loc, unsigned close_row)
+write_entries(struct writer *w, struct entries *entries, const struct ast_loc *loc,
+    unsigned close_row)
 {
 	bool unlocated = has_unlocated(entries);
 	bool lines = false;
@@ -214,13 +207,11 @@ static bool
 body_is_multiline(const struct ast_body *body)
 {
 	bool unlocated = false;
-	struct ast_visitor visitor = { .term = find_unlocated_term,
-		.ctx = &unlocated };
+	struct ast_visitor visitor = { .term = find_unlocated_term, .ctx = &unlocated };
 	struct ast_body copy = *body;
 	size_t i = 1;
 
-	while (i < body->n &&
-	    body->exprs[i]->loc->row <= body->exprs[i - 1]->loc->row)
+	while (i < body->n && body->exprs[i]->loc->row <= body->exprs[i - 1]->loc->row)
 		i++;
 	if (i >= body->n)
 		return false;
@@ -229,8 +220,7 @@ body_is_multiline(const struct ast_body *body)
 }
 
 static enum write_status
-write_closure_lines(struct writer *w, const struct ast_body *body,
-    unsigned close_row)
+write_closure_lines(struct writer *w, const struct ast_body *body, unsigned close_row)
 {
 	enum write_status status, down;
 
@@ -248,8 +238,8 @@ write_closure_lines(struct writer *w, const struct ast_body *body,
 }
 
 enum write_status
-write_closure(struct writer *w, const struct ast_body *body,
-    const char *brackets, unsigned head_row, const struct ast_loc *open)
+write_closure(struct writer *w, const struct ast_body *body, const char *brackets,
+    unsigned head_row, const struct ast_loc *open)
 {
 	unsigned close_row = closing_row(open, NULL, brackets);
 	enum write_status status;
@@ -270,12 +260,11 @@ write_closure(struct writer *w, const struct ast_body *body,
 
 /* Writes a comprehension from its element or object value on. */
 static enum write_status
-write_comp_rest(struct writer *w, const struct ast_term *comp,
-    unsigned head_row, const char *brackets)
+write_comp_rest(struct writer *w, const struct ast_term *comp, unsigned head_row,
+    const char *brackets)
 {
 	const struct ast_term *term = comp->comp->term;
-	bool group = term->kind == TERM_CALL &&
-	    (is_union(term) || loc_begins(term->loc, '('));
+	bool group = term->kind == TERM_CALL && (is_union(term) || loc_begins(term->loc, '('));
 	enum write_status status;
 
 	if (head_row > comp->loc->row) {
@@ -286,8 +275,7 @@ write_comp_rest(struct writer *w, const struct ast_term *comp,
 	if (status != WRITE_OK)
 		return discard_comments(w, status);
 	write_c(w, " |");
-	return write_closure(w, &comp->comp->body, brackets, head_row,
-	    comp->loc);
+	return write_closure(w, &comp->comp->body, brackets, head_row, comp->loc);
 }
 
 static enum write_status
@@ -299,8 +287,7 @@ write_comp(struct writer *w, const struct ast_term *comp)
 
 	if (comp->comp->key != NULL) {
 		/* Keep the value on the key's line. */
-		struct ast_loc *loc = arena_memdup(w->arena, term->loc,
-		    sizeof(*loc));
+		struct ast_loc *loc = arena_memdup(w->arena, term->loc, sizeof(*loc));
 
 		loc->row = comp->loc->row;
 		term->loc = loc;
@@ -330,12 +317,10 @@ write_list(struct writer *w, const struct ast_term *term, const char *brackets)
 	struct entries entries;
 
 	if (term->kind == TERM_OBJECT)
-		entries = (struct entries){ term->object.pairs, term->object.n,
-			true };
+		entries = (struct entries){ term->object.pairs, term->object.n, true };
 	else
 		entries = entries_from_list(w, &term->list, 0, true);
-	return write_entries(w, &entries, term->loc,
-	    closing_row(term->loc, NULL, brackets));
+	return write_entries(w, &entries, term->loc, closing_row(term->loc, NULL, brackets));
 }
 
 enum write_status
@@ -406,17 +391,14 @@ comment_before(const struct writer *w, const struct ast_expr *expr)
 /* Returns true if a template part can be written as literal text: it is a
  * constant and no comment would be lost. */
 static bool
-is_text(const struct writer *w, const struct ast_term *term,
-    const struct ast_expr *part)
+is_text(const struct writer *w, const struct ast_term *term, const struct ast_expr *part)
 {
 	return part->kind == EXPR_TERM && part->term->kind == TERM_SCALAR &&
-	    (part->loc->offset == term->loc->offset ||
-	    !comment_before(w, part));
+	    (part->loc->offset == term->loc->offset || !comment_before(w, part));
 }
 
 static enum write_status
-write_template_expr(struct writer *w, const struct ast_expr *expr,
-    const struct ast_expr *next)
+write_template_expr(struct writer *w, const struct ast_expr *expr, const struct ast_expr *next)
 {
 	struct comments comments;
 	enum write_status status;

@@ -21,16 +21,14 @@ struct operands {
 /* Flattens (a and b) and c to a and b and c. The nesting of groups bounds the
  * recursion. */
 static void
-add_operands(struct arena *arena, const struct ast_expr *expr,
-    struct operands *all)
+add_operands(struct arena *arena, const struct ast_expr *expr, struct operands *all)
 {
 	for (size_t i = 0; i < expr->logic.n; i++) {
 		const struct ast_operand *operand = &expr->logic.operands[i];
 		const struct ast_expr *first = operand->body.exprs[0];
 
-		if (!operand->braces && operand->body.n == 1 &&
-		    first->kind == expr->kind && !first->negated &&
-		    first->n_with == 0)
+		if (!operand->braces && operand->body.n == 1 && first->kind == expr->kind &&
+		    !first->negated && first->n_with == 0)
 			add_operands(arena, first, all);
 		else
 			avec_push(arena, all, *operand);
@@ -116,8 +114,7 @@ normalize_term(struct ast_visitor *visitor, struct ast_term *term)
 /* Prints the imports, sorted and deduplicated. Keyword imports are omitted,
  * because the AST reflects their effect. */
 static void
-print_imports(struct arena *arena, const struct ast_module *module,
-    struct buf *out)
+print_imports(struct arena *arena, const struct ast_module *module, struct buf *out)
 {
 	VEC(const char *) lines = { 0 };
 
@@ -129,8 +126,7 @@ print_imports(struct arena *arena, const struct ast_module *module,
 		buf_printf(&line, " as " STR_FMT, STR_ARG(import->alias));
 		if (!str_starts_with(buf_str(&line), STR("future.")) &&
 		    !str_starts_with(buf_str(&line), STR("rego.")))
-			avec_push(arena, &lines,
-			    arena_strndup(arena, line.data, line.len));
+			avec_push(arena, &lines, arena_strndup(arena, line.data, line.len));
 		buf_fini(&line);
 	}
 	if (lines.n > 0)
@@ -161,8 +157,9 @@ print_metadata(const struct ast_module *module, struct buf *out)
 static void
 print_normalized(struct arena *arena, struct ast_module *module, struct buf *out)
 {
-	struct ast_visitor visitor = { .term = normalize_term,
-		.expr = normalize_expr, .ctx = arena };
+	struct ast_visitor visitor = {
+		.term = normalize_term, .expr = normalize_expr, .ctx = arena
+	};
 	struct ast_module rules = *module;
 
 	for (size_t i = 0; i < module->n_rules; i++) {
@@ -188,21 +185,19 @@ report_difference(struct str before, struct str after, struct rego_errors *error
 	static const struct ast_loc no_location;
 	size_t from = 0, i = 0, end;
 
-	for (; i < before.len && i < after.len && before.p[i] == after.p[i];
-	    i++)
+	for (; i < before.len && i < after.len && before.p[i] == after.p[i]; i++)
 		if (before.p[i] == '\n')
 			from = i + 1;
 	for (end = from; end < before.len && before.p[end] != '\n'; end++)
 		;
-	rego_error_add(errors, REGO_FORMAT, &no_location, "cannot format: the "
-	    "result would change the meaning of: "
-	    STR_FMT, STR_ARG(str_from(before.p + from, end - from)));
+	rego_error_add(errors, REGO_FORMAT, &no_location,
+	    "cannot format: the result would change the meaning of: " STR_FMT,
+	    STR_ARG(str_from(before.p + from, end - from)));
 }
 
 enum err
-format_check_equivalence(struct arena *arena, struct ast_module *module,
-    struct str formatted, const struct format_options *options,
-    struct rego_errors *errors)
+format_check_equivalence(struct arena *arena, struct ast_module *module, struct str formatted,
+    const struct format_options *options, struct rego_errors *errors)
 {
 	const struct parser_options parse_opts = { .version = options->oldest,
 		.features = options->features };
@@ -211,8 +206,7 @@ format_check_equivalence(struct arena *arena, struct ast_module *module,
 	struct ast_module *reparsed;
 	enum err e = OK;
 
-	if (parse_source(arena, "formatted", formatted, &parse_opts, &reparsed,
-	    &ignored) != OK)
+	if (parse_source(arena, "formatted", formatted, &parse_opts, &reparsed, &ignored) != OK)
 		return OK; /* unparsable output has no meaning to compare */
 	print_normalized(arena, module, &before);
 	print_normalized(arena, reparsed, &after);

@@ -59,8 +59,7 @@ write_every(struct writer *w, const struct ast_expr *expr)
 	status = write_closure(w, &every->body, "{}", expr->loc->row, expr->loc);
 	if (status == WRITE_FAILED)
 		return discard_comments(w, status);
-	if (every->body.n == 1 &&
-	    every->body.exprs[0]->loc->row == expr->loc->row)
+	if (every->body.n == 1 && every->body.exprs[0]->loc->row == expr->loc->row)
 		write_c(w, " ");
 	write_c(w, "}");
 	return WRITE_OK;
@@ -191,8 +190,7 @@ write_body(struct writer *w, const struct ast_body *body)
 	for (size_t i = 0; i < body->n; i++) {
 		const struct ast_expr *expr = body->exprs[i];
 
-		if (i > 0 &&
-		    expr->loc->row > end_row(body->exprs[i - 1]->loc) + 1)
+		if (i > 0 && expr->loc->row > end_row(body->exprs[i - 1]->loc) + 1)
 			line_blank(w);
 		line_start(w);
 		if (i > 0)

@@ -20,8 +20,7 @@ path_part(const struct ast_import *import, size_t i)
 bool
 import_is(const struct ast_import *import, const char *root, const char *name)
 {
-	return import->path->list.n == 2 &&
-	    str_eq_c(path_part(import, 0), root) &&
+	return import->path->list.n == 2 && str_eq_c(path_part(import, 0), root) &&
 	    str_eq_c(path_part(import, 1), name);
 }
 
@@ -67,8 +66,7 @@ import_keyword(const struct ast_import *import)
 /* -- adding and dropping -------------------------------------------------- */
 
 static bool
-contains(const struct import_lines *lines,
-    bool (*is)(const struct ast_import *import))
+contains(const struct import_lines *lines, bool (*is)(const struct ast_import *import))
 {
 	for (size_t i = 0; i < lines->n; i++)
 		if (is(lines->items[i].import))
@@ -101,8 +99,8 @@ new_part(struct writer *w, enum ast_term_kind kind, const char *name)
 
 /* Adds an import after the last future or rego.v1 import. `third` may be NULL. */
 static void
-add(struct writer *w, struct import_lines *lines, const char *root,
-    const char *second, const char *third)
+add(struct writer *w, struct import_lines *lines, const char *root, const char *second,
+    const char *third)
 {
 	struct ast_import *import = arena_zalloc(w->arena, sizeof(*import));
 	struct ast_list path = { .n = third == NULL ? 2 : 3 };
@@ -123,22 +121,19 @@ add(struct writer *w, struct import_lines *lines, const char *root,
 	import->path->kind = TERM_REF;
 	import->path->list = path;
 	import->loc = (struct ast_loc){ .row = row + 1, .col = 1 };
-	avec_push(w->arena, lines,
-	    ((struct import_line){ .import = import, .is_new = true }));
+	avec_push(w->arena, lines, ((struct import_line){ .import = import, .is_new = true }));
 }
 
 /* Adds a future keyword import unless an existing one covers it. `every`
  * implies `in`. */
 static void
-ensure_keyword(struct writer *w, struct import_lines *lines,
-    const char *keyword)
+ensure_keyword(struct writer *w, struct import_lines *lines, const char *keyword)
 {
 	for (size_t i = 0; i < lines->n; i++) {
 		const struct ast_import *import = lines->items[i].import;
 		struct str word = future_keyword(import);
 
-		if (import_is(import, "future", "keywords") ||
-		    str_eq_c(word, keyword) ||
+		if (import_is(import, "future", "keywords") || str_eq_c(word, keyword) ||
 		    (str_eq_c(word, "every") && strcmp(keyword, "in") == 0))
 			return;
 	}
@@ -158,19 +153,16 @@ static const struct {
 };
 
 static void
-ensure_keywords(struct writer *w, struct import_lines *lines, unsigned needs,
-    bool v1)
+ensure_keywords(struct writer *w, struct import_lines *lines, unsigned needs, bool v1)
 {
 	for (size_t i = 0; i < ARRAY_LEN(required_keywords); i++)
-		if ((needs & required_keywords[i].need) != 0 &&
-		    !(v1 && required_keywords[i].in_v1))
+		if ((needs & required_keywords[i].need) != 0 && !(v1 && required_keywords[i].in_v1))
 			ensure_keyword(w, lines, required_keywords[i].word);
 }
 
 /* Adjusts the imports when the newest target version is v2. */
 static void
-adjust_for_v2(struct writer *w, struct import_lines *lines,
-    const struct format_options *options)
+adjust_for_v2(struct writer *w, struct import_lines *lines, const struct format_options *options)
 {
 	if (options->oldest == REGO_V2) {
 		if (!options->drop_imports)
@@ -259,8 +251,7 @@ static struct commented_import *
 pair_with_comments(struct writer *w, const struct import_line *lines, size_t n)
 {
 	struct commented_import *all = arena_array(w->arena, n, sizeof(*all));
-	struct comments left = { arena_array(w->arena, w->pending.n,
-	    sizeof(*left.items)), 0 };
+	struct comments left = { arena_array(w->arena, w->pending.n, sizeof(*left.items)), 0 };
 	size_t k = 0;
 
 	for (size_t i = 0; i < n; i++)
@@ -310,8 +301,7 @@ write_imports(struct writer *w, const struct import_line *lines, size_t n)
 
 	for (size_t i = 0, end; i < n && status == WRITE_OK; i = end) {
 		end = i + 1;
-		while (end < n && all[end].import->loc.row <=
-		    all[end - 1].import->loc.row + 1)
+		while (end < n && all[end].import->loc.row <= all[end - 1].import->loc.row + 1)
 			end++;
 		status = write_group(w, all + i, end - i);
 	}

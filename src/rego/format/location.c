@@ -21,8 +21,7 @@ end_row(const struct ast_loc *loc)
 /* Returns the offset of the bracket that closes the first opening bracket at or
  * after `from`, or text.len. Adds the newlines between the two to `*lines`. */
 static size_t
-find_closing_bracket(struct str text, size_t from, const char *brackets,
-    unsigned *lines)
+find_closing_bracket(struct str text, size_t from, const char *brackets, unsigned *lines)
 {
 	unsigned depth = 1;
 	size_t i = from;
@@ -69,8 +68,7 @@ terms_end_row(const struct ast_expr *expr)
 	struct str text = expr->loc->text;
 
 	if (expr->n_with > 0 && expr->with[0].loc.offset > expr->loc->offset)
-		text.len = MIN(text.len,
-		    expr->with[0].loc.offset - expr->loc->offset);
+		text.len = MIN(text.len, expr->with[0].loc.offset - expr->loc->offset);
 	return expr->loc->row + count_lines(trimmed(text));
 }
 

@@ -47,8 +47,7 @@ leading_expr(const struct ast_expr *expr)
 	while (ast_is_logic(expr)) {
 		const struct ast_operand *first = &expr->logic.operands[0];
 
-		if (is_braced(first) ||
-		    needs_group(first->body.exprs[0], expr, true))
+		if (is_braced(first) || needs_group(first->body.exprs[0], expr, true))
 			return NULL;
 		expr = first->body.exprs[0];
 	}
@@ -83,8 +82,9 @@ left_end_row(const struct ast_expr *expr, size_t n)
 	unsigned row = 0;
 
 	if (n > 1)
-		return expr->loc->row + count_lines(str_from(expr->loc->text.p,
-		    MIN(last->end - expr->loc->offset, expr->loc->text.len)));
+		return expr->loc->row +
+		    count_lines(str_from(expr->loc->text.p,
+			MIN(last->end - expr->loc->offset, expr->loc->text.len)));
 	if (is_braced(last)) {
 		loc = opening_brace_loc(expr, last);
 		row = closing_row(&loc, NULL, "{}");
@@ -100,8 +100,7 @@ flatten(struct writer *w, const struct ast_expr *expr, struct chain *chain)
 	const struct ast_operand *operands = expr->logic.operands;
 	const struct ast_expr *first = operands[0].body.exprs[0];
 	bool group = !is_braced(&operands[0]) && needs_group(first, expr, true);
-	struct link link = { .operand = &operands[0], .parent = expr,
-		.group = group };
+	struct link link = { .operand = &operands[0], .parent = expr, .group = group };
 
 	if (!is_braced(&operands[0]) && ast_is_logic(first) && !group)
 		flatten(w, first, chain);
@@ -109,8 +108,8 @@ flatten(struct writer *w, const struct ast_expr *expr, struct chain *chain)
 		avec_push(w->arena, chain, link);
 	for (size_t i = 1; i < expr->logic.n; i++) {
 		link = (struct link){ operator_keyword(expr), &operands[i], expr,
-			!is_braced(&operands[i]) && needs_group(
-			operands[i].body.exprs[0], expr, false),
+			!is_braced(&operands[i]) &&
+			    needs_group(operands[i].body.exprs[0], expr, false),
 			left_end_row(expr, i) };
 		avec_push(w->arena, chain, link);
 	}
@@ -128,8 +127,7 @@ breaks_line(const struct link *link)
 
 /* Writes `{ body }`. `open` is the location of the opening brace. */
 static enum write_status
-write_braces(struct writer *w, const struct ast_body *body,
-    const struct ast_loc *open)
+write_braces(struct writer *w, const struct ast_body *body, const struct ast_loc *open)
 {
 	enum write_status status;
 
@@ -199,8 +197,8 @@ write_logic(struct writer *w, const struct ast_expr *expr)
 static bool
 not_needs_group(const struct ast_expr *expr)
 {
-	return expr->n_with > 0 || ast_is_logic(expr) ||
-	    expr->kind == EXPR_NOT_BODY || expr_leads_brace(expr);
+	return expr->n_with > 0 || ast_is_logic(expr) || expr->kind == EXPR_NOT_BODY ||
+	    expr_leads_brace(expr);
 }
 
 enum write_status

@@ -94,8 +94,7 @@ analyze_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static void
 analyze_rule(struct analysis *analysis, struct ast_rule *rule)
 {
-	struct ast_visitor all = { .term = analyze_term, .expr = analyze_expr,
-		.ctx = analysis };
+	struct ast_visitor all = { .term = analyze_term, .expr = analyze_expr, .ctx = analysis };
 	struct analysis ignored = { .arena = analysis->arena };
 	struct ast_visitor ref = { .term = analyze_term, .ctx = &ignored };
 	struct ast_head *head = &rule->head;
@@ -145,8 +144,7 @@ style_import(struct style *style, const struct ast_import *import)
 {
 	struct str word = import_keyword(import);
 	bool v2 = import_is(import, "rego", "v2");
-	bool all = import_is(import, "future", "keywords") ||
-	    import_is(import, "rego", "v1") || v2;
+	bool all = import_is(import, "future", "keywords") || import_is(import, "rego", "v1") || v2;
 
 	for (size_t i = 0; i < ARRAY_LEN(words); i++)
 		if (str_eq_c(word, words[i].word))
@@ -200,8 +198,8 @@ trim_trailing_space(struct str text)
 		while (at > 0 && text.len - at < UTF8_MAX &&
 		    ((unsigned char)text.p[at] & 0xc0) == 0x80)
 			at--;
-		if (utf8_decode(text.p + at, text.len - at, &rune) !=
-		    text.len - at || !rune_is_space(rune))
+		if (utf8_decode(text.p + at, text.len - at, &rune) != text.len - at ||
+		    !rune_is_space(rune))
 			break;
 		text.len = at;
 	}
@@ -237,8 +235,7 @@ write_package(struct writer *w, const struct ast_module *module)
 
 	if (status != WRITE_OK)
 		return status;
-	ref.items = arena_memdup(w->arena, path->items + 1,
-	    ref.n * sizeof(*ref.items));
+	ref.items = arena_memdup(w->arena, path->items + 1, ref.n * sizeof(*ref.items));
 	name.var = value_str(path->items[1]->scalar);
 	ref.items[0] = &name;
 	w->pending.n = 0;
@@ -278,15 +275,14 @@ collect_statements(struct writer *w, const struct ast_module *module,
 {
 	struct statements all = { 0 };
 
-	all.items = arena_array(w->arena, lines->n + module->n_rules,
-	    sizeof(*all.items));
+	all.items = arena_array(w->arena, lines->n + module->n_rules, sizeof(*all.items));
 	for (size_t i = 0; i < lines->n; i++, all.n++)
 		all.items[all.n] = (struct statement){ lines->items[i], NULL,
 			lines->items[i].import->loc, all.n };
 	for (size_t i = 0; i < module->n_rules; i++, all.n++)
-		all.items[all.n] = (struct statement){ .rule =
-			module->rules[i], .loc = module->rules[i]->loc,
-			.at = all.n };
+		all.items[all.n] = (struct statement){
+			.rule = module->rules[i], .loc = module->rules[i]->loc, .at = all.n
+		};
 	if (all.n > 1)
 		qsort(all.items, all.n, sizeof(*all.items), statement_cmp);
 	return all;
@@ -321,8 +317,7 @@ extract_late_imports(struct writer *w, struct statements *all)
 /* Writes a run of imports and then a run of rules, starting at index `i`.
  * Returns the index after them. */
 static size_t
-write_run(struct writer *w, const struct statements *all, size_t i,
-    enum write_status *ret)
+write_run(struct writer *w, const struct statements *all, size_t i, enum write_status *ret)
 {
 	VEC(struct ast_rule *) rules = { 0 };
 	struct import_lines lines = { 0 };
@@ -338,8 +333,7 @@ write_run(struct writer *w, const struct statements *all, size_t i,
 }
 
 static void
-write_module(struct writer *w, const struct ast_module *module,
-    const struct import_lines *lines)
+write_module(struct writer *w, const struct ast_module *module, const struct import_lines *lines)
 {
 	struct statements all = collect_statements(w, module, lines);
 	struct import_lines late = extract_late_imports(w, &all);
@@ -368,9 +362,8 @@ trim_trailing_newlines(struct buf *out, size_t from)
 /* -- entry points -- */
 
 enum err
-format_module(struct arena *arena, struct ast_module *module,
-    const struct format_options *options, struct buf *out,
-    struct rego_errors *errors)
+format_module(struct arena *arena, struct ast_module *module, const struct format_options *options,
+    struct buf *out, struct rego_errors *errors)
 {
 	unsigned needs = analyze_module(arena, module);
 	struct writer w = { .arena = arena, .out = out, .errors = errors };
@@ -381,8 +374,7 @@ format_module(struct arena *arena, struct ast_module *module,
 	w.style = select_style(module, options);
 	collect_comments(&w, module);
 	for (size_t i = 0; i < module->n_imports; i++)
-		avec_push(arena, &lines,
-		    ((struct import_line){ &module->imports[i], false }));
+		avec_push(arena, &lines, ((struct import_line){ &module->imports[i], false }));
 	import_lines_adjust(&w, &lines, options, needs);
 	write_module(&w, module, &lines);
 	if (errors->list.n > n_errors) {
@@ -390,17 +382,16 @@ format_module(struct arena *arena, struct ast_module *module,
 		return ERR_INVAL;
 	}
 	trim_trailing_newlines(out, from);
-	if (format_check_equivalence(arena, module, str_from(out->data + from,
-	    out->len - from), options, errors) == OK)
+	if (format_check_equivalence(arena, module, str_from(out->data + from, out->len - from),
+		options, errors) == OK)
 		return OK;
 	out->len = from;
 	return ERR_INVAL;
 }
 
 enum err
-format_source(struct arena *arena, const char *file, struct str text,
-    enum rego_version version, const struct format_options *options,
-    struct buf *out, struct rego_errors *errors)
+format_source(struct arena *arena, const char *file, struct str text, enum rego_version version,
+    const struct format_options *options, struct buf *out, struct rego_errors *errors)
 {
 	size_t n_errors = errors->list.n;
 	struct ast_module *module;

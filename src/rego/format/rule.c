@@ -15,23 +15,20 @@ is_constant(const struct ast_rule *rule)
 {
 	const struct ast_expr *expr = rule->body.exprs[0];
 
-	return rule->else_rule == NULL && rule->body.n == 1 &&
-	    expr->kind == EXPR_TERM && !expr->negated && expr->n_with == 0 &&
-	    is_true(expr->term);
+	return rule->else_rule == NULL && rule->body.n == 1 && expr->kind == EXPR_TERM &&
+	    !expr->negated && expr->n_with == 0 && is_true(expr->term);
 }
 
 static bool
 is_set(const struct ast_expr *expr)
 {
-	return !expr->negated && expr->kind == EXPR_TERM &&
-	    expr->term->kind == TERM_SET;
+	return !expr->negated && expr->kind == EXPR_TERM && expr->term->kind == TERM_SET;
 }
 
 static bool
 uses_if(const struct writer *w, const struct ast_rule *rule)
 {
-	return (w->style.v1 || w->style.ifs) &&
-	    (w->style.contains || rule->head.value != NULL);
+	return (w->style.v1 || w->style.ifs) && (w->style.contains || rule->head.value != NULL);
 }
 
 /* -- heads ---------------------------------------------------------------- */
@@ -47,21 +44,19 @@ value_implied(const struct ast_rule *rule)
 		return false;
 	if (!head->generated_value)
 		return true;
-	return !rule->is_default && (rule->generated_body ||
-	    same_location(&head->loc, &rule->loc) ||
-	    (head->ref->list.n == 2 && !head->has_args));
+	return !rule->is_default &&
+	    (rule->generated_body || same_location(&head->loc, &rule->loc) ||
+		(head->ref->list.n == 2 && !head->has_args));
 }
 
 static enum write_status
-write_value(struct writer *w, const struct ast_rule *rule, bool is_else,
-    bool constant)
+write_value(struct writer *w, const struct ast_rule *rule, bool is_else, bool constant)
 {
 	const struct ast_head *head = &rule->head;
-	bool required = w->style.v1 && constant && head->key == NULL &&
-	    head->args.n == 0;
+	bool required = w->style.v1 && constant && head->key == NULL && head->args.n == 0;
 
-	if (head->value == NULL || (head->key == NULL &&
-	    is_true(head->value) && !constant && !rule->is_default))
+	if (head->value == NULL ||
+	    (head->key == NULL && is_true(head->value) && !constant && !rule->is_default))
 		return WRITE_OK;
 	if (!is_else && !required && value_implied(rule))
 		return WRITE_OK;
@@ -93,8 +88,7 @@ write_args(struct writer *w, const struct ast_head *head)
 		return WRITE_OK;
 	write_c(w, "(");
 	entries = entries_from_list(w, &head->args, 0, false);
-	status = write_entries(w, &entries, &head->loc,
-	    closing_row(&head->loc, NULL, "()"));
+	status = write_entries(w, &entries, &head->loc, closing_row(&head->loc, NULL, "()"));
 	write_c(w, ")");
 	return status;
 }
@@ -110,8 +104,7 @@ write_short_ref(struct writer *w, const struct ast_list *ref)
 }
 
 static enum write_status
-write_head(struct writer *w, const struct ast_rule *rule, bool is_else,
-    bool constant)
+write_head(struct writer *w, const struct ast_rule *rule, bool is_else, bool constant)
 {
 	const struct ast_head *head = &rule->head;
 	const struct ast_list *ref = &head->ref->list;
@@ -121,8 +114,7 @@ write_head(struct writer *w, const struct ast_rule *rule, bool is_else,
 		status = write_ref(w, ref);
 		if (status != WRITE_OK)
 			return discard_comments(w, status);
-	} else if (w->pending.n > 0 &&
-	    ref->items[1]->loc->row == w->pending.items[0]->loc.row) {
+	} else if (w->pending.n > 0 && ref->items[1]->loc->row == w->pending.items[0]->loc.row) {
 		return write_raw(w, &head->loc);
 	} else {
 		write_short_ref(w, ref);
@@ -159,8 +151,7 @@ fits_line(const struct ast_rule *rule, bool is_else)
 	if (is_else && !expr->negated && expr_leads_brace(expr) &&
 	    (str_eq_c(name, "eq") || str_eq_c(name, "assign")))
 		return false;
-	return rule->body.n == 1 && !is_set(expr) &&
-	    expr->loc->row == end_row(&rule->head.loc);
+	return rule->body.n == 1 && !is_set(expr) && expr->loc->row == end_row(&rule->head.loc);
 }
 
 static enum write_status
@@ -216,8 +207,7 @@ write_branch(struct writer *w, const struct ast_rule *rule, bool is_else)
 		status = write_expr(w, rule->body.exprs[0]);
 		if (status != WRITE_FAILED)
 			line_end(w);
-		return status == WRITE_FAILED ? discard_comments(w, status) :
-						WRITE_OK;
+		return status == WRITE_FAILED ? discard_comments(w, status) : WRITE_OK;
 	}
 	if (head == WRITE_VERBATIM && w->pending.n > 0) {
 		write_c(w, " { ");
@@ -314,9 +304,8 @@ write_rule(struct writer *w, const struct ast_rule *rule)
 static bool
 is_one_liner(const struct writer *w, const struct ast_rule *rule)
 {
-	return rule->body.n <= 1 && !rule->is_default &&
-	    rule->else_rule == NULL && !is_set(rule->body.exprs[0]) &&
-	    uses_if(w, rule);
+	return rule->body.n <= 1 && !rule->is_default && rule->else_rule == NULL &&
+	    !is_set(rule->body.exprs[0]) && uses_if(w, rule);
 }
 
 enum write_status
@@ -326,8 +315,7 @@ write_rules(struct writer *w, struct ast_rule *const *rules, size_t n)
 		if (flush_comments(w, rules[i]->loc.row) == WRITE_FAILED ||
 		    write_rule(w, rules[i]) == WRITE_FAILED)
 			return WRITE_FAILED;
-		if (i + 1 < n && is_one_liner(w, rules[i]) &&
-		    is_one_liner(w, rules[i + 1]) &&
+		if (i + 1 < n && is_one_liner(w, rules[i]) && is_one_liner(w, rules[i + 1]) &&
 		    rules[i + 1]->loc.row == rules[i]->loc.row + 1)
 			continue;
 		line_blank(w);

@@ -130,8 +130,7 @@ group_leading_minus(struct writer *w, const struct ast_expr *expr)
 		lead = leading_operand(&expr->call);
 	while (lead != NULL && lead->kind == TERM_CALL)
 		lead = leading_operand(&lead->list);
-	if (lead != NULL && lead->kind == TERM_SCALAR &&
-	    value_is_number(lead->scalar) &&
+	if (lead != NULL && lead->kind == TERM_SCALAR && value_is_number(lead->scalar) &&
 	    value_number_text(lead->scalar, text).p[0] == '-') /* includes -0 */
 		w->group_term = lead;
 }
@@ -175,10 +174,9 @@ is_literal_of(struct writer *w, struct str literal, struct value v)
 	struct value read;
 
 	if (literal.len > 0 && literal.p[0] == '`')
-		return str_eq(str_from(literal.p + 1, literal.len - 2),
-		    value_str(v));
-	return literal.len > 0 && value_from_json(w->arena, literal, NULL,
-	    &read, NULL) == OK && value_eq(read, v);
+		return str_eq(str_from(literal.p + 1, literal.len - 2), value_str(v));
+	return literal.len > 0 && value_from_json(w->arena, literal, NULL, &read, NULL) == OK &&
+	    value_eq(read, v);
 }
 
 /* Writes a string with its original escapes if its location still contains the
@@ -191,8 +189,7 @@ write_string(struct writer *w, const struct ast_term *term)
 
 	if (text.len > 0 && text.p[0] == '`' && literal.len == text.len)
 		write_str(w, text);
-	else if (text.len > 0 &&
-	    (text.p[text.len - 1] == '"' || text.p[text.len - 1] == '`') &&
+	else if (text.len > 0 && (text.p[text.len - 1] == '"' || text.p[text.len - 1] == '`') &&
 	    is_literal_of(w, literal, term->scalar))
 		write_str(w, literal);
 	else
@@ -246,8 +243,7 @@ write_part(struct writer *w, const struct ast_term *part)
 	write_c(w, "[");
 	if (part->kind == TERM_VAR) {
 		print_term(part, w->out);
-	} else if (part->kind == TERM_SCALAR &&
-	    part->scalar.tag == VALUE_STRING) {
+	} else if (part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING) {
 		add_quoted(value_str(part->scalar), w->out);
 	} else {
 		status = write_term(w, part);
@@ -276,8 +272,8 @@ write_ref(struct writer *w, const struct ast_list *ref)
 }
 
 /* Writes a term, or its original source text if a comment in it cannot be placed. */
-static enum write_status write_term_or_raw(struct writer *w,
-    const struct ast_term *term, bool group);
+static enum write_status write_term_or_raw(struct writer *w, const struct ast_term *term,
+    bool group);
 
 /* -- calls ---------------------------------------------------------------- */
 
@@ -302,8 +298,8 @@ add_operand_types(const char *type, struct buf *out)
 }
 
 void
-arity_error(struct writer *w, const struct ast_list *call,
-    const struct ast_loc *loc, const struct builtin *builtin)
+arity_error(struct writer *w, const struct ast_list *call, const struct ast_loc *loc,
+    const struct builtin *builtin)
 {
 	struct buf have = { 0 }, want = { 0 };
 
@@ -313,16 +309,16 @@ arity_error(struct writer *w, const struct ast_list *call,
 		buf_add_c(&have, term_kind_name(call->items[i]));
 	}
 	add_operand_types(builtin->type, &want);
-	rego_error_add(w->errors, REGO_TYPE, loc, "%s: arity mismatch\n"
-	    "\thave: (%s)\n\twant: (%s)", builtin->name, buf_cstr(&have),
-	    buf_cstr(&want));
+	rego_error_add(w->errors, REGO_TYPE, loc,
+	    "%s: arity mismatch\n"
+	    "\thave: (%s)\n\twant: (%s)",
+	    builtin->name, buf_cstr(&have), buf_cstr(&want));
 	buf_fini(&have);
 	buf_fini(&want);
 }
 
 enum write_status
-write_in(struct writer *w, const struct ast_list *list, bool group,
-    const struct ast_loc *loc)
+write_in(struct writer *w, const struct ast_list *list, bool group, const struct ast_loc *loc)
 {
 	const struct builtin *builtin = infix_builtin(list->items[0]);
 	enum write_status status;
@@ -364,8 +360,7 @@ write_plain_call(struct writer *w, const struct ast_list *call)
 	w->pending = left; /* OPA restores the comments for the arguments */
 	write_c(w, "(");
 	entries = entries_from_list(w, call, 1, false);
-	status = write_entries(w, &entries, operator->loc,
-	    closing_row(operator->loc, NULL, "()"));
+	status = write_entries(w, &entries, operator->loc, closing_row(operator->loc, NULL, "()"));
 	write_c(w, ")");
 	return status == WRITE_OK ? status : discard_comments(w, status);
 }
@@ -390,19 +385,18 @@ static bool
 needs_group(const struct ast_term *operand, const char *infix, bool right)
 {
 	const struct builtin *builtin = operand->kind == TERM_CALL ?
-	    infix_builtin(operand->list.items[0]) : NULL;
+	    infix_builtin(operand->list.items[0]) :
+	    NULL;
 
 	if (builtin == NULL)
 		return false;
 	if (is_in(builtin) || precedence(builtin->infix) == 0)
-		return strcmp(infix, ":=") != 0 &&
-		    !(right && strcmp(infix, "=") == 0);
+		return strcmp(infix, ":=") != 0 && !(right && strcmp(infix, "=") == 0);
 	return precedence(builtin->infix) - right < precedence(infix);
 }
 
 static enum write_status
-write_side(struct writer *w, const struct ast_term *operand, const char *infix,
-    bool right)
+write_side(struct writer *w, const struct ast_term *operand, const char *infix, bool right)
 {
 	return write_term_or_raw(w, operand, needs_group(operand, infix, right));
 }
@@ -450,8 +444,7 @@ write_call(struct writer *w, const struct ast_list *call)
 	if (is_in(builtin))
 		return write_in(w, call, false, operator->loc);
 	if (call->n == builtin->arity + 1)
-		return write_sides(w, call->items[1], builtin->infix,
-		    call->items[2]);
+		return write_sides(w, call->items[1], builtin->infix, call->items[2]);
 	if (call->n != builtin->arity + 2) {
 		arity_error(w, call, operator->loc, builtin);
 		return write_plain_call(w, call);
@@ -493,8 +486,7 @@ write_inner_call(struct writer *w, const struct ast_term *term, bool group)
 /* -- terms ---------------------------------------------------------------- */
 
 static enum write_status
-write_kind(struct writer *w, const struct ast_term *term, bool group,
-    bool parenthesize)
+write_kind(struct writer *w, const struct ast_term *term, bool group, bool parenthesize)
 {
 	switch (term->kind) {
 	case TERM_SCALAR:
@@ -553,8 +545,7 @@ write_term_or_raw(struct writer *w, const struct ast_term *term, bool group)
 	w->incomplete = incomplete;
 	/* The verbatim text already contains this comment. */
 	if (w->line_end != NULL && term->loc->text.len > 0 &&
-	    w->line_end->loc.row >= term->loc->row &&
-	    w->line_end->loc.row <= end_row(term->loc))
+	    w->line_end->loc.row >= term->loc->row && w->line_end->loc.row <= end_row(term->loc))
 		w->line_end = NULL;
 	w->pending = left;
 	status = write_raw(w, term->loc);
@@ -571,7 +562,8 @@ enum write_status
 write_term_before_brace(struct writer *w, const struct ast_term *term)
 {
 	const struct builtin *builtin = term->kind == TERM_CALL ?
-	    infix_builtin(term->list.items[0]) : NULL;
+	    infix_builtin(term->list.items[0]) :
+	    NULL;
 
 	return write_term_or_raw(w, term, builtin != NULL && is_in(builtin));
 }

@@ -40,8 +40,7 @@ indexed_import_cmp(const void *a, const void *b)
 }
 
 static void
-shadow_error(struct check *check, const struct ast_import *import,
-    const struct ast_import *first)
+shadow_error(struct check *check, const struct ast_import *import, const struct ast_import *first)
 {
 	struct buf text = { 0 };
 
@@ -57,10 +56,8 @@ static void
 check_imports(struct check *check, const struct ast_module *module)
 {
 	size_t n = module->n_imports;
-	struct indexed_import *sorted = arena_array(check->arena, n,
-	    sizeof(*sorted));
-	const struct ast_import **first = arena_array(check->arena, n,
-	    sizeof(*first));
+	struct indexed_import *sorted = arena_array(check->arena, n, sizeof(*sorted));
+	const struct ast_import **first = arena_array(check->arena, n, sizeof(*first));
 
 	for (size_t i = 0; i < n; i++)
 		sorted[i] = (struct indexed_import){ &module->imports[i], i };
@@ -68,9 +65,9 @@ check_imports(struct check *check, const struct ast_module *module)
 		qsort(sorted, n, sizeof(*sorted), indexed_import_cmp);
 	for (size_t i = 0; i < n; i++)
 		first[sorted[i].at] = i > 0 &&
-		    str_eq(import_name(sorted[i].import),
-			import_name(sorted[i - 1].import)) ?
-		    first[sorted[i - 1].at] : sorted[i].import;
+			str_eq(import_name(sorted[i].import), import_name(sorted[i - 1].import)) ?
+		    first[sorted[i - 1].at] :
+		    sorted[i].import;
 	for (size_t i = 0; i < n; i++)
 		if (first[i] != &module->imports[i])
 			shadow_error(check, &module->imports[i], first[i]);
@@ -101,15 +98,14 @@ check_head(struct check *check, const struct ast_rule *rule)
 
 	if (is_root(name->var))
 		rego_error_add(check->errors, REGO_COMPILE, &rule->loc,
-		    "rules must not shadow " STR_FMT
-		    " (use a different rule name)", STR_ARG(name->var));
+		    "rules must not shadow " STR_FMT " (use a different rule name)",
+		    STR_ARG(name->var));
 	for (size_t i = 0; i < args->n; i++) {
 		const struct ast_term *root = as_root_var(args->items[i]);
 
 		if (root != NULL)
-			rego_error_add(check->errors, REGO_COMPILE,
-			    args->items[i]->loc, "args must not shadow "
-			    STR_FMT " (use a different variable name)",
+			rego_error_add(check->errors, REGO_COMPILE, args->items[i]->loc,
+			    "args must not shadow " STR_FMT " (use a different variable name)",
 			    STR_ARG(root->var));
 	}
 }
@@ -126,16 +122,15 @@ check_assign(struct ast_visitor *visitor, struct ast_expr *expr)
 	root = as_root_var(expr->call.items[1]);
 	if (root != NULL)
 		rego_error_add(check->errors, REGO_COMPILE, expr->loc,
-		    "variables must not shadow " STR_FMT
-		    " (use a different variable name)", STR_ARG(root->var));
+		    "variables must not shadow " STR_FMT " (use a different variable name)",
+		    STR_ARG(root->var));
 	return false;
 }
 
 /* -- deprecated builtins -------------------------------------------------- */
 
 static void
-check_call(struct check *check, const struct ast_list *call,
-    const struct ast_loc *loc)
+check_call(struct check *check, const struct ast_list *call, const struct ast_loc *loc)
 {
 	const struct builtin *builtin;
 	struct buf name = { 0 };
@@ -144,8 +139,7 @@ check_call(struct check *check, const struct ast_list *call,
 	builtin = builtin_find(buf_str(&name));
 	if (builtin != NULL && (builtin->flags & BUILTIN_DEPRECATED))
 		rego_error_add(check->errors, REGO_TYPE, loc,
-		    "deprecated built-in function calls in expression: %s",
-		    builtin->name);
+		    "deprecated built-in function calls in expression: %s", builtin->name);
 	buf_fini(&name);
 }
 
@@ -178,11 +172,10 @@ check_name(struct check *check, const struct ast_rule *rule, bool v2)
 {
 	struct str name = rule->head.ref->list.items[0]->var;
 
-	if (rule->head.ref->list.n == 1 && (v2 ? is_new_in_v2(name) :
-	    lexer_keyword(name, LEX_ALL) != TOKEN_IDENT))
+	if (rule->head.ref->list.n == 1 &&
+	    (v2 ? is_new_in_v2(name) : lexer_keyword(name, LEX_ALL) != TOKEN_IDENT))
 		rego_error_add(check->errors, REGO_PARSE, &rule->loc,
-		    STR_FMT " keyword cannot be used for rule name",
-		    STR_ARG(name));
+		    STR_FMT " keyword cannot be used for rule name", STR_ARG(name));
 }
 
 /* Rejects `and` and `or` as variable names. Call operators are skipped, because
@@ -199,8 +192,7 @@ check_var(struct ast_visitor *visitor, struct ast_term *term)
 	}
 	if (term->kind == TERM_VAR && is_new_in_v2(term->var))
 		rego_error_add(check->errors, REGO_PARSE, term->loc,
-		    STR_FMT " keyword cannot be used for variable name",
-		    STR_ARG(term->var));
+		    STR_FMT " keyword cannot be used for variable name", STR_ARG(term->var));
 	return false;
 }
 
@@ -218,8 +210,7 @@ check_var_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static void
 check_vars(struct check *check, struct ast_rule *rule)
 {
-	struct ast_visitor visitor = { .term = check_var,
-		.expr = check_var_expr, .ctx = check };
+	struct ast_visitor visitor = { .term = check_var, .expr = check_var_expr, .ctx = check };
 
 	for (; rule != NULL; rule = rule->else_rule) {
 		struct ast_head *head = &rule->head;
@@ -228,8 +219,7 @@ check_vars(struct check *check, struct ast_rule *rule)
 		for (size_t i = 1; i < n; i++)
 			ast_walk_term(&visitor, head->ref->list.items[i]);
 		ast_walk_list(&visitor, &head->args);
-		if (head->key != NULL &&
-		    (n < 2 || head->key != head->ref->list.items[n - 1]))
+		if (head->key != NULL && (n < 2 || head->key != head->ref->list.items[n - 1]))
 			ast_walk_term(&visitor, head->key);
 		if (head->value != NULL)
 			ast_walk_term(&visitor, head->value);
@@ -251,13 +241,14 @@ walk_rules(const struct ast_module *module, struct ast_visitor *visitor)
 }
 
 void
-format_check_version(struct arena *arena, const struct ast_module *module,
-    enum rego_version newest, struct rego_errors *errors)
+format_check_version(struct arena *arena, const struct ast_module *module, enum rego_version newest,
+    struct rego_errors *errors)
 {
 	struct check check = { errors, arena };
 	struct ast_visitor assigns = { .expr = check_assign, .ctx = &check };
-	struct ast_visitor calls = { .expr = check_call_expr,
-		.term = check_call_term, .ctx = &check };
+	struct ast_visitor calls = {
+		.expr = check_call_expr, .term = check_call_term, .ctx = &check
+	};
 
 	check_imports(&check, module);
 	for (size_t i = 0; i < module->n_rules; i++)

@@ -61,8 +61,7 @@ level_down(struct writer *w)
 	static const struct ast_loc no_location;
 
 	if (w->level == 0) {
-		rego_error_add(w->errors, REGO_FORMAT, &no_location,
-		    "negative indentation level");
+		rego_error_add(w->errors, REGO_FORMAT, &no_location, "negative indentation level");
 		return WRITE_FAILED;
 	}
 	w->level--;
@@ -84,12 +83,10 @@ comment_is_metadata(const struct ast_comment *comment)
 {
 	size_t i = 0;
 
-	while (i < comment->text.len &&
-	    (comment->text.p[i] == ' ' || comment->text.p[i] == '\t'))
+	while (i < comment->text.len && (comment->text.p[i] == ' ' || comment->text.p[i] == '\t'))
 		i++;
-	return comment->loc.col == 1 && str_starts_with(
-	    str_from(comment->text.p + i, comment->text.len - i),
-	    STR("METADATA"));
+	return comment->loc.col == 1 &&
+	    str_starts_with(str_from(comment->text.p + i, comment->text.len - i), STR("METADATA"));
 }
 
 void
@@ -99,8 +96,7 @@ write_comments(struct writer *w, const struct comments *comments)
 
 	for (size_t i = 0; i < comments->n; i++) {
 		const struct ast_comment *comment = comments->items[i];
-		unsigned gap = i == 0 ? 0 :
-		    comment->loc.row - comments->items[i - 1]->loc.row;
+		unsigned gap = i == 0 ? 0 : comment->loc.row - comments->items[i - 1]->loc.row;
 
 		if (gap > 1) {
 			line_blank(w);
@@ -192,8 +188,7 @@ rewrite_verbatim(struct writer *w, const struct writer *before, size_t len,
 		line_start(w);
 	write_str(w, loc->text);
 	/* The text contains the comments above its last line. */
-	if (w->line_end != NULL && w->line_end->loc.row >= loc->row &&
-	    w->line_end->loc.row < last)
+	if (w->line_end != NULL && w->line_end->loc.row >= loc->row && w->line_end->loc.row < last)
 		w->line_end = NULL;
 	(void)pop_comments_above(w, last);
 	return w->line_end == NULL ? flush_comments(w, last) : WRITE_OK;

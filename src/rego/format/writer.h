@@ -92,8 +92,8 @@ MUST_CHECK enum write_status write_raw(struct writer *w, const struct ast_loc *l
 
 /* Undoes everything since the writer was `before` and had `len` bytes of output,
  * and copies the source text of `loc` instead. */
-MUST_CHECK enum write_status rewrite_verbatim(struct writer *w,
-    const struct writer *before, size_t len, const struct ast_loc *loc);
+MUST_CHECK enum write_status rewrite_verbatim(struct writer *w, const struct writer *before,
+    size_t len, const struct ast_loc *loc);
 
 /* -- locations -- */
 
@@ -105,8 +105,7 @@ unsigned end_row(const struct ast_loc *loc);
 /* Returns the row of the bracket that closes the first `brackets[0]` in the
  * location's text, or 0. If `skip` is not NULL, first skips one pair of those
  * brackets. As in OPA, brackets in strings and comments count too. */
-unsigned closing_row(const struct ast_loc *loc, const char *skip,
-    const char *brackets);
+unsigned closing_row(const struct ast_loc *loc, const char *skip, const char *brackets);
 /* Returns the last row of an expression, excluding its `with` modifiers. */
 unsigned terms_end_row(const struct ast_expr *expr);
 
@@ -149,12 +148,10 @@ void add_quoted(struct str text, struct buf *out);
 /* Writes a term, verbatim if a comment in it cannot be placed. */
 enum write_status write_term(struct writer *w, const struct ast_term *term);
 /* Writes the domain of `every`, where `a in b` needs parentheses. */
-enum write_status write_term_before_brace(struct writer *w,
-    const struct ast_term *term);
+enum write_status write_term_before_brace(struct writer *w, const struct ast_term *term);
 /* Writes a term without the verbatim fallback. With `group`, parenthesizes an
  * infix call. */
-enum write_status write_term_group(struct writer *w, const struct ast_term *term,
-    bool group);
+enum write_status write_term_group(struct writer *w, const struct ast_term *term, bool group);
 
 /* Writes a ref, with dots where possible. */
 enum write_status write_ref(struct writer *w, const struct ast_list *ref);
@@ -165,12 +162,12 @@ enum write_status write_template(struct writer *w, const struct ast_term *term);
 /* Writes a call expression, in infix form if the operator has one. */
 enum write_status write_call(struct writer *w, const struct ast_list *call);
 /* Writes an `in` expression. `list` holds the operator and its operands. */
-enum write_status write_in(struct writer *w, const struct ast_list *list,
-    bool group, const struct ast_loc *loc);
+enum write_status write_in(struct writer *w, const struct ast_list *list, bool group,
+    const struct ast_loc *loc);
 
 /* Records OPA's "arity mismatch" error for a call of `builtin`. */
-void arity_error(struct writer *w, const struct ast_list *call,
-    const struct ast_loc *loc, const struct builtin *builtin);
+void arity_error(struct writer *w, const struct ast_list *call, const struct ast_loc *loc,
+    const struct builtin *builtin);
 
 struct entries {
 	struct ast_pair *items; /* val is NULL in arrays, sets and calls */
@@ -179,8 +176,8 @@ struct entries {
 };
 
 /* Returns the list's terms from index `from` on as entries in the writer's arena. */
-struct entries entries_from_list(struct writer *w, const struct ast_list *list,
-    size_t from, bool group_unions);
+struct entries entries_from_list(struct writer *w, const struct ast_list *list, size_t from,
+    bool group_unions);
 
 /* Writes comma-separated entries with their original line breaks. `close_row`
  * is the row of the closing bracket. */
@@ -194,8 +191,8 @@ enum write_status write_collection(struct writer *w, const struct ast_term *term
 enum write_status write_body(struct writer *w, const struct ast_body *body);
 /* Writes a nested body whose brackets open at `open`. It stays inline if all of
  * it starts on `head_row`. */
-enum write_status write_closure(struct writer *w, const struct ast_body *body,
-    const char *brackets, unsigned head_row, const struct ast_loc *open);
+enum write_status write_closure(struct writer *w, const struct ast_body *body, const char *brackets,
+    unsigned head_row, const struct ast_loc *open);
 
 /* Writes an expression with its negation and `with` modifiers. */
 enum write_status write_expr(struct writer *w, const struct ast_expr *expr);
@@ -207,8 +204,7 @@ enum write_status write_logic(struct writer *w, const struct ast_expr *expr);
 enum write_status write_not_body(struct writer *w, const struct ast_expr *expr);
 
 /* Writes consecutive rules and the blank lines between them. */
-enum write_status write_rules(struct writer *w, struct ast_rule *const *rules,
-    size_t n);
+enum write_status write_rules(struct writer *w, struct ast_rule *const *rules, size_t n);
 
 /* An import from the source, or one that the formatter added. */
 struct import_line {
@@ -227,8 +223,7 @@ enum needs { /* keywords that the module uses */
 	NEEDS_OR = 16,
 };
 /* Returns true if the import's path is exactly `root.name`. */
-bool import_is(const struct ast_import *import, const char *root,
-    const char *name);
+bool import_is(const struct ast_import *import, const char *root, const char *name);
 /* Returns x for `import future.keywords.x`, otherwise an empty string. */
 struct str import_keyword(const struct ast_import *import);
 
@@ -238,15 +233,13 @@ void import_lines_adjust(struct writer *w, struct import_lines *lines,
     const struct format_options *options, unsigned needs);
 
 /* Writes imports, sorting each group of adjacent lines. */
-enum write_status write_imports(struct writer *w, const struct import_line *lines,
-    size_t n);
+enum write_status write_imports(struct writer *w, const struct import_line *lines, size_t n);
 
 /* Returns ERR_INVAL and records an error if `formatted` parses to a different
  * meaning than the module. Returns OK if it does not parse at all. Modifies the
  * module. */
-MUST_CHECK enum err format_check_equivalence(struct arena *arena,
-    struct ast_module *module, struct str formatted,
-    const struct format_options *options, struct rego_errors *errors);
+MUST_CHECK enum err format_check_equivalence(struct arena *arena, struct ast_module *module,
+    struct str formatted, const struct format_options *options, struct rego_errors *errors);
 /* Records an error for each construct that the Rego version `newest` rejects. */
 void format_check_version(struct arena *arena, const struct ast_module *module,
     enum rego_version newest, struct rego_errors *errors);

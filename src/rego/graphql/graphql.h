@@ -15,10 +15,28 @@ enum {
 };
 
 enum gql_kind {
-	GQL_INVALID, GQL_EOF, GQL_BANG, GQL_DOLLAR, GQL_AMP, GQL_PAREN_L,
-	GQL_PAREN_R, GQL_SPREAD, GQL_COLON, GQL_EQUALS, GQL_AT, GQL_BRACKET_L,
-	GQL_BRACKET_R, GQL_BRACE_L, GQL_BRACE_R, GQL_PIPE, GQL_NAME, GQL_INT,
-	GQL_FLOAT, GQL_STRING, GQL_BLOCK, GQL_COMMENT
+	GQL_INVALID,
+	GQL_EOF,
+	GQL_BANG,
+	GQL_DOLLAR,
+	GQL_AMP,
+	GQL_PAREN_L,
+	GQL_PAREN_R,
+	GQL_SPREAD,
+	GQL_COLON,
+	GQL_EQUALS,
+	GQL_AT,
+	GQL_BRACKET_L,
+	GQL_BRACKET_R,
+	GQL_BRACE_L,
+	GQL_BRACE_R,
+	GQL_PIPE,
+	GQL_NAME,
+	GQL_INT,
+	GQL_FLOAT,
+	GQL_STRING,
+	GQL_BLOCK,
+	GQL_COMMENT
 };
 
 struct gql_token {
@@ -52,12 +70,10 @@ struct gql_parser {
 };
 
 /* Parses a query document. */
-enum builtin_status gql_parse_query(struct builtin_ctx *ctx, struct str text,
-    struct value *ret);
+enum builtin_status gql_parse_query(struct builtin_ctx *ctx, struct str text, struct value *ret);
 
 /* Parses a schema document. */
-enum builtin_status gql_parse_schema(struct builtin_ctx *ctx, struct str text,
-    struct value *ret);
+enum builtin_status gql_parse_schema(struct builtin_ctx *ctx, struct str text, struct value *ret);
 
 /* Returns the next token that is not a comment, without consuming it. */
 struct gql_token gql_peek(struct gql_parser *p);
@@ -84,9 +100,8 @@ struct record gql_node(struct gql_parser *p, size_t max);
 void gql_set(struct record *node, const char *name, struct value v);
 /* Parses one or more items between `from` and `to`. Returns null if `from` is
  * absent. `ret_comment`, if not NULL, receives the comments before `to`. */
-struct value gql_parse_list(struct gql_parser *p, enum gql_kind from,
-    enum gql_kind to, struct value (*read)(struct gql_parser *),
-    struct value *ret_comment);
+struct value gql_parse_list(struct gql_parser *p, enum gql_kind from, enum gql_kind to,
+    struct value (*read)(struct gql_parser *), struct value *ret_comment);
 
 /* Parses a name. */
 struct value gql_name(struct gql_parser *p);
@@ -114,12 +129,10 @@ struct gql_description gql_description(struct gql_parser *p);
 
 /* Normalizes a query AST from a policy by filling in default fields. Returns
  * false if it is malformed. */
-bool gql_normalize_query(struct builtin_ctx *ctx, struct value v,
-    struct value *ret);
+bool gql_normalize_query(struct builtin_ctx *ctx, struct value v, struct value *ret);
 
 /* Normalizes a schema AST like gql_normalize_query(). */
-bool gql_normalize_schema(struct builtin_ctx *ctx, struct value v,
-    struct value *ret);
+bool gql_normalize_schema(struct builtin_ctx *ctx, struct value v, struct value *ret);
 /* Returns a copy of the AST without positions. */
 struct value gql_strip_positions(struct builtin_ctx *ctx, struct value v);
 
@@ -151,19 +164,16 @@ struct gql_schema {
 
 /* Builds and validates a schema from a document and the built-in definitions.
  * Call gql_schema_fini() afterward in any case. */
-enum builtin_status gql_schema_build(struct gql_schema *schema,
-    struct value document);
+enum builtin_status gql_schema_build(struct gql_schema *schema, struct value document);
 
 /* Frees the schema's maps. */
 void gql_schema_fini(struct gql_schema *schema);
 
 /* Returns the named type, or NULL. */
-struct gql_type *gql_type_find(const struct gql_schema *schema,
-    struct value name);
+struct gql_type *gql_type_find(const struct gql_schema *schema, struct value name);
 
 /* Returns the named directive's definition, or NULL. */
-const struct value *gql_directive_find(const struct gql_schema *schema,
-    struct value name);
+const struct value *gql_directive_find(const struct gql_schema *schema, struct value name);
 /* Returns an operation kind's index in `roots`, or 3 if it is unknown. */
 unsigned gql_root(struct value operation);
 
@@ -171,8 +181,7 @@ unsigned gql_root(struct value operation);
 struct value gql_get(struct value node, const char *name);
 /* Returns the first node in the list with this name, or NULL. Spends fuel, and
  * returns NULL if it is exhausted; the evaluation then halts anyway. */
-const struct value *gql_find_by_name(struct builtin_ctx *ctx, struct value list,
-    struct value name);
+const struct value *gql_find_by_name(struct builtin_ctx *ctx, struct value list, struct value name);
 
 /* Returns true if the list contains `text`. Spends fuel like gql_find_by_name(). */
 bool gql_has(struct builtin_ctx *ctx, struct value list, struct value text);
@@ -222,12 +231,10 @@ struct gql_check {
 };
 
 /* Validates a query document and reports its errors as OPA does. */
-enum builtin_status gql_check(const struct gql_schema *schema,
-    struct value document, bool parsed);
+enum builtin_status gql_check(const struct gql_schema *schema, struct value document, bool parsed);
 
 /* Adds a validation error at the node's position. */
-void gql_error(struct gql_check *c, struct value node, const char *fmt, ...)
-    PRINTF_LIKE(3, 4);
+void gql_error(struct gql_check *c, struct value node, const char *fmt, ...) PRINTF_LIKE(3, 4);
 /* Returns the first fragment with this name, or NULL. */
 const struct value *gql_fragment(const struct gql_check *c, struct value name);
 /* The kinds of selection: a field, an inline fragment or a fragment spread. */
@@ -235,8 +242,8 @@ enum gql_selection { GQL_FIELD, GQL_INLINE, GQL_FRAGMENT_SPREAD };
 /* Returns the kind of a selection node. */
 enum gql_selection gql_selection(const struct gql_check *c, struct value node);
 /* Returns the definition of a type's field, including __typename, or NULL. */
-const struct value *gql_find_field(const struct gql_check *c,
-    const struct gql_type *type, struct value name);
+const struct value *gql_find_field(const struct gql_check *c, const struct gql_type *type,
+    struct value name);
 
 /* The expected type of a value. `type` is null if it is unknown. */
 struct gql_expected_type {
@@ -246,9 +253,7 @@ struct gql_expected_type {
 };
 
 /* Validates a value against its expected type and marks its variables as used. */
-void gql_check_value(struct gql_check *c, struct value v,
-    struct gql_expected_type wanted);
+void gql_check_value(struct gql_check *c, struct value v, struct gql_expected_type wanted);
 
 /* Checks that fields with the same response name can be merged. */
-void gql_check_overlap(struct gql_check *c, const struct gql_type *parent,
-    struct value selections);
+void gql_check_overlap(struct gql_check *c, const struct gql_type *parent, struct value selections);

@@ -3,9 +3,8 @@
 #include "base/ascii.h"
 #include "rego/graphql/graphql.h"
 
-static const char *const texts[] = { "<Invalid>", "<EOF>", "!", "$", "&", "(",
-	")", "...", ":", "=", "@", "[", "]", "{", "}", "|", "Name", "Int",
-	"Float", "String", "BlockString", "Comment" };
+static const char *const texts[] = { "<Invalid>", "<EOF>", "!", "$", "&", "(", ")", "...", ":", "=",
+	"@", "[", "]", "{", "}", "|", "Name", "Int", "Float", "String", "BlockString", "Comment" };
 
 const char *
 gql_kind_text(enum gql_kind kind)
@@ -65,8 +64,7 @@ skip_blanks(struct gql_lexer *l)
 }
 
 static struct gql_token
-token(const struct gql_lexer *l, enum gql_kind kind, struct str text,
-    unsigned runes)
+token(const struct gql_lexer *l, enum gql_kind kind, struct str text, unsigned runes)
 {
 	return (struct gql_token){ kind, text, l->row, runes - l->line + 1 };
 }
@@ -133,8 +131,9 @@ read_escape(struct str s, uint32_t *ret, size_t *ret_len)
 
 	for (; i < s.len && i < max && ascii_hex(s.p[i]) >= 0; i++)
 		rune = rune << 4 | (uint32_t)ascii_hex(s.p[i]);
-	if (braces && (i == 1 || i >= s.len || s.p[i] != '}' ||
-	    rune > 0x10ffff || (rune >= 0xd800 && rune < 0xe000)))
+	if (braces &&
+	    (i == 1 || i >= s.len || s.p[i] != '}' || rune > 0x10ffff ||
+		(rune >= 0xd800 && rune < 0xe000)))
 		return false;
 	*ret = rune;
 	*ret_len = braces ? i + 1 : i;
@@ -166,15 +165,12 @@ add_escape(struct gql_lexer *l, struct buf *out)
 	rest = str_tail(rest, 1);
 	if (!read_escape(rest, &rune, &len))
 		return false;
-	if (rune >= 0xd800 && rune < 0xdc00 &&
-	    str_starts_with(str_tail(rest, len), STR("\\u")) &&
-	    read_escape(str_tail(rest, len + 2), &low, &more) &&
-	    low >= 0xdc00 && low < 0xe000) {
+	if (rune >= 0xd800 && rune < 0xdc00 && str_starts_with(str_tail(rest, len), STR("\\u")) &&
+	    read_escape(str_tail(rest, len + 2), &low, &more) && low >= 0xdc00 && low < 0xe000) {
 		rune = 0x10000 + ((rune - 0xd800) << 10) + (low - 0xdc00);
 		len += 2 + more;
 	}
-	buf_add(out, text,
-	    utf8_encode(rune >= 0xd800 && rune < 0xe000 ? 0xfffd : rune, text));
+	buf_add(out, text, utf8_encode(rune >= 0xd800 && rune < 0xe000 ? 0xfffd : rune, text));
 	l->at += 2 + len;
 	l->runes += (unsigned)(2 + len);
 	return true;
@@ -339,10 +335,9 @@ struct gql_token
 gql_read(struct gql_lexer *l)
 {
 	static const char punctuators[] = "!$&():=@[]{}|";
-	static const enum gql_kind kinds[] = { GQL_BANG, GQL_DOLLAR, GQL_AMP,
-		GQL_PAREN_L, GQL_PAREN_R, GQL_COLON, GQL_EQUALS, GQL_AT,
-		GQL_BRACKET_L, GQL_BRACKET_R, GQL_BRACE_L, GQL_BRACE_R,
-		GQL_PIPE };
+	static const enum gql_kind kinds[] = { GQL_BANG, GQL_DOLLAR, GQL_AMP, GQL_PAREN_L,
+		GQL_PAREN_R, GQL_COLON, GQL_EQUALS, GQL_AT, GQL_BRACKET_L, GQL_BRACKET_R,
+		GQL_BRACE_L, GQL_BRACE_R, GQL_PIPE };
 	struct gql_token ret;
 	const char *punctuator;
 	struct str rest;
@@ -372,6 +367,5 @@ gql_read(struct gql_lexer *l)
 		return read_name_or_comment(l, c == '#' ? GQL_COMMENT : GQL_NAME);
 	if (c != '"')
 		return invalid(l);
-	return str_starts_with(rest, STR("\"\"\"")) ? read_block(l) :
-	    read_string(l);
+	return str_starts_with(rest, STR("\"\"\"")) ? read_block(l) : read_string(l);
 }

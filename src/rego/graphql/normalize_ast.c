@@ -2,9 +2,28 @@
  * by adding default fields, and strips positions from those returned to it. */
 #include "rego/graphql/graphql.h"
 
-enum node { QUERY, OPERATION, FRAGMENT, VARIABLE, FIELD, ARGUMENT, VALUE, CHILD,
-	TYPE, DIRECTIVE, SCHEMA, ROOTS, ROOT, DEFINITION, MEMBER, INPUT,
-	ENUM_VALUE, DIRECTIVE_DEFINITION, COMMENTS, COMMENT };
+enum node {
+	QUERY,
+	OPERATION,
+	FRAGMENT,
+	VARIABLE,
+	FIELD,
+	ARGUMENT,
+	VALUE,
+	CHILD,
+	TYPE,
+	DIRECTIVE,
+	SCHEMA,
+	ROOTS,
+	ROOT,
+	DEFINITION,
+	MEMBER,
+	INPUT,
+	ENUM_VALUE,
+	DIRECTIVE_DEFINITION,
+	COMMENTS,
+	COMMENT
+};
 
 /* An AST field. `kind` is t (string), f (flag), i (integer), s (strings), n
  * (node) or l (list of nodes). T is a string that is always reset to its
@@ -17,79 +36,62 @@ struct field {
 
 enum { FIELDS_MAX = 12 };
 static const struct field nodes[][FIELDS_MAX] = {
-	[QUERY] = { { "Operations", 'l', OPERATION },
-	    { "Fragments", 'l', FRAGMENT }, { "Comment", 'n', COMMENTS } },
-	[OPERATION] = { { "Description", 'T', 0 }, { "Operation", 't', 0 },
-	    { "Name", 't', 0 }, { "VariableDefinitions", 'l', VARIABLE },
-	    { "Directives", 'l', DIRECTIVE }, { "SelectionSet", 'l', FIELD } },
+	[QUERY] = { { "Operations", 'l', OPERATION }, { "Fragments", 'l', FRAGMENT },
+	    { "Comment", 'n', COMMENTS } },
+	[OPERATION] = { { "Description", 'T', 0 }, { "Operation", 't', 0 }, { "Name", 't', 0 },
+	    { "VariableDefinitions", 'l', VARIABLE }, { "Directives", 'l', DIRECTIVE },
+	    { "SelectionSet", 'l', FIELD } },
 	[FRAGMENT] = { { "Description", 'T', 0 }, { "Name", 't', 0 },
-	    { "VariableDefinition", 'l', VARIABLE },
-	    { "TypeCondition", 't', 0 }, { "Directives", 'l', DIRECTIVE },
-	    { "SelectionSet", 'l', FIELD } },
-	[VARIABLE] = { { "Description", 't', 0 }, { "Variable", 't', 0 },
-	    { "Type", 'n', TYPE }, { "DefaultValue", 'n', VALUE },
-	    { "Directives", 'l', DIRECTIVE }, { "Comment", 'n', COMMENTS },
-	    { "Used", 'f', 0 } },
-	[FIELD] = { { "Alias", 't', 0 }, { "Name", 't', 0 },
-	    { "Arguments", 'l', ARGUMENT }, { "Directives", 'l', DIRECTIVE },
-	    { "SelectionSet", 'l', FIELD } },
-	[ARGUMENT] = { { "Name", 't', 0 }, { "Value", 'n', VALUE },
-	    { "Comment", 'n', COMMENTS } },
-	[VALUE] = { { "Raw", 't', 0 }, { "Children", 'l', CHILD },
-	    { "Kind", 'i', 0 }, { "Comment", 'n', COMMENTS },
-	    { "ExpectedTypeHasDefault", 'f', 0 } },
-	[CHILD] = { { "Name", 't', 0 }, { "Value", 'n', VALUE },
-	    { "Comment", 'n', COMMENTS } },
-	[TYPE] = { { "NamedType", 't', 0 }, { "Elem", 'n', TYPE },
-	    { "NonNull", 'f', 0 } },
+	    { "VariableDefinition", 'l', VARIABLE }, { "TypeCondition", 't', 0 },
+	    { "Directives", 'l', DIRECTIVE }, { "SelectionSet", 'l', FIELD } },
+	[VARIABLE] = { { "Description", 't', 0 }, { "Variable", 't', 0 }, { "Type", 'n', TYPE },
+	    { "DefaultValue", 'n', VALUE }, { "Directives", 'l', DIRECTIVE },
+	    { "Comment", 'n', COMMENTS }, { "Used", 'f', 0 } },
+	[FIELD] = { { "Alias", 't', 0 }, { "Name", 't', 0 }, { "Arguments", 'l', ARGUMENT },
+	    { "Directives", 'l', DIRECTIVE }, { "SelectionSet", 'l', FIELD } },
+	[ARGUMENT] = { { "Name", 't', 0 }, { "Value", 'n', VALUE }, { "Comment", 'n', COMMENTS } },
+	[VALUE] = { { "Raw", 't', 0 }, { "Children", 'l', CHILD }, { "Kind", 'i', 0 },
+	    { "Comment", 'n', COMMENTS }, { "ExpectedTypeHasDefault", 'f', 0 } },
+	[CHILD] = { { "Name", 't', 0 }, { "Value", 'n', VALUE }, { "Comment", 'n', COMMENTS } },
+	[TYPE] = { { "NamedType", 't', 0 }, { "Elem", 'n', TYPE }, { "NonNull", 'f', 0 } },
 	[DIRECTIVE] = { { "Name", 't', 0 }, { "Arguments", 'l', ARGUMENT },
 	    { "Location", 't', 0 } },
 	[SCHEMA] = { { "Schema", 'l', ROOTS }, { "SchemaExtension", 'l', ROOTS },
 	    { "Directives", 'l', DIRECTIVE_DEFINITION },
 	    { "DirectiveExtensions", 'l', DIRECTIVE_DEFINITION },
-	    { "Definitions", 'l', DEFINITION },
-	    { "Extensions", 'l', DEFINITION }, { "Comment", 'n', COMMENTS } },
-	[ROOTS] = { { "Description", 't', 0 }, { "Directives", 'l', DIRECTIVE },
-	    { "OperationTypes", 'l', ROOT },
-	    { "BeforeDescriptionComment", 'n', COMMENTS },
-	    { "AfterDescriptionComment", 'n', COMMENTS },
-	    { "EndOfDefinitionComment", 'n', COMMENTS } },
-	[ROOT] = { { "Operation", 't', 0 }, { "Type", 't', 0 },
+	    { "Definitions", 'l', DEFINITION }, { "Extensions", 'l', DEFINITION },
 	    { "Comment", 'n', COMMENTS } },
-	[DEFINITION] = { { "Kind", 't', 0 }, { "Description", 't', 0 },
-	    { "Name", 't', 0 }, { "Directives", 'l', DIRECTIVE },
-	    { "Interfaces", 's', 0 }, { "Fields", 'l', MEMBER },
-	    { "Types", 's', 0 }, { "EnumValues", 'l', ENUM_VALUE },
-	    { "BuiltIn", 'f', 0 },
+	[ROOTS] = { { "Description", 't', 0 }, { "Directives", 'l', DIRECTIVE },
+	    { "OperationTypes", 'l', ROOT }, { "BeforeDescriptionComment", 'n', COMMENTS },
+	    { "AfterDescriptionComment", 'n', COMMENTS },
+	    { "EndOfDefinitionComment", 'n', COMMENTS } },
+	[ROOT] = { { "Operation", 't', 0 }, { "Type", 't', 0 }, { "Comment", 'n', COMMENTS } },
+	[DEFINITION] = { { "Kind", 't', 0 }, { "Description", 't', 0 }, { "Name", 't', 0 },
+	    { "Directives", 'l', DIRECTIVE }, { "Interfaces", 's', 0 }, { "Fields", 'l', MEMBER },
+	    { "Types", 's', 0 }, { "EnumValues", 'l', ENUM_VALUE }, { "BuiltIn", 'f', 0 },
 	    { "BeforeDescriptionComment", 'n', COMMENTS },
 	    { "AfterDescriptionComment", 'n', COMMENTS },
 	    { "EndOfDefinitionComment", 'n', COMMENTS } },
-	[MEMBER] = { { "Description", 't', 0 }, { "Name", 't', 0 },
-	    { "Arguments", 'l', INPUT }, { "DefaultValue", 'n', VALUE },
+	[MEMBER] = { { "Description", 't', 0 }, { "Name", 't', 0 }, { "Arguments", 'l', INPUT },
+	    { "DefaultValue", 'n', VALUE }, { "Type", 'n', TYPE }, { "Directives", 'l', DIRECTIVE },
+	    { "BeforeDescriptionComment", 'n', COMMENTS },
+	    { "AfterDescriptionComment", 'n', COMMENTS } },
+	[INPUT] = { { "Description", 't', 0 }, { "Name", 't', 0 }, { "DefaultValue", 'n', VALUE },
 	    { "Type", 'n', TYPE }, { "Directives", 'l', DIRECTIVE },
 	    { "BeforeDescriptionComment", 'n', COMMENTS },
 	    { "AfterDescriptionComment", 'n', COMMENTS } },
-	[INPUT] = { { "Description", 't', 0 }, { "Name", 't', 0 },
-	    { "DefaultValue", 'n', VALUE }, { "Type", 'n', TYPE },
-	    { "Directives", 'l', DIRECTIVE },
-	    { "BeforeDescriptionComment", 'n', COMMENTS },
-	    { "AfterDescriptionComment", 'n', COMMENTS } },
 	[ENUM_VALUE] = { { "Description", 't', 0 }, { "Name", 't', 0 },
-	    { "Directives", 'l', DIRECTIVE },
-	    { "BeforeDescriptionComment", 'n', COMMENTS },
+	    { "Directives", 'l', DIRECTIVE }, { "BeforeDescriptionComment", 'n', COMMENTS },
 	    { "AfterDescriptionComment", 'n', COMMENTS } },
-	[DIRECTIVE_DEFINITION] = { { "Description", 't', 0 },
-	    { "Name", 't', 0 }, { "Arguments", 'l', INPUT },
-	    { "Directives", 'l', DIRECTIVE }, { "Locations", 's', 0 },
-	    { "IsRepeatable", 'f', 0 },
-	    { "BeforeDescriptionComment", 'n', COMMENTS },
+	[DIRECTIVE_DEFINITION] = { { "Description", 't', 0 }, { "Name", 't', 0 },
+	    { "Arguments", 'l', INPUT }, { "Directives", 'l', DIRECTIVE }, { "Locations", 's', 0 },
+	    { "IsRepeatable", 'f', 0 }, { "BeforeDescriptionComment", 'n', COMMENTS },
 	    { "AfterDescriptionComment", 'n', COMMENTS } },
 	[COMMENTS] = { { "List", 'l', COMMENT } },
 	[COMMENT] = { { "Value", 't', 0 } },
 };
 
-static bool normalize(struct builtin_ctx *ctx, enum node node, struct value v,
-    struct value *ret);
+static bool normalize(struct builtin_ctx *ctx, enum node node, struct value v, struct value *ret);
 
 static bool
 normalize_list(struct builtin_ctx *ctx, const struct field *field, struct value v,
@@ -101,7 +103,7 @@ normalize_list(struct builtin_ctx *ctx, const struct field *field, struct value 
 	for (uint32_t i = 0; v.tag == VALUE_ARRAY && i < v.len; i++) {
 		item = v.items[i];
 		if (field->kind == 's' ? item.tag != VALUE_STRING :
-		    !normalize(ctx, field->node, item, &item))
+					 !normalize(ctx, field->node, item, &item))
 			return false;
 		list_add(ctx, &list, item);
 	}
@@ -139,8 +141,7 @@ normalize_field(struct builtin_ctx *ctx, const struct field *field, struct value
 
 /* The callers check the value's depth, which bounds the recursion. */
 static bool
-normalize(struct builtin_ctx *ctx, enum node node, struct value v,
-    struct value *ret)
+normalize(struct builtin_ctx *ctx, enum node node, struct value v, struct value *ret)
 {
 	struct record record;
 
@@ -159,13 +160,11 @@ normalize(struct builtin_ctx *ctx, enum node node, struct value v,
 }
 
 static bool
-normalize_document(struct builtin_ctx *ctx, enum node node, struct value v,
-    struct value *ret)
+normalize_document(struct builtin_ctx *ctx, enum node node, struct value v, struct value *ret)
 {
 	if (value_depth(v) <= 4 * GQL_DEPTH_MAX && normalize(ctx, node, v, ret))
 		return true;
-	IGNORE_RESULT(builtin_fail(ctx, "json: the object is not a GraphQL "
-	    "document"));
+	IGNORE_RESULT(builtin_fail(ctx, "json: the object is not a GraphQL document"));
 	return false;
 }
 

@@ -7,9 +7,7 @@ enum { TOKEN_WORK = 64 };
 
 /* -- tokens ---------------------------------------------------------------- */
 
-static void
-fail(struct gql_parser *p, struct gql_token at, const char *fmt, ...)
-    PRINTF_LIKE(3, 4);
+static void fail(struct gql_parser *p, struct gql_token at, const char *fmt, ...) PRINTF_LIKE(3, 4);
 
 static void
 fail(struct gql_parser *p, struct gql_token at, const char *fmt, ...)
@@ -21,8 +19,8 @@ fail(struct gql_parser *p, struct gql_token at, const char *fmt, ...)
 		va_start(ap, fmt);
 		buf_vprintf(&text, fmt, ap);
 		va_end(ap);
-		IGNORE_RESULT(builtin_fail(p->ctx, "%s in GraphQL string at location "
-		    "%u:%u", buf_cstr(&text), at.row, at.col));
+		IGNORE_RESULT(builtin_fail(p->ctx, "%s in GraphQL string at location %u:%u",
+		    buf_cstr(&text), at.row, at.col));
 		buf_fini(&text);
 	}
 	p->failed = true;
@@ -37,16 +35,14 @@ gql_peek(struct gql_parser *p)
 	if (p->failed || p->halted)
 		return (struct gql_token){ .kind = GQL_INVALID };
 	while (!p->peeked) {
-		if (!builtin_charge_steps(p->ctx, TOKEN_WORK) ||
-		    arena_over(p->ctx->arena)) {
+		if (!builtin_charge_steps(p->ctx, TOKEN_WORK) || arena_over(p->ctx->arena)) {
 			p->halted = true;
 			return (struct gql_token){ .kind = GQL_INVALID };
 		}
 		p->token = gql_read(&p->lexer);
 		p->peeked = p->token.kind != GQL_COMMENT;
 		if (!p->peeked && record_new(p->ctx, 1, &group)) {
-			record_set(&group, "Value",
-			    value_string(p->token.text));
+			record_set(&group, "Value", value_string(p->token.text));
 			list_add(p->ctx, &comments, record_value(&group));
 		}
 	}
@@ -103,8 +99,7 @@ describe_token(struct gql_parser *p, struct gql_token token)
 void
 gql_unexpected(struct gql_parser *p, struct gql_token token)
 {
-	fail(p, token, "Unexpected " STR_FMT,
-	    STR_ARG(value_str(describe_token(p, token))));
+	fail(p, token, "Unexpected " STR_FMT, STR_ARG(value_str(describe_token(p, token))));
 }
 
 struct value
@@ -140,10 +135,9 @@ struct record
 gql_node(struct gql_parser *p, size_t max)
 {
 	struct gql_token token = gql_peek(p);
-	struct value *position = arena_array(p->ctx->arena, 2,
-	    sizeof(*position));
-	struct record node = { arena_array(p->ctx->arena, max + 1,
-	    sizeof(*node.pairs)), 0, max + 1 };
+	struct value *position = arena_array(p->ctx->arena, 2, sizeof(*position));
+	struct record node = { arena_array(p->ctx->arena, max + 1, sizeof(*node.pairs)), 0,
+		max + 1 };
 
 	position[0] = value_int(token.row);
 	position[1] = value_int(token.col);
@@ -154,8 +148,7 @@ gql_node(struct gql_parser *p, size_t max)
 void
 gql_set(struct record *node, const char *name, struct value v)
 {
-	if (value_defined(v) && v.tag != VALUE_NULL &&
-	    (!value_is_collection(v) || v.len > 0))
+	if (value_defined(v) && v.tag != VALUE_NULL && (!value_is_collection(v) || v.len > 0))
 		record_set(node, name, v);
 }
 
@@ -164,8 +157,7 @@ static bool
 enter(struct gql_parser *p)
 {
 	if (p->depth == GQL_DEPTH_MAX)
-		fail(p, gql_peek(p), "exceeded maximum nesting depth of %d",
-		    GQL_DEPTH_MAX);
+		fail(p, gql_peek(p), "exceeded maximum nesting depth of %d", GQL_DEPTH_MAX);
 	p->depth++;
 	return !p->failed && !p->halted;
 }
@@ -181,8 +173,8 @@ gql_parse_list(struct gql_parser *p, enum gql_kind from, enum gql_kind to,
 	while (gql_peek(p).kind != to && !p->failed && !p->halted)
 		list_add(p->ctx, &list, read(p));
 	if (list.n == 0)
-		fail(p, gql_peek(p), "expected at least one definition, found "
-		    "%s", gql_kind_text(gql_peek(p).kind));
+		fail(p, gql_peek(p), "expected at least one definition, found %s",
+		    gql_kind_text(gql_peek(p).kind));
 	if (ret_comment != NULL)
 		*ret_comment = p->comment;
 	gql_next(p);
@@ -201,8 +193,7 @@ gql_name(struct gql_parser *p)
 struct value
 gql_operation_kind(struct gql_parser *p)
 {
-	static const char *const kinds[] = { "query", "mutation",
-		"subscription" };
+	static const char *const kinds[] = { "query", "mutation", "subscription" };
 	struct gql_token token = gql_next(p);
 
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
@@ -220,8 +211,7 @@ gql_description(struct gql_parser *p)
 
 	if (token.kind != GQL_STRING && token.kind != GQL_BLOCK)
 		return ret;
-	ret = (struct gql_description){ value_string(token.text), p->comment,
-		true };
+	ret = (struct gql_description){ value_string(token.text), p->comment, true };
 	gql_next(p);
 	return ret;
 }
@@ -305,10 +295,13 @@ static int
 value_kind(struct gql_token token)
 {
 	if (token.kind != GQL_NAME)
-		return token.kind == GQL_INT ? 1 : token.kind == GQL_FLOAT ? 2 :
-		    token.kind == GQL_STRING ? 3 : 4;
-	return str_eq_c(token.text, "true") || str_eq_c(token.text, "false") ?
-	    5 : str_eq_c(token.text, "null") ? 6 : VALUE_ENUM;
+		return token.kind == GQL_INT ? 1 :
+		    token.kind == GQL_FLOAT  ? 2 :
+		    token.kind == GQL_STRING ? 3 :
+					       4;
+	return str_eq_c(token.text, "true") || str_eq_c(token.text, "false") ? 5 :
+	    str_eq_c(token.text, "null")				     ? 6 :
+									       VALUE_ENUM;
 }
 
 struct value
@@ -321,8 +314,8 @@ gql_value(struct gql_parser *p, bool constant)
 	record_set(&value, "Raw", value_string(token.text));
 	if (token.kind == GQL_BRACE_L || token.kind == GQL_BRACKET_L) {
 		gql_set(&value, "Comment", p->comment);
-		record_set(&value, "Kind", value_int(
-		    token.kind == GQL_BRACE_L ? VALUE_OF_FIELDS : VALUE_LIST));
+		record_set(&value, "Kind",
+		    value_int(token.kind == GQL_BRACE_L ? VALUE_OF_FIELDS : VALUE_LIST));
 		gql_set(&value, "Children", read_children(p, constant));
 	} else if (token.kind == GQL_DOLLAR && !constant) {
 		gql_next(p);
@@ -372,9 +365,9 @@ gql_directives(struct gql_parser *p, bool constant)
 
 		record_set(&directive, "Location", value_string_c(""));
 		record_set(&directive, "Name", gql_name(p));
-		gql_set(&directive, "Arguments", gql_parse_list(p, GQL_PAREN_L,
-		    GQL_PAREN_R, constant ? read_constant : read_argument,
-		    NULL));
+		gql_set(&directive, "Arguments",
+		    gql_parse_list(p, GQL_PAREN_L, GQL_PAREN_R,
+			constant ? read_constant : read_argument, NULL));
 		list_add(p->ctx, &list, record_value(&directive));
 	}
 	return list_value(&list);
@@ -390,11 +383,9 @@ read_selections(struct gql_parser *p)
 	struct value ret = VALUE_NIL;
 
 	if (gql_peek(p).kind != GQL_BRACE_L)
-		fail(p, gql_peek(p), "Expected {, found %s",
-		    gql_kind_text(gql_peek(p).kind));
+		fail(p, gql_peek(p), "Expected {, found %s", gql_kind_text(gql_peek(p).kind));
 	if (enter(p))
-		ret = gql_parse_list(p, GQL_BRACE_L, GQL_BRACE_R, read_selection,
-		    NULL);
+		ret = gql_parse_list(p, GQL_BRACE_L, GQL_BRACE_R, read_selection, NULL);
 	p->depth--;
 	return ret;
 }
@@ -485,14 +476,12 @@ read_operation(struct gql_parser *p, struct gql_description text)
 	record_set(&node, "Operation", value_string_c("query"));
 	record_set(&node, "Name", value_string_c(""));
 	if (!shorthand) {
-		gql_set(&node, "Comment",
-		    join_comments(p, text.comment, p->comment));
+		gql_set(&node, "Comment", join_comments(p, text.comment, p->comment));
 		record_set(&node, "Operation", gql_operation_kind(p));
 		if (gql_peek(p).kind == GQL_NAME)
 			record_set(&node, "Name", gql_name(p));
 		gql_set(&node, "VariableDefinitions",
-		    gql_parse_list(p, GQL_PAREN_L, GQL_PAREN_R, read_variable,
-			NULL));
+		    gql_parse_list(p, GQL_PAREN_L, GQL_PAREN_R, read_variable, NULL));
 		gql_set(&node, "Directives", gql_directives(p, false));
 	}
 	gql_set(&node, "SelectionSet", read_selections(p));
@@ -520,22 +509,20 @@ read_fragment(struct gql_parser *p, struct gql_description text)
 enum builtin_status
 gql_parse_query(struct builtin_ctx *ctx, struct str text, struct value *ret)
 {
-	struct gql_parser p = { .ctx = ctx, .comment = VALUE_NIL,
-		.lexer = { .ctx = ctx, .in = text, .row = 1 } };
+	struct gql_parser p = {
+		.ctx = ctx, .comment = VALUE_NIL, .lexer = { .ctx = ctx, .in = text, .row = 1 }
+	};
 	struct list operations = { 0 }, fragments = { 0 };
 	struct record document = gql_node(&p, 2);
 
 	while (gql_peek(&p).kind != GQL_EOF && !p.failed && !p.halted) {
 		struct gql_description description = gql_description(&p);
 
-		if (gql_peek(&p).kind == GQL_BRACE_L ||
-		    gql_at_word(&p, "query") || gql_at_word(&p, "mutation") ||
-		    gql_at_word(&p, "subscription"))
-			list_add(ctx, &operations,
-			    read_operation(&p, description));
+		if (gql_peek(&p).kind == GQL_BRACE_L || gql_at_word(&p, "query") ||
+		    gql_at_word(&p, "mutation") || gql_at_word(&p, "subscription"))
+			list_add(ctx, &operations, read_operation(&p, description));
 		else if (gql_at_word(&p, "fragment"))
-			list_add(ctx, &fragments,
-			    read_fragment(&p, description));
+			list_add(ctx, &fragments, read_fragment(&p, description));
 		else
 			gql_unexpected(&p, gql_peek(&p));
 	}

@@ -11,8 +11,7 @@ read_description(struct gql_parser *p, struct record *node)
 {
 	struct gql_description text = gql_description(p);
 	struct gql_token token = gql_peek(p); /* also collects the comment after it */
-	struct value *position = arena_array(p->ctx->arena, 2,
-	    sizeof(*position));
+	struct value *position = arena_array(p->ctx->arena, 2, sizeof(*position));
 
 	record_set(node, "Description", text.text);
 	if (text.text.len > 0)
@@ -72,8 +71,7 @@ read_enum_value(struct gql_parser *p)
 
 /* Parses names separated by `separator`, which may also precede the first. */
 static struct value
-read_names(struct gql_parser *p, enum gql_kind separator,
-    struct value (*read)(struct gql_parser *))
+read_names(struct gql_parser *p, enum gql_kind separator, struct value (*read)(struct gql_parser *))
 {
 	struct list list = { 0 };
 
@@ -120,8 +118,8 @@ require_additions(struct gql_parser *p, const struct record *node, size_t before
 /* Parses a type definition. `extended` is the comment before "extend", or
  * undefined if it is not an extension. */
 static struct value
-read_definition(struct gql_parser *p, const struct definition *kind,
-    struct gql_description text, struct value extended)
+read_definition(struct gql_parser *p, const struct definition *kind, struct gql_description text,
+    struct value extended)
 {
 	struct value comment = gql_expect_word(p, kind->word), end = VALUE_NIL;
 	struct record node = gql_node(p, 12);
@@ -131,8 +129,7 @@ read_definition(struct gql_parser *p, const struct definition *kind,
 	record_set(&node, "Kind", value_string_c(kind->kind));
 	record_set(&node, "Description", text.text);
 	gql_set(&node, "BeforeDescriptionComment", text.comment);
-	gql_set(&node, "AfterDescriptionComment",
-	    value_defined(extended) ? extended : comment);
+	gql_set(&node, "AfterDescriptionComment", value_defined(extended) ? extended : comment);
 	record_set(&node, "Name", gql_name(p));
 	before = node.n;
 	if (kind->implements && gql_at_word(p, "implements")) {
@@ -164,8 +161,7 @@ read_root(struct gql_parser *p)
 }
 
 static struct value
-read_schema(struct gql_parser *p, struct gql_description text,
-    struct value extended)
+read_schema(struct gql_parser *p, struct gql_description text, struct value extended)
 {
 	struct value comment = gql_expect_word(p, "schema"), end = VALUE_NIL;
 	struct record node = gql_node(p, 6);
@@ -173,8 +169,7 @@ read_schema(struct gql_parser *p, struct gql_description text,
 
 	record_set(&node, "Description", text.text);
 	gql_set(&node, "BeforeDescriptionComment", text.comment);
-	gql_set(&node, "AfterDescriptionComment",
-	    value_defined(extended) ? extended : comment);
+	gql_set(&node, "AfterDescriptionComment", value_defined(extended) ? extended : comment);
 	before = node.n;
 	gql_set(&node, "Directives", gql_directives(p, true));
 	gql_set(&node, "OperationTypes",
@@ -188,13 +183,11 @@ read_schema(struct gql_parser *p, struct gql_description text,
 static struct value
 read_location(struct gql_parser *p)
 {
-	static const char *const locations[] = { "QUERY", "MUTATION",
-		"SUBSCRIPTION", "FIELD", "FRAGMENT_DEFINITION",
-		"FRAGMENT_SPREAD", "INLINE_FRAGMENT", "VARIABLE_DEFINITION",
-		"SCHEMA", "SCALAR", "OBJECT", "FIELD_DEFINITION",
-		"ARGUMENT_DEFINITION", "INTERFACE", "UNION", "ENUM",
-		"ENUM_VALUE", "INPUT_OBJECT", "INPUT_FIELD_DEFINITION",
-		"DIRECTIVE_DEFINITION" };
+	static const char *const locations[] = { "QUERY", "MUTATION", "SUBSCRIPTION", "FIELD",
+		"FRAGMENT_DEFINITION", "FRAGMENT_SPREAD", "INLINE_FRAGMENT", "VARIABLE_DEFINITION",
+		"SCHEMA", "SCALAR", "OBJECT", "FIELD_DEFINITION", "ARGUMENT_DEFINITION",
+		"INTERFACE", "UNION", "ENUM", "ENUM_VALUE", "INPUT_OBJECT",
+		"INPUT_FIELD_DEFINITION", "DIRECTIVE_DEFINITION" };
 	struct gql_token token = gql_peek(p);
 	struct value name = gql_name(p);
 
@@ -206,8 +199,7 @@ read_location(struct gql_parser *p)
 }
 
 static struct value
-read_directive(struct gql_parser *p, struct gql_description text,
-    struct value extended)
+read_directive(struct gql_parser *p, struct gql_description text, struct value extended)
 {
 	struct value comment = gql_expect_word(p, "directive");
 	struct record node;
@@ -217,8 +209,7 @@ read_directive(struct gql_parser *p, struct gql_description text,
 	node = gql_node(p, 8);
 	record_set(&node, "Description", text.text);
 	gql_set(&node, "BeforeDescriptionComment", text.comment);
-	gql_set(&node, "AfterDescriptionComment",
-	    value_defined(extended) ? extended : comment);
+	gql_set(&node, "AfterDescriptionComment", value_defined(extended) ? extended : comment);
 	record_set(&node, "Name", gql_name(p));
 	record_set(&node, "IsRepeatable", value_bool(false));
 	before = node.n;
@@ -259,19 +250,16 @@ read_any(struct gql_parser *p, struct list all[2][LISTS])
 		if (text.text.len > 0)
 			gql_unexpected(p, p->prev);
 		extended = gql_expect_word(p, "extend");
-		text = (struct gql_description){ value_string_c(""), VALUE_NIL,
-			false };
+		text = (struct gql_description){ value_string_c(""), VALUE_NIL, false };
 	}
 	kind = find_definition(p);
 	if (kind != NULL)
 		list_add(p->ctx, &all[is_extension][TYPES],
 		    read_definition(p, kind, text, extended));
 	else if (gql_at_word(p, "schema"))
-		list_add(p->ctx, &all[is_extension][SCHEMAS],
-		    read_schema(p, text, extended));
+		list_add(p->ctx, &all[is_extension][SCHEMAS], read_schema(p, text, extended));
 	else if (gql_at_word(p, "directive"))
-		list_add(p->ctx, &all[is_extension][DIRECTIVES],
-		    read_directive(p, text, extended));
+		list_add(p->ctx, &all[is_extension][DIRECTIVES], read_directive(p, text, extended));
 	else
 		gql_unexpected(p, gql_peek(p));
 }
@@ -279,8 +267,9 @@ read_any(struct gql_parser *p, struct list all[2][LISTS])
 enum builtin_status
 gql_parse_schema(struct builtin_ctx *ctx, struct str text, struct value *ret)
 {
-	struct gql_parser p = { .ctx = ctx, .comment = VALUE_NIL,
-		.lexer = { .ctx = ctx, .in = text, .row = 1 } };
+	struct gql_parser p = {
+		.ctx = ctx, .comment = VALUE_NIL, .lexer = { .ctx = ctx, .in = text, .row = 1 }
+	};
 	struct record document = gql_node(&p, 2 * LISTS + 1);
 	struct list all[2][LISTS] = { 0 };
 

@@ -85,10 +85,10 @@ write_values(struct gql_check *c, struct value list, struct buf *ret)
 }
 
 static struct selected_field
-select_field(struct gql_check *c, const struct gql_type *parent,
-    struct value node)
+select_field(struct gql_check *c, const struct gql_type *parent, struct value node)
 {
-	struct selected_field ret = { .node = node, .parent = parent,
+	struct selected_field ret = { .node = node,
+		.parent = parent,
 		.name = gql_get(node, "Alias"),
 		.field = gql_get(node, "Name") };
 	struct buf text = { 0 };
@@ -104,11 +104,11 @@ select_field(struct gql_check *c, const struct gql_type *parent,
 /* Collects all fields of a selection set, expanding fragments. `seen` holds the
  * fragments already expanded. */
 static void
-collect(struct gql_check *c, const struct gql_type *parent, struct value list,
-    struct map *seen, unsigned depth, struct fields *ret)
+collect(struct gql_check *c, const struct gql_type *parent, struct value list, struct map *seen,
+    unsigned depth, struct fields *ret)
 {
-	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len &&
-	    depth > 0 && charge_step(c); i++) {
+	for (uint32_t i = 0; list.tag == VALUE_ARRAY && i < list.len && depth > 0 && charge_step(c);
+	     i++) {
 		struct value node = list.items[i], name = gql_get(node, "Name");
 		enum gql_selection kind = gql_selection(c, node);
 		struct value on;
@@ -120,18 +120,17 @@ collect(struct gql_check *c, const struct gql_type *parent, struct value list,
 		}
 		if (kind == GQL_FRAGMENT_SPREAD)
 			source = map_put(seen, value_str(name), c) != NULL ? NULL :
-			    gql_fragment(c, name);
+									     gql_fragment(c, name);
 		if (source == NULL)
 			continue;
 		on = gql_get(*source, "TypeCondition");
-		collect(c, gql_is(on, "") ? parent : gql_type_find(c->schema,
-		    on), gql_get(*source, "SelectionSet"), seen, depth - 1, ret);
+		collect(c, gql_is(on, "") ? parent : gql_type_find(c->schema, on),
+		    gql_get(*source, "SelectionSet"), seen, depth - 1, ret);
 	}
 }
 
 static struct fields
-collect_fields(struct gql_check *c, const struct gql_type *parent,
-    struct value selections)
+collect_fields(struct gql_check *c, const struct gql_type *parent, struct value selections)
 {
 	struct fields ret = { 0 };
 	struct map seen = { 0 };
@@ -145,10 +144,9 @@ static struct fields *
 below(struct gql_check *c, struct selected_field *field)
 {
 	if (field->below == NULL) {
-		field->below = arena_array(c->ctx->arena, 1,
-		    sizeof(*field->below));
-		*field->below = collect_fields(c, gql_type_find(c->schema,
-		    gql_type_name(gql_get(*field->definition, "Type"))),
+		field->below = arena_array(c->ctx->arena, 1, sizeof(*field->below));
+		*field->below = collect_fields(c,
+		    gql_type_find(c->schema, gql_type_name(gql_get(*field->definition, "Type"))),
 		    gql_get(field->node, "SelectionSet"));
 	}
 	return field->below;
@@ -164,8 +162,7 @@ types_conflict(const struct gql_check *c, struct value a, struct value b)
 		struct value inner = gql_get(a, "Elem");
 		struct value other = gql_get(b, "Elem");
 
-		if (gql_is_required(a) != gql_is_required(b) ||
-		    inner.tag != other.tag)
+		if (gql_is_required(a) != gql_is_required(b) || inner.tag != other.tag)
 			return true;
 		if (inner.tag != VALUE_OBJECT)
 			break;
@@ -174,15 +171,14 @@ types_conflict(const struct gql_check *c, struct value a, struct value b)
 	}
 	x = gql_type_find(c->schema, gql_get(a, "NamedType"));
 	y = gql_type_find(c->schema, gql_get(b, "NamedType"));
-	return x != NULL && y != NULL && x != y &&
-	    (gql_kind_in(x, "ES") || gql_kind_in(y, "ES"));
+	return x != NULL && y != NULL && x != y && (gql_kind_in(x, "ES") || gql_kind_in(y, "ES"));
 }
 
 /* Returns the reason that two fields with one response name cannot be merged,
  * or NULL. `exclusive` is set if no object can have both. */
 static const char *
-find_conflict(struct gql_check *c, struct selected_field *a,
-    struct selected_field *b, bool exclusive, unsigned depth)
+find_conflict(struct gql_check *c, struct selected_field *a, struct selected_field *b,
+    bool exclusive, unsigned depth)
 {
 	const struct value *f = a->definition, *g = b->definition;
 	const struct fields *x, *y;
@@ -191,20 +187,19 @@ find_conflict(struct gql_check *c, struct selected_field *a,
 	if (a->parent == NULL || b->parent == NULL || depth == 0 || !charge_step(c))
 		return NULL;
 	exclusive = exclusive ||
-	    (a->parent != b->parent && f != NULL && g != NULL &&
-		gql_kind_in(a->parent, "O") && gql_kind_in(b->parent, "O"));
+	    (a->parent != b->parent && f != NULL && g != NULL && gql_kind_in(a->parent, "O") &&
+		gql_kind_in(b->parent, "O"));
 	if (!exclusive && !value_eq(a->field, b->field))
 		return arena_printf(c->ctx->arena,
-		    "\"" STR_FMT "\" and \"" STR_FMT "\" are different fields",
-		    NAME(a->field), NAME(b->field));
+		    "\"" STR_FMT "\" and \"" STR_FMT "\" are different fields", NAME(a->field),
+		    NAME(b->field));
 	if (!exclusive && !str_eq(a->arguments, b->arguments))
 		return "they have differing arguments";
 	if (f == NULL || g == NULL)
 		return NULL;
-	if (f != g && types_conflict(c, gql_get(*f, "Type"),
-	    gql_get(*g, "Type")))
-		return arena_printf(c->ctx->arena, "they return conflicting "
-		    "types \"" STR_FMT "\" and \"" STR_FMT "\"",
+	if (f != g && types_conflict(c, gql_get(*f, "Type"), gql_get(*g, "Type")))
+		return arena_printf(c->ctx->arena,
+		    "they return conflicting types \"" STR_FMT "\" and \"" STR_FMT "\"",
 		    NAME(gql_type_text(c->ctx, gql_get(*f, "Type"))),
 		    NAME(gql_type_text(c->ctx, gql_get(*g, "Type"))));
 	x = below(c, a);
@@ -212,19 +207,18 @@ find_conflict(struct gql_check *c, struct selected_field *a,
 	for (size_t i = 0; i < x->n; i++)
 		for (size_t k = 0; k < y->n && charge_step(c); k++) {
 			if (value_eq(x->items[i].name, y->items[k].name))
-				reason = find_conflict(c, &x->items[i],
-				    &y->items[k], exclusive, depth - 1);
+				reason = find_conflict(c, &x->items[i], &y->items[k], exclusive,
+				    depth - 1);
 			if (reason != NULL)
-				return arena_printf(c->ctx->arena, "subfields "
-				    "\"" STR_FMT "\" conflict because %s",
+				return arena_printf(c->ctx->arena,
+				    "subfields \"" STR_FMT "\" conflict because %s",
 				    NAME(x->items[i].name), reason);
 		}
 	return NULL;
 }
 
 void
-gql_check_overlap(struct gql_check *c, const struct gql_type *parent,
-    struct value selections)
+gql_check_overlap(struct gql_check *c, const struct gql_type *parent, struct value selections)
 {
 	struct fields fields = collect_fields(c, parent, selections);
 
@@ -232,14 +226,15 @@ gql_check_overlap(struct gql_check *c, const struct gql_type *parent,
 		for (size_t k = i + 1; k < fields.n && charge_step(c); k++) {
 			struct selected_field *a = &fields.items[i];
 			struct selected_field *b = &fields.items[k];
-			const char *reason = !value_eq(a->name, b->name) ? NULL :
+			const char *reason = !value_eq(a->name, b->name) ?
+			    NULL :
 			    find_conflict(c, a, b, false, GQL_DEPTH_MAX);
 
 			if (reason != NULL)
-				gql_error(c, b->node, "Fields \"" STR_FMT
-				    "\" conflict because %s. Use different "
-				    "aliases on the fields to fetch both if "
-				    "this was intentional.",
+				gql_error(c, b->node,
+				    "Fields \"" STR_FMT
+				    "\" conflict because %s. Use different aliases on the fields "
+				    "to fetch both if this was intentional.",
 				    NAME(a->name), reason);
 		}
 }

@@ -5,18 +5,7 @@
 #define NAME(v) STR_ARG(value_str(v))
 
 /* gqlparser's ValueKind numbers. */
-enum {
-	VARIABLE,
-	INT,
-	FLOAT,
-	STRING,
-	BLOCK,
-	BOOLEAN,
-	NULL_VALUE,
-	ENUM,
-	LIST,
-	OBJECT
-};
+enum { VARIABLE, INT, FLOAT, STRING, BLOCK, BOOLEAN, NULL_VALUE, ENUM, LIST, OBJECT };
 
 static int64_t
 value_kind(struct value v)
@@ -36,18 +25,15 @@ print_value(struct value v, struct buf *out)
 	if (kind == STRING || kind == BLOCK)
 		value_to_rego(raw, out);
 	else if (kind < LIST)
-		buf_printf(out, "%s" STR_FMT, kind == VARIABLE ? "$" : "",
-		    NAME(raw));
+		buf_printf(out, "%s" STR_FMT, kind == VARIABLE ? "$" : "", NAME(raw));
 	if (kind < LIST)
 		return;
 	buf_add_byte(out, kind == LIST ? '[' : '{');
-	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len;
-	    i++) {
+	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len; i++) {
 		if (i > 0)
 			buf_add_byte(out, ',');
 		if (kind == OBJECT)
-			buf_printf(out, STR_FMT ":",
-			    NAME(gql_get(children.items[i], "Name")));
+			buf_printf(out, STR_FMT ":", NAME(gql_get(children.items[i], "Name")));
 		print_value(gql_get(children.items[i], "Value"), out);
 	}
 	buf_add_byte(out, kind == LIST ? ']' : '}');
@@ -68,8 +54,7 @@ value_text(struct gql_check *c, struct value v)
 static int64_t
 find_variable(const struct gql_check *c, struct value v)
 {
-	const struct value *node = map_get(&c->declared,
-	    value_str(gql_get(v, "Raw")));
+	const struct value *node = map_get(&c->declared, value_str(gql_get(v, "Raw")));
 
 	return node == NULL ? -1 : node - c->variables.items;
 }
@@ -84,21 +69,21 @@ check_variable(struct gql_check *c, struct value v, struct gql_expected_type wan
 		return;
 	if (at < 0) {
 		if (gql_is(operation, ""))
-			gql_error(c, v, "Variable \"%s\" is not defined.",
-			    value_text(c, v));
+			gql_error(c, v, "Variable \"%s\" is not defined.", value_text(c, v));
 		else
-			gql_error(c, v, "Variable \"%s\" is not defined by "
-			    "operation \"" STR_FMT "\".", value_text(c, v),
-			    NAME(operation));
+			gql_error(c, v,
+			    "Variable \"%s\" is not defined by operation \"" STR_FMT "\".",
+			    value_text(c, v), NAME(operation));
 		return;
 	}
 	node = c->variables.items[at];
 	type = gql_get(node, "Type");
-	if (wanted.type.tag == VALUE_OBJECT && !gql_types_compatible(type,
-	    wanted.type, gql_is_required(wanted.type) &&
-	    !gql_has_default(node) && !wanted.has_default))
-		gql_error(c, v, "Variable \"%s\" of type \"" STR_FMT "\" used "
-		    "in position expecting type \"" STR_FMT "\".",
+	if (wanted.type.tag == VALUE_OBJECT &&
+	    !gql_types_compatible(type, wanted.type,
+		gql_is_required(wanted.type) && !gql_has_default(node) && !wanted.has_default))
+		gql_error(c, v,
+		    "Variable \"%s\" of type \"" STR_FMT
+		    "\" used in position expecting type \"" STR_FMT "\".",
 		    value_text(c, v), NAME(gql_type_text(c->ctx, type)),
 		    NAME(gql_type_text(c->ctx, wanted.type)));
 }
@@ -106,8 +91,7 @@ check_variable(struct gql_check *c, struct value v, struct gql_expected_type wan
 /* -- types ----------------------------------------------------------------- */
 
 static void
-report_type_mismatch(struct gql_check *c, struct value v,
-    struct gql_expected_type wanted)
+report_type_mismatch(struct gql_check *c, struct value v, struct gql_expected_type wanted)
 {
 	static const struct {
 		const char *type, *text;
@@ -116,8 +100,7 @@ report_type_mismatch(struct gql_check *c, struct value v,
 		{ "String", "String cannot represent a non string value" },
 		{ "Boolean", "Boolean cannot represent a non boolean value" },
 		{ "Float", "Float cannot represent non numeric value" },
-		{ "ID", "ID cannot represent a non-string and non-integer "
-		    "value" },
+		{ "ID", "ID cannot represent a non-string and non-integer value" },
 	};
 	struct value type = gql_type_text(c->ctx, wanted.type);
 	bool list = gql_get(wanted.type, "Elem").tag == VALUE_OBJECT;
@@ -128,11 +111,11 @@ report_type_mismatch(struct gql_check *c, struct value v,
 			return;
 		}
 	if (gql_kind_in(wanted.named_type, "E"))
-		gql_error(c, v, "Enum \"" STR_FMT "\" cannot represent "
-		    "non-enum value: %s.", NAME(type), value_text(c, v));
+		gql_error(c, v, "Enum \"" STR_FMT "\" cannot represent non-enum value: %s.",
+		    NAME(type), value_text(c, v));
 	else
-		gql_error(c, v, "Expected value of type \"" STR_FMT "\", found "
-		    "%s.", NAME(type), value_text(c, v));
+		gql_error(c, v, "Expected value of type \"" STR_FMT "\", found %s.", NAME(type),
+		    value_text(c, v));
 }
 
 /* Checks a @oneOf input object, which takes exactly one field. */
@@ -143,22 +126,22 @@ check_one_of(struct gql_check *c, struct value v, const struct gql_type *named_t
 	int64_t at;
 
 	if (children.tag != VALUE_ARRAY || children.len != 1) {
-		gql_error(c, v, "OneOf Input Object \"" STR_FMT "\" must "
-		    "specify exactly one key.", NAME(named_type->name));
+		gql_error(c, v, "OneOf Input Object \"" STR_FMT "\" must specify exactly one key.",
+		    NAME(named_type->name));
 		return;
 	}
 	only = gql_get(children.items[0], "Value");
 	if (value_kind(only) == NULL_VALUE)
-		gql_error(c, v, "Field \"" STR_FMT "." STR_FMT "\" must be "
-		    "non-null.", NAME(named_type->name),
-		    NAME(gql_get(named_type->fields.items[0], "Name")));
+		gql_error(c, v, "Field \"" STR_FMT "." STR_FMT "\" must be non-null.",
+		    NAME(named_type->name), NAME(gql_get(named_type->fields.items[0], "Name")));
 	at = value_kind(only) == VARIABLE ? find_variable(c, only) : -1;
 	type = at < 0 ? VALUE_NIL : gql_get(c->variables.items[at], "Type");
 	if (at >= 0 && !gql_is_required(type))
-		gql_error(c, only, "Variable \"%s\" is of type \"" STR_FMT
-		    "\" but must be non-nullable to be used for OneOf Input "
-		    "Object \"" STR_FMT "\".", value_text(c, only),
-		    NAME(gql_type_text(c->ctx, type)), NAME(named_type->name));
+		gql_error(c, only,
+		    "Variable \"%s\" is of type \"" STR_FMT
+		    "\" but must be non-nullable to be used for OneOf Input Object \"" STR_FMT
+		    "\".",
+		    value_text(c, only), NAME(gql_type_text(c->ctx, type)), NAME(named_type->name));
 }
 
 static void
@@ -171,31 +154,28 @@ check_object(struct gql_check *c, struct value v, const struct gql_type *named_t
 		struct value type = gql_get(fields.items[i], "Type");
 		struct value name = gql_get(fields.items[i], "Name");
 
-		if (gql_is_required(type) &&
-		    gql_find_by_name(c->ctx, children, name) == NULL &&
+		if (gql_is_required(type) && gql_find_by_name(c->ctx, children, name) == NULL &&
 		    gql_get(fields.items[i], "DefaultValue").tag == VALUE_NULL)
-			gql_error(c, v, "Field \"" STR_FMT "." STR_FMT "\" of "
-			    "required type \"" STR_FMT "\" was not provided.",
-			    NAME(named_type->name), NAME(name),
-			    NAME(gql_type_text(c->ctx, type)));
+			gql_error(c, v,
+			    "Field \"" STR_FMT "." STR_FMT "\" of required type \"" STR_FMT
+			    "\" was not provided.",
+			    NAME(named_type->name), NAME(name), NAME(gql_type_text(c->ctx, type)));
 	}
 	if (gql_find_by_name(c->ctx, list_value(&named_type->directives),
-	    value_string_c("oneOf")) != NULL)
+		value_string_c("oneOf")) != NULL)
 		check_one_of(c, v, named_type);
-	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len;
-	    i++) {
+	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len; i++) {
 		struct value name = gql_get(children.items[i], "Name");
 
 		if (gql_find_by_name(c->ctx, fields, name) == NULL)
-			gql_error(c, children.items[i], "Field \"" STR_FMT "\" "
-			    "is not defined by type \"" STR_FMT "\".",
+			gql_error(c, children.items[i],
+			    "Field \"" STR_FMT "\" is not defined by type \"" STR_FMT "\".",
 			    NAME(name), NAME(named_type->name));
 	}
 }
 
 static bool
-is_one_of(const struct gql_type *named_type, const char *a, const char *b,
-    const char *c)
+is_one_of(const struct gql_type *named_type, const char *a, const char *b, const char *c)
 {
 	return gql_is(named_type->name, a) || gql_is(named_type->name, b) ||
 	    gql_is(named_type->name, c);
@@ -208,9 +188,9 @@ is_too_long(struct gql_check *c, struct value v)
 	struct value n;
 	int64_t ignored;
 
-	return value_kind(v) == INT && (value_number_parse(c->ctx->arena,
-	    value_str(gql_get(v, "Raw")), &n, NULL) != OK ||
-	    !value_to_int64(n, &ignored));
+	return value_kind(v) == INT &&
+	    (value_number_parse(c->ctx->arena, value_str(gql_get(v, "Raw")), &n, NULL) != OK ||
+		!value_to_int64(n, &ignored));
 }
 
 static void
@@ -222,11 +202,9 @@ check_type(struct gql_check *c, struct value v, struct gql_expected_type wanted)
 	bool ok = true;
 
 	if (kind == NULL_VALUE && gql_is_required(wanted.type))
-		gql_error(c, v, "Expected value of type \"" STR_FMT "\", found "
-		    "%s.", NAME(gql_type_text(c->ctx, wanted.type)),
-		    value_text(c, v));
-	if (gql_kind_in(named_type, "S") &&
-	    !is_one_of(named_type, "Int", "Float", "String") &&
+		gql_error(c, v, "Expected value of type \"" STR_FMT "\", found %s.",
+		    NAME(gql_type_text(c->ctx, wanted.type)), value_text(c, v));
+	if (gql_kind_in(named_type, "S") && !is_one_of(named_type, "Int", "Float", "String") &&
 	    !is_one_of(named_type, "Boolean", "ID", "ID"))
 		return; /* a custom scalar accepts any literal */
 	if (is_too_long(c, v))
@@ -244,11 +222,10 @@ check_type(struct gql_check *c, struct value v, struct gql_expected_type wanted)
 	else if (kind == OBJECT)
 		check_object(c, v, named_type);
 	else if (kind == ENUM && gql_kind_in(named_type, "E")) {
-		if (gql_find_by_name(c->ctx, list_value(&named_type->values),
-			raw) == NULL)
-			gql_error(c, v, "Value \"" STR_FMT "\" does not exist "
-			    "in \"" STR_FMT "\" enum.", NAME(raw),
-			    NAME(gql_type_text(c->ctx, wanted.type)));
+		if (gql_find_by_name(c->ctx, list_value(&named_type->values), raw) == NULL)
+			gql_error(c, v,
+			    "Value \"" STR_FMT "\" does not exist in \"" STR_FMT "\" enum.",
+			    NAME(raw), NAME(gql_type_text(c->ctx, wanted.type)));
 	} else if (kind == ENUM) {
 		ok = false;
 	}
@@ -258,29 +235,25 @@ check_type(struct gql_check *c, struct value v, struct gql_expected_type wanted)
 
 /* GQL_DEPTH_MAX bounds the recursion. */
 void
-gql_check_value(struct gql_check *c, struct value v,
-    struct gql_expected_type wanted)
+gql_check_value(struct gql_check *c, struct value v, struct gql_expected_type wanted)
 {
 	struct value children = gql_get(v, "Children");
-	int64_t kind = value_kind(v), at = kind == VARIABLE && c->used != NULL ?
-	    find_variable(c, v) : -1;
+	int64_t kind = value_kind(v),
+		at = kind == VARIABLE && c->used != NULL ? find_variable(c, v) : -1;
 
 	if (at >= 0)
 		c->used[at] = true;
 	if (!builtin_charge_steps(c->ctx, 64))
 		c->halted = true;
-	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len &&
-	    !c->halted; i++) {
+	for (uint32_t i = 0; children.tag == VALUE_ARRAY && i < children.len && !c->halted; i++) {
 		struct gql_expected_type inner = { .type = VALUE_NIL };
 		const struct value *field;
 
-		if (kind == LIST &&
-		    gql_get(wanted.type, "Elem").tag == VALUE_OBJECT) {
+		if (kind == LIST && gql_get(wanted.type, "Elem").tag == VALUE_OBJECT) {
 			inner.type = gql_get(wanted.type, "Elem");
 			inner.named_type = wanted.named_type;
 		} else if (kind == OBJECT && wanted.named_type != NULL) {
-			field = gql_find_by_name(c->ctx,
-			    list_value(&wanted.named_type->fields),
+			field = gql_find_by_name(c->ctx, list_value(&wanted.named_type->fields),
 			    gql_get(children.items[i], "Name"));
 			if (field != NULL) {
 				inner.type = gql_get(*field, "Type");
@@ -291,16 +264,15 @@ gql_check_value(struct gql_check *c, struct value v,
 		}
 		gql_check_value(c, gql_get(children.items[i], "Value"), inner);
 	}
-	for (uint32_t i = 0; kind == OBJECT && children.tag == VALUE_ARRAY &&
-	    i < children.len; i++) {
+	for (uint32_t i = 0; kind == OBJECT && children.tag == VALUE_ARRAY && i < children.len;
+	     i++) {
 		struct value name = gql_get(children.items[i], "Name");
 
 		if (gql_find_by_name(c->ctx, children, name) != &children.items[i])
-			gql_error(c, children.items[i], "There can be only one "
-			    "input field named \"" STR_FMT "\".", NAME(name));
+			gql_error(c, children.items[i],
+			    "There can be only one input field named \"" STR_FMT "\".", NAME(name));
 	}
-	if (wanted.named_type != NULL && wanted.type.tag == VALUE_OBJECT &&
-	    kind != VARIABLE)
+	if (wanted.named_type != NULL && wanted.type.tag == VALUE_OBJECT && kind != VARIABLE)
 		check_type(c, v, wanted);
 	if (kind == VARIABLE)
 		check_variable(c, v, wanted);

@@ -16,47 +16,40 @@ struct fetch {
 };
 
 static enum err
-fetch_send(void *ctx, const struct rego_host_call *call, struct rego_reply *ret,
-    struct diag *diag)
+fetch_send(void *ctx, const struct rego_host_call *call, struct rego_reply *ret, struct diag *diag)
 {
 	const struct fetch *fetch = ctx;
 	struct request request;
-	const struct send_context send_ctx = { .pool = fetch->pool,
-		.call = call,
-		.hosts = fetch->hosts,
-		.request = &request };
-	enum err e = http_send_request_parse(call->arena, call->args[0],
-	    &request, diag);
+	const struct send_context send_ctx = {
+		.pool = fetch->pool, .call = call, .hosts = fetch->hosts, .request = &request
+	};
+	enum err e = http_send_request_parse(call->arena, call->args[0], &request, diag);
 
 	if (e != OK)
 		return e;
-	return request.cached ?
-	    cache_send(fetch->cache, call->args[1], &send_ctx, ret, diag) :
-	    send_request(&send_ctx, ret, diag);
+	return request.cached ? cache_send(fetch->cache, call->args[1], &send_ctx, ret, diag) :
+				send_request(&send_ctx, ret, diag);
 }
 
 /* Resolves a host name with getaddrinfo(). The call cannot be interrupted, so
  * cancellation takes effect only after it returns. */
 static enum err
-fetch_addresses(void *ctx, const struct rego_host_call *call, struct value *ret,
-    struct diag *diag)
+fetch_addresses(void *ctx, const struct rego_host_call *call, struct value *ret, struct diag *diag)
 {
 	const struct fetch *fetch = ctx;
 	const struct addrinfo hints = { .ai_socktype = SOCK_STREAM };
 	struct str name = value_str(call->args[0]);
 	const char *host = arena_strndup(call->arena, name.p, name.len);
 	struct addrinfo *found, *at;
-	struct value *list = arena_array(call->arena, ADDRESSES_MAX,
-	    sizeof(*list));
+	struct value *list = arena_array(call->arena, ADDRESSES_MAX, sizeof(*list));
 	size_t n = 0;
 	enum err e = send_check_host(fetch->hosts, name, diag);
 	int code;
 
 	if (e != OK)
 		return e;
-	code = strlen(host) != name.len || name.len == 0 ?
-	    EAI_NONAME :
-	    getaddrinfo(host, NULL, &hints, &found);
+	code = strlen(host) != name.len || name.len == 0 ? EAI_NONAME :
+							   getaddrinfo(host, NULL, &hints, &found);
 	if (call->cancel != NULL && atomic_load(call->cancel))
 		e = err_set(diag, ERR_CANCELLED, "cancelled");
 	else if (code != 0)
@@ -67,10 +60,9 @@ fetch_addresses(void *ctx, const struct rego_host_call *call, struct value *ret,
 	for (at = found; at != NULL && n < ADDRESSES_MAX; at = at->ai_next) {
 		char text[ADDRESS_MAX];
 
-		if (getnameinfo(at->ai_addr, at->ai_addrlen, text, sizeof(text),
-			NULL, 0, NI_NUMERICHOST) == 0)
-			list[n++] = value_string_c(arena_strdup(call->arena,
-			    text));
+		if (getnameinfo(at->ai_addr, at->ai_addrlen, text, sizeof(text), NULL, 0,
+			NI_NUMERICHOST) == 0)
+			list[n++] = value_string_c(arena_strdup(call->arena, text));
 	}
 	freeaddrinfo(found);
 	*ret = value_set_from(list, n);

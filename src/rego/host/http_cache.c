@@ -77,12 +77,10 @@ cache_free(struct cache *cache)
 static struct rego_reply
 copy_reply(struct arena *arena, const struct rego_reply *reply)
 {
-	struct rego_header *headers = arena_array(arena, reply->n_headers,
-	    sizeof(*headers));
+	struct rego_header *headers = arena_array(arena, reply->n_headers, sizeof(*headers));
 
 	for (size_t i = 0; i < reply->n_headers; i++)
-		headers[i] = (struct rego_header){ str_copy(arena,
-						       reply->headers[i].name),
+		headers[i] = (struct rego_header){ str_copy(arena, reply->headers[i].name),
 			str_copy(arena, reply->headers[i].value) };
 	return (struct rego_reply){ .status = reply->status,
 		.reason = str_copy(arena, reply->reason),
@@ -94,8 +92,8 @@ copy_reply(struct arena *arena, const struct rego_reply *reply)
 /* Copies the cached response into `arena`. Returns false on a miss or if the
  * arena's budget is too small. */
 static bool
-find(struct cache *cache, struct str key, struct arena *arena,
-    struct rego_reply *ret, int64_t *ret_until_ns)
+find(struct cache *cache, struct str key, struct arena *arena, struct rego_reply *ret,
+    int64_t *ret_until_ns)
 {
 	const struct cache_entry *cached;
 	bool found;
@@ -112,8 +110,7 @@ find(struct cache *cache, struct str key, struct arena *arena,
 }
 
 static void
-store(struct cache *cache, struct str key, const struct rego_reply *reply,
-    int64_t until_ns)
+store(struct cache *cache, struct str key, const struct rego_reply *reply, int64_t until_ns)
 {
 	struct arena *arena = arena_new();
 	struct cache_entry *cached = arena_alloc(arena, sizeof(*cached));
@@ -144,8 +141,7 @@ directive(struct str control, const char *name, struct str *ret)
 {
 	while (control.len > 0) {
 		const char *end = memchr(control.p, ',', control.len);
-		size_t len = end == NULL ? control.len :
-					   (size_t)(end - control.p);
+		size_t len = end == NULL ? control.len : (size_t)(end - control.p);
 		struct str one = str_from(control.p, len);
 
 		len += end != NULL;
@@ -170,19 +166,16 @@ directive(struct str control, const char *name, struct str *ret)
 static int64_t
 date_ns(struct arena *arena, struct str text)
 {
-	time_t at = curl_getdate(arena_strndup(arena, text.p, text.len),
-	    NULL);
+	time_t at = curl_getdate(arena_strndup(arena, text.p, text.len), NULL);
 
-	return at < 0 || at > INT64_MAX / NS_PER_S - INT32_MAX ?
-	    0 :
-	    at * NS_PER_S;
+	return at < 0 || at > INT64_MAX / NS_PER_S - INT32_MAX ? 0 : at * NS_PER_S;
 }
 
 static bool
 is_cacheable(unsigned status)
 {
-	static const unsigned cacheable[] = { 200, 203, 204, 206, 300, 301, 404,
-		405, 410, 414, 501 };
+	static const unsigned cacheable[] = { 200, 203, 204, 206, 300, 301, 404, 405, 410, 414,
+		501 };
 
 	for (size_t i = 0; i < ARRAY_LEN(cacheable); i++)
 		if (status == cacheable[i])
@@ -193,8 +186,7 @@ is_cacheable(unsigned status)
 /* Returns the response's expiry in wall-clock nanoseconds, or 0 if it is never
  * fresh. */
 static int64_t
-expiry_ns(struct arena *arena, const struct request *request,
-    const struct rego_reply *reply)
+expiry_ns(struct arena *arena, const struct request *request, const struct rego_reply *reply)
 {
 	struct str control = reply_header(reply, "cache-control");
 	struct str text;
@@ -206,15 +198,13 @@ expiry_ns(struct arena *arena, const struct request *request,
 		return date_ns(arena, reply_header(reply, "expires"));
 	date = date_ns(arena, reply_header(reply, "date"));
 	s = strtoll(arena_strndup(arena, text.p, text.len), NULL, 10);
-	return date == 0 || s <= 0 ?
-	    0 :
-	    date + MIN(s, (int64_t)INT32_MAX) * NS_PER_S;
+	return date == 0 || s <= 0 ? 0 : date + MIN(s, (int64_t)INT32_MAX) * NS_PER_S;
 }
 
 /* Stores a response if it is cacheable and either fresh or can be revalidated. */
 static void
-store_if_cacheable(struct cache *cache, struct str key,
-    const struct send_context *send_ctx, const struct rego_reply *reply)
+store_if_cacheable(struct cache *cache, struct str key, const struct send_context *send_ctx,
+    const struct rego_reply *reply)
 {
 	struct arena *arena = send_ctx->call->arena;
 	int64_t until = expiry_ns(arena, send_ctx->request, reply);
@@ -222,8 +212,7 @@ store_if_cacheable(struct cache *cache, struct str key,
 
 	if (!is_cacheable(reply->status) ||
 	    (send_ctx->request->cached_s == 0 &&
-		directive(reply_header(reply, "cache-control"), "no-store",
-		    &ignored)))
+		directive(reply_header(reply, "cache-control"), "no-store", &ignored)))
 		return;
 	if (until > clock_wall_ns() || reply_header(reply, "etag").len > 0 ||
 	    reply_header(reply, "last-modified").len > 0)
@@ -234,19 +223,17 @@ store_if_cacheable(struct cache *cache, struct str key,
 
 /* Returns the cached response with its headers updated from a 304 response. */
 static struct rego_reply
-freshen(struct arena *arena, const struct rego_reply *old,
-    const struct rego_reply *now)
+freshen(struct arena *arena, const struct rego_reply *old, const struct rego_reply *now)
 {
 	struct rego_reply ret = *old;
-	struct rego_header *headers = arena_array(arena,
-	    old->n_headers + now->n_headers, sizeof(*headers));
+	struct rego_header *headers = arena_array(arena, old->n_headers + now->n_headers,
+	    sizeof(*headers));
 	size_t n = 0;
 
 	for (size_t i = 0; i < old->n_headers; i++) {
 		struct str name = old->headers[i].name;
 
-		if (reply_header(now, arena_strndup(arena, name.p, name.len))
-			.len == 0)
+		if (reply_header(now, arena_strndup(arena, name.p, name.len)).len == 0)
 			headers[n++] = old->headers[i];
 	}
 	for (size_t i = 0; i < now->n_headers; i++)
@@ -275,8 +262,7 @@ revalidate(const struct send_context *send_ctx, const struct rego_reply *old,
 	if (etag.len > 0)
 		conditional.if_none_match = arena_strndup(arena, etag.p, etag.len);
 	if (modified.len > 0)
-		conditional.if_modified_since = arena_strndup(arena, modified.p,
-		    modified.len);
+		conditional.if_modified_since = arena_strndup(arena, modified.p, modified.len);
 	e = send_request(&conditional, &now, diag);
 	if (e != OK)
 		return e;
@@ -286,9 +272,8 @@ revalidate(const struct send_context *send_ctx, const struct rego_reply *old,
 }
 
 enum err
-cache_send(struct cache *cache, struct value key,
-    const struct send_context *send_ctx, struct rego_reply *ret,
-    struct diag *diag)
+cache_send(struct cache *cache, struct value key, const struct send_context *send_ctx,
+    struct rego_reply *ret, struct diag *diag)
 {
 	struct buf text = { 0 };
 	struct rego_reply old;

@@ -87,9 +87,7 @@ send_check_host(struct value hosts, struct str host, struct diag *diag)
 	for (size_t i = 0; !known && i < hosts.len; i++)
 		known = hosts.items[i].tag == VALUE_STRING &&
 		    str_eq(value_str(hosts.items[i]), host);
-	return known ?
-	    OK :
-	    err_set(diag, ERR_EVAL, "disallowed host: " STR_FMT, STR_ARG(host));
+	return known ? OK : err_set(diag, ERR_EVAL, "disallowed host: " STR_FMT, STR_ARG(host));
 }
 
 /* Returns a URL component in the arena, or "" if it is absent. */
@@ -118,26 +116,22 @@ extract_unix_socket(struct exchange *x)
 
 	while (rest.len > 0) {
 		const char *end = memchr(rest.p, '&', rest.len);
-		struct str one = str_from(rest.p,
-		    end == NULL ? rest.len : (size_t)(end - rest.p));
+		struct str one = str_from(rest.p, end == NULL ? rest.len : (size_t)(end - rest.p));
 		size_t used = one.len + (end != NULL);
 
 		rest = str_from(rest.p + used, rest.len - used);
 		if (!str_starts_with(one, STR("socket="))) {
-			buf_printf(&query, "%s" STR_FMT,
-			    query.len > 0 ? "&" : "", STR_ARG(one));
+			buf_printf(&query, "%s" STR_FMT, query.len > 0 ? "&" : "", STR_ARG(one));
 			continue;
 		}
-		socket = curl_easy_unescape(NULL, one.p + 7,
-		    (int)one.len - 7, &len);
+		socket = curl_easy_unescape(NULL, one.p + 7, (int)one.len - 7, &len);
 		if (x->socket == NULL && socket != NULL)
 			x->socket = arena_strdup(x->arena, socket);
 		curl_free(socket);
 	}
-	MUST(curl_url_set(x->url, CURLUPART_SCHEME, "http", 0) ==
+	MUST(curl_url_set(x->url, CURLUPART_SCHEME, "http", 0) == CURLUE_OK);
+	MUST(curl_url_set(x->url, CURLUPART_QUERY, query.len > 0 ? buf_cstr(&query) : NULL, 0) ==
 	    CURLUE_OK);
-	MUST(curl_url_set(x->url, CURLUPART_QUERY,
-		 query.len > 0 ? buf_cstr(&query) : NULL, 0) == CURLUE_OK);
 	buf_fini(&query);
 }
 
@@ -149,17 +143,14 @@ set_url(struct exchange *x, const char *url, struct diag *diag)
 	const char *scheme;
 
 	if (curl_url_set(x->url, CURLUPART_URL, url,
-		CURLU_URLENCODE | CURLU_PATH_AS_IS |
-		    CURLU_NON_SUPPORT_SCHEME) != CURLUE_OK)
+		CURLU_URLENCODE | CURLU_PATH_AS_IS | CURLU_NON_SUPPORT_SCHEME) != CURLUE_OK)
 		return err_set(diag, ERR_EVAL, "not a URL: \"%.200s\"", url);
 	scheme = url_part(x, CURLUPART_SCHEME);
 	if (strcmp(scheme, "unix") == 0 && url == x->send_ctx->request->url)
 		extract_unix_socket(x);
 	else if (strcmp(scheme, "http") != 0 && strcmp(scheme, "https") != 0)
-		return err_set(diag, ERR_EVAL,
-		    "unsupported protocol scheme \"%.40s\"", scheme);
-	return send_check_host(x->send_ctx->hosts,
-	    str_from_c(url_part(x, CURLUPART_HOST)), diag);
+		return err_set(diag, ERR_EVAL, "unsupported protocol scheme \"%.40s\"", scheme);
+	return send_check_host(x->send_ctx->hosts, str_from_c(url_part(x, CURLUPART_HOST)), diag);
 }
 
 /* Returns the URL with its password masked, for error messages. */
@@ -167,8 +158,7 @@ static const char *
 redacted_url(struct exchange *x)
 {
 	if (url_part(x, CURLUPART_PASSWORD)[0] != '\0')
-		IGNORE_RESULT(curl_url_set(x->url, CURLUPART_PASSWORD, "***",
-			    0));
+		IGNORE_RESULT(curl_url_set(x->url, CURLUPART_PASSWORD, "***", 0));
 	return url_part(x, CURLUPART_URL);
 }
 
@@ -179,8 +169,7 @@ reply_header(const struct rego_reply *reply, const char *name)
 {
 	for (size_t i = 0; i < reply->n_headers; i++)
 		if (reply->headers[i].name.len == strlen(name) &&
-		    strncasecmp(reply->headers[i].name.p, name, strlen(name)) ==
-			0)
+		    strncasecmp(reply->headers[i].name.p, name, strlen(name)) == 0)
 			return reply->headers[i].value;
 	return STR("");
 }
@@ -216,15 +205,13 @@ on_header(char *p, size_t size, size_t n, void *owner)
 		x->list.n = 0;
 		x->reason = blank == NULL ?
 		    STR("") :
-		    str_from(blank + 1,
-			line.len - (size_t)(blank + 1 - line.p));
+		    str_from(blank + 1, line.len - (size_t)(blank + 1 - line.p));
 	} else if (colon != NULL && x->body.len == 0) {
 		header.name = str_from(line.p, (size_t)(colon - line.p));
 		colon++;
 		while (colon < line.p + line.len && *colon == ' ')
 			colon++;
-		header.value = str_from(colon,
-		    line.len - (size_t)(colon - line.p));
+		header.value = str_from(colon, line.len - (size_t)(colon - line.p));
 		avec_push(x->arena, &x->list, header);
 	}
 	return n;
@@ -236,8 +223,7 @@ on_body(char *p, size_t size, size_t n, void *owner)
 	struct exchange *x = owner;
 
 	UNUSED(size);
-	if (n > FETCH_REPLY_MAX - x->body.len ||
-	    !arena_room(x->arena, x->body.len + n)) {
+	if (n > FETCH_REPLY_MAX - x->body.len || !arena_room(x->arena, x->body.len + n)) {
 		x->too_long = true;
 		return 0;
 	}
@@ -250,15 +236,13 @@ on_body(char *p, size_t size, size_t n, void *owner)
 static void
 drop_headers(struct exchange *x)
 {
-	struct rego_reply all = { .headers = x->list.items,
-		.n_headers = x->list.n };
+	struct rego_reply all = { .headers = x->list.items, .n_headers = x->list.n };
 	bool decompressed = x->accepts_gzip &&
 	    str_eq_c(reply_header(&all, "content-encoding"), "gzip");
 	size_t kept = 0;
 
 	for (size_t i = 0; i < x->list.n; i++) {
-		struct rego_reply one = { .headers = &x->list.items[i],
-			.n_headers = 1 };
+		struct rego_reply one = { .headers = &x->list.items[i], .n_headers = 1 };
 
 		if (reply_header(&one, "transfer-encoding").len > 0 ||
 		    (decompressed &&
@@ -274,8 +258,7 @@ drop_headers(struct exchange *x)
 
 /* Sets a supported option. It can fail only for lack of memory, which aborts
  * the process. */
-#define SET(x, option, value) \
-	MUST(curl_easy_setopt((x)->easy, option, value) == CURLE_OK)
+#define SET(x, option, value) MUST(curl_easy_setopt((x)->easy, option, value) == CURLE_OK)
 
 static void
 add_header(struct exchange *x, const char *line)
@@ -288,8 +271,8 @@ add_header(struct exchange *x, const char *line)
 static bool
 is_secret(struct str name)
 {
-	static const char *const secrets[] = { "authorization", "cookie",
-		"cookie2", "www-authenticate" };
+	static const char *const secrets[] = { "authorization", "cookie", "cookie2",
+		"www-authenticate" };
 
 	for (size_t i = 0; i < ARRAY_LEN(secrets); i++)
 		if (name.len == strlen(secrets[i]) &&
@@ -315,13 +298,11 @@ set_headers(struct exchange *x)
 
 		if (x->cross_host &&
 		    (is_secret(h->name) ||
-			(h->name.len == 4 &&
-			    strncasecmp(h->name.p, "host", 4) == 0)))
+			(h->name.len == 4 && strncasecmp(h->name.p, "host", 4) == 0)))
 			continue;
 		add_header(x,
-		    arena_printf(x->arena, STR_FMT "%s" STR_FMT,
-			STR_ARG(h->name), h->value.len == 0 ? ";" : ": ",
-			STR_ARG(h->value)));
+		    arena_printf(x->arena, STR_FMT "%s" STR_FMT, STR_ARG(h->name),
+			h->value.len == 0 ? ";" : ": ", STR_ARG(h->value)));
 	}
 	if (reply_header(&own, "user-agent").len == 0)
 		SET(x, CURLOPT_USERAGENT, "Regent/" REGENT_VERSION);
@@ -330,21 +311,18 @@ set_headers(struct exchange *x)
 	if (x->accepts_gzip)
 		SET(x, CURLOPT_ACCEPT_ENCODING, "gzip");
 	if (send_ctx->if_none_match != NULL)
-		add_header(x,
-		    arena_printf(x->arena, "If-None-Match: %s",
-			send_ctx->if_none_match));
+		add_header(x, arena_printf(x->arena, "If-None-Match: %s", send_ctx->if_none_match));
 	if (send_ctx->if_modified_since != NULL)
 		add_header(x,
-		    arena_printf(x->arena, "If-Modified-Since: %s",
-			send_ctx->if_modified_since));
+		    arena_printf(x->arena, "If-Modified-Since: %s", send_ctx->if_modified_since));
 }
 
 static void
 set_body(struct exchange *x)
 {
 	struct str body = x->send_ctx->request->body;
-	bool posts = strcmp(x->method, "POST") == 0 ||
-	    strcmp(x->method, "PUT") == 0 || strcmp(x->method, "PATCH") == 0;
+	bool posts = strcmp(x->method, "POST") == 0 || strcmp(x->method, "PUT") == 0 ||
+	    strcmp(x->method, "PATCH") == 0;
 
 	if (strcmp(x->method, "HEAD") == 0) {
 		SET(x, CURLOPT_NOBODY, 1L);
@@ -363,9 +341,9 @@ set_body(struct exchange *x)
 static void
 set_blob(struct exchange *x, CURLoption option, struct str pem)
 {
-	struct curl_blob blob = { .data = (void *)(uintptr_t)pem.p,
-		.len = pem.len,
-		.flags = CURL_BLOB_NOCOPY };
+	struct curl_blob blob = {
+		.data = (void *)(uintptr_t)pem.p, .len = pem.len, .flags = CURL_BLOB_NOCOPY
+	};
 
 	SET(x, option, &blob);
 }
@@ -403,21 +381,18 @@ set_server_name(struct exchange *x, struct curl_slist **ret)
 
 	*ret = NULL;
 	if (name == NULL && request->host != NULL)
-		name = arena_strndup(x->arena, request->host,
-		    strcspn(request->host, ":"));
+		name = arena_strndup(x->arena, request->host, strcspn(request->host, ":"));
 	if (name == NULL || name[0] == '\0' || strcmp(name, host) == 0 ||
 	    strcmp(url_part(x, CURLUPART_SCHEME), "https") != 0)
 		return;
 	if (curl_url_set(x->url, CURLUPART_HOST, name, 0) != CURLUE_OK)
 		return;
-	*ret = curl_slist_append(NULL,
-	    arena_printf(x->arena, "::%s:%s", host, port));
+	*ret = curl_slist_append(NULL, arena_printf(x->arena, "::%s:%s", host, port));
 	MUST(*ret != NULL);
 	SET(x, CURLOPT_CONNECT_TO, *ret);
 	if (request->host == NULL || x->cross_host)
 		add_header(x,
-		    arena_printf(x->arena, "Host: %s%s%s", host,
-			port[0] != '\0' ? ":" : "", port));
+		    arena_printf(x->arena, "Host: %s%s%s", host, port[0] != '\0' ? ":" : "", port));
 }
 
 /* Returns true for a loopback host, which bypasses proxies from the environment. */
@@ -476,8 +451,7 @@ perform(struct exchange *x)
 	while (running > 0 && !is_cancelled(x->send_ctx->call)) {
 		MUST(curl_multi_perform(multi, &running) == CURLM_OK);
 		if (running > 0)
-			IGNORE_RESULT(curl_multi_poll(multi, NULL, 0, WAIT_MS,
-				    NULL));
+			IGNORE_RESULT(curl_multi_poll(multi, NULL, 0, WAIT_MS, NULL));
 	}
 	message = curl_multi_info_read(multi, &left);
 	if (message != NULL)
@@ -512,26 +486,21 @@ perform_without_sigpipe(struct exchange *x)
 static MUST_CHECK enum err
 fail(struct exchange *x, CURLcode code, struct diag *diag)
 {
-	const char *text = x->text[0] != '\0' ? x->text :
-						curl_easy_strerror(code);
+	const char *text = x->text[0] != '\0' ? x->text : curl_easy_strerror(code);
 
 	if (is_cancelled(x->send_ctx->call))
 		return err_set(diag, ERR_CANCELLED, "cancelled");
 	if (x->too_long && !arena_room(x->arena, x->body.len))
-		return err_set(diag, ERR_LIMIT, "the response exceeds the "
-		    "evaluation's memory limit");
+		return err_set(diag, ERR_LIMIT,
+		    "the response exceeds the evaluation's memory limit");
 	if (x->too_long)
 		return err_set(diag, ERR_EVAL,
-		    "%s \"%.500s\": the response exceeds %d MiB, or its "
-		    "headers exceed %d KiB",
-		    x->method, redacted_url(x), FETCH_REPLY_MAX >> 20,
-		    FETCH_HEAD_MAX >> 10);
+		    "%s \"%.500s\": the response exceeds %d MiB, or its headers exceed %d KiB",
+		    x->method, redacted_url(x), FETCH_REPLY_MAX >> 20, FETCH_HEAD_MAX >> 10);
 	if (code == CURLE_OPERATION_TIMEDOUT)
-		return err_set(diag, ERR_TIMEOUT,
-		    "%s \"%.500s\": request timed out", x->method,
+		return err_set(diag, ERR_TIMEOUT, "%s \"%.500s\": request timed out", x->method,
 		    redacted_url(x));
-	return err_set(diag, ERR_IO, "%s \"%.500s\": %s", x->method,
-	    redacted_url(x), text);
+	return err_set(diag, ERR_IO, "%s \"%.500s\": %s", x->method, redacted_url(x), text);
 }
 
 static MUST_CHECK enum err
@@ -560,16 +529,14 @@ exchange(struct exchange *x, struct rego_reply *ret, struct diag *diag)
 	if (code != CURLE_OK) {
 		e = fail(x, code, diag);
 	} else {
-		IGNORE_RESULT(curl_easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE,
-			    &status));
+		IGNORE_RESULT(curl_easy_getinfo(x->easy, CURLINFO_RESPONSE_CODE, &status));
 		drop_headers(x);
 		*ret = (struct rego_reply){ .status = (unsigned)status,
 			.reason = x->reason,
 			.headers = arena_memdup(x->arena, x->list.items,
 			    x->list.n * sizeof(*x->list.items)),
 			.n_headers = x->list.n,
-			.body = str_from(arena_strndup(x->arena,
-					     buf_str(&x->body).p, x->body.len),
+			.body = str_from(arena_strndup(x->arena, buf_str(&x->body).p, x->body.len),
 			    x->body.len) };
 	}
 	curl_easy_cleanup(x->easy);
@@ -593,22 +560,19 @@ follow_redirect(struct exchange *x, const struct rego_reply *reply, bool *ret_ag
 	enum err e;
 
 	*ret_again = x->send_ctx->request->redirects && to.len > 0 &&
-	    (reply->status == 301 || reply->status == 302 ||
-		reply->status == 303 || reply->status == 307 ||
-		reply->status == 308);
+	    (reply->status == 301 || reply->status == 302 || reply->status == 303 ||
+		reply->status == 307 || reply->status == 308);
 	if (!*ret_again)
 		return OK;
 	if (reply->status < 307 && strcmp(x->method, "HEAD") != 0)
 		x->method = "GET";
 	e = set_url(x, arena_strndup(x->arena, to.p, to.len), diag);
-	x->cross_host = x->cross_host ||
-	    strcmp(host, url_part(x, CURLUPART_HOST)) != 0;
+	x->cross_host = x->cross_host || strcmp(host, url_part(x, CURLUPART_HOST)) != 0;
 	return e;
 }
 
 static MUST_CHECK enum err
-try_once(const struct send_context *send_ctx, struct rego_reply *ret,
-    struct diag *diag)
+try_once(const struct send_context *send_ctx, struct rego_reply *ret, struct diag *diag)
 {
 	const struct request *request = send_ctx->request;
 	struct exchange x = { .send_ctx = send_ctx,
@@ -624,9 +588,7 @@ try_once(const struct send_context *send_ctx, struct rego_reply *ret,
 	e = set_url(&x, request->url, diag);
 	for (int i = 0; e == OK && again; i++) {
 		if (i > FETCH_REDIRECTS_MAX)
-			e = err_set(diag, ERR_IO,
-			    "%s \"%.500s\": stopped after "
-			    "%d redirects",
+			e = err_set(diag, ERR_IO, "%s \"%.500s\": stopped after %d redirects",
 			    x.method, redacted_url(&x), FETCH_REDIRECTS_MAX);
 		if (e == OK)
 			e = exchange(&x, ret, diag);
@@ -649,27 +611,21 @@ backoff_sleep(uint64_t retry, const struct rego_host_call *call)
 	ms += (int64_t)(rng_os_u64() % (uint64_t)ms) / 5;
 	until = clock_mono_ns() + ms * NS_PER_MS;
 	while (clock_mono_ns() < until && !is_cancelled(call))
-		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec =
-							  MIN(ms,
-							      (int64_t)
-								  WAIT_MS) *
-					  NS_PER_MS },
+		IGNORE_RESULT(nanosleep(&(struct timespec){ .tv_nsec = MIN(ms, (int64_t)WAIT_MS) *
+						NS_PER_MS },
 		    NULL));
 }
 
 enum err
-send_request(const struct send_context *send_ctx, struct rego_reply *ret,
-    struct diag *diag)
+send_request(const struct send_context *send_ctx, struct rego_reply *ret, struct diag *diag)
 {
-	uint64_t retries = MIN(send_ctx->request->retries,
-	    (uint64_t)FETCH_RETRIES_MAX);
+	uint64_t retries = MIN(send_ctx->request->retries, (uint64_t)FETCH_RETRIES_MAX);
 	enum err e;
 
 	if (!libcurl_init())
 		return err_set(diag, ERR_EVAL, "cannot initialize libcurl");
 	e = try_once(send_ctx, ret, diag);
-	for (uint64_t i = 0; i < retries && (e == ERR_IO || e == ERR_TIMEOUT);
-	     i++) {
+	for (uint64_t i = 0; i < retries && (e == ERR_IO || e == ERR_TIMEOUT); i++) {
 		backoff_sleep(i, send_ctx->call);
 		e = try_once(send_ctx, ret, diag);
 	}

@@ -18,8 +18,7 @@ enum {
 /* Reads a string and, like OPA, strips surrounding quotes. Leaves `*ret`
  * unchanged if the parameter is absent. */
 static MUST_CHECK enum err
-read_text(struct value from, const char *name, struct str *ret,
-    struct diag *diag)
+read_text(struct value from, const char *name, struct str *ret, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(from, name);
 	struct str text;
@@ -39,8 +38,8 @@ read_text(struct value from, const char *name, struct str *ret,
 
 /* Reads a string like read_text() as a C string. Rejects NUL bytes. */
 static MUST_CHECK enum err
-read_c_string(struct arena *arena, struct value from, const char *name,
-    const char **ret, struct diag *diag)
+read_c_string(struct arena *arena, struct value from, const char *name, const char **ret,
+    struct diag *diag)
 {
 	struct str text = { 0 };
 	enum err e = read_text(from, name, &text, diag);
@@ -48,8 +47,7 @@ read_c_string(struct arena *arena, struct value from, const char *name,
 	if (e != OK || text.p == NULL)
 		return e;
 	if (memchr(text.p, '\0', text.len) != NULL)
-		return err_set(diag, ERR_EVAL, "\"%s\" must not contain a NUL "
-		    "byte", name);
+		return err_set(diag, ERR_EVAL, "\"%s\" must not contain a NUL byte", name);
 	*ret = arena_strndup(arena, text.p, text.len);
 	return OK;
 }
@@ -68,8 +66,7 @@ read_flag(struct value from, const char *name, bool *ret, struct diag *diag)
 	else if (value_to_int64(*v, &n) && (n == 0 || n == 1))
 		*ret = n == 1;
 	else
-		return err_set(diag, ERR_EVAL, "\"%s\" must be a boolean",
-		    name);
+		return err_set(diag, ERR_EVAL, "\"%s\" must be a boolean", name);
 	return OK;
 }
 
@@ -80,22 +77,19 @@ read_bool(struct value from, const char *name, bool *ret, struct diag *diag)
 	const struct value *v = value_object_get_c(from, name);
 
 	if (v != NULL && !value_is_bool(*v))
-		return err_set(diag, ERR_EVAL, "invalid value for \"%s\" field",
-		    name);
+		return err_set(diag, ERR_EVAL, "invalid value for \"%s\" field", name);
 	*ret = v != NULL && v->tag == VALUE_TRUE;
 	return OK;
 }
 
 static MUST_CHECK enum err
-read_count(struct value from, const char *name, uint64_t *ret,
-    struct diag *diag)
+read_count(struct value from, const char *name, uint64_t *ret, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(from, name);
 	int64_t n = 0;
 
 	if (v != NULL && (!value_to_int64(*v, &n) || n < 0))
-		return err_set(diag, ERR_EVAL,
-		    "\"%s\" must be a non-negative integer", name);
+		return err_set(diag, ERR_EVAL, "\"%s\" must be a non-negative integer", name);
 	*ret = (uint64_t)n;
 	return OK;
 }
@@ -103,8 +97,7 @@ read_count(struct value from, const char *name, uint64_t *ret,
 /* Reads the timeout: nanoseconds as a number or string, or a duration such as
  * "1.5s". */
 static MUST_CHECK enum err
-read_timeout(struct arena *arena, struct value from, int64_t *ret_ms,
-    struct diag *diag)
+read_timeout(struct arena *arena, struct value from, int64_t *ret_ms, struct diag *diag)
 {
 	const struct value *v = value_object_get_c(from, "timeout");
 	int64_t ns;
@@ -118,18 +111,14 @@ read_timeout(struct arena *arena, struct value from, int64_t *ret_ms,
 		const char *text = arena_strndup(arena, v->text, v->len);
 
 		ns = strtoll(text, &end, 10);
-		valid = v->len > 0 &&
-		    (*end == '\0' || clock_parse_duration(text, &ns));
+		valid = v->len > 0 && (*end == '\0' || clock_parse_duration(text, &ns));
 	} else {
 		valid = value_to_int64(*v, &ns);
 	}
 	if (!valid)
 		return err_set(diag, ERR_EVAL,
-		    "\"timeout\" must be a duration "
-		    "such as \"500ms\", or nanoseconds");
-	*ret_ms = ns <= 0 ?
-	    0 :
-	    MIN(MAX(ns / NS_PER_MS, (int64_t)1), (int64_t)INT32_MAX);
+		    "\"timeout\" must be a duration such as \"500ms\", or nanoseconds");
+	*ret_ms = ns <= 0 ? 0 : MIN(MAX(ns / NS_PER_MS, (int64_t)1), (int64_t)INT32_MAX);
 	return OK;
 }
 
@@ -141,8 +130,8 @@ static const char *const sources[] = { "", "_file", "_env_variable" };
 /* Reads the PEM value of parameter `name` from one source. `ret->p` is NULL if
  * it is not set. */
 static MUST_CHECK enum err
-read_pem(struct arena *arena, struct value from, const char *name,
-    size_t source, struct str *ret, struct diag *diag)
+read_pem(struct arena *arena, struct value from, const char *name, size_t source, struct str *ret,
+    struct diag *diag)
 {
 	const char *parameter = arena_printf(arena, "%s%s", name, sources[source]);
 	const char *location = NULL, *text;
@@ -164,8 +153,7 @@ read_pem(struct arena *arena, struct value from, const char *name,
 		e = err_set(diag, ERR_EVAL, "\"%s\": %s", parameter,
 		    arena_strdup(arena, diag->text));
 	else
-		*ret = str_from(arena_strndup(arena, file.data, file.len),
-		    file.len);
+		*ret = str_from(arena_strndup(arena, file.data, file.len), file.len);
 	buf_fini(&file);
 	return e;
 }
@@ -173,8 +161,7 @@ read_pem(struct arena *arena, struct value from, const char *name,
 /* Combines the CA certificates of all sources, and uses the first client
  * certificate that has a key. */
 static MUST_CHECK enum err
-read_certificates(struct arena *arena, struct value from, struct request *ret,
-    struct diag *diag)
+read_certificates(struct arena *arena, struct value from, struct request *ret, struct diag *diag)
 {
 	struct buf all = { 0 };
 	enum err e = OK;
@@ -185,29 +172,24 @@ read_certificates(struct arena *arena, struct value from, struct request *ret,
 		e = read_pem(arena, from, "tls_ca_cert", i, &ca, diag);
 		/* Unescape "\n", which appears in a value that was JSON-encoded twice. */
 		for (size_t k = 0; e == OK && k < ca.len; k++)
-			if (i == 0 && k + 1 < ca.len && ca.p[k] == '\\' &&
-			    ca.p[k + 1] == 'n')
+			if (i == 0 && k + 1 < ca.len && ca.p[k] == '\\' && ca.p[k + 1] == 'n')
 				buf_add_byte(&all, '\n'), k++;
 			else
 				buf_add_byte(&all, ca.p[k]);
 		if (e == OK && ca.len > 0)
 			buf_add_byte(&all, '\n');
 		if (e == OK)
-			e = read_pem(arena, from, "tls_client_cert", i,
-			    &certificate, diag);
+			e = read_pem(arena, from, "tls_client_cert", i, &certificate, diag);
 		if (e == OK)
-			e = read_pem(arena, from, "tls_client_key", i, &key,
-			    diag);
-		if (e == OK && ret->key.len == 0 && certificate.len > 0 &&
-		    key.len > 0)
+			e = read_pem(arena, from, "tls_client_key", i, &key, diag);
+		if (e == OK && ret->key.len == 0 && certificate.len > 0 && key.len > 0)
 			ret->certificate = certificate, ret->key = key;
 	}
 	ret->authorities = buf_move(arena, &all);
 	if (e == OK &&
 	    (ret->authorities.len > PEM_MAX || ret->certificate.len > PEM_MAX ||
 		ret->key.len > PEM_MAX))
-		e = err_set(diag, ERR_EVAL, "certificates exceed the limit of "
-		    "%d MiB",
+		e = err_set(diag, ERR_EVAL, "certificates exceed the limit of %d MiB",
 		    PEM_MAX >> 20);
 	return e;
 }
@@ -221,8 +203,7 @@ is_token(struct str s)
 	for (size_t i = 0; i < s.len; i++)
 		if (!ascii_is_digit(s.p[i]) &&
 		    !((s.p[i] | 0x20) >= 'a' && (s.p[i] | 0x20) <= 'z') &&
-		    (s.p[i] == '\0' ||
-			strchr("!#$%&'*+-.^_`|~", s.p[i]) == NULL))
+		    (s.p[i] == '\0' || strchr("!#$%&'*+-.^_`|~", s.p[i]) == NULL))
 			return false;
 	return s.len > 0;
 }
@@ -231,8 +212,7 @@ static bool
 is_header_value(struct str s)
 {
 	for (size_t i = 0; i < s.len; i++)
-		if (((unsigned char)s.p[i] < ' ' && s.p[i] != '\t') ||
-		    s.p[i] == 0x7f)
+		if (((unsigned char)s.p[i] < ' ' && s.p[i] != '\t') || s.p[i] == 0x7f)
 			return false;
 	return true;
 }
@@ -244,8 +224,7 @@ is_named(struct str name, const char *as)
 }
 
 static MUST_CHECK enum err
-read_headers(struct arena *arena, struct value from, struct request *ret,
-    struct diag *diag)
+read_headers(struct arena *arena, struct value from, struct request *ret, struct diag *diag)
 {
 	const struct value *all = value_object_get_c(from, "headers");
 	struct rego_header *list;
@@ -260,23 +239,18 @@ read_headers(struct arena *arena, struct value from, struct request *ret,
 		struct str name = value_str(key);
 
 		if (key.tag != VALUE_STRING || !is_token(name))
+			return err_set(diag, ERR_EVAL, "header names must be valid HTTP tokens");
+		if (value.tag != VALUE_STRING || !is_header_value(value_str(value)))
 			return err_set(diag, ERR_EVAL,
-			    "header names must be valid HTTP tokens");
-		if (value.tag != VALUE_STRING ||
-		    !is_header_value(value_str(value)))
-			return err_set(diag, ERR_EVAL,
-			    "the header \"" STR_FMT
-			    "\" must be a single-line string",
+			    "the header \"" STR_FMT "\" must be a single-line string",
 			    STR_ARG(name));
 		/* The framing headers are derived from the body. */
-		if (is_named(name, "content-length") ||
-		    is_named(name, "transfer-encoding") ||
+		if (is_named(name, "content-length") || is_named(name, "transfer-encoding") ||
 		    is_named(name, "trailer"))
 			continue;
 		if (is_named(name, "host"))
 			ret->host = arena_strndup(arena, value.text, value.len);
-		list[ret->n_headers++] = (struct rego_header){ name,
-			value_str(value) };
+		list[ret->n_headers++] = (struct rego_header){ name, value_str(value) };
 	}
 	return OK;
 }
@@ -284,8 +258,7 @@ read_headers(struct arena *arena, struct value from, struct request *ret,
 /* -- method, body and caching -- */
 
 static MUST_CHECK enum err
-read_method(struct arena *arena, struct value from, struct request *ret,
-    struct diag *diag)
+read_method(struct arena *arena, struct value from, struct request *ret, struct diag *diag)
 {
 	struct str text = { 0 };
 	enum err e = read_text(from, "method", &text, diag);
@@ -306,8 +279,7 @@ read_method(struct arena *arena, struct value from, struct request *ret,
 
 /* Reads the body. `raw_body` takes precedence over `body`. */
 static MUST_CHECK enum err
-read_body(struct arena *arena, struct value from, struct request *ret,
-    struct diag *diag)
+read_body(struct arena *arena, struct value from, struct request *ret, struct diag *diag)
 {
 	const struct value *body = value_object_get_c(from, "body");
 	struct buf text = { 0 };
@@ -327,8 +299,7 @@ static MUST_CHECK enum err
 read_caching(struct value from, struct request *ret, struct diag *diag)
 {
 	const struct value *mode = value_object_get_c(from, "caching_mode");
-	const struct value *s = value_object_get_c(from,
-	    "force_cache_duration_seconds");
+	const struct value *s = value_object_get_c(from, "force_cache_duration_seconds");
 	bool forced = false;
 	enum err e = read_bool(from, "cache", &ret->cached, diag);
 
@@ -342,14 +313,12 @@ read_caching(struct value from, struct request *ret, struct diag *diag)
 		(!str_eq_c(value_str(*mode), "serialized") &&
 		    !str_eq_c(value_str(*mode), "deserialized"))))
 		return err_set(diag, ERR_EVAL,
-		    "\"caching_mode\" must be "
-		    "\"serialized\" or \"deserialized\"");
+		    "\"caching_mode\" must be \"serialized\" or \"deserialized\"");
 	if (!forced)
 		return OK;
 	if (s == NULL)
 		return err_set(diag, ERR_EVAL,
-		    "'force_cache' set but "
-		    "'force_cache_duration_seconds' parameter is missing");
+		    "'force_cache' set but 'force_cache_duration_seconds' parameter is missing");
 	if (!value_to_int64(*s, &ret->cached_s) || ret->cached_s > INT32_MAX ||
 	    ret->cached_s < INT32_MIN)
 		return err_set(diag, ERR_EVAL,
@@ -376,16 +345,13 @@ http_send_request_parse(struct arena *arena, struct value from, struct request *
 	if (e == OK)
 		e = read_headers(arena, from, ret, diag);
 	if (e == OK)
-		e = read_c_string(arena, from, "tls_server_name", &ret->server_name,
-		    diag);
+		e = read_c_string(arena, from, "tls_server_name", &ret->server_name, diag);
 	if (e == OK)
 		e = read_certificates(arena, from, ret, diag);
 	if (e == OK)
-		e = read_flag(from, "tls_use_system_certs",
-		    &ret->system_authorities, diag);
+		e = read_flag(from, "tls_use_system_certs", &ret->system_authorities, diag);
 	if (e == OK)
-		e = read_flag(from, "tls_insecure_skip_verify", &ret->insecure,
-		    diag);
+		e = read_flag(from, "tls_insecure_skip_verify", &ret->insecure, diag);
 	if (e == OK)
 		e = read_flag(from, "enable_redirect", &ret->redirects, diag);
 	if (e == OK)

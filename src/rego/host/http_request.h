@@ -10,8 +10,7 @@ struct request {
 	const struct rego_header *headers;
 	size_t n_headers;
 	const char *host; /* the Host header, or NULL */
-	const char
-	    *server_name; /* expected in the certificate; NULL = the URL's host */
+	const char *server_name; /* expected in the certificate; NULL = the URL's host */
 	struct str authorities; /* CA certificates in PEM; empty = the system's only */
 	struct str certificate, key; /* PEM; empty = no client certificate */
 	bool system_authorities; /* trust the system's CAs in addition */

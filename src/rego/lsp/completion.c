@@ -13,8 +13,7 @@ struct completer {
 };
 
 static void
-suggest(struct completer *o, struct str name, enum symbol_kind kind,
-    const char *detail)
+suggest(struct completer *o, struct str name, enum symbol_kind kind, const char *detail)
 {
 	struct completion_item item = { name, kind, detail };
 
@@ -41,8 +40,7 @@ part_below(struct str key, struct str path)
 {
 	size_t from = path.len + 1, end = from;
 
-	if (key.len <= from || !str_starts_with(key, path) ||
-	    key.p[path.len] != '.')
+	if (key.len <= from || !str_starts_with(key, path) || key.p[path.len] != '.')
 		return STR("");
 	while (end < key.len && key.p[end] != '.' && key.p[end] != '[')
 		end++;
@@ -53,18 +51,16 @@ static void
 suggest_children(struct completer *o, struct str path)
 {
 	for (size_t i = 0; i < o->names->list.n; i++) {
-		const struct symbol_occurrence *occurrence =
-		    &o->names->list.items[i];
+		const struct symbol_occurrence *occurrence = &o->names->list.items[i];
 		struct str part = STR("");
 
 		if (occurrence->kind == SYMBOL_PATH && !is_at_cursor(o, occurrence))
 			part = part_below(occurrence->key, path);
 		if (part.len > 0)
 			suggest(o, part, SYMBOL_PATH,
-			    path.len + 1 + part.len < occurrence->key.len ?
-				"namespace" :
-				occurrence->defines ? "defined in workspace" :
-						 "referenced in workspace");
+			    path.len + 1 + part.len < occurrence->key.len ? "namespace" :
+				occurrence->defines			  ? "defined in workspace" :
+						      "referenced in workspace");
 	}
 }
 
@@ -79,12 +75,9 @@ suggest_builtins(struct completer *o, struct str before)
 	for (size_t i = 0; i < n; i++) {
 		struct str name = str_from_c(all[i].name);
 
-		if ((all[i].flags & (BUILTIN_INTERNAL | BUILTIN_DEPRECATED)) ==
-			0 &&
+		if ((all[i].flags & (BUILTIN_INTERNAL | BUILTIN_DEPRECATED)) == 0 &&
 		    all[i].infix == NULL && str_starts_with(name, before))
-			suggest(o,
-			    str_from(name.p + before.len,
-				name.len - before.len),
+			suggest(o, str_from(name.p + before.len, name.len - before.len),
 			    SYMBOL_BUILTIN, all[i].type);
 	}
 }
@@ -99,18 +92,15 @@ suggest_locals(struct completer *o)
 		return;
 	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; i < o->names->list.n; i++) {
-			const struct symbol_occurrence *occurrence =
-			    &o->names->list.items[i];
+			const struct symbol_occurrence *occurrence = &o->names->list.items[i];
 			struct str name = occurrence->key;
 
 			if (strcmp(occurrence->file, o->file->file) != 0)
 				continue;
-			if (pass == 0 && occurrence->offset < o->end &&
-			    occurrence->rule.p != NULL)
+			if (pass == 0 && occurrence->offset < o->end && occurrence->rule.p != NULL)
 				rule = occurrence->rule.p;
 			if (pass == 0 || occurrence->rule.p != rule ||
-			    occurrence->kind != SYMBOL_LOCAL ||
-			    is_at_cursor(o, occurrence))
+			    occurrence->kind != SYMBOL_LOCAL || is_at_cursor(o, occurrence))
 				continue;
 			while (memchr(name.p, ':', name.len) != NULL)
 				name = str_from(name.p + 1, name.len - 1);
@@ -121,9 +111,9 @@ suggest_locals(struct completer *o)
 static void
 suggest_keywords(struct completer *o)
 {
-	static const char *const keywords[] = { "contains", "data", "default",
-		"else", "every", "false", "if", "import", "in", "input", "not",
-		"null", "package", "some", "true", "with" };
+	static const char *const keywords[] = { "contains", "data", "default", "else", "every",
+		"false", "if", "import", "in", "input", "not", "null", "package", "some", "true",
+		"with" };
 
 	for (size_t i = 0; i < ARRAY_LEN(keywords); i++)
 		suggest(o, str_from_c(keywords[i]), SYMBOL_PATH, "keyword");
@@ -135,35 +125,32 @@ static struct str
 resolve(struct completer *o, struct str before)
 {
 	const char *dot = memchr(before.p, '.', before.len);
-	struct str head = str_from(before.p,
-	    dot == NULL ? before.len : (size_t)(dot - before.p));
+	struct str head = str_from(before.p, dot == NULL ? before.len : (size_t)(dot - before.p));
 	struct str rest = str_from(before.p + head.len, before.len - head.len);
 	struct str path = head;
 
 	if (!str_eq_c(head, "data") && !str_eq_c(head, "input")) {
 		if (o->file == NULL)
 			return STR("");
-		path = str_from_c(arena_printf(o->names->arena,
-		    STR_FMT "." STR_FMT, STR_ARG(o->file->package),
-		    STR_ARG(head)));
+		path = str_from_c(arena_printf(o->names->arena, STR_FMT "." STR_FMT,
+		    STR_ARG(o->file->package), STR_ARG(head)));
 		for (size_t i = 0; i < o->file->aliases.n; i++)
 			if (str_eq(o->file->aliases.items[i].name, head))
 				path = o->file->aliases.items[i].path;
 	}
-	return str_from_c(arena_printf(o->names->arena, STR_FMT STR_FMT,
-	    STR_ARG(path), STR_ARG(rest)));
+	return str_from_c(arena_printf(o->names->arena, STR_FMT STR_FMT, STR_ARG(path),
+	    STR_ARG(rest)));
 }
 
 static bool
 is_word_byte(char c)
 {
-	return c == '_' || (c >= '0' && c <= '9') ||
-	    ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
+	return c == '_' || (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
 }
 
 void
-symbol_complete(const struct symbol_index *names, const char *file,
-    struct str before, struct completion_list *ret, size_t *ret_prefix_len)
+symbol_complete(const struct symbol_index *names, const char *file, struct str before,
+    struct completion_list *ret, size_t *ret_prefix_len)
 {
 	struct completer o = { .names = names, .ret = ret, .end = before.len };
 	size_t word = before.len, path;
@@ -172,8 +159,7 @@ symbol_complete(const struct symbol_index *names, const char *file,
 	while (word > 0 && is_word_byte(before.p[word - 1]))
 		word--;
 	path = word;
-	while (path > 0 &&
-	    (is_word_byte(before.p[path - 1]) || before.p[path - 1] == '.'))
+	while (path > 0 && (is_word_byte(before.p[path - 1]) || before.p[path - 1] == '.'))
 		path--;
 	*ret_prefix_len = before.len - word;
 	o.prefix = str_from(before.p + word, before.len - word);
@@ -181,16 +167,14 @@ symbol_complete(const struct symbol_index *names, const char *file,
 		if (strcmp(names->files.items[i].file, file) == 0)
 			o.file = &names->files.items[i];
 	if (path < word) {
-		suggest_children(&o,
-		    resolve(&o, str_from(before.p + path, word - path - 1)));
+		suggest_children(&o, resolve(&o, str_from(before.p + path, word - path - 1)));
 		suggest_builtins(&o, str_from(before.p + path, word - path));
 	} else {
 		suggest_locals(&o);
 		if (o.file != NULL)
 			suggest_children(&o, o.file->package);
 		for (size_t i = 0; o.file != NULL && i < o.file->aliases.n; i++)
-			suggest(&o, o.file->aliases.items[i].name, SYMBOL_ALIAS,
-			    "imported");
+			suggest(&o, o.file->aliases.items[i].name, SYMBOL_ALIAS, "imported");
 		suggest_keywords(&o);
 		suggest_builtins(&o, STR(""));
 	}

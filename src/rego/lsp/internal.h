@@ -34,8 +34,7 @@ struct lsp {
 /* -- protocol.c -- */
 
 /* Returns an object with a copy of the pairs, allocated in `arena`. */
-struct value lsp_object(struct arena *arena, size_t n,
-    const struct value_pair *pairs);
+struct value lsp_object(struct arena *arena, size_t n, const struct value_pair *pairs);
 /* Usage: LSP_OBJECT(arena, LSP_FIELD("line", v), ...) */
 #define LSP_FIELD(name, v) \
 	{ \
@@ -43,18 +42,16 @@ struct value lsp_object(struct arena *arena, size_t n,
 	}
 #define LSP_OBJECT(arena, ...) \
 	lsp_object(arena, \
-	    sizeof((struct value_pair[]){ __VA_ARGS__ }) / \
-		sizeof(struct value_pair), \
+	    sizeof((struct value_pair[]){ __VA_ARGS__ }) / sizeof(struct value_pair), \
 	    (struct value_pair[]){ __VA_ARGS__ })
 
 /* Converts an LSP position to a byte offset in `text`, clamped to the end of
  * the line or text. */
-size_t lsp_offset(const struct lsp *lsp, struct str text,
-    struct value position);
+size_t lsp_offset(const struct lsp *lsp, struct str text, struct value position);
 /* Returns the LSP range of `len` bytes at byte `offset` of `text`, clamped to
  * the 1-based line `row`. */
-struct value lsp_range(const struct lsp *lsp, struct arena *arena,
-    struct str text, unsigned row, size_t offset, size_t len);
+struct value lsp_range(const struct lsp *lsp, struct arena *arena, struct str text, unsigned row,
+    size_t offset, size_t len);
 
 /* Returns the percent-encoded file: URI of a path. */
 const char *lsp_uri(struct arena *arena, const char *path);
@@ -74,8 +71,8 @@ void lsp_reload_workspace(struct lsp *lsp);
 /* Returns all modules in an array allocated in `arena`. Open files contribute
  * their current text or, with `last_valid`, the last text that parsed. The
  * texts are borrowed. */
-struct rego_source *lsp_sources(struct lsp *lsp, struct arena *arena,
-    bool last_valid, size_t *ret_n);
+struct rego_source *lsp_sources(struct lsp *lsp, struct arena *arena, bool last_valid,
+    size_t *ret_n);
 /* Returns the symbol index, rebuilding it if a file has changed. */
 const struct symbol_index *lsp_symbols(struct lsp *lsp);
 /* Returns the current text of a module, or "" if the path is unknown. */
@@ -87,7 +84,5 @@ const char *lsp_editor_uri(struct lsp *lsp, struct arena *arena, const char *pat
 /* -- requests.c -- */
 
 /* Handles a request and returns its result. Sets `*error` to a message on failure. */
-typedef struct value lsp_fn(struct lsp *lsp, struct value params,
-    const char **error);
-lsp_fn lsp_complete, lsp_hover, lsp_define, lsp_refer, lsp_rename_range,
-    lsp_rename, lsp_format;
+typedef struct value lsp_fn(struct lsp *lsp, struct value params, const char **error);
+lsp_fn lsp_complete, lsp_hover, lsp_define, lsp_refer, lsp_rename_range, lsp_rename, lsp_format;

@@ -6,8 +6,7 @@
 struct value
 lsp_object(struct arena *arena, size_t n, const struct value_pair *pairs)
 {
-	return value_object_from(arena_memdup(arena, pairs, n * sizeof(*pairs)),
-	    n);
+	return value_object_from(arena_memdup(arena, pairs, n * sizeof(*pairs)), n);
 }
 
 /* -- positions -------------------------------------------------------------- */
@@ -63,8 +62,7 @@ lsp_offset(const struct lsp *lsp, struct str text, struct value position)
 }
 
 static struct value
-position(const struct lsp *lsp, struct arena *arena, struct str line,
-    unsigned row, size_t bytes)
+position(const struct lsp *lsp, struct arena *arena, struct str line, unsigned row, size_t bytes)
 {
 	int64_t column = 0;
 	size_t i = 0;
@@ -80,16 +78,15 @@ position(const struct lsp *lsp, struct arena *arena, struct str line,
 }
 
 struct value
-lsp_range(const struct lsp *lsp, struct arena *arena, struct str text,
-    unsigned row, size_t offset, size_t len)
+lsp_range(const struct lsp *lsp, struct arena *arena, struct str text, unsigned row, size_t offset,
+    size_t len)
 {
 	struct str line = line_at(text, MAX(row, 1u) - 1);
 	size_t begin = (size_t)(line.p - text.p);
 	size_t from = offset < begin ? 0 : offset - begin;
 
 	row = MAX(row, 1u);
-	return LSP_OBJECT(arena,
-	    LSP_FIELD("start", position(lsp, arena, line, row, from)),
+	return LSP_OBJECT(arena, LSP_FIELD("start", position(lsp, arena, line, row, from)),
 	    LSP_FIELD("end", position(lsp, arena, line, row, from + len)));
 }
 

@@ -22,9 +22,8 @@ find_file(struct lsp *lsp, struct value params, size_t *ret_offset)
 	static const char *const keys[] = { "textDocument", "uri", NULL };
 	struct value uri = value_path_c(params, keys);
 	const struct value *position = value_object_find(params, "position");
-	const char *path = uri.tag != VALUE_STRING ?
-	    NULL :
-	    load_url_path(lsp->arena, value_str(uri));
+	const char *path = uri.tag != VALUE_STRING ? NULL :
+						     load_url_path(lsp->arena, value_str(uri));
 	const struct lsp_file *file = path == NULL ? NULL : lsp_file(lsp, path);
 
 	if (file != NULL)
@@ -42,8 +41,7 @@ find_symbol(struct lsp *lsp, struct value params)
 	const struct lsp_file *file = find_file(lsp, params, &offset);
 	const struct symbol_index *names = lsp_symbols(lsp);
 
-	if (file == NULL ||
-	    !str_eq(buf_str(&file->text), buf_str(&file->last_valid)))
+	if (file == NULL || !str_eq(buf_str(&file->text), buf_str(&file->last_valid)))
 		return NULL;
 	return symbol_at(names, file->path, offset);
 }
@@ -51,16 +49,15 @@ find_symbol(struct lsp *lsp, struct value params)
 static struct value
 symbol_range(struct lsp *lsp, const struct symbol_occurrence *symbol)
 {
-	return lsp_range(lsp, lsp->arena, lsp_text(lsp, symbol->file),
-	    symbol->row, symbol->offset, symbol->len);
+	return lsp_range(lsp, lsp->arena, lsp_text(lsp, symbol->file), symbol->row, symbol->offset,
+	    symbol->len);
 }
 
 static struct value
 location(struct lsp *lsp, const struct symbol_occurrence *symbol)
 {
 	return LSP_OBJECT(lsp->arena,
-	    LSP_FIELD("uri",
-		value_string_c(lsp_editor_uri(lsp, lsp->arena, symbol->file))),
+	    LSP_FIELD("uri", value_string_c(lsp_editor_uri(lsp, lsp->arena, symbol->file))),
 	    LSP_FIELD("range", symbol_range(lsp, symbol)));
 }
 
@@ -81,14 +78,13 @@ lsp_complete(struct lsp *lsp, struct value params, const char **error)
 	UNUSED(error);
 	if (file == NULL)
 		return VALUE_NIL;
-	symbol_complete(lsp_symbols(lsp), file->path,
-	    str_from(buf_str(&file->text).p, offset), &completions, &prefix_len);
+	symbol_complete(lsp_symbols(lsp), file->path, str_from(buf_str(&file->text).p, offset),
+	    &completions, &prefix_len);
 	list = arena_array(lsp->arena, completions.list.n, sizeof(*list));
 	for (size_t i = 0; i < completions.list.n; i++) {
 		const struct completion_item *item = &completions.list.items[i];
 
-		list[i] = LSP_OBJECT(lsp->arena,
-		    LSP_FIELD("label", value_string(item->name)),
+		list[i] = LSP_OBJECT(lsp->arena, LSP_FIELD("label", value_string(item->name)),
 		    LSP_FIELD("kind", value_int(kinds[item->kind])),
 		    LSP_FIELD("detail", value_string_c(item->detail)));
 	}
@@ -100,8 +96,7 @@ lsp_complete(struct lsp *lsp, struct value params, const char **error)
 /* Appends a Markdown code block with the first lines of a rule, or with the
  * line that declares a variable. */
 static void
-show_source(struct lsp *lsp, const struct symbol_occurrence *symbol,
-    struct buf *out)
+show_source(struct lsp *lsp, const struct symbol_occurrence *symbol, struct buf *out)
 {
 	struct str text = symbol->rule;
 	unsigned max = HOVER_LINES;
@@ -144,11 +139,10 @@ lsp_hover(struct lsp *lsp, struct value params, const char **error)
 	if (symbol == NULL)
 		return VALUE_NIL;
 	defined = symbol_definition(&lsp->symbols, symbol);
-	builtin = symbol->kind == SYMBOL_BUILTIN ? builtin_find(symbol->key) :
-						 NULL;
+	builtin = symbol->kind == SYMBOL_BUILTIN ? builtin_find(symbol->key) : NULL;
 	if (builtin != NULL)
-		buf_printf(&text, "`%s`: `%s`\n\n%s\n", builtin->name,
-		    builtin->type, builtin->help);
+		buf_printf(&text, "`%s`: `%s`\n\n%s\n", builtin->name, builtin->type,
+		    builtin->help);
 	else if (symbol->kind == SYMBOL_PATH)
 		buf_printf(&text, "`" STR_FMT "`\n\n", STR_ARG(symbol->key));
 	if (defined != NULL)
@@ -158,8 +152,7 @@ lsp_hover(struct lsp *lsp, struct value params, const char **error)
 	ret = value_string(buf_move(lsp->arena, &text));
 	return LSP_OBJECT(lsp->arena,
 	    LSP_FIELD("contents",
-		LSP_OBJECT(lsp->arena,
-		    LSP_FIELD("kind", value_string_c("markdown")),
+		LSP_OBJECT(lsp->arena, LSP_FIELD("kind", value_string_c("markdown")),
 		    LSP_FIELD("value", ret))),
 	    LSP_FIELD("range", symbol_range(lsp, symbol)));
 }
@@ -208,17 +201,16 @@ find_rename_target(struct lsp *lsp, struct value params, const char **error)
 
 	if (defined != NULL && str_eq(defined->key, symbol->key))
 		return symbol;
-	*error = symbol == NULL ? "cannot rename: there is no symbol at this "
-	    "position, or the file has syntax errors" :
-				 "cannot rename a symbol that no rule defines";
+	*error = symbol == NULL ?
+	    "cannot rename: there is no symbol at this position, or the file has syntax errors" :
+	    "cannot rename a symbol that no rule defines";
 	return NULL;
 }
 
 struct value
 lsp_rename_range(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct symbol_occurrence *symbol = find_rename_target(lsp, params,
-	    error);
+	const struct symbol_occurrence *symbol = find_rename_target(lsp, params, error);
 
 	return symbol == NULL ? VALUE_NIL : symbol_range(lsp, symbol);
 }
@@ -227,13 +219,12 @@ lsp_rename_range(struct lsp *lsp, struct value params, const char **error)
 static struct str
 quote_like(struct lsp *lsp, const struct symbol_occurrence *at, struct str name)
 {
-	return str_from_c(arena_printf(lsp->arena,
-	    at->quoted ? "\"" STR_FMT "\"" : STR_FMT, STR_ARG(name)));
+	return str_from_c(arena_printf(lsp->arena, at->quoted ? "\"" STR_FMT "\"" : STR_FMT,
+	    STR_ARG(name)));
 }
 
 static struct str
-apply_rename(struct lsp *lsp, const struct rego_source *source, struct str key,
-    struct str name)
+apply_rename(struct lsp *lsp, const struct rego_source *source, struct str key, struct str name)
 {
 	struct buf text = { 0 };
 	size_t from = 0;
@@ -256,8 +247,7 @@ apply_rename(struct lsp *lsp, const struct rego_source *source, struct str key,
  * symbol. Applies the rename and rebuilds the index: exactly the same
  * occurrences must refer to the symbol afterwards. */
 static bool
-has_name_conflict(struct lsp *lsp, const struct symbol_occurrence *symbol,
-    struct str name)
+has_name_conflict(struct lsp *lsp, const struct symbol_occurrence *symbol, struct str name)
 {
 	const struct symbol_occurrence *before = lsp->symbols.list.items;
 	size_t n;
@@ -273,8 +263,7 @@ has_name_conflict(struct lsp *lsp, const struct symbol_occurrence *symbol,
 	now = &after.list.items[symbol - before];
 	for (size_t i = 0; i < after.list.n; i++)
 		if (after.list.items[i].kind != before[i].kind ||
-		    str_eq(after.list.items[i].key, now->key) !=
-		    str_eq(before[i].key, symbol->key))
+		    str_eq(after.list.items[i].key, now->key) != str_eq(before[i].key, symbol->key))
 			return true;
 	return false;
 }
@@ -290,8 +279,7 @@ find_stale_file(struct lsp *lsp, const struct symbol_occurrence *symbol)
 		    lsp_file(lsp, at->file) :
 		    NULL;
 
-		if (file != NULL &&
-		    !str_eq(buf_str(&file->text), buf_str(&file->last_valid)))
+		if (file != NULL && !str_eq(buf_str(&file->text), buf_str(&file->last_valid)))
 			return file->path;
 	}
 	return NULL;
@@ -300,8 +288,7 @@ find_stale_file(struct lsp *lsp, const struct symbol_occurrence *symbol)
 struct value
 lsp_rename(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct symbol_occurrence *symbol = find_rename_target(lsp, params,
-	    error);
+	const struct symbol_occurrence *symbol = find_rename_target(lsp, params, error);
 	const struct value *given = value_object_find(params, "newName");
 	const struct symbol_index *names = &lsp->symbols;
 	VEC(struct value_pair) files = { 0 };
@@ -314,17 +301,15 @@ lsp_rename(struct lsp *lsp, struct value params, const char **error)
 	stale = find_stale_file(lsp, symbol);
 	if (stale != NULL) {
 		*error = arena_printf(lsp->arena,
-		    "cannot rename: %s uses this symbol and has syntax errors",
-		    stale);
+		    "cannot rename: %s uses this symbol and has syntax errors", stale);
 		return VALUE_NIL;
 	}
-	name = given != NULL && given->tag == VALUE_STRING ? value_str(*given) :
-							     STR("");
+	name = given != NULL && given->tag == VALUE_STRING ? value_str(*given) : STR("");
 	if (!print_is_name(name) || has_name_conflict(lsp, symbol, name)) {
 		*error = print_is_name(name) ?
 		    "cannot rename: the new name is already in use" :
-		    "cannot rename: a name consists of letters, digits and _, "
-		    "and must not be a keyword";
+		    "cannot rename: a name consists of letters, digits and _, and must not be a "
+		    "keyword";
 		return VALUE_NIL;
 	}
 	for (size_t i = 0; i < names->list.n; i++) {
@@ -332,17 +317,14 @@ lsp_rename(struct lsp *lsp, struct value params, const char **error)
 
 		if (str_eq(at->key, symbol->key))
 			avec_push(lsp->arena, &edits,
-			    LSP_OBJECT(lsp->arena,
-				LSP_FIELD("range", symbol_range(lsp, at)),
-				LSP_FIELD("newText",
-				    value_string(quote_like(lsp, at, name)))));
+			    LSP_OBJECT(lsp->arena, LSP_FIELD("range", symbol_range(lsp, at)),
+				LSP_FIELD("newText", value_string(quote_like(lsp, at, name)))));
 		/* Emit the edits after the last occurrence in each file. */
 		if (edits.n > 0 &&
 		    (i + 1 == names->list.n ||
 			strcmp(names->list.items[i + 1].file, at->file) != 0)) {
 			struct value_pair file = {
-				value_string_c(lsp_editor_uri(lsp, lsp->arena,
-				    at->file)),
+				value_string_c(lsp_editor_uri(lsp, lsp->arena, at->file)),
 				value_array(edits.items, edits.n)
 			};
 
@@ -359,8 +341,7 @@ lsp_rename(struct lsp *lsp, struct value params, const char **error)
 struct value
 lsp_format(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct format_options options = { .oldest = lsp->version,
-		.newest = lsp->version };
+	const struct format_options options = { .oldest = lsp->version, .newest = lsp->version };
 	struct rego_errors errors = { .arena = lsp->arena };
 	size_t offset;
 	const struct lsp_file *file = find_file(lsp, params, &offset);
@@ -371,8 +352,8 @@ lsp_format(struct lsp *lsp, struct value params, const char **error)
 	if (file == NULL)
 		return VALUE_NIL;
 	text = buf_str(&file->text);
-	if (format_source(lsp->arena, file->path, text, lsp->version, &options,
-		&out, &errors) != OK) {
+	if (format_source(lsp->arena, file->path, text, lsp->version, &options, &out, &errors) !=
+	    OK) {
 		buf_fini(&out);
 		*error = "cannot format the file: fix its errors first";
 		return VALUE_NIL;
@@ -380,8 +361,7 @@ lsp_format(struct lsp *lsp, struct value params, const char **error)
 	edit = arena_alloc(lsp->arena, sizeof(*edit));
 	*edit = LSP_OBJECT(lsp->arena,
 	    LSP_FIELD("newText",
-		value_string(str_from(arena_strndup(lsp->arena, buf_str(&out).p,
-					  out.len),
+		value_string(str_from(arena_strndup(lsp->arena, buf_str(&out).p, out.len),
 		    out.len))),
 	    LSP_FIELD("range",
 		LSP_OBJECT(lsp->arena,
@@ -389,8 +369,7 @@ lsp_format(struct lsp *lsp, struct value params, const char **error)
 			LSP_OBJECT(lsp->arena, LSP_FIELD("line", value_int(0)),
 			    LSP_FIELD("character", value_int(0)))),
 		    LSP_FIELD("end",
-			LSP_OBJECT(lsp->arena,
-			    LSP_FIELD("line", value_int((int64_t)text.len + 1)),
+			LSP_OBJECT(lsp->arena, LSP_FIELD("line", value_int((int64_t)text.len + 1)),
 			    LSP_FIELD("character", value_int(0)))))));
 	offset = str_eq(buf_str(&out), text) ? 0 : 1;
 	buf_fini(&out);

@@ -68,41 +68,33 @@ send_message(struct value message, struct buf *out)
 static void
 send_result(struct lsp *lsp, struct value id, struct value result, struct buf *out)
 {
-	send_message(LSP_OBJECT(lsp->arena,
-			 LSP_FIELD("jsonrpc", value_string_c("2.0")),
+	send_message(LSP_OBJECT(lsp->arena, LSP_FIELD("jsonrpc", value_string_c("2.0")),
 			 LSP_FIELD("id", id), LSP_FIELD("result", result)),
 	    out);
 }
 
 static void
-send_error(struct lsp *lsp, struct value id, int code, const char *text,
-    struct buf *out)
+send_error(struct lsp *lsp, struct value id, int code, const char *text, struct buf *out)
 {
-	send_message(LSP_OBJECT(lsp->arena,
-			 LSP_FIELD("jsonrpc", value_string_c("2.0")),
+	send_message(LSP_OBJECT(lsp->arena, LSP_FIELD("jsonrpc", value_string_c("2.0")),
 			 LSP_FIELD("id", id),
 			 LSP_FIELD("error",
-			     LSP_OBJECT(lsp->arena,
-				 LSP_FIELD("code", value_int(code)),
+			     LSP_OBJECT(lsp->arena, LSP_FIELD("code", value_int(code)),
 				 LSP_FIELD("message", value_string_c(text))))),
 	    out);
 }
 
 static void
-publish_diagnostics(struct lsp *lsp, const char *path, const struct value *list,
-    size_t n, struct buf *out)
+publish_diagnostics(struct lsp *lsp, const char *path, const struct value *list, size_t n,
+    struct buf *out)
 {
-	send_message(LSP_OBJECT(lsp->arena,
-			 LSP_FIELD("jsonrpc", value_string_c("2.0")),
-			 LSP_FIELD("method",
-			     value_string_c("textDocument/publishDiagnostics")),
+	send_message(LSP_OBJECT(lsp->arena, LSP_FIELD("jsonrpc", value_string_c("2.0")),
+			 LSP_FIELD("method", value_string_c("textDocument/publishDiagnostics")),
 			 LSP_FIELD("params",
 			     LSP_OBJECT(lsp->arena,
 				 LSP_FIELD("uri",
-				     value_string_c(lsp_editor_uri(lsp, lsp->arena,
-					 path))),
-				 LSP_FIELD("diagnostics",
-				     value_array(list, n))))),
+				     value_string_c(lsp_editor_uri(lsp, lsp->arena, path))),
+				 LSP_FIELD("diagnostics", value_array(list, n))))),
 	    out);
 }
 
@@ -112,34 +104,29 @@ static struct value
 diagnostic(struct lsp *lsp, const struct rego_error *error)
 {
 	const char *end = memchr(error->loc.text.p, '\n', error->loc.text.len);
-	size_t len = end == NULL ? error->loc.text.len :
-				   (size_t)(end - error->loc.text.p);
+	size_t len = end == NULL ? error->loc.text.len : (size_t)(end - error->loc.text.p);
 	const char *text = error->text;
 
 	if (error->details != NULL)
 		text = arena_printf(lsp->arena, "%s\n%s", text, error->details);
 	if (error->hint != NULL)
-		text = arena_printf(lsp->arena, "%s\nhint: %s", text,
-		    error->hint);
+		text = arena_printf(lsp->arena, "%s\nhint: %s", text, error->hint);
 	return LSP_OBJECT(lsp->arena,
 	    LSP_FIELD("range",
-		lsp_range(lsp, lsp->arena, lsp_text(lsp, error->loc.file),
-		    error->loc.row, error->loc.offset, MAX(len, (size_t)1))),
+		lsp_range(lsp, lsp->arena, lsp_text(lsp, error->loc.file), error->loc.row,
+		    error->loc.offset, MAX(len, (size_t)1))),
 	    LSP_FIELD("severity", value_int(1)),
 	    LSP_FIELD("code", value_string_c(rego_code_text(error->code))),
 	    LSP_FIELD("source", value_string_c("regent")),
-	    LSP_FIELD("message",
-		value_string(utf8_to_valid(lsp->arena, str_from_c(text)))));
+	    LSP_FIELD("message", value_string(utf8_to_valid(lsp->arena, str_from_c(text)))));
 }
 
 /* Publishes all diagnostics of one file. Each notification replaces the
  * previous one. */
 static void
-publish_file(struct lsp *lsp, const struct rego_errors *errors, const char *path,
-    struct buf *out)
+publish_file(struct lsp *lsp, const struct rego_errors *errors, const char *path, struct buf *out)
 {
-	struct value *list = arena_array(lsp->arena, errors->list.n,
-	    sizeof(*list));
+	struct value *list = arena_array(lsp->arena, errors->list.n, sizeof(*list));
 	size_t n = 0;
 
 	for (size_t i = 0; i < errors->list.n; i++)
@@ -153,8 +140,7 @@ void
 lsp_check(struct lsp *lsp, struct buf *out)
 {
 	struct rego_options options = *lsp->options;
-	struct rego_errors errors = { .limit = LSP_ERRORS_MAX,
-		.parse_limit = LSP_ERRORS_MAX };
+	struct rego_errors errors = { .limit = LSP_ERRORS_MAX, .parse_limit = LSP_ERRORS_MAX };
 	struct rego_policy *policy = NULL;
 	struct rego_source *sources;
 	size_t n;
@@ -176,8 +162,7 @@ lsp_check(struct lsp *lsp, struct buf *out)
 
 		if (path == NULL)
 			continue;
-		while (k < lsp->published.n &&
-		    strcmp(lsp->published.items[k], path) != 0)
+		while (k < lsp->published.n && strcmp(lsp->published.items[k], path) != 0)
 			k++;
 		if (k == lsp->published.n)
 			vec_push(&lsp->published, mem_memdup0(path, strlen(path)));
@@ -191,16 +176,15 @@ lsp_check(struct lsp *lsp, struct buf *out)
 static struct value
 initialize(struct lsp *lsp, struct value params, const char **error)
 {
-	static const char *const encodings[] = { "capabilities", "general",
-		"positionEncodings", NULL };
+	static const char *const encodings[] = { "capabilities", "general", "positionEncodings",
+		NULL };
 	static const char *const folders[] = { "workspaceFolders", NULL };
 	struct value offered = value_path_c(params, encodings);
 	struct value all = value_path_c(params, folders);
 	const struct value *root = value_object_find(params, "rootUri");
 	const char *path = NULL;
 	struct arena *arena = lsp->arena;
-	struct value yes = value_bool(true),
-		     *dot = arena_alloc(arena, sizeof(*dot));
+	struct value yes = value_bool(true), *dot = arena_alloc(arena, sizeof(*dot));
 
 	if (lsp->initialized) {
 		*error = "the server is already initialized";
@@ -222,19 +206,14 @@ initialize(struct lsp *lsp, struct value params, const char **error)
 		    LSP_FIELD("version", value_string_c(REGENT_VERSION)))),
 	    LSP_FIELD("capabilities",
 		LSP_OBJECT(arena,
-		    LSP_FIELD("positionEncoding",
-			value_string_c(lsp->utf8 ? "utf-8" : "utf-16")),
+		    LSP_FIELD("positionEncoding", value_string_c(lsp->utf8 ? "utf-8" : "utf-16")),
 		    LSP_FIELD("textDocumentSync",
 			LSP_OBJECT(arena, LSP_FIELD("openClose", yes),
-			    LSP_FIELD("change",
-				value_int(1)), /* full text synchronization */
+			    LSP_FIELD("change", value_int(1)), /* full text synchronization */
 			    LSP_FIELD("save", yes))),
 		    LSP_FIELD("completionProvider",
-			LSP_OBJECT(arena,
-			    LSP_FIELD("triggerCharacters",
-				value_array(dot, 1)))),
-		    LSP_FIELD("hoverProvider", yes),
-		    LSP_FIELD("definitionProvider", yes),
+			LSP_OBJECT(arena, LSP_FIELD("triggerCharacters", value_array(dot, 1)))),
+		    LSP_FIELD("hoverProvider", yes), LSP_FIELD("definitionProvider", yes),
 		    LSP_FIELD("referencesProvider", yes),
 		    LSP_FIELD("renameProvider",
 			LSP_OBJECT(arena, LSP_FIELD("prepareProvider", yes))),
@@ -248,9 +227,8 @@ update_text(struct lsp *lsp, struct value params, struct value text)
 {
 	static const char *const keys[] = { "textDocument", "uri", NULL };
 	struct value uri = value_path_c(params, keys);
-	const char *path = uri.tag != VALUE_STRING ?
-	    NULL :
-	    load_url_path(lsp->arena, value_str(uri));
+	const char *path = uri.tag != VALUE_STRING ? NULL :
+						     load_url_path(lsp->arena, value_str(uri));
 	struct lsp_file *file, new = { 0 };
 
 	if (path == NULL || text.tag != VALUE_STRING)
@@ -279,8 +257,7 @@ did_open(struct lsp *lsp, struct value params, const char **error)
 static struct value
 did_change(struct lsp *lsp, struct value params, const char **error)
 {
-	const struct value *changes = value_object_find(params,
-	    "contentChanges");
+	const struct value *changes = value_object_find(params, "contentChanges");
 	const struct value *text;
 
 	UNUSED(error);
@@ -309,8 +286,7 @@ did_close(struct lsp *lsp, struct value params, const char **error)
 	struct value uri = value_path_c(params, keys);
 
 	for (size_t i = 0; i < lsp->files.n; i++) {
-		if (uri.tag != VALUE_STRING ||
-		    !str_eq_c(value_str(uri), lsp->files.items[i].uri))
+		if (uri.tag != VALUE_STRING || !str_eq_c(value_str(uri), lsp->files.items[i].uri))
 			continue;
 		lsp_file_fini(&lsp->files.items[i]);
 		lsp->files.items[i] = vec_last(&lsp->files);
@@ -379,14 +355,11 @@ handle(struct lsp *lsp, struct value message, struct buf *out)
 		if (str_eq_c(value_str(*name), methods[i].name))
 			method = &methods[i];
 	if (method == NULL ||
-	    (!lsp->initialized && method->fn != initialize &&
-		method->fn != on_exit_notification)) {
+	    (!lsp->initialized && method->fn != initialize && method->fn != on_exit_notification)) {
 		if (id != NULL)
 			send_error(lsp, *id,
-			    method == NULL ? RPC_METHOD_NOT_FOUND :
-					     RPC_NOT_INITIALIZED,
-			    method == NULL ? "method not found" :
-					     "the server is not initialized",
+			    method == NULL ? RPC_METHOD_NOT_FOUND : RPC_NOT_INITIALIZED,
+			    method == NULL ? "method not found" : "the server is not initialized",
 			    out);
 		return;
 	}
@@ -395,13 +368,11 @@ handle(struct lsp *lsp, struct value message, struct buf *out)
 		lsp->symbols_arena = NULL;
 		lsp->changed = true;
 	}
-	result = method->fn(lsp, params == NULL ? VALUE_UNDEF : *params,
-	    &error);
+	result = method->fn(lsp, params == NULL ? VALUE_UNDEF : *params, &error);
 	if (id != NULL && error != NULL)
 		send_error(lsp, *id, RPC_REQUEST_FAILED, error, out);
 	else if (id != NULL)
-		send_result(lsp, *id, value_defined(result) ? result : VALUE_NIL,
-		    out);
+		send_result(lsp, *id, value_defined(result) ? result : VALUE_NIL, out);
 }
 
 /* Returns the Content-Length of a message, or -1 if the header is missing. */
@@ -410,8 +381,7 @@ read_length(struct str head)
 {
 	while (head.len > 0) {
 		const char *end = memchr(head.p, '\n', head.len);
-		size_t len = end == NULL ? head.len :
-					   (size_t)(end - head.p) + 1;
+		size_t len = end == NULL ? head.len : (size_t)(end - head.p) + 1;
 
 		if (len > strlen(HEADER_LENGTH) &&
 		    strncasecmp(head.p, HEADER_LENGTH, strlen(HEADER_LENGTH)) == 0)
@@ -441,14 +411,11 @@ handle_next(struct lsp *lsp, struct str *in, bool *ret_more, struct buf *out)
 	if (in->len - (size_t)end < (size_t)length)
 		return true;
 	arena_reset(lsp->arena);
-	if (value_from_json(lsp->arena, str_from(in->p + end, (size_t)length),
-		&json_limits_default, &message, &diag) == OK)
+	if (value_from_json(lsp->arena, str_from(in->p + end, (size_t)length), &json_limits_default,
+		&message, &diag) == OK)
 		handle(lsp, message, out);
 	else
-		send_error(lsp, VALUE_NIL, RPC_PARSE_ERROR,
-		    "the message is not valid "
-		    "JSON",
-		    out);
+		send_error(lsp, VALUE_NIL, RPC_PARSE_ERROR, "the message is not valid JSON", out);
 	end += (ptrdiff_t)length;
 	*in = str_from(in->p + end, in->len - (size_t)end);
 	*ret_more = !lsp->exited;

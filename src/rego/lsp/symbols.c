@@ -13,12 +13,10 @@
 struct indexer {
 	struct symbol_index *names;
 	struct arena *arena;
-	struct map
-	    rules; /* set of rule path prefixes, such as "data.authz.allow" */
+	struct map rules; /* set of rule path prefixes, such as "data.authz.allow" */
 	const struct symbol_file *file;
 	const struct ast_rule *rule; /* NULL outside of rules */
-	struct map
-	    declared; /* the rule's variables: name -> declaring term */
+	struct map declared; /* the rule's variables: name -> declaring term */
 	uint32_t n; /* sequence number of the current rule */
 };
 
@@ -52,8 +50,7 @@ is_name_part(const struct ast_term *term)
 static struct str
 constant_path(struct arena *arena, const struct ast_list *ref)
 {
-	struct str path = ref->items[0]->kind == TERM_VAR ? ref->items[0]->var :
-							    STR("");
+	struct str path = ref->items[0]->kind == TERM_VAR ? ref->items[0]->var : STR("");
 
 	for (size_t i = 1; i < ref->n && is_name_part(ref->items[i]); i++)
 		path = path_with(arena, path, value_str(ref->items[i]->scalar));
@@ -63,8 +60,8 @@ constant_path(struct arena *arena, const struct ast_list *ref)
 /* -- occurrences -- */
 
 static void
-record(struct indexer *r, const struct ast_loc *loc, enum symbol_kind kind,
-    struct str key, bool defines)
+record(struct indexer *r, const struct ast_loc *loc, enum symbol_kind kind, struct str key,
+    bool defines)
 {
 	struct symbol_occurrence occurrence = { .file = r->file->file,
 		.offset = loc->offset,
@@ -91,10 +88,9 @@ record_local(struct indexer *r, const struct ast_term *var)
 
 	if (var->var.len == 0 || var->var.p[0] == '$')
 		return; /* a wildcard */
-	key = str_from_c(arena_printf(r->arena, "%s:%u:" STR_FMT, r->file->file,
-	    r->n, STR_ARG(var->var)));
-	record(r, var->loc, SYMBOL_LOCAL, key,
-	    map_get(&r->declared, var->var) == var);
+	key = str_from_c(arena_printf(r->arena, "%s:%u:" STR_FMT, r->file->file, r->n,
+	    STR_ARG(var->var)));
+	record(r, var->loc, SYMBOL_LOCAL, key, map_get(&r->declared, var->var) == var);
 }
 
 /* Resolves a name that is not a local variable to a path. Returns "" if it is
@@ -118,17 +114,15 @@ resolve_name(struct indexer *r, struct str name, bool *ret_alias)
 
 /* Records the head of a ref. In `import data.a as b`, b is a separate symbol. */
 static void
-record_head(struct indexer *r, const struct ast_term *var, struct str path,
-    bool alias)
+record_head(struct indexer *r, const struct ast_term *var, struct str path, bool alias)
 {
-	struct str end = str_from(path.p + path.len -
-		MIN(path.len, var->var.len),
+	struct str end = str_from(path.p + path.len - MIN(path.len, var->var.len),
 	    MIN(path.len, var->var.len));
 
 	if (alias && !str_eq(end, var->var))
 		record(r, var->loc, SYMBOL_ALIAS,
-		    str_from_c(arena_printf(r->arena, "%s:" STR_FMT,
-			r->file->file, STR_ARG(var->var))),
+		    str_from_c(arena_printf(r->arena, "%s:" STR_FMT, r->file->file,
+			STR_ARG(var->var))),
 		    false);
 	else
 		record(r, var->loc, SYMBOL_PATH, path, false);
@@ -149,12 +143,10 @@ record_builtin(struct indexer *r, const struct ast_term *ref)
 }
 
 static void
-record_parts(struct indexer *r, const struct ast_list *ref, struct str path,
-    bool defines)
+record_parts(struct indexer *r, const struct ast_list *ref, struct str path, bool defines)
 {
 	for (size_t i = 1; i < ref->n && is_name_part(ref->items[i]); i++) {
-		path = path_with(r->arena, path,
-		    value_str(ref->items[i]->scalar));
+		path = path_with(r->arena, path, value_str(ref->items[i]->scalar));
 		record(r, ref->items[i]->loc, SYMBOL_PATH, path, defines);
 	}
 }
@@ -174,16 +166,15 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 	if (!map_has(&r->declared, head->var))
 		path = resolve_name(r, head->var, &alias);
 	/* A rule or import shadows a builtin of the same name, but not an operator. */
-	if (term->kind == TERM_REF && (path.len == 0 ||
-	    !str_eq(head->loc->text, head->var)) && record_builtin(r, term))
+	if (term->kind == TERM_REF && (path.len == 0 || !str_eq(head->loc->text, head->var)) &&
+	    record_builtin(r, term))
 		return true;
 	if (path.len == 0)
 		record_local(r, head);
 	else
 		record_head(r, head, path, alias);
 	if (term->kind == TERM_REF) {
-		struct ast_list rest = { term->list.items + 1,
-			term->list.n - 1 };
+		struct ast_list rest = { term->list.items + 1, term->list.n - 1 };
 
 		if (path.len > 0)
 			record_parts(r, &term->list, path, false);
@@ -213,8 +204,7 @@ find_declarations(struct ast_visitor *visitor, struct ast_expr *expr)
 	if (expr->kind == EXPR_SOME) {
 		for (size_t i = 0; i < expr->symbols.n; i++) {
 			struct ast_term *symbol = expr->symbols.items[i];
-			struct ast_list in = { symbol->list.items + 1,
-				symbol->list.n - 2 };
+			struct ast_list in = { symbol->list.items + 1, symbol->list.n - 2 };
 
 			if (symbol->kind == TERM_CALL && symbol->list.n > 2)
 				ast_walk_list(&inner, &in);
@@ -237,8 +227,7 @@ find_declarations(struct ast_visitor *visitor, struct ast_expr *expr)
 static void
 read_rule(struct indexer *r, struct ast_rule *rule)
 {
-	struct ast_visitor declarations = { .expr = find_declarations,
-		.ctx = r };
+	struct ast_visitor declarations = { .expr = find_declarations, .ctx = r };
 	struct ast_visitor args = { .term = declare, .ctx = r };
 	struct ast_visitor uses = { .term = visit_term, .ctx = r };
 	const struct ast_list *ref = &rule->head.ref->list;
@@ -279,25 +268,20 @@ read_file(struct indexer *r, const struct ast_module *module)
 	for (size_t i = 0; i < module->n_imports; i++) {
 		const struct ast_import *import = &module->imports[i];
 		const struct ast_list *ref = &import->path->list;
-		struct symbol_alias alias = { import->alias,
-			constant_path(r->arena, ref) };
+		struct symbol_alias alias = { import->alias, constant_path(r->arena, ref) };
 
-		if (!ast_is_var(ref->items[0], "data") &&
-		    !ast_is_var(ref->items[0], "input"))
+		if (!ast_is_var(ref->items[0], "data") && !ast_is_var(ref->items[0], "input"))
 			continue;
 		if (alias.name.len == 0)
-			alias.name = ref->n > 1 ?
-			    value_str(ref->items[ref->n - 1]->scalar) :
-			    ref->items[0]->var;
+			alias.name = ref->n > 1 ? value_str(ref->items[ref->n - 1]->scalar) :
+						  ref->items[0]->var;
 		avec_push(r->arena, &file.aliases, alias);
 	}
 	avec_push(r->arena, &r->names->files, file);
 	for (size_t i = 0; i < module->n_rules; i++) {
-		const struct ast_term *head =
-		    module->rules[i]->head.ref->list.items[0];
+		const struct ast_term *head = module->rules[i]->head.ref->list.items[0];
 
-		(void)map_put(&r->rules,
-		    path_with(r->arena, file.package, head->var),
+		(void)map_put(&r->rules, path_with(r->arena, file.package, head->var),
 		    module->rules[i]);
 	}
 }
@@ -309,23 +293,20 @@ read_module(struct indexer *r, const struct ast_module *module)
 	struct str path = STR("data");
 
 	for (size_t i = 1; i < package->n; i++) {
-		path = path_with(r->arena, path,
-		    value_str(package->items[i]->scalar));
-		record(r, package->items[i]->loc, SYMBOL_PATH, path,
-		    i + 1 == package->n);
+		path = path_with(r->arena, path, value_str(package->items[i]->scalar));
+		record(r, package->items[i]->loc, SYMBOL_PATH, path, i + 1 == package->n);
 	}
 	for (size_t i = 0; i < module->n_imports; i++) {
 		const struct ast_import *import = &module->imports[i];
 		const struct ast_list *ref = &import->path->list;
 
-		if (!ast_is_var(ref->items[0], "data") &&
-		    !ast_is_var(ref->items[0], "input"))
+		if (!ast_is_var(ref->items[0], "data") && !ast_is_var(ref->items[0], "input"))
 			continue;
 		record_parts(r, ref, ref->items[0]->var, false);
 		if (import->alias.len > 0)
 			record(r, &import->alias_loc, SYMBOL_ALIAS,
-			    str_from_c(arena_printf(r->arena, "%s:" STR_FMT,
-				module->file, STR_ARG(import->alias))),
+			    str_from_c(arena_printf(r->arena, "%s:" STR_FMT, module->file,
+				STR_ARG(import->alias))),
 			    true);
 	}
 	for (size_t i = 0; i < module->n_rules; i++)
@@ -353,13 +334,11 @@ sort_occurrences(struct symbol_index *names)
 	size_t n = 0;
 
 	if (names->list.n > 1)
-		qsort(names->list.items, names->list.n,
-		    sizeof(*names->list.items), occurrence_cmp);
+		qsort(names->list.items, names->list.n, sizeof(*names->list.items), occurrence_cmp);
 	for (size_t i = 0; i < names->list.n; i++) {
 		const struct symbol_occurrence *occurrence = &names->list.items[i];
 
-		if (n == 0 ||
-		    names->list.items[n - 1].offset != occurrence->offset ||
+		if (n == 0 || names->list.items[n - 1].offset != occurrence->offset ||
 		    strcmp(names->list.items[n - 1].file, occurrence->file) != 0)
 			names->list.items[n++] = *occurrence;
 	}
@@ -377,8 +356,8 @@ symbol_index_build(struct arena *arena, const struct rego_source *sources, size_
 
 	*ret = (struct symbol_index){ .arena = arena };
 	for (size_t i = 0; i < n; i++)
-		if (parse_module(arena, sources[i].file, sources[i].text,
-			sources[i].version, &modules[parsed], &errors) == OK)
+		if (parse_module(arena, sources[i].file, sources[i].text, sources[i].version,
+			&modules[parsed], &errors) == OK)
 			parsed++;
 	for (size_t i = 0; i < parsed; i++)
 		read_file(&r, modules[i]);
@@ -400,8 +379,7 @@ symbol_at(const struct symbol_index *names, const char *file, size_t offset)
 	for (size_t i = 0; i < names->list.n; i++) {
 		const struct symbol_occurrence *occurrence = &names->list.items[i];
 
-		if (strcmp(occurrence->file, file) != 0 ||
-		    occurrence->offset > offset)
+		if (strcmp(occurrence->file, file) != 0 || occurrence->offset > offset)
 			continue;
 		if (offset < occurrence->offset + occurrence->len)
 			return occurrence;
@@ -422,11 +400,9 @@ find_key(const struct symbol_index *names, struct str key, bool defines)
 }
 
 const struct symbol_occurrence *
-symbol_definition(const struct symbol_index *names,
-    const struct symbol_occurrence *occurrence)
+symbol_definition(const struct symbol_index *names, const struct symbol_occurrence *occurrence)
 {
-	const struct symbol_occurrence *found = find_key(names, occurrence->key,
-	    true);
+	const struct symbol_occurrence *found = find_key(names, occurrence->key, true);
 	struct str key = occurrence->key;
 
 	if (found != NULL || occurrence->kind == SYMBOL_BUILTIN)
@@ -434,8 +410,7 @@ symbol_definition(const struct symbol_index *names,
 	if (occurrence->kind == SYMBOL_LOCAL)
 		return find_key(names, key, false);
 	while (found == NULL && key.len > 0) {
-		while (key.len > 0 && key.p[key.len - 1] != '.' &&
-		    key.p[key.len - 1] != '[')
+		while (key.len > 0 && key.p[key.len - 1] != '.' && key.p[key.len - 1] != '[')
 			key.len--;
 		key.len -= key.len > 0;
 		found = find_key(names, key, true);

@@ -41,11 +41,11 @@ struct symbol_index {
 
 /* Builds the index, skipping modules that do not parse. The index is allocated
  * in `arena` and borrows the sources. */
-void symbol_index_build(struct arena *arena, const struct rego_source *sources,
-    size_t n, struct symbol_index *ret);
+void symbol_index_build(struct arena *arena, const struct rego_source *sources, size_t n,
+    struct symbol_index *ret);
 /* Returns the occurrence that contains or ends at byte `offset` of a file, or NULL. */
-const struct symbol_occurrence *symbol_at(const struct symbol_index *names,
-    const char *file, size_t offset);
+const struct symbol_occurrence *symbol_at(const struct symbol_index *names, const char *file,
+    size_t offset);
 /* Returns the symbol's first definition, or NULL. For a path inside a rule's
  * value, returns that rule. */
 const struct symbol_occurrence *symbol_definition(const struct symbol_index *names,
@@ -64,5 +64,5 @@ enum { COMPLETIONS_MAX = 500 };
 
 /* Computes the completions at the end of `before`, which is the text of `file`
  * up to the cursor. A completion replaces the last `*ret_prefix_len` bytes. */
-void symbol_complete(const struct symbol_index *names, const char *file,
-    struct str before, struct completion_list *ret, size_t *ret_prefix_len);
+void symbol_complete(const struct symbol_index *names, const char *file, struct str before,
+    struct completion_list *ret, size_t *ret_prefix_len);

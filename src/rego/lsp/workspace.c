@@ -29,12 +29,12 @@ lsp_reload_workspace(struct lsp *lsp)
 
 	arena_free(lsp->disk_arena);
 	lsp->disk_arena = errors.arena = arena_new();
-	lsp->load = (struct load){ .only_rego = true,
-		.ignore = hidden,
-		.n_ignore = ARRAY_LEN(hidden) };
+	lsp->load = (struct load){
+		.only_rego = true, .ignore = hidden, .n_ignore = ARRAY_LEN(hidden)
+	};
 	if (lsp->root != NULL)
-		IGNORE_RESULT(load_path(lsp->disk_arena, lsp->root, lsp->version,
-		    &lsp->load, &errors));
+		IGNORE_RESULT(load_path(lsp->disk_arena, lsp->root, lsp->version, &lsp->load,
+		    &errors));
 	lsp->changed = true;
 }
 
@@ -42,8 +42,7 @@ void
 lsp_file_set(struct lsp *lsp, struct lsp_file *file, struct str text)
 {
 	struct rego_errors errors = { .arena = arena_new() };
-	const struct rego_source source = { file->path, text, lsp->version,
-		false };
+	const struct rego_source source = { file->path, text, lsp->version, false };
 
 	buf_clear(&file->text);
 	buf_add_str(&file->text, text);
@@ -58,8 +57,8 @@ struct rego_source *
 lsp_sources(struct lsp *lsp, struct arena *arena, bool last_valid, size_t *ret_n)
 {
 	size_t n = 0;
-	struct rego_source *all = arena_array(arena,
-	    lsp->load.sources.n + lsp->files.n, sizeof(*all));
+	struct rego_source *all = arena_array(arena, lsp->load.sources.n + lsp->files.n,
+	    sizeof(*all));
 
 	for (size_t i = 0; i < lsp->load.sources.n; i++)
 		if (lsp_file(lsp, lsp->load.sources.items[i].file) == NULL)
@@ -68,8 +67,7 @@ lsp_sources(struct lsp *lsp, struct arena *arena, bool last_valid, size_t *ret_n
 		const struct lsp_file *file = &lsp->files.items[i];
 
 		all[n++] = (struct rego_source){ .file = file->path,
-			.text = buf_str(last_valid ? &file->last_valid :
-						     &file->text),
+			.text = buf_str(last_valid ? &file->last_valid : &file->text),
 			.version = lsp->version };
 	}
 	*ret_n = n;

@@ -30,8 +30,7 @@ join(struct var_uses *p, struct ast_list *ref)
 	const struct ast_list *replacement = &p->term->list;
 	struct ast_list joined = { .n = replacement->n + ref->n - 1 };
 
-	joined.items = arena_array(p->partial->arena, joined.n,
-	    sizeof(*joined.items));
+	joined.items = arena_array(p->partial->arena, joined.n, sizeof(*joined.items));
 	for (size_t i = 0; i < replacement->n; i++)
 		joined.items[i] = replacement->items[i];
 	for (size_t i = 1; i < ref->n; i++)
@@ -42,12 +41,12 @@ join(struct var_uses *p, struct ast_list *ref)
 /* Returns true if joining changes a lookup: in a `data` path, the number 2 also
  * matches the key "2". */
 static bool
-changes_lookup(const struct partial *p, const struct ast_term *ref,
-    const struct ast_list *keys)
+changes_lookup(const struct partial *p, const struct ast_term *ref, const struct ast_list *keys)
 {
 	for (size_t i = 0; ast_is_var(ref->list.items[0], "data") && i < keys->n; i++)
 		if (keys->items[i]->kind == TERM_SCALAR ?
-		    partial_key_is_numeric(keys->items[i]->scalar) : partial_is_exact(p))
+			partial_key_is_numeric(keys->items[i]->scalar) :
+			partial_is_exact(p))
 			return true;
 	return false;
 }
@@ -59,12 +58,10 @@ visit_term(struct ast_visitor *visitor, struct ast_term *term)
 
 	if (term->kind == TERM_REF && term->list.items[0]->kind == TERM_VAR &&
 	    str_eq(term->list.items[0]->var, p->var)) {
-		struct ast_list rest = { term->list.items + 1,
-			term->list.n - 1 };
+		struct ast_list rest = { term->list.items + 1, term->list.n - 1 };
 
 		p->all++;
-		p->fixed |= p->term->kind != TERM_REF ||
-		    changes_lookup(p->partial, p->term, &rest);
+		p->fixed |= p->term->kind != TERM_REF || changes_lookup(p->partial, p->term, &rest);
 		ast_walk_list(visitor, &rest);
 		if (p->replace)
 			join(p, &term->list);
@@ -86,8 +83,7 @@ is_strict_use(const struct ast_term *term, struct str var)
 
 	if (term->kind == TERM_VAR)
 		return str_eq(term->var, var);
-	if (term->kind == TERM_REF || term->kind == TERM_ARRAY ||
-	    term->kind == TERM_CALL)
+	if (term->kind == TERM_REF || term->kind == TERM_ARRAY || term->kind == TERM_CALL)
 		for (size_t i = 0; i < term->list.n && !found; i++)
 			found = is_strict_use(term->list.items[i], var);
 	return found;
@@ -112,8 +108,9 @@ visit_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static void
 count_uses(struct var_uses *p, struct ast_expr *expr)
 {
-	struct ast_visitor visitor = { .term = visit_term, .expr = visit_expr,
-		.ctx = p, .no_constants = true };
+	struct ast_visitor visitor = {
+		.term = visit_term, .expr = visit_expr, .ctx = p, .no_constants = true
+	};
 	size_t before = p->all;
 
 	ast_walk_expr(&visitor, expr);
@@ -122,14 +119,12 @@ count_uses(struct var_uses *p, struct ast_expr *expr)
 	if (expr->kind == EXPR_TERM) {
 		p->strict += is_strict_use(expr->term, p->var);
 	} else if (expr->kind == EXPR_CALL) {
-		const struct ast_term *last =
-		    expr->call.items[expr->call.n - 1];
+		const struct ast_term *last = expr->call.items[expr->call.n - 1];
 
 		for (size_t i = 1; i < expr->call.n; i++)
 			p->strict += is_strict_use(expr->call.items[i], p->var);
 		/* The variable may be the call's output. */
-		if (!partial_is_eq(expr) && last->kind == TERM_VAR &&
-		    str_eq(last->var, p->var) &&
+		if (!partial_is_eq(expr) && last->kind == TERM_VAR && str_eq(last->var, p->var) &&
 		    partial_has_output(p->partial, expr))
 			p->fixed = true;
 	}
@@ -141,16 +136,15 @@ has_wildcard(struct arena *arena, struct ast_term *term)
 	struct var_set vars = { 0 };
 
 	vars_collect_term(arena, &vars, 0, term);
-	VAR_SET_EACH(e, &vars)
-	if (var_is_wildcard(e->var))
-		return true;
+	VAR_SET_EACH (e, &vars)
+		if (var_is_wildcard(e->var))
+			return true;
 	return false;
 }
 
 /* Returns the term that the expression binds to `*ret_var`, or NULL. */
 static struct ast_term *
-bound_term(struct partial *p, const struct ast_expr *expr, size_t side,
-    struct ast_term **ret_var)
+bound_term(struct partial *p, const struct ast_expr *expr, size_t side, struct ast_term **ret_var)
 {
 	const struct ast_list *call = &expr->call;
 	struct ast_term *term;
@@ -175,7 +169,7 @@ shares_any(struct arena *arena, const struct ast_expr *expr, const struct var_se
 	struct var_set own = { 0 };
 
 	vars_collect_expr(arena, &own, VARS_SKIP_CALL_HEAD, expr);
-	VAR_SET_EACH(e, &own) {
+	VAR_SET_EACH (e, &own) {
 		if (var_set_has(vars, e->var))
 			return true;
 	}
@@ -195,7 +189,7 @@ stays_safe(struct partial *p, const struct ast_body *body, size_t at, size_t to,
 		return true;
 	vars_collect_body(p->scratch, &bound, VARS_SAFETY,
 	    &(struct ast_body){ body->exprs, MIN(at, to) });
-	VAR_SET_EACH(e, inner) {
+	VAR_SET_EACH (e, inner) {
 		if (var_set_has(&bound, e->var))
 			var_set_remove(inner, e->var);
 	}
@@ -216,8 +210,8 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 	size_t first = 0; /* The index of the first use. */
 
 	if (term == NULL || var->kind != TERM_VAR ||
-	    (term->kind != TERM_SCALAR && term->kind != TERM_VAR &&
-		term->kind != TERM_REF && term->kind != TERM_CALL) ||
+	    (term->kind != TERM_SCALAR && term->kind != TERM_VAR && term->kind != TERM_REF &&
+		term->kind != TERM_CALL) ||
 	    var_is_root(var->var) || var_set_has(kept, var->var))
 		return false;
 	arena_reset(p->scratch);
@@ -231,20 +225,18 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 		first += uses.all == 0;
 	}
 	if (uses.fixed || uses.strict == 0 ||
-	    partial_size(term) >
-		(uses.all > 1 ? COPIED_NODES_MAX : MOVED_NODES_MAX))
+	    partial_size(term) > (uses.all > 1 ? COPIED_NODES_MAX : MOVED_NODES_MAX))
 		return false;
 	/* Moving the term up would turn an iteration into a lookup, which converts
 	 * numeric keys. */
 	if (first < at && partial_is_exact(p))
 		return false;
-	if (uses.all > 1 &&
-	    (term->kind == TERM_CALL || has_wildcard(p->scratch, term)))
+	if (uses.all > 1 && (term->kind == TERM_CALL || has_wildcard(p->scratch, term)))
 		return false;
 	/* The variables of a closure must be bound before it. */
 	if (uses.all > uses.strict && !term_is_ground(term))
 		return false;
-	VAR_SET_EACH(e, &inner) {
+	VAR_SET_EACH (e, &inner) {
 		if (var_is_root(e->var) || var_set_has(given, e->var))
 			var_set_remove(&inner, e->var);
 	}
@@ -258,8 +250,8 @@ try_side(struct partial *p, struct ast_body *body, size_t at, size_t side,
 }
 
 void
-partial_propagate_copies(struct partial *p, struct ast_body *body,
-    const struct var_set *kept, const struct var_set *given)
+partial_propagate_copies(struct partial *p, struct ast_body *body, const struct var_set *kept,
+    const struct var_set *given)
 {
 	uint64_t cost = (uint64_t)body->n * body->n * FUEL_PER_PAIR;
 	size_t before;

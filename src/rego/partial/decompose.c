@@ -20,16 +20,14 @@ value_under(struct partial *p, const struct ast_term *object, struct value key)
 		return value_defined(v) ? partial_constant(p, v) : NULL;
 	}
 	for (size_t i = 0; i < object->object.n; i++)
-		if (partial_value(p, object->object.pairs[i].key, &v) &&
-		    value_eq(v, key))
+		if (partial_value(p, object->object.pairs[i].key, &v) && value_eq(v, key))
 			return object->object.pairs[i].val;
 	return NULL;
 }
 
 /* Expands `[x, 1] = [a, b]` to `x = a; 1 = b`. */
 static bool
-match_members(struct partial *p, const struct partial_side *side,
-    struct partial_branches *ret)
+match_members(struct partial *p, const struct partial_side *side, struct partial_branches *ret)
 {
 	const struct ast_term *a = side->term, *b = side->other;
 	enum value_tag shape = partial_shape(a);
@@ -40,12 +38,11 @@ match_members(struct partial *p, const struct partial_side *side,
 		return false;
 	if (shape != partial_shape(b))
 		return true; /* The shapes differ, so there is no solution. */
-	if (shape == VALUE_SET || (a->kind == TERM_OBJECT &&
-	    b->kind == TERM_OBJECT && !partial_spend(p, n * n)))
+	if (shape == VALUE_SET ||
+	    (a->kind == TERM_OBJECT && b->kind == TERM_OBJECT && !partial_spend(p, n * n)))
 		return false;
 	if (n != partial_n_members(b))
-		return shape == VALUE_ARRAY || a->kind == TERM_SCALAR ||
-		    b->kind == TERM_SCALAR;
+		return shape == VALUE_ARRAY || a->kind == TERM_SCALAR || b->kind == TERM_SCALAR;
 	branch.exprs = arena_array(p->arena, n, sizeof(*branch.exprs));
 	for (size_t i = 0; i < n; i++) {
 		struct ast_pair own = partial_member(p, a, i);
@@ -69,8 +66,7 @@ match_members(struct partial *p, const struct partial_side *side,
 
 /* Expands `[a, b][i]` to the branches `i = 0; a` and `i = 1; b`. */
 static bool
-select_member(struct partial *p, const struct partial_side *side,
-    struct partial_branches *ret)
+select_member(struct partial *p, const struct partial_side *side, struct partial_branches *ret)
 {
 	const struct ast_list *ref = &side->term->list;
 	size_t n = partial_n_members(ref->items[0]);
@@ -82,10 +78,9 @@ select_member(struct partial *p, const struct partial_side *side,
 		struct ast_pair member = partial_member(p, ref->items[0], i);
 		struct ast_body *branch = partial_add_branch(p, ret, 2);
 
-		partial_add(branch, partial_equation(p, side->expr, ref->items[1],
-		    member.key));
-		partial_add(branch, partial_replace_side(p, side,
-		    partial_ref(p, member.val, ref, 2)));
+		partial_add(branch, partial_equation(p, side->expr, ref->items[1], member.key));
+		partial_add(branch,
+		    partial_replace_side(p, side, partial_ref(p, member.val, ref, 2)));
 	}
 	return true;
 }
@@ -96,8 +91,7 @@ select_member(struct partial *p, const struct partial_side *side,
  * enumerates `data.roles[x]` for an unknown x, so that the residual does not
  * need the data. */
 static bool
-split_known_side(struct partial *p, const struct partial_side *side,
-    struct partial_branches *ret)
+split_known_side(struct partial *p, const struct partial_side *side, struct partial_branches *ret)
 {
 	const struct ast_list *original = &side->term->list;
 	struct ast_term *term = side->term, *value;
@@ -105,16 +99,16 @@ split_known_side(struct partial *p, const struct partial_side *side,
 
 	if (term->kind == TERM_REF && p->options->enumerates) {
 		term = ast_copy_term(p->arena, term);
-		keys.exprs = arena_array(p->arena, original->n,
-		    sizeof(*keys.exprs));
+		keys.exprs = arena_array(p->arena, original->n, sizeof(*keys.exprs));
 		for (size_t i = 1; i < original->n; i++) {
 			if (partial_term_is_known(p, original->items[i]))
 				continue;
 			if (partial_is_exact(p) && partial_lookup_converts(p, original, i))
 				return false;
 			term->list.items[i] = partial_new_var(p);
-			partial_add(&keys, partial_equation(p, side->expr,
-			    original->items[i], term->list.items[i]));
+			partial_add(&keys,
+			    partial_equation(p, side->expr, original->items[i],
+				term->list.items[i]));
 		}
 	}
 	if (!partial_term_is_known(p, term))
@@ -128,8 +122,7 @@ split_known_side(struct partial *p, const struct partial_side *side,
 }
 
 static bool
-decompose_side(struct partial *p, const struct partial_side *side,
-    struct partial_branches *ret)
+decompose_side(struct partial *p, const struct partial_side *side, struct partial_branches *ret)
 {
 	const struct ast_term *term = side->term;
 
@@ -147,8 +140,7 @@ decompose_side(struct partial *p, const struct partial_side *side,
 }
 
 bool
-partial_decompose(struct partial *p, const struct ast_expr *expr,
-    struct partial_branches *ret)
+partial_decompose(struct partial *p, const struct ast_expr *expr, struct partial_branches *ret)
 {
 	struct partial_side side;
 

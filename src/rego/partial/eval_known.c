@@ -20,8 +20,8 @@ partial_is_large(struct value v)
 /* Runs an expression and returns its solutions as the values of `outputs`.
  * Returns false if they are unavailable. */
 static bool
-run(struct partial *p, struct arena *arena, struct ast_expr *expr,
-    const struct var_set *outputs, struct vm_rows *ret)
+run(struct partial *p, struct arena *arena, struct ast_expr *expr, const struct var_set *outputs,
+    struct vm_rows *ret)
 {
 	struct rego_errors ignored = { .arena = arena };
 	struct compiled_query query = { .body = { &expr, 1 } };
@@ -32,8 +32,8 @@ run(struct partial *p, struct arena *arena, struct ast_expr *expr,
 	if (!partial_spend(p, PARTIAL_SUBQUERY_FUEL))
 		return false;
 	query.vars = arena_zalloc(arena, outputs->n * sizeof(*query.vars));
-	VAR_SET_EACH(o, outputs)
-	query.vars[query.n_vars++].var = o->var;
+	VAR_SET_EACH (o, outputs)
+		query.vars[query.n_vars++].var = o->var;
 	if (plan_query(p->plan, arena, &query, &func, &ignored) != OK)
 		return false;
 	p->eval.fuel_used = &used;
@@ -64,8 +64,7 @@ partial_eval_ref(struct partial *p, struct ast_term *ref, struct value *ret)
 
 	if (known == NULL) {
 		(void)var_set_add(p->arena, &outputs, var->var);
-		if (!run(p, p->arena, partial_equation(p, NULL, var, ref), &outputs,
-		    &rows))
+		if (!run(p, p->arena, partial_equation(p, NULL, var, ref), &outputs, &rows))
 			return false;
 		known = arena_alloc(p->arena, sizeof(*known));
 		*known = rows.list.n == 0 ? VALUE_UNDEF : rows.list.items[0].values[0];
@@ -79,31 +78,30 @@ partial_eval_ref(struct partial *p, struct ast_term *ref, struct value *ret)
 
 /* Evaluates `true`, `1 = 2` and similar without the VM. Most branches end in these. */
 static bool
-compare_constants(struct partial *p, const struct ast_expr *expr,
-    struct partial_branches *ret)
+compare_constants(struct partial *p, const struct ast_expr *expr, struct partial_branches *ret)
 {
 	struct partial_side side;
 
-	if (expr->n_with > 0 || !partial_side(expr, 0, &side) ||
-	    side.term->kind != TERM_SCALAR || value_is_collection(side.term->scalar) ||
+	if (expr->n_with > 0 || !partial_side(expr, 0, &side) || side.term->kind != TERM_SCALAR ||
+	    value_is_collection(side.term->scalar) ||
 	    (side.other != NULL && side.other->kind != TERM_SCALAR))
 		return false;
-	if (expr->negated != (side.other == NULL ? side.term->scalar.tag != VALUE_FALSE :
-	    value_eq(side.term->scalar, side.other->scalar)))
+	if (expr->negated !=
+	    (side.other == NULL ? side.term->scalar.tag != VALUE_FALSE :
+				  value_eq(side.term->scalar, side.other->scalar)))
 		(void)partial_add_branch(p, ret, 0);
 	return true;
 }
 
 /* Evaluates the common form `x = data.a.b` through the cache. */
 static bool
-eval_document(struct partial *p, const struct ast_expr *expr,
-    struct partial_branches *ret)
+eval_document(struct partial *p, const struct ast_expr *expr, struct partial_branches *ret)
 {
 	struct partial_side side;
 	struct value v;
 
-	for (size_t i = 0; !expr->negated && expr->n_with == 0 &&
-	    partial_side(expr, i, &side); i++) {
+	for (size_t i = 0; !expr->negated && expr->n_with == 0 && partial_side(expr, i, &side);
+	     i++) {
 		const struct ast_list *ref = &side.term->list;
 
 		if (side.term->kind != TERM_REF || ref->items[0]->kind != TERM_VAR ||
@@ -138,8 +136,7 @@ is_used_later(struct partial *p, struct str var, const struct partial_goal *goal
     const struct ast_head *head)
 {
 	struct var_search m = { var, false };
-	struct ast_visitor visitor = { .term = find_var, .ctx = &m,
-		.no_constants = true };
+	struct ast_visitor visitor = { .term = find_var, .ctx = &m, .no_constants = true };
 
 	for (; goals != NULL && !m.found && partial_spend(p, 1); goals = goals->next)
 		ast_walk_expr(&visitor, (struct ast_expr *)goals->expr);
@@ -168,7 +165,7 @@ drop_duplicates(struct partial *p, struct vm_rows *rows, size_t n_outputs)
 			break;
 		(void)var_set_add(p->subquery_arena, &seen,
 		    str_from_c(print_term_to_arena(p->subquery_arena,
-		    &(struct ast_term){ .kind = TERM_SCALAR, .scalar = row })));
+			&(struct ast_term){ .kind = TERM_SCALAR, .scalar = row })));
 		if (seen.n > n)
 			rows->list.items[n++] = rows->list.items[i];
 	}
@@ -176,9 +173,8 @@ drop_duplicates(struct partial *p, struct vm_rows *rows, size_t n_outputs)
 }
 
 bool
-partial_eval_known(struct partial *p, struct ast_expr *expr,
-    const struct partial_goal *goals, const struct ast_head *head,
-    struct partial_branches *ret)
+partial_eval_known(struct partial *p, struct ast_expr *expr, const struct partial_goal *goals,
+    const struct ast_head *head, struct partial_branches *ret)
 {
 	struct var_set vars = { 0 }, outputs = { 0 };
 	/* Evaluate in a temporary arena, unless a trace refers to the values. */
@@ -189,7 +185,7 @@ partial_eval_known(struct partial *p, struct ast_expr *expr,
 		return true;
 	if (!expr->negated && (expr->kind == EXPR_TERM || expr->kind == EXPR_CALL))
 		vars_collect_expr(p->arena, &vars, VARS_SAFETY, expr);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		if (partial_is_free(p, e->var) && !var_is_wildcard(e->var) &&
 		    is_used_later(p, e->var, goals, head))
 			(void)var_set_add(p->arena, &outputs, e->var);
@@ -204,13 +200,14 @@ partial_eval_known(struct partial *p, struct ast_expr *expr,
 	for (size_t i = 0; i < rows.list.n; i++) {
 		struct ast_body *branch = partial_add_branch(p, ret, outputs.n);
 
-		VAR_SET_EACH(o, &outputs) {
+		VAR_SET_EACH (o, &outputs) {
 			struct value v = rows.list.items[i].values[branch->n];
 
 			if (!partial_spend(p, value_total_size(v)))
 				return false;
-			partial_add(branch, partial_equation(p, expr, partial_var(p, o->var),
-			    partial_constant(p, value_copy(p->arena, v))));
+			partial_add(branch,
+			    partial_equation(p, expr, partial_var(p, o->var),
+				partial_constant(p, value_copy(p->arena, v))));
 		}
 	}
 	return true;

@@ -26,8 +26,7 @@ struct rule_use {
 
 /* Returns true if the default value could satisfy the reference. */
 static bool
-default_counts(struct partial *p, const struct rule_use *m,
-    const struct ast_rule *rule)
+default_counts(struct partial *p, const struct rule_use *m, const struct ast_rule *rule)
 {
 	struct value v, other;
 
@@ -67,8 +66,7 @@ add_rule(struct partial *p, struct rule_use *m, struct ast_rule *rule)
 /* Adds the rules at and below the node that the first `i` parts of the ref lead
  * to. The longest rule path bounds the recursion. */
 static bool
-add_rules(struct partial *p, struct rule_use *m, const struct rule_node *node,
-    size_t i)
+add_rules(struct partial *p, struct rule_use *m, const struct rule_node *node, size_t i)
 {
 	bool can = partial_spend(p, node->n_rules + 1);
 	struct value key;
@@ -82,8 +80,7 @@ add_rules(struct partial *p, struct rule_use *m, const struct rule_node *node,
 		return node == NULL || add_rules(p, m, node, i + 1);
 	}
 	for (size_t k = 0; can && k < node->n_children; k++)
-		can = node->children[k]->hidden ||
-		    add_rules(p, m, node->children[k], i + 1);
+		can = node->children[k]->hidden || add_rules(p, m, node->children[k], i + 1);
 	return can;
 }
 
@@ -95,8 +92,8 @@ cannot_conflict(const struct partial_rules *rules)
 		const struct ast_term *first = rules->items[0]->head.value;
 
 		if (rules->items[i]->path.n != rules->items[0]->path.n ||
-		    (value == NULL) != (first == NULL) || (value != NULL &&
-		    (value->kind != TERM_SCALAR || !term_eq(value, first))))
+		    (value == NULL) != (first == NULL) ||
+		    (value != NULL && (value->kind != TERM_SCALAR || !term_eq(value, first))))
 			return false;
 	}
 	return true;
@@ -111,33 +108,32 @@ struct matches {
 };
 
 static void
-match(struct partial *p, const struct rule_use *m, struct ast_term *requested,
-    struct ast_term *own, struct matches *ret)
+match(struct partial *p, const struct rule_use *m, struct ast_term *requested, struct ast_term *own,
+    struct matches *ret)
 {
 	/* The VM binds a requested key before the body, which then looks it up. */
 	bool bound = requested->kind == TERM_SCALAR ||
 	    (partial_is_exact(p) && !partial_has_free(p, requested));
-	bool early = bound && (own->kind == TERM_VAR || own->kind == TERM_SCALAR ||
-	    partial_is_exact(p));
+	bool early = bound &&
+	    (own->kind == TERM_VAR || own->kind == TERM_SCALAR || partial_is_exact(p));
 
 	partial_add(early ? &ret->before : &ret->after,
 	    partial_equation(p, m->expr, requested, own));
 }
 
 static void
-inline_rule(struct partial *p, const struct rule_use *m,
-    const struct ast_rule *rule, struct partial_branches *ret)
+inline_rule(struct partial *p, const struct rule_use *m, const struct ast_rule *rule,
+    struct partial_branches *ret)
 {
 	size_t at = rule->path.n, room = at + m->args.n + 2;
-	struct matches all = {
-		{ arena_array(p->arena, room, sizeof(struct ast_expr *)), 0 },
+	struct matches all = { { arena_array(p->arena, room, sizeof(struct ast_expr *)), 0 },
 		{ arena_array(p->arena, room, sizeof(struct ast_expr *)), 0 } };
 	struct ast_term *value = rule->head.value;
 	struct ast_body *branch = partial_add_branch(p, ret, room + rule->body.n);
 
 	for (size_t i = 0; i < m->args.n; i++)
-		partial_add(&all.before, partial_equation(p, m->expr,
-		    rule->head.args.items[i], m->args.items[i]));
+		partial_add(&all.before,
+		    partial_equation(p, m->expr, rule->head.args.items[i], m->args.items[i]));
 	for (size_t i = 1; i < at; i++)
 		if (rule->path.items[i]->kind != TERM_SCALAR ||
 		    !term_eq(rule->path.items[i], m->ref->items[i]))
@@ -150,9 +146,10 @@ inline_rule(struct partial *p, const struct rule_use *m,
 	partial_add_all(branch, &all.before);
 	partial_add_all(branch, &rule->body);
 	partial_add_all(branch, &all.after);
-	partial_add(branch, m->side != NULL ? partial_replace_side(p, m->side, value) :
-	    m->result != NULL ? partial_equation(p, m->expr, m->result, value) :
-				partial_term_expr(p, m->expr, value));
+	partial_add(branch,
+	    m->side != NULL	  ? partial_replace_side(p, m->side, value) :
+		m->result != NULL ? partial_equation(p, m->expr, m->result, value) :
+				    partial_term_expr(p, m->expr, value));
 }
 
 static bool
@@ -161,10 +158,8 @@ inline_rules(struct partial *p, struct rule_use *m, struct partial_branches *ret
 	if (!p->options->inlines || p->kept.n > PARTIAL_EXPRS_MAX ||
 	    arena_bytes(p->arena) - p->bytes_before > PARTIAL_INLINED_MAX ||
 	    !ast_is_var(m->ref->items[0], "data") || partial_is_preserved(p, m->ref) ||
-	    !partial_is_virtual(p, m->ref) ||
-	    !add_rules(p, m, p->plan->compiled->root, 1) ||
-	    (partial_is_exact(p) && !cannot_conflict(&m->rules)) ||
-	    m->rules.n > ret->max)
+	    !partial_is_virtual(p, m->ref) || !add_rules(p, m, p->plan->compiled->root, 1) ||
+	    (partial_is_exact(p) && !cannot_conflict(&m->rules)) || m->rules.n > ret->max)
 		return false;
 	for (size_t i = 0; i < m->rules.n; i++)
 		inline_rule(p, m, partial_fresh_rule(p, m->rules.items[i]), ret);
@@ -173,22 +168,22 @@ inline_rules(struct partial *p, struct rule_use *m, struct partial_branches *ret
 }
 
 bool
-partial_inline_ref(struct partial *p, const struct partial_side *side,
-    struct partial_branches *ret)
+partial_inline_ref(struct partial *p, const struct partial_side *side, struct partial_branches *ret)
 {
-	struct rule_use m = { .expr = side->expr, .side = side,
-		.ref = &side->term->list, .result = side->other };
+	struct rule_use m = {
+		.expr = side->expr, .side = side, .ref = &side->term->list, .result = side->other
+	};
 
 	return inline_rules(p, &m, ret);
 }
 
 bool
-partial_inline_call(struct partial *p, const struct ast_expr *expr,
-    struct partial_branches *ret)
+partial_inline_call(struct partial *p, const struct ast_expr *expr, struct partial_branches *ret)
 {
 	const struct ast_list *call = &expr->call;
-	struct rule_use m = { .expr = expr, .ref = &call->items[0]->list,
-		.args = { call->items + 1, call->n - 1 } };
+	struct rule_use m = {
+		.expr = expr, .ref = &call->items[0]->list, .args = { call->items + 1, call->n - 1 }
+	};
 
 	if (partial_has_output(p, expr))
 		m.result = m.args.items[--m.args.n];

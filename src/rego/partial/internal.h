@@ -7,12 +7,7 @@
 #include "rego/plan/plan.h"
 #include "rego/vm/vm.h"
 
-enum partial_state {
-	PARTIAL_UNSEEN,
-	PARTIAL_IN_PROGRESS,
-	PARTIAL_KNOWN,
-	PARTIAL_UNKNOWN
-};
+enum partial_state { PARTIAL_UNSEEN, PARTIAL_IN_PROGRESS, PARTIAL_KNOWN, PARTIAL_UNKNOWN };
 
 /* A linked list of the expressions that remain on a branch. Branches share
  * their tails. */
@@ -85,9 +80,8 @@ bool partial_lookup_converts(struct partial *p, const struct ast_list *ref, size
 
 /* Initializes the evaluator. `query` limits the analysis of `with` targets to
  * the rules that it reaches; NULL analyzes all rules. */
-void partial_init(struct partial *p, const struct plan *plan,
-    const struct partial_options *options, struct ast_body *query,
-    struct arena *arena);
+void partial_init(struct partial *p, const struct plan *plan, const struct partial_options *options,
+    struct ast_body *query, struct arena *arena);
 
 /* Frees the working memory outside the caller's arena. */
 void partial_fini(struct partial *p);
@@ -103,8 +97,8 @@ typedef bool partial_node_fn(const struct rule_node *node, void *ctx);
 
 /* Calls `fn` for each node that the ref may refer to. Returns false if `fn`
  * stopped it. */
-bool partial_each_node(const struct partial *p, const struct ast_list *ref,
-    partial_node_fn *fn, void *ctx);
+bool partial_each_node(const struct partial *p, const struct ast_list *ref, partial_node_fn *fn,
+    void *ctx);
 
 struct partial_rules {
 	struct ast_rule **items;
@@ -112,8 +106,8 @@ struct partial_rules {
 };
 /* Returns the rules that the refs and the body, which may be NULL, refer to
  * transitively. */
-struct partial_rules partial_reachable_rules(const struct partial *p,
-    const struct ast_list *refs, size_t n, struct ast_body *body);
+struct partial_rules partial_reachable_rules(const struct partial *p, const struct ast_list *refs,
+    size_t n, struct ast_body *body);
 
 /* Returns true if the last operand of the call is its single output. */
 bool partial_has_output(const struct partial *p, const struct ast_expr *call);
@@ -142,11 +136,11 @@ struct ast_term *partial_var(struct partial *p, struct str name);
 struct ast_term *partial_new_var(struct partial *p);
 /* Returns `head` followed by the parts of `ref` from `from` on, or `head` if
  * there are none. */
-struct ast_term *partial_ref(struct partial *p, struct ast_term *head,
-    const struct ast_list *ref, size_t from);
+struct ast_term *partial_ref(struct partial *p, struct ast_term *head, const struct ast_list *ref,
+    size_t from);
 /* Creates `a = b` at the location of `at`, which may be NULL. */
-struct ast_expr *partial_equation(struct partial *p, const struct ast_expr *at,
-    struct ast_term *a, struct ast_term *b);
+struct ast_expr *partial_equation(struct partial *p, const struct ast_expr *at, struct ast_term *a,
+    struct ast_term *b);
 
 /* Creates an expression of one term at the location of `at`, which may be NULL. */
 struct ast_expr *partial_term_expr(struct partial *p, const struct ast_expr *at,
@@ -164,12 +158,11 @@ struct partial_side {
 /* Gets side `i` of an expression. Returns false if there is none. */
 bool partial_side(const struct ast_expr *expr, size_t i, struct partial_side *ret);
 /* Returns a new expression with `term` on that side. */
-struct ast_expr *partial_replace_side(struct partial *p,
-    const struct partial_side *side, struct ast_term *term);
+struct ast_expr *partial_replace_side(struct partial *p, const struct partial_side *side,
+    struct ast_term *term);
 
 /* Converts a term to a value. Returns false if it is not constant. */
-bool partial_value(struct partial *p, const struct ast_term *term,
-    struct value *ret);
+bool partial_value(struct partial *p, const struct ast_term *term, struct value *ret);
 /* Returns true if the term consists only of constants and variables. */
 bool partial_is_plain(const struct ast_term *term);
 /* Returns the number of AST nodes in a term. A value counts as one. */
@@ -180,8 +173,7 @@ enum value_tag partial_shape(const struct ast_term *term);
 size_t partial_n_members(const struct ast_term *term);
 
 /* Returns the key and the value of member `i` of a collection literal. */
-struct ast_pair partial_member(struct partial *p, const struct ast_term *term,
-    size_t i);
+struct ast_pair partial_member(struct partial *p, const struct ast_term *term, size_t i);
 
 /* Returns true if the variable is neither bound nor deferred. */
 bool partial_is_free(const struct partial *p, struct str var);
@@ -259,9 +251,8 @@ bool partial_spend(struct partial *p, uint64_t steps);
 
 /* Evaluates a known expression, with one branch per solution. Only the
  * variables that `head` or the goals use are bound. */
-bool partial_eval_known(struct partial *p, struct ast_expr *expr,
-    const struct partial_goal *goals, const struct ast_head *head,
-    struct partial_branches *ret);
+bool partial_eval_known(struct partial *p, struct ast_expr *expr, const struct partial_goal *goals,
+    const struct ast_head *head, struct partial_branches *ret);
 /* Evaluates a known ground ref, whose value may be undefined. Results are
  * cached, since many branches read the same documents. Returns false if the
  * value is unavailable. */
@@ -283,22 +274,19 @@ bool partial_inline_call(struct partial *p, const struct ast_expr *expr,
     struct partial_branches *ret);
 
 /* Expands a negation, including the compiled forms of `and` and `or`. */
-bool partial_not(struct partial *p, const struct ast_expr *expr,
-    struct partial_branches *ret);
+bool partial_not(struct partial *p, const struct ast_expr *expr, struct partial_branches *ret);
 
 /* Unrolls an `every` over a known domain. */
-bool partial_every(struct partial *p, const struct ast_expr *expr,
-    struct partial_branches *ret);
+bool partial_every(struct partial *p, const struct ast_expr *expr, struct partial_branches *ret);
 
 /* copy_propagation.c */
 
 /* Removes variables that only copy a term, except those in `kept`. Those in
  * `given` are bound before the body. */
-void partial_propagate_copies(struct partial *p, struct ast_body *body,
-    const struct var_set *kept, const struct var_set *given);
+void partial_propagate_copies(struct partial *p, struct ast_body *body, const struct var_set *kept,
+    const struct var_set *given);
 
 /* optimize_rules.c */
 
 /* Appends the cases as rules, without duplicates. */
-void partial_write(struct partial *p, const struct partial_cases *cases,
-    struct buf *out);
+void partial_write(struct partial *p, const struct partial_cases *cases, struct buf *out);

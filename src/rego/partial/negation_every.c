@@ -47,8 +47,7 @@ multiply(struct partial *p, const struct factors *all, struct partial_branches *
 /* Solves a nested body. Returns false if it is nested too deeply or evaluation
  * has stopped. */
 static bool
-solve_inside(struct partial *p, const struct ast_body *body,
-    struct partial_cases *ret)
+solve_inside(struct partial *p, const struct ast_body *body, struct partial_cases *ret)
 {
 	if (p->nested >= PARTIAL_DEPTH_MAX)
 		return false;
@@ -77,8 +76,7 @@ negated_body(struct partial *p, const struct ast_expr *expr)
 
 /* Expands `not { not a; not b }` to a or b. `or` and `and` compile to this form. */
 static bool
-expand_double_negation(struct partial *p, const struct ast_body *body,
-    struct partial_branches *ret)
+expand_double_negation(struct partial *p, const struct ast_body *body, struct partial_branches *ret)
 {
 	if (body->n > ret->max)
 		return false;
@@ -127,8 +125,7 @@ can_negate(struct partial *p, const struct ast_expr *expr)
 /* Negates a conjunction into one case per expression (De Morgan). Returns false
  * if that cannot be expressed. */
 static bool
-negate_conjunction(struct partial *p, const struct ast_body *body,
-    struct partial_cases *ret)
+negate_conjunction(struct partial *p, const struct ast_body *body, struct partial_cases *ret)
 {
 	*ret = (struct partial_cases){ 0 };
 	for (size_t i = 0; i < body->n; i++) {
@@ -170,8 +167,7 @@ static struct ast_body
 body_for(struct partial *p, const struct ast_expr *expr, struct ast_pair member)
 {
 	const struct ast_every *every = expr->every;
-	struct ast_body body = { arena_array(p->arena, every->body.n + 2,
-	    sizeof(*body.exprs)), 0 };
+	struct ast_body body = { arena_array(p->arena, every->body.n + 2, sizeof(*body.exprs)), 0 };
 
 	if (every->key != NULL)
 		partial_add(&body, partial_equation(p, expr, every->key, member.key));
@@ -181,15 +177,14 @@ body_for(struct partial *p, const struct ast_expr *expr, struct ast_pair member)
 }
 
 bool
-partial_every(struct partial *p, const struct ast_expr *expr,
-    struct partial_branches *ret)
+partial_every(struct partial *p, const struct ast_expr *expr, struct partial_branches *ret)
 {
 	const struct ast_term *domain = expr->every->domain;
 	size_t n = partial_n_members(domain);
 	struct factors all = { .n_branches = 1 };
 
-	if (!p->options->enumerates || domain->kind == TERM_VAR ||
-	    !partial_is_plain(domain) || n > PARTIAL_EXPRS_MAX)
+	if (!p->options->enumerates || domain->kind == TERM_VAR || !partial_is_plain(domain) ||
+	    n > PARTIAL_EXPRS_MAX)
 		return false;
 	/* Members such as 1 and 1.0 may merge at run time. */
 	if (domain->kind == TERM_SET && partial_is_exact(p))

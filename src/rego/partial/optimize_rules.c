@@ -29,8 +29,7 @@ partial_entries(const struct plan *plan, struct arena *arena, size_t *ret_n)
 			avec_push(arena, &found, compiled->rules[i]->path);
 	for (size_t i = 0; i < compiled->n_modules; i++)
 		if (is_entry(&compiled->modules[i]->annotations))
-			avec_push(arena, &found,
-			    compiled->modules[i]->package->list);
+			avec_push(arena, &found, compiled->modules[i]->package->list);
 	*ret_n = found.n;
 	return found.items;
 }
@@ -68,8 +67,7 @@ partial_fix_escapes(struct buf *text)
 static bool
 is_union(const struct ast_expr *expr)
 {
-	return expr->kind == EXPR_CALL &&
-	    ast_is_var(expr->call.items[0]->list.items[0], "or");
+	return expr->kind == EXPR_CALL && ast_is_var(expr->call.items[0]->list.items[0], "or");
 }
 
 void
@@ -100,8 +98,8 @@ write_case(const struct partial_case *one, struct buf *out)
 	const struct ast_term *value = head.value;
 
 	/* `p if { ... }` implies the value true. */
-	if (value != NULL && value->kind == TERM_SCALAR &&
-	    value->scalar.tag == VALUE_TRUE && one->body.n > 0)
+	if (value != NULL && value->kind == TERM_SCALAR && value->scalar.tag == VALUE_TRUE &&
+	    one->body.n > 0)
 		head.value = NULL;
 	head.assign = true;
 	print_head(&head, out);
@@ -123,8 +121,7 @@ write_case(const struct partial_case *one, struct buf *out)
 }
 
 void
-partial_write(struct partial *p, const struct partial_cases *cases,
-    struct buf *out)
+partial_write(struct partial *p, const struct partial_cases *cases, struct buf *out)
 {
 	struct buf text = { 0 };
 	struct var_set written = { 0 };
@@ -134,8 +131,7 @@ partial_write(struct partial *p, const struct partial_cases *cases,
 
 		buf_clear(&text);
 		write_case(&cases->items[i], &text);
-		one = str_from(arena_strndup(p->arena, text.data, text.len),
-		    text.len);
+		one = str_from(arena_strndup(p->arena, text.data, text.len), text.len);
 		if (var_set_has(&written, one))
 			continue;
 		var_set_add(p->arena, &written, one);
@@ -185,9 +181,9 @@ is_shadowed(const struct obstacles *o, struct str name)
 		const struct ast_list *path = &import->path->list;
 
 		if (import->alias.len > 0 ? str_eq(import->alias, name) :
-		    import->path->kind == TERM_REF && path->n > 1 &&
-		    !ast_is_var(path->items[0], "future") &&
-		    value_eq(path->items[path->n - 1]->scalar, value_string(name)))
+					    import->path->kind == TERM_REF && path->n > 1 &&
+			    !ast_is_var(path->items[0], "future") &&
+			    value_eq(path->items[path->n - 1]->scalar, value_string(name)))
 			return true;
 	}
 	return package != NULL && rule_node_child(package, value_string(name)) != NULL;
@@ -198,8 +194,9 @@ find_in_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct obstacles *o = visitor->ctx;
 
-	o->large = o->large || (term->kind == TERM_SCALAR &&
-	    term->loc == &ast_no_location && partial_is_large(term->scalar));
+	o->large = o->large ||
+	    (term->kind == TERM_SCALAR && term->loc == &ast_no_location &&
+		partial_is_large(term->scalar));
 	o->may_merge |= term->kind == TERM_SET && term->list.n > 1 &&
 	    (!term_is_ground(term) || !partial_is_plain(term));
 	for (size_t i = 0; term->kind == TERM_OBJECT && i < term->object.n; i++)
@@ -224,8 +221,7 @@ static struct obstacles
 solve_rule(struct partial *p, const struct ast_rule *rule, struct partial_cases *ret)
 {
 	struct obstacles o = { p->plan->compiled, rule->module };
-	struct ast_visitor visitor = { .term = find_in_term, .expr = find_in_expr,
-		.ctx = &o };
+	struct ast_visitor visitor = { .term = find_in_term, .expr = find_in_expr, .ctx = &o };
 
 	p->folded = false;
 	*ret = partial_solve(p, &rule->head, &rule->body, PARTIAL_BRANCHES_MAX);
@@ -286,15 +282,14 @@ may_hide_conflict(struct partial *p, const struct ast_rule *rule)
 	const struct ast_term path = ast_ref_from_list(rule->path);
 	const struct rule_node *node = compiled_find(p->plan->compiled, &path);
 
-	return rule->head.value != NULL && !term_is_ground(rule->head.value) &&
-	    node != NULL && node->n_rules > 1 &&
+	return rule->head.value != NULL && !term_is_ground(rule->head.value) && node != NULL &&
+	    node->n_rules > 1 &&
 	    (!partial_spend(p, node->n_rules * PARTIAL_STEP_FUEL) ||
 		partial_bodies_may_conflict(p, node));
 }
 
 static void
-edit_rule(struct partial *p, const struct ast_rule *rule,
-    struct partial_edits *ret)
+edit_rule(struct partial *p, const struct ast_rule *rule, struct partial_edits *ret)
 {
 	struct partial_edit edit = { .file = rule->module->file,
 		.path = &rule->path,
@@ -305,8 +300,8 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 	struct buf text = { 0 };
 
 	if (rule->is_default || rule->else_rule != NULL || rule->synthetic ||
-	    rule->module->version == REGO_V0 || shares_head(rule) ||
-	    may_hide_conflict(p, rule) || converts_key(p, rule))
+	    rule->module->version == REGO_V0 || shares_head(rule) || may_hide_conflict(p, rule) ||
+	    converts_key(p, rule))
 		return;
 	p->may_conflict = false;
 	rule = partial_fresh_rule(p, rule);
@@ -318,8 +313,8 @@ edit_rule(struct partial *p, const struct ast_rule *rule,
 	}
 	/* A rule without solutions must stay, because others refer to it and a
 	 * set must be empty, not undefined. */
-	if (!p->folded || cases.n == 0 || p->stopped != OK || o.name_clash ||
-	    o.may_merge || o.number_key)
+	if (!p->folded || cases.n == 0 || p->stopped != OK || o.name_clash || o.may_merge ||
+	    o.number_key)
 		return;
 	/* The residual drops and reorders expressions, which could turn an error
 	 * into a result. */
@@ -337,8 +332,7 @@ edit_cmp(const void *a, const void *b)
 	const struct partial_edit *x = a, *y = b;
 	int order = strcmp(x->file, y->file);
 
-	return order != 0 ? order :
-			    (x->start > y->start) - (x->start < y->start);
+	return order != 0 ? order : (x->start > y->start) - (x->start < y->start);
 }
 
 void
@@ -356,6 +350,5 @@ partial_rules(const struct plan *plan, const struct partial_options *options,
 		edit_rule(&p, rules.items[i], ret);
 	partial_fini(&p);
 	if (ret->list.n > 1)
-		qsort(ret->list.items, ret->list.n, sizeof(*ret->list.items),
-		    edit_cmp);
+		qsort(ret->list.items, ret->list.n, sizeof(*ret->list.items), edit_cmp);
 }

@@ -76,8 +76,7 @@ struct partial_edits {
 };
 
 /* Returns the refs of the entry points that annotations declare, in `arena`. */
-struct ast_list *partial_entries(const struct plan *plan, struct arena *arena,
-    size_t *ret_n);
+struct ast_list *partial_entries(const struct plan *plan, struct arena *arena, size_t *ret_n);
 /* Optimizes the rules at `entries` and their dependencies. The edits live in
  * `arena`, sorted by file and offset. */
 void partial_rules(const struct plan *plan, const struct partial_options *options,
@@ -100,9 +99,9 @@ struct partial_result {
  * a ref may cover both rules and base documents. The result lives in `arena`;
  * also call partial_result_fini(). Fails like an evaluation, appending to
  * `errors`. */
-MUST_CHECK enum err partial_query(const struct plan *plan,
-    const struct partial_options *options, const struct compiled_query *query,
-    struct arena *arena, struct partial_result *ret, struct rego_errors *errors);
+MUST_CHECK enum err partial_query(const struct plan *plan, const struct partial_options *options,
+    const struct compiled_query *query, struct arena *arena, struct partial_result *ret,
+    struct rego_errors *errors);
 
 /* Frees the text of the support modules. */
 void partial_result_fini(struct partial_result *result);
@@ -110,5 +109,4 @@ void partial_result_fini(struct partial_result *result);
  * cannot parse. */
 void partial_fix_escapes(struct buf *text);
 /* Appends the expressions of a body, one per line. */
-void partial_write_body(const struct ast_body *body, const char *indent,
-    struct buf *out);
+void partial_write_body(const struct ast_body *body, const char *indent, struct buf *out);

@@ -29,8 +29,8 @@ struct residual {
 static struct ast_term *
 support_ref(struct partial *p, const struct ast_list *ref, size_t from)
 {
-	struct ast_term *term = partial_ref(p, partial_constant(p,
-	    value_string_c("partial")), ref, from);
+	struct ast_term *term = partial_ref(p, partial_constant(p, value_string_c("partial")), ref,
+	    from);
 
 	return partial_ref(p, partial_var(p, STR("data")), &term->list, 0);
 }
@@ -78,8 +78,7 @@ redirect_to_support(struct residual *r, struct ast_term *term)
 	bool under_with = r->p->under_with;
 
 	r->p->under_with = true;
-	if (ref.n > 1 && ref.items[1]->kind == TERM_SCALAR &&
-	    partial_is_virtual(r->p, &ref)) {
+	if (ref.n > 1 && ref.items[1]->kind == TERM_SCALAR && partial_is_virtual(r->p, &ref)) {
 		IGNORE_RESULT(partial_each_node(r->p, &ref, queue_node, r));
 		term->list = support_ref(r->p, &ref, 1)->list;
 	} else {
@@ -105,14 +104,11 @@ fold_ref(struct partial *p, struct ast_term *term)
 			v = value_get(v, term->list.items[i]->scalar);
 	} else {
 		node = compiled_find(p->plan->compiled, &prefix);
-		if ((node != NULL && node->n_rules > 0 &&
-		    node->rules[0]->head.has_args) ||
-		    !partial_term_is_known(p, &prefix) ||
-		    !partial_eval_ref(p, &prefix, &v))
+		if ((node != NULL && node->n_rules > 0 && node->rules[0]->head.has_args) ||
+		    !partial_term_is_known(p, &prefix) || !partial_eval_ref(p, &prefix, &v))
 			return false;
 	}
-	if (value_defined(v) && (n == term->list.n ||
-	    (value_is_collection(v) && v.len > 0))) {
+	if (value_defined(v) && (n == term->list.n || (value_is_collection(v) && v.len > 0))) {
 		*term = *partial_ref(p, partial_constant(p, v), &term->list, n);
 		return true;
 	}
@@ -126,11 +122,10 @@ static bool
 finalize_term(struct ast_visitor *visitor, struct ast_term *term)
 {
 	struct residual *r = visitor->ctx;
-	const struct ast_term *head = term->kind == TERM_REF ?
-	    term->list.items[0] : NULL;
+	const struct ast_term *head = term->kind == TERM_REF ? term->list.items[0] : NULL;
 
-	if (head != NULL && (head->kind == TERM_SCALAR ||
-	    (head->kind == TERM_VAR && var_is_root(head->var))) &&
+	if (head != NULL &&
+	    (head->kind == TERM_SCALAR || (head->kind == TERM_VAR && var_is_root(head->var))) &&
 	    !fold_ref(r->p, term)) {
 		if (ast_is_var(head, "data"))
 			redirect_to_support(r, term);
@@ -147,8 +142,7 @@ finalize_term(struct ast_visitor *visitor, struct ast_term *term)
 	/* A folded head needs no further visit. */
 	if (head->kind != TERM_SCALAR && head->kind != TERM_REF)
 		ast_walk_term(visitor, term->list.items[0]);
-	ast_walk_list(visitor, &(struct ast_list){ term->list.items + 1,
-	    term->list.n - 1 });
+	ast_walk_list(visitor, &(struct ast_list){ term->list.items + 1, term->list.n - 1 });
 	return true;
 }
 
@@ -169,24 +163,23 @@ extract_negation(struct residual *r, struct ast_expr *expr)
 	struct partial *p = r->p;
 	struct ast_rule *rule = arena_zalloc(p->arena, sizeof(*rule));
 	struct ast_term *name = partial_var(p,
-	    ast_numbered_name(p->arena, STR("__not"), (unsigned)r->negations.n,
-		STR("__")));
+	    ast_numbered_name(p->arena, STR("__not"), (unsigned)r->negations.n, STR("__")));
 	struct var_set vars = { 0 };
 	struct ast_list call = { 0 };
 
 	vars_collect_body(p->arena, &vars, VARS_SKIP_CALL_HEAD, &expr->body);
 	call.items = arena_array(p->arena, vars.n + 1, sizeof(*call.items));
 	call.items[call.n++] = support_name(p, name->var);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		if (is_in_scope(r->scope, e->var))
 			call.items[call.n++] = partial_var(p, e->var);
 	}
 	rule->body = expr->body;
 	rule->head = (struct ast_head){ .ref = ast_new_term(p->arena, TERM_REF),
-		.args = { call.items + 1, call.n - 1 }, .has_args = call.n > 1,
+		.args = { call.items + 1, call.n - 1 },
+		.has_args = call.n > 1,
 		.value = partial_constant(p, value_bool(true)) };
-	rule->head.ref->list = (struct ast_list){
-		arena_memdup(p->arena, &name, sizeof(name)), 1 };
+	rule->head.ref->list = (struct ast_list){ arena_memdup(p->arena, &name, sizeof(name)), 1 };
 	avec_push(p->arena, &r->negations, rule);
 	expr->negated = true;
 	expr->kind = call.n > 1 ? EXPR_CALL : EXPR_TERM;
@@ -205,8 +198,7 @@ finalize_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 
 	if (expr->kind == EXPR_EVERY) {
 		if (expr->every->key != NULL)
-			vars_collect_term(r->p->arena, &scope.vars, 0,
-			    expr->every->key);
+			vars_collect_term(r->p->arena, &scope.vars, 0, expr->every->key);
 		vars_collect_term(r->p->arena, &scope.vars, 0, expr->every->value);
 	}
 	r->scope = &scope;
@@ -243,8 +235,8 @@ check_size(struct residual *r)
 
 	if (r->p->stopped != OK || r->total_size <= max)
 		return;
-	rego_error_add(r->p->errors, REGO_EVAL_INTERNAL, NULL, "the residual "
-	    "has more than %zu values: mark large documents as unknown", max);
+	rego_error_add(r->p->errors, REGO_EVAL_INTERNAL, NULL,
+	    "the residual has more than %zu values: mark large documents as unknown", max);
 	r->p->stopped = ERR_LIMIT;
 }
 
@@ -254,8 +246,9 @@ solve(struct residual *r, const struct ast_head *head, const struct ast_body *bo
 {
 	struct partial *p = r->p;
 	struct partial_cases cases = partial_solve(p, head, body, PARTIAL_QUERIES_MAX);
-	struct ast_visitor visitor = { .term = finalize_term, .expr = finalize_expr,
-		.body = finalize_body, .ctx = r };
+	struct ast_visitor visitor = {
+		.term = finalize_term, .expr = finalize_expr, .body = finalize_body, .ctx = r
+	};
 	struct scope args = { 0 };
 
 	vars_collect_list(p->arena, &args.vars, 0, &head->args, 0);
@@ -292,19 +285,19 @@ hides_builtin(struct str name)
  * packages are inlined there, so no rule may shadow a builtin: `max` in a.b
  * becomes `b.max` in a. */
 static struct ast_rule *
-support_rule(struct residual *r, const struct ast_rule *rule,
-    struct ast_list *ret_package)
+support_rule(struct residual *r, const struct ast_rule *rule, struct ast_list *ret_package)
 {
 	struct ast_rule *copy = partial_fresh_rule(r->p, rule);
 	struct ast_list *path = &copy->path;
 	size_t all = rule->module == NULL ? 0 : rule->module->package->list.n, n = all;
 
-	while (n > 1 && (hides_builtin(value_str(path->items[n]->scalar)) ||
-	    (n < all && !print_is_name(value_str(path->items[n]->scalar)))))
+	while (n > 1 &&
+	    (hides_builtin(value_str(path->items[n]->scalar)) ||
+		(n < all && !print_is_name(value_str(path->items[n]->scalar)))))
 		n--;
 	if (n < all)
-		copy->head.ref = partial_ref(r->p, partial_var(r->p,
-		    value_str(path->items[n]->scalar)), path, n + 1);
+		copy->head.ref = partial_ref(r->p,
+		    partial_var(r->p, value_str(path->items[n]->scalar)), path, n + 1);
 	*ret_package = (struct ast_list){ path->items, n };
 	return copy;
 }
@@ -314,16 +307,16 @@ static struct buf *
 next_rule(struct residual *r, struct ast_list package)
 {
 	struct ast_term ref = ast_ref_from_list(package);
-	struct partial_module added = { .package = package.n == 0 ? "data" :
-	    print_term_to_arena(r->p->arena, &ref) };
+	struct partial_module added = {
+		.package = package.n == 0 ? "data" : print_term_to_arena(r->p->arena, &ref)
+	};
 	size_t i = 0;
 
 	while (i < r->ret->modules.n &&
 	    strcmp(added.package, r->ret->modules.items[i].package) != 0)
 		i++;
 	if (i == r->ret->modules.n) {
-		buf_printf(&added.text, "package partial%s",
-		    added.package + strlen("data"));
+		buf_printf(&added.text, "package partial%s", added.package + strlen("data"));
 		avec_push(r->p->arena, &r->ret->modules, added);
 	}
 	buf_add_c(&r->ret->modules.items[i].text, "\n\n");
@@ -339,8 +332,7 @@ write_empty_rule(struct residual *r, const struct ast_rule *rule)
 	struct ast_term *var = partial_new_var(p);
 	struct ast_expr *never = partial_equation(p, NULL, var, undefined_ref(p));
 	struct ast_list package;
-	struct partial_case one = { { &never, 1 },
-		support_rule(r, rule, &package)->head };
+	struct partial_case one = { { &never, 1 }, support_rule(r, rule, &package)->head };
 	struct ast_list *ref = &one.head.ref->list;
 
 	for (size_t i = 1; i < ref->n; i++)
@@ -354,18 +346,17 @@ write_empty_rule(struct residual *r, const struct ast_rule *rule)
 
 /* Solves an `else` branch with the arguments of the first rule of its chain. */
 static struct partial_cases
-solve_else(struct residual *r, const struct ast_rule *first,
-    const struct ast_rule *rule)
+solve_else(struct residual *r, const struct ast_rule *first, const struct ast_rule *rule)
 {
 	struct partial *p = r->p;
 	const struct ast_list *args = &first->head.args;
 	struct ast_rule *own = partial_fresh_rule(p, rule);
-	struct ast_body body = { arena_array(p->arena, args->n + own->body.n,
-	    sizeof(*body.exprs)), 0 };
+	struct ast_body body = { arena_array(p->arena, args->n + own->body.n, sizeof(*body.exprs)),
+		0 };
 
 	for (size_t i = 0; i < args->n; i++)
-		partial_add(&body, partial_equation(p, NULL, own->head.args.items[i],
-		    args->items[i]));
+		partial_add(&body,
+		    partial_equation(p, NULL, own->head.args.items[i], args->items[i]));
 	partial_add_all(&body, &own->body);
 	own->head.ref = first->head.ref;
 	own->head.args = *args;
@@ -378,8 +369,7 @@ static bool
 write_chain(struct residual *r, const struct ast_rule *rule)
 {
 	struct partial *p = r->p;
-	struct ast_expr *always = partial_term_expr(p, NULL,
-	    partial_constant(p, value_bool(true)));
+	struct ast_expr *always = partial_term_expr(p, NULL, partial_constant(p, value_bool(true)));
 	struct ast_list package;
 	struct ast_rule *first = support_rule(r, rule, &package);
 	struct ast_rule *chain = NULL, **end = &chain;
@@ -394,8 +384,8 @@ write_chain(struct residual *r, const struct ast_rule *rule)
 			*end = arena_zalloc(p->arena, sizeof(**end));
 			(*end)->head = cases.items[i].head;
 			(*end)->head.assign = true;
-			(*end)->body = cases.items[i].body.n > 0 ?
-			    cases.items[i].body : (struct ast_body){ &always, 1 };
+			(*end)->body = cases.items[i].body.n > 0 ? cases.items[i].body :
+								   (struct ast_body){ &always, 1 };
 		}
 	}
 	if (chain != NULL)
@@ -447,8 +437,8 @@ write_document(struct residual *r, struct ast_rule *const *rules, size_t n)
 
 	/* With only a default, the type checker would reject keys that it lacks. */
 	for (size_t i = 0; i < n; i++)
-		any |= write_rule(r, rules[i]) && (!rules[i]->is_default ||
-		    rules[i]->head.value->kind == TERM_SCALAR);
+		any |= write_rule(r, rules[i]) &&
+		    (!rules[i]->is_default || rules[i]->head.value->kind == TERM_SCALAR);
 	if (!any)
 		write_empty_rule(r, rules[0]);
 }
@@ -460,8 +450,7 @@ write_support_rules(struct residual *r)
 	size_t documents = 0, negations = 0;
 
 	r->p->under_with = true;
-	while (r->p->stopped == OK &&
-	    (documents < r->documents.n || negations < r->negations.n)) {
+	while (r->p->stopped == OK && (documents < r->documents.n || negations < r->negations.n)) {
 		if (documents < r->documents.n) {
 			const struct rule_node *node = r->documents.items[documents++];
 
@@ -522,12 +511,12 @@ static void
 add_known(struct partial *p, struct ast_term *ref, struct value v, struct withs *ret)
 {
 	if (!partial_is_unknown(p, &ref->list)) {
-		avec_push(p->arena, ret, ((struct ast_with){ .target = ref,
-		    .value = partial_constant(p, v) }));
+		avec_push(p->arena, ret,
+		    ((struct ast_with){ .target = ref, .value = partial_constant(p, v) }));
 		return;
 	}
-	for (size_t i = 0; v.tag == VALUE_OBJECT && i < v.len &&
-	    !partial_is_within_unknown(p, &ref->list); i++) {
+	for (size_t i = 0;
+	     v.tag == VALUE_OBJECT && i < v.len && !partial_is_within_unknown(p, &ref->list); i++) {
 		struct ast_term *longer = ast_copy_term(p->arena, ref);
 
 		longer->list.items = arena_array(p->arena, ref->list.n + 1, sizeof(ref));
@@ -564,8 +553,8 @@ attach_known_input(struct residual *r, const struct partial_cases *cases)
 			struct withs all = known;
 			bool reads = false;
 
-			ast_walk_expr(&(struct ast_visitor){ .term = find_document,
-			    .ctx = &reads }, expr);
+			ast_walk_expr(&(struct ast_visitor){ .term = find_document, .ctx = &reads },
+			    expr);
 			if (!reads)
 				continue;
 			all.items = arena_memdup(p->arena, known.items,
@@ -597,8 +586,8 @@ write_query(struct residual *r, const struct ast_body *body)
 
 enum err
 partial_query(const struct plan *plan, const struct partial_options *options,
-    const struct compiled_query *query, struct arena *arena,
-    struct partial_result *ret, struct rego_errors *errors)
+    const struct compiled_query *query, struct arena *arena, struct partial_result *ret,
+    struct rego_errors *errors)
 {
 	struct partial p;
 	struct partial_result result = { 0 };

@@ -46,15 +46,12 @@ partial_spend(struct partial *p, uint64_t steps)
 
 	if (p->stopped != OK)
 		return false;
-	if (p->eval.cancel != NULL &&
-	    atomic_load_explicit(p->eval.cancel, memory_order_relaxed))
-		stop(p, ERR_CANCELLED, REGO_EVAL_CANCEL,
-		    "caller cancelled query execution");
-	else if (*fuel <= steps ||
-	    arena_bytes(p->arena) - p->bytes_before > PARTIAL_BYTES_MAX)
-		stop(p, ERR_LIMIT, REGO_EVAL_INTERNAL, "partial evaluation "
-		    "exceeded its step or memory limit: use fewer unknowns, "
-		    "or disable inlining for some rules");
+	if (p->eval.cancel != NULL && atomic_load_explicit(p->eval.cancel, memory_order_relaxed))
+		stop(p, ERR_CANCELLED, REGO_EVAL_CANCEL, "caller cancelled query execution");
+	else if (*fuel <= steps || arena_bytes(p->arena) - p->bytes_before > PARTIAL_BYTES_MAX)
+		stop(p, ERR_LIMIT, REGO_EVAL_INTERNAL,
+		    "partial evaluation exceeded its step or memory limit: use fewer unknowns, or "
+		    "disable inlining for some rules");
 	else
 		*fuel -= steps;
 	return p->stopped == OK;
@@ -65,8 +62,7 @@ partial_spend(struct partial *p, uint64_t steps)
 struct ast_body *
 partial_add_branch(struct partial *p, struct partial_branches *branches, size_t n)
 {
-	const struct ast_body body = {
-		arena_array(p->arena, n, sizeof(*body.exprs)), 0 };
+	const struct ast_body body = { arena_array(p->arena, n, sizeof(*body.exprs)), 0 };
 
 	avec_push(p->arena, &branches->list, body);
 	return &vec_last(&branches->list);
@@ -80,8 +76,7 @@ push_choice(struct search *s, const struct ast_body *body, bool is_residual)
 	struct choice choice = { s->goals, p->trail.n, p->kept.n };
 
 	for (size_t i = body->n; i-- > 0; choice.goals = &goals[i])
-		goals[i] = (struct partial_goal){ body->exprs[i], is_residual,
-			choice.goals };
+		goals[i] = (struct partial_goal){ body->exprs[i], is_residual, choice.goals };
 	avec_push(p->arena, &s->choices, choice);
 }
 
@@ -98,8 +93,8 @@ try_bind(struct partial *p, const struct ast_expr *expr)
 		struct value v;
 
 		if (side.other == NULL || side.term->kind != TERM_VAR ||
-		    !partial_is_free(p, side.term->var) ||
-		    !partial_is_plain(side.other) || partial_has_free(p, side.other))
+		    !partial_is_free(p, side.term->var) || !partial_is_plain(side.other) ||
+		    partial_has_free(p, side.other))
 			continue;
 		if (partial_value(p, side.other, &v))
 			side.other = partial_constant(p, v);
@@ -115,12 +110,12 @@ try_bind(struct partial *p, const struct ast_expr *expr)
 static struct str
 internal_name(const struct ast_expr *expr)
 {
-	const struct ast_list *name = expr->kind == EXPR_CALL ?
-	    &expr->call.items[0]->list : NULL;
+	const struct ast_list *name = expr->kind == EXPR_CALL ? &expr->call.items[0]->list : NULL;
 
 	return name != NULL && name->n == 2 && !expr->negated &&
-	    ast_is_var(name->items[0], "internal") ?
-	    value_str(name->items[1]->scalar) : STR("");
+		ast_is_var(name->items[0], "internal") ?
+	    value_str(name->items[1]->scalar) :
+	    STR("");
 }
 
 static bool
@@ -155,10 +150,14 @@ trace_save(struct partial *p, const struct ast_expr *expr)
 	struct buf text = { 0 };
 
 	print_expr(expr, &text);
-	p->eval.trace->event(p->eval.trace->ctx, &(struct trace_event){
-	    .op = TRACE_SAVE, .node = TRACE_NODE_EXPR, .expr = expr, .loc = expr->loc,
-	    .text = str_from(arena_strndup(p->arena, text.data, text.len), text.len),
-	    .index = expr->index, .message = "" });
+	p->eval.trace->event(p->eval.trace->ctx,
+	    &(struct trace_event){ .op = TRACE_SAVE,
+		.node = TRACE_NODE_EXPR,
+		.expr = expr,
+		.loc = expr->loc,
+		.text = str_from(arena_strndup(p->arena, text.data, text.len), text.len),
+		.index = expr->index,
+		.message = "" });
 	buf_fini(&text);
 }
 
@@ -205,8 +204,7 @@ process_goal(struct search *s)
 static void
 propagate_with_head(struct search *s, struct partial_case *one)
 {
-	struct ast_term **given = one->head.value != NULL ? &one->head.value :
-							    &one->head.key;
+	struct ast_term **given = one->head.value != NULL ? &one->head.value : &one->head.key;
 
 	*given = partial_plug_term(s->p, *given);
 	partial_add(&one->body, partial_term_expr(s->p, NULL, *given));
@@ -222,8 +220,7 @@ rewrite_membership(struct ast_visitor *visitor, struct ast_expr *expr)
 	struct partial *p = visitor->ctx;
 	struct ast_term *call;
 
-	if (!str_starts_with(internal_name(expr), STR("member_")) ||
-	    !partial_has_output(p, expr))
+	if (!str_starts_with(internal_name(expr), STR("member_")) || !partial_has_output(p, expr))
 		return false;
 	call = ast_new_term(p->arena, TERM_CALL);
 	call->list = (struct ast_list){ expr->call.items, expr->call.n - 1 };
@@ -235,21 +232,19 @@ static void
 finish(struct search *s)
 {
 	struct partial *p = s->p;
-	const struct ast_body kept = { p->kept.items + s->first_kept,
-		p->kept.n - s->first_kept };
+	const struct ast_body kept = { p->kept.items + s->first_kept, p->kept.n - s->first_kept };
 	struct ast_body copy = ast_copy_body(p->arena, &kept);
-	struct partial_case one = { .body.exprs = arena_array(p->arena,
-	    kept.n + s->fixed.n + 1, sizeof(*kept.exprs)) };
+	struct partial_case one = { .body.exprs = arena_array(p->arena, kept.n + s->fixed.n + 1,
+					sizeof(*kept.exprs)) };
 
 	partial_add_all(&one.body, &copy);
-	VAR_SET_EACH(e, &s->fixed) {
+	VAR_SET_EACH (e, &s->fixed) {
 		struct ast_term *var;
 
 		if (partial_is_free(p, e->var) || partial_is_deferred(p, e->var))
 			continue;
 		var = partial_var(p, e->var);
-		partial_add(&one.body, partial_equation(p, NULL, var,
-		    partial_plug_term(p, var)));
+		partial_add(&one.body, partial_equation(p, NULL, var, partial_plug_term(p, var)));
 	}
 	if (s->head != NULL) {
 		one.head = *s->head;
@@ -257,8 +252,7 @@ finish(struct search *s)
 	} else {
 		partial_propagate_copies(p, &one.body, &s->fixed, &s->given);
 	}
-	ast_walk_body(&(struct ast_visitor){ .expr = rewrite_membership, .ctx = p },
-	    &one.body);
+	ast_walk_body(&(struct ast_visitor){ .expr = rewrite_membership, .ctx = p }, &one.body);
 	avec_push(p->arena, &s->cases, one);
 }
 
@@ -280,7 +274,7 @@ find_fixed(struct search *s, const struct ast_body *body)
 	for (size_t i = 0; i < body->n; i++)
 		vars_collect_expr(p->arena, &all, VARS_SKIP_CALL_HEAD,
 		    partial_plug(p, body->exprs[i]));
-	VAR_SET_EACH(e, &all) {
+	VAR_SET_EACH (e, &all) {
 		if (partial_is_deferred(p, e->var))
 			(void)var_set_add(p->arena, &s->fixed, e->var);
 	}
@@ -288,11 +282,10 @@ find_fixed(struct search *s, const struct ast_body *body)
 }
 
 struct partial_cases
-partial_solve(struct partial *p, const struct ast_head *head,
-    const struct ast_body *body, size_t max)
+partial_solve(struct partial *p, const struct ast_head *head, const struct ast_body *body,
+    size_t max)
 {
-	struct search s = { .p = p, .head = head, .first_kept = p->kept.n,
-		.max = max };
+	struct search s = { .p = p, .head = head, .first_kept = p->kept.n, .max = max };
 	size_t n_trail = p->trail.n;
 
 	find_fixed(&s, body);
@@ -305,8 +298,7 @@ partial_solve(struct partial *p, const struct ast_head *head,
 		p->kept.n = choice.n_kept;
 		s.goals = choice.goals;
 		while (alive && s.goals != NULL)
-			alive = partial_spend(p, PARTIAL_STEP_FUEL) &&
-			    process_goal(&s);
+			alive = partial_spend(p, PARTIAL_STEP_FUEL) && process_goal(&s);
 		if (alive && partial_spend(p, PARTIAL_STEP_FUEL))
 			finish(&s);
 	}

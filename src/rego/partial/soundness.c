@@ -23,7 +23,7 @@ find_iteration(struct ast_visitor *visitor, struct ast_term *term)
 		const struct ast_term *key = term->list.items[i];
 
 		f->found |= key->kind == TERM_VAR ? !var_set_has(&f->bound, key->var) :
-		    !term_is_ground(key);
+						    !term_is_ground(key);
 	}
 	return f->found || ast_is_comp(term);
 }
@@ -66,7 +66,7 @@ values_may_differ(struct partial *p, const struct rule_node *node)
 			const struct ast_term *a = first->head.value, *b = rule->head.value;
 
 			same &= a == NULL || b == NULL ? a == b :
-			    term_is_ground(b) && term_eq(a, b);
+							 term_is_ground(b) && term_eq(a, b);
 			several = several || iterates(p, rule);
 		}
 	}
@@ -157,10 +157,10 @@ has_numeric_key(struct partial *p, struct value v, size_t depth)
 	for (uint32_t i = 0; i < v.len; i++) {
 		struct value member = v.tag == VALUE_OBJECT ? v.pairs[i].val : v.items[i];
 		struct value key = v.tag == VALUE_OBJECT ? v.pairs[i].key :
-		    v.tag == VALUE_SET ? member : value_int(i);
+		    v.tag == VALUE_SET			 ? member :
+							   value_int(i);
 
-		if (depth > 0 ? has_numeric_key(p, member, depth - 1) :
-		    partial_key_is_numeric(key))
+		if (depth > 0 ? has_numeric_key(p, member, depth - 1) : partial_key_is_numeric(key))
 			return true;
 	}
 	return false;

@@ -31,13 +31,12 @@ partial_var(struct partial *p, struct str name)
 struct ast_term *
 partial_new_var(struct partial *p)
 {
-	return partial_var(p, ast_numbered_name(p->arena, STR("__local_rule"),
-	    p->n_vars++, STR("__")));
+	return partial_var(p,
+	    ast_numbered_name(p->arena, STR("__local_rule"), p->n_vars++, STR("__")));
 }
 
 struct ast_term *
-partial_ref(struct partial *p, struct ast_term *head, const struct ast_list *ref,
-    size_t from)
+partial_ref(struct partial *p, struct ast_term *head, const struct ast_list *ref, size_t from)
 {
 	struct ast_term *term;
 
@@ -71,10 +70,9 @@ partial_equation(struct partial *p, const struct ast_expr *at, struct ast_term *
 	struct ast_term *terms[] = { ast_new_term(p->arena, TERM_REF), a, b };
 
 	terms[0]->loc = expr->loc;
-	terms[0]->list = (struct ast_list){
-		arena_memdup(p->arena, &name, sizeof(name)), 1 };
-	expr->call = (struct ast_list){
-		arena_memdup(p->arena, terms, sizeof(terms)), ARRAY_LEN(terms) };
+	terms[0]->list = (struct ast_list){ arena_memdup(p->arena, &name, sizeof(name)), 1 };
+	expr->call = (struct ast_list){ arena_memdup(p->arena, terms, sizeof(terms)),
+		ARRAY_LEN(terms) };
 	return expr;
 }
 
@@ -90,8 +88,7 @@ partial_term_expr(struct partial *p, const struct ast_expr *at, struct ast_term 
 bool
 partial_is_eq(const struct ast_expr *expr)
 {
-	return expr->kind == EXPR_CALL && expr->call.n == 3 &&
-	    expr->call.items[0]->list.n == 1 &&
+	return expr->kind == EXPR_CALL && expr->call.n == 3 && expr->call.items[0]->list.n == 1 &&
 	    ast_is_var(expr->call.items[0]->list.items[0], "eq");
 }
 
@@ -109,8 +106,7 @@ partial_side(const struct ast_expr *expr, size_t i, struct partial_side *ret)
 }
 
 struct ast_expr *
-partial_replace_side(struct partial *p, const struct partial_side *side,
-    struct ast_term *term)
+partial_replace_side(struct partial *p, const struct partial_side *side, struct ast_term *term)
 {
 	const struct ast_expr *original = side->expr;
 	struct ast_expr *expr;
@@ -209,13 +205,14 @@ partial_member(struct partial *p, const struct ast_term *term, size_t i)
 	if (term->kind == TERM_OBJECT)
 		return term->object.pairs[i];
 	if (partial_shape(term) == VALUE_OBJECT)
-		return (struct ast_pair){
-			partial_constant(p, term->scalar.pairs[i].key),
+		return (struct ast_pair){ partial_constant(p, term->scalar.pairs[i].key),
 			partial_constant(p, term->scalar.pairs[i].val) };
-	item = term->kind == TERM_SCALAR ?
-	    partial_constant(p, term->scalar.items[i]) : term->list.items[i];
-	return (struct ast_pair){ partial_shape(term) == VALUE_SET ? item :
-	    partial_constant(p, value_int((int64_t)i)), item };
+	item = term->kind == TERM_SCALAR ? partial_constant(p, term->scalar.items[i]) :
+					   term->list.items[i];
+	return (struct ast_pair){ partial_shape(term) == VALUE_SET ?
+		    item :
+		    partial_constant(p, value_int((int64_t)i)),
+		item };
 }
 
 /* Bindings */
@@ -249,7 +246,7 @@ partial_has_free(struct partial *p, const struct ast_term *term)
 
 	arena_reset(p->scratch);
 	vars_collect_term(p->scratch, &vars, VARS_SAFETY, term);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		if (partial_is_free(p, e->var))
 			return true;
 	}
@@ -269,7 +266,7 @@ partial_bind(struct partial *p, struct str var, struct ast_term *term)
 void
 partial_defer(struct partial *p, const struct var_set *vars)
 {
-	VAR_SET_EACH(e, vars) {
+	VAR_SET_EACH (e, vars) {
 		if (partial_is_free(p, e->var))
 			partial_bind(p, e->var, partial_var(p, e->var));
 	}
@@ -316,8 +313,7 @@ subst_object(struct ast_visitor *visitor, struct ast_term *term)
 		struct value key, later;
 		size_t k = partial_value(p, pairs[i].key, &key) ? i + 1 : all;
 
-		while (k < all && !(partial_value(p, pairs[k].key, &later) &&
-		    value_eq(key, later)))
+		while (k < all && !(partial_value(p, pairs[k].key, &later) && value_eq(key, later)))
 			k++;
 		if (k == all)
 			pairs[term->object.n++] = pairs[i];
@@ -336,9 +332,7 @@ subst_term(struct ast_visitor *visitor, struct ast_term *term)
 		subst_object(visitor, term);
 	else if (term->kind != TERM_VAR)
 		return false;
-	replacement = term->kind == TERM_VAR ?
-	    lookup_binding(f->terms, term->var) :
-	    NULL;
+	replacement = term->kind == TERM_VAR ? lookup_binding(f->terms, term->var) : NULL;
 	if (replacement != NULL && replacement->kind == TERM_VAR)
 		term->var = replacement->var;
 	else if (replacement != NULL && partial_spend(f->p, 1))
@@ -366,13 +360,15 @@ subst_with(struct ast_visitor *visitor, struct ast_with *with)
 static struct ast_visitor
 subst_visitor(struct substitution *f)
 {
-	return (struct ast_visitor){ .term = subst_term, .expr = subst_expr,
-		.with = subst_with, .ctx = f, .no_constants = true };
+	return (struct ast_visitor){ .term = subst_term,
+		.expr = subst_expr,
+		.with = subst_with,
+		.ctx = f,
+		.no_constants = true };
 }
 
 static struct ast_body
-substituted_body(struct partial *p, const struct var_set *terms,
-    const struct ast_body *body)
+substituted_body(struct partial *p, const struct var_set *terms, const struct ast_body *body)
 {
 	struct substitution f = { p, terms };
 	struct ast_visitor visitor = subst_visitor(&f);
@@ -383,8 +379,7 @@ substituted_body(struct partial *p, const struct var_set *terms,
 }
 
 static struct ast_term *
-substituted_term(struct partial *p, const struct var_set *terms,
-    const struct ast_term *term)
+substituted_term(struct partial *p, const struct var_set *terms, const struct ast_term *term)
 {
 	struct substitution f = { p, terms };
 	struct ast_visitor visitor = subst_visitor(&f);
@@ -398,11 +393,12 @@ substituted_term(struct partial *p, const struct var_set *terms,
 }
 
 static struct ast_list
-substituted_list(struct partial *p, const struct var_set *terms,
-    const struct ast_list *list, size_t from)
+substituted_list(struct partial *p, const struct var_set *terms, const struct ast_list *list,
+    size_t from)
 {
-	struct ast_list copy = { arena_memdup(p->arena, list->items,
-	    list->n * sizeof(*list->items)), list->n };
+	struct ast_list copy = {
+		arena_memdup(p->arena, list->items, list->n * sizeof(*list->items)), list->n
+	};
 
 	for (size_t i = from; i < list->n; i++)
 		copy.items[i] = substituted_term(p, terms, list->items[i]);
@@ -414,9 +410,7 @@ partial_plug(struct partial *p, const struct ast_expr *expr)
 {
 	struct ast_expr *read_only = (struct ast_expr *)expr;
 
-	return substituted_body(p, &p->vars,
-	    &(struct ast_body){ &read_only, 1 })
-	    .exprs[0];
+	return substituted_body(p, &p->vars, &(struct ast_body){ &read_only, 1 }).exprs[0];
 }
 
 struct ast_term *
@@ -429,13 +423,13 @@ partial_plug_term(struct partial *p, const struct ast_term *term)
 static void
 assign_fresh_names(struct partial *p, struct var_set *vars, bool only_free)
 {
-	VAR_SET_EACH(e, vars) {
+	VAR_SET_EACH (e, vars) {
 		e->data = NULL;
 		if (only_free ? !partial_is_free(p, e->var) : var_is_root(e->var))
 			continue;
-		e->data = !var_is_wildcard(e->var) ? partial_new_var(p) :
-		    partial_var(p, ast_numbered_name(p->arena, STR("$rule"),
-			p->n_vars++, STR("")));
+		e->data = !var_is_wildcard(e->var) ?
+		    partial_new_var(p) :
+		    partial_var(p, ast_numbered_name(p->arena, STR("$rule"), p->n_vars++, STR("")));
 	}
 }
 

@@ -10,8 +10,9 @@
 static bool
 may_be_same_key(struct value a, struct value b)
 {
-	return value_eq(a, b) || (value_is_number(a) != value_is_number(b) &&
-	    partial_key_is_numeric(a) && partial_key_is_numeric(b));
+	return value_eq(a, b) ||
+	    (value_is_number(a) != value_is_number(b) && partial_key_is_numeric(a) &&
+		partial_key_is_numeric(b));
 }
 
 /* Returns true if the two documents can be equal, or one can contain the other. */
@@ -21,8 +22,7 @@ refs_overlap(const struct ast_list *a, const struct ast_list *b)
 	if (!str_eq(a->items[0]->var, b->items[0]->var))
 		return false;
 	for (size_t i = 1; i < a->n && i < b->n; i++)
-		if (a->items[i]->kind == TERM_SCALAR &&
-		    b->items[i]->kind == TERM_SCALAR &&
+		if (a->items[i]->kind == TERM_SCALAR && b->items[i]->kind == TERM_SCALAR &&
 		    !may_be_same_key(a->items[i]->scalar, b->items[i]->scalar))
 			return false;
 	return true;
@@ -53,8 +53,8 @@ each_below(const struct rule_node *node, partial_node_fn *fn, void *ctx)
 }
 
 bool
-partial_each_node(const struct partial *p, const struct ast_list *ref,
-    partial_node_fn *fn, void *ctx)
+partial_each_node(const struct partial *p, const struct ast_list *ref, partial_node_fn *fn,
+    void *ctx)
 {
 	const struct rule_node *node = p->plan->compiled->root;
 
@@ -103,16 +103,14 @@ partial_reachable_rules(const struct partial *p, const struct ast_list *refs, si
     struct ast_body *body)
 {
 	struct reach r = { .p = p, .seen = arena_zalloc(p->arena, p->n_rules) };
-	struct ast_visitor visitor = { .term = reach_term, .ctx = &r,
-		.no_constants = true };
+	struct ast_visitor visitor = { .term = reach_term, .ctx = &r, .no_constants = true };
 
 	for (size_t i = 0; i < n; i++)
 		IGNORE_RESULT(partial_each_node(p, &refs[i], reach_node, &r));
 	if (body != NULL)
 		ast_walk_body(&visitor, body);
 	for (size_t i = 0; i < r.found.n; i++)
-		for (struct ast_rule *rule = r.found.items[i]; rule != NULL;
-		    rule = rule->else_rule)
+		for (struct ast_rule *rule = r.found.items[i]; rule != NULL; rule = rule->else_rule)
 			ast_walk_rule(&visitor, rule);
 	return r.found;
 }
@@ -126,8 +124,7 @@ is_below(const struct ast_list *ref, struct str root)
 		size_t len = slash < 0 ? root.len : (size_t)slash;
 
 		if (i >= ref->n || ref->items[i]->kind != TERM_SCALAR ||
-		    !value_eq(ref->items[i]->scalar,
-			value_string(str_from(root.p, len))))
+		    !value_eq(ref->items[i]->scalar, value_string(str_from(root.p, len))))
 			return false;
 		len += slash >= 0;
 		root = str_from(root.p + len, root.len - len);
@@ -238,8 +235,7 @@ partial_is_virtual(const struct partial *p, const struct ast_list *ref)
 
 	for (size_t i = 1; i < ref->n && ref->items[i]->kind == TERM_SCALAR; i++)
 		base = value_get(base, ref->items[i]->scalar);
-	return !value_defined(base) && !partial_is_unknown(p, ref) &&
-	    is_available(p, ref) &&
+	return !value_defined(base) && !partial_is_unknown(p, ref) && is_available(p, ref) &&
 	    partial_each_node(p, ref, has_rules, &any) && any;
 }
 
@@ -260,9 +256,9 @@ result_is_known(const struct partial *p, const struct builtin *builtin)
 {
 	if ((builtin->flags & BUILTIN_VOID) != 0)
 		return p->errors != NULL;
-	return builtin_is_pure(builtin) || (p->options->eval_nondeterministic &&
-	    (builtin->flags & BUILTIN_HOST) == 0 && builtin->fn != NULL &&
-	    builtin->custom == NULL);
+	return builtin_is_pure(builtin) ||
+	    (p->options->eval_nondeterministic && (builtin->flags & BUILTIN_HOST) == 0 &&
+		builtin->fn != NULL && builtin->custom == NULL);
 }
 
 /* Returns false only if the ref names a builtin whose result is unknown. */
@@ -274,8 +270,7 @@ call_is_known(struct partial *p, const struct ast_term *ref)
 	bool known;
 
 	print_term(ref, &name);
-	builtin = builtin_find_in(&p->plan->compiled->custom_builtins,
-	    buf_str(&name));
+	builtin = builtin_find_in(&p->plan->compiled->custom_builtins, buf_str(&name));
 	known = builtin == NULL ||
 	    (result_is_known(p, builtin) &&
 		!(p->under_with && var_set_has(&p->replaced, buf_str(&name))));
@@ -291,8 +286,7 @@ called_builtin(const struct partial *p, const struct ast_expr *call)
 	struct buf name = { 0 };
 
 	print_term(call->call.items[0], &name);
-	builtin = builtin_find_in(&p->plan->compiled->custom_builtins,
-	    buf_str(&name));
+	builtin = builtin_find_in(&p->plan->compiled->custom_builtins, buf_str(&name));
 	buf_fini(&name);
 	return builtin;
 }
@@ -317,13 +311,11 @@ bool
 partial_has_output(const struct partial *p, const struct ast_expr *call)
 {
 	const struct ast_term *operator= call->call.items[0];
-	const struct rule_node *node =
-	    compiled_find(p->plan->compiled, operator);
+	const struct rule_node *node = compiled_find(p->plan->compiled, operator);
 	const struct builtin *builtin = called_builtin(p, call);
 
 	if (node != NULL)
-		return node->n_rules > 0 &&
-		    call->call.n == node->rules[0]->head.args.n + 2;
+		return node->n_rules > 0 && call->call.n == node->rules[0]->head.args.n + 2;
 	return builtin != NULL && (builtin->flags & BUILTIN_RELATION) == 0 &&
 	    call->call.n == builtin->arity + 2;
 }
@@ -359,9 +351,7 @@ read_with(struct ast_visitor *visitor, struct ast_with *with)
 static struct ast_visitor
 reader_visitor(struct reader *reader)
 {
-	return (struct ast_visitor){
-		.term = read_term, .with = read_with, .ctx = reader
-	};
+	return (struct ast_visitor){ .term = read_term, .with = read_with, .ctx = reader };
 }
 
 bool
@@ -379,9 +369,7 @@ partial_is_known(struct partial *p, struct ast_expr *expr, bool *ret_reads)
 bool
 partial_term_is_known(struct partial *p, struct ast_term *term)
 {
-	struct ast_expr expr = {
-		.kind = EXPR_TERM, .loc = &ast_no_location, .term = term
-	};
+	struct ast_expr expr = { .kind = EXPR_TERM, .loc = &ast_no_location, .term = term };
 
 	return partial_is_known(p, &expr, NULL);
 }
@@ -395,8 +383,7 @@ record_with_target(struct ast_visitor *visitor, struct ast_with *with)
 	const struct ast_term *target = with->target;
 	struct buf name = { 0 };
 
-	if (target->kind == TERM_REF &&
-	    target->list.items[0]->kind == TERM_VAR &&
+	if (target->kind == TERM_REF && target->list.items[0]->kind == TERM_VAR &&
 	    var_is_root(target->list.items[0]->var)) {
 		avec_push(p->arena, &p->unknowns, target->list);
 		return false;
@@ -407,17 +394,20 @@ record_with_target(struct ast_visitor *visitor, struct ast_with *with)
 }
 
 void
-partial_init(struct partial *p, const struct plan *plan,
-    const struct partial_options *options, struct ast_body *query,
-    struct arena *arena)
+partial_init(struct partial *p, const struct plan *plan, const struct partial_options *options,
+    struct ast_body *query, struct arena *arena)
 {
 	const struct compiled *compiled = plan->compiled;
 	struct ast_visitor visitor = { .with = record_with_target, .ctx = p };
 	struct partial_rules rules = { compiled->rules, compiled->n_rules, 0 };
 
-	*p = (struct partial){ .plan = plan, .options = options, .arena = arena,
-		.eval = options->eval, .under_with = true,
-		.bytes_before = arena_bytes(arena), .scratch = arena_new(),
+	*p = (struct partial){ .plan = plan,
+		.options = options,
+		.arena = arena,
+		.eval = options->eval,
+		.under_with = true,
+		.bytes_before = arena_bytes(arena),
+		.scratch = arena_new(),
 		.subquery_arena = arena_new() };
 	p->eval.slots = NULL;
 	p->eval.print = NULL;

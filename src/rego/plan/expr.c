@@ -17,15 +17,15 @@ plan_expr_term(struct planner *p, const struct ast_term *term)
 /* Calls */
 
 /* A resolved operator. Either `func` or `builtin` is set. */
-struct operator {
+struct operator
+{
 	const struct ir_func *func;
 	const struct builtin *builtin;
 	unsigned arity;
 };
 
 static bool
-find_operator(struct planner *p, const struct ast_term *term,
-    struct operator* ret)
+find_operator(struct planner *p, const struct ast_term *term, struct operator* ret)
 {
 	struct operator found = { 0 };
 	struct str name;
@@ -37,8 +37,7 @@ find_operator(struct planner *p, const struct ast_term *term,
 		return true;
 	}
 	if (term_dotted(p, term, &name)) {
-		found.builtin =
-		    builtin_find_in(&p->plan->compiled->custom_builtins, name);
+		found.builtin = builtin_find_in(&p->plan->compiled->custom_builtins, name);
 		if (found.builtin != NULL) {
 			found.arity = found.builtin->arity;
 			*ret = found;
@@ -54,28 +53,25 @@ find_operator(struct planner *p, const struct ast_term *term,
 static bool
 is_void(const struct operator* operator)
 {
-	return operator->builtin !=
-	    NULL &&(operator->builtin->flags & BUILTIN_VOID) != 0;
+	return operator->builtin != NULL &&(operator->builtin->flags & BUILTIN_VOID) != 0;
 }
 
 /* Emits a call. `args` excludes the output operand. */
 static ir_operand
-plan_operator(struct planner *p, const struct operator* operator,
-    struct ast_term * const * args, size_t n)
+plan_operator(struct planner *p, const struct operator* operator, struct ast_term * const * args,
+    size_t n)
 {
 	ir_operand operands[IR_ARGS_MAX];
 	struct ir_stmt *stmt;
 	int32_t target;
 
-	if (n > (operator->func != NULL ? (size_t)IR_ARGS_MAX :
-					  (size_t)BUILTIN_ARGS_MAX)) {
+	if (n > (operator->func != NULL ? (size_t)IR_ARGS_MAX : (size_t)BUILTIN_ARGS_MAX)) {
 		planner_fail(p, "call has too many arguments");
 		return 0;
 	}
 	for (size_t i = 0; i < n; i++)
 		operands[i] = plan_term(p, args[i]);
-	if (operator->builtin != NULL &&
-	    strcmp(operator->builtin->name, "trace") == 0)
+	if (operator->builtin != NULL && strcmp(operator->builtin->name, "trace") == 0)
 		trace_note(p, operands[0]);
 	target = new_local(p);
 	if (operator->func != NULL) {
@@ -93,8 +89,7 @@ plan_operator(struct planner *p, const struct operator* operator,
 /* Iterates over the results of a relation such as `walk`, matching each against
  * the output. */
 static void
-plan_relation(struct planner *p, ir_operand results,
-    const struct ast_term *output)
+plan_relation(struct planner *p, ir_operand results, const struct ast_term *output)
 {
 	int32_t key = new_local(p), member = new_local(p);
 	struct ir_stmt *stmt = emit_a(p, IR_SCAN, results);
@@ -135,13 +130,11 @@ plan_call(struct planner *p, const struct ast_list *call)
 	}
 	output = n == operator.arity + 1;
 	if (n != operator.arity && !output) {
-		planner_fail(p, "call has %zu arguments, not %u",
-		    n, operator.arity);
+		planner_fail(p, "call has %zu arguments, not %u", n, operator.arity);
 		return;
 	}
 	result = plan_operator(p, &operator, args, operator.arity);
-	if (operator.builtin !=
-	    NULL &&(operator.builtin->flags & BUILTIN_RELATION) != 0)
+	if (operator.builtin != NULL &&(operator.builtin->flags & BUILTIN_RELATION) != 0)
 		plan_relation(p, result, output ? args[n - 1] : NULL);
 	else if (output)
 		plan_match(p, result, args[n - 1]);
@@ -156,8 +149,7 @@ plan_call_term(struct planner *p, const struct ast_term *call)
 
 	if (!find_operator(p, call->list.items[0], &operator))
 		return 0;
-	return plan_operator(p, &operator, call->list.items + 1,
-	    call->list.n - 1);
+	return plan_operator(p, &operator, call->list.items + 1, call->list.n - 1);
 }
 
 /* Negation and `every` */
@@ -271,8 +263,8 @@ plan_plain(struct planner *p, const struct ast_expr *expr)
 static void
 plan_negated(struct planner *p, const struct ast_expr *expr)
 {
-	struct ast_expr *inner = arena_memdup(is_traced(p) ? p->arena :
-	    p->scratch, expr, sizeof(*expr));
+	struct ast_expr *inner = arena_memdup(is_traced(p) ? p->arena : p->scratch, expr,
+	    sizeof(*expr));
 	struct ast_body body = { .exprs = &inner, .n = 1 };
 	struct scope scope = not_begin(p);
 	unsigned position = p->position;

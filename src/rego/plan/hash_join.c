@@ -177,8 +177,8 @@ add_key(struct chain *c, const struct ir_stmt *stmt)
 	bool own = is_per_element(c, stmt->a);
 	ir_operand wanted = own ? stmt->b : stmt->a;
 
-	if (stmt->op != IR_EQUAL || ir_is_constant(wanted) ||
-	    is_per_element(c, wanted) || join->n_probe == IR_JOIN_MAX)
+	if (stmt->op != IR_EQUAL || ir_is_constant(wanted) || is_per_element(c, wanted) ||
+	    join->n_probe == IR_JOIN_MAX)
 		return false;
 	c->keys[join->n_probe] = own ? stmt->a : stmt->b;
 	join->probe[join->n_probe++] = wanted;
@@ -206,8 +206,7 @@ mark_targets_per_element(struct chain *c, const struct ir_stmt *stmt)
 static bool
 add_fixed_recursive(struct chain *c, const struct ir_stmt *stmt, int32_t *ret_first)
 {
-	bool can = (only_reads(stmt) || changes_only_locals(stmt) ||
-		       stmt->op == IR_BREAK) &&
+	bool can = (only_reads(stmt) || changes_only_locals(stmt) || stmt->op == IR_BREAK) &&
 	    add_fixed_operands(c, stmt) && mark_targets_per_element(c, stmt);
 	uint32_t n_locals = c->n_locals;
 
@@ -303,8 +302,7 @@ keys_block(struct planner *p, const struct chain *c, uint32_t from)
 	while (end < c->n_own && c->own[end].op != IR_SCAN)
 		end++;
 	block->n = end - from + 1;
-	block->stmts = arena_memdup(p->arena, &c->own[from],
-	    block->n * sizeof(*block->stmts));
+	block->stmts = arena_memdup(p->arena, &c->own[from], block->n * sizeof(*block->stmts));
 	if (end < c->n_own) {
 		block->stmts[end - from].block = keys_block(p, c, end + 1);
 		block->stmts[end - from].join = NULL;
@@ -322,19 +320,17 @@ common_block(struct planner *p, struct chain *c)
 
 	c->common[c->n_common] = (struct ir_stmt){ .op = IR_BREAK, .n = 1 };
 	block->n = c->n_common + 1;
-	block->stmts = arena_memdup(p->arena, c->common,
-	    block->n * sizeof(*block->stmts));
+	block->stmts = arena_memdup(p->arena, c->common, block->n * sizeof(*block->stmts));
 	return block;
 }
 
 /* Plans the join of a scan, or returns NULL. `before` is the preceding
  * statement, or NULL. */
 static const struct ir_join *
-plan_scan_join(struct planner *p, const struct ir_stmt *scan,
-    const struct ir_stmt *before)
+plan_scan_join(struct planner *p, const struct ir_stmt *scan, const struct ir_stmt *before)
 {
-	bool of_data = p->func->kind != IR_QUERY && before != NULL &&
-	    before->op == IR_DATA && before->target == scan->a;
+	bool of_data = p->func->kind != IR_QUERY && before != NULL && before->op == IR_DATA &&
+	    before->target == scan->a;
 	struct chain chain;
 	struct ir_join *join;
 	uint32_t useful_len, wide;

@@ -131,8 +131,7 @@ propagate(struct search *s, struct flow_node *at, struct path *path)
 	}
 	avec_push(s->arena, &at->paths, path);
 	for (const struct edge *e = at->edges; e != NULL; e = e->next) {
-		struct work_item next = { e->to,
-			path_below(s, path, e->edge_kind, e->key) };
+		struct work_item next = { e->to, path_below(s, path, e->edge_kind, e->key) };
 
 		if (next.at != NULL)
 			avec_push(s->arena, &s->arrivals, next);
@@ -145,8 +144,7 @@ static void
 path_merge(struct search *s, struct path *to, const struct path *from)
 {
 	to->whole = to->whole || from->whole;
-	for (const struct path *m = from->members; m != NULL && !to->whole;
-	     m = m->next)
+	for (const struct path *m = from->members; m != NULL && !to->whole; m = m->next)
 		path_merge(s, path_below(s, to, MEMBER, m->key), m);
 	if (from->any != NULL && !to->whole)
 		path_merge(s, path_below(s, to, ANY, from->key), from->any);
@@ -174,16 +172,15 @@ path_parts(struct search *s, struct path *path, struct arena *arena)
 	}
 	if (path->any != NULL)
 		others.parts = path_parts(s, path->any, arena);
-	return projection_new(arena, members.items, members.n,
-	    path->any != NULL ? &others : NULL);
+	return projection_new(arena, members.items, members.n, path->any != NULL ? &others : NULL);
 }
 
 /* Flow graph */
 
 /* Adds an edge. `from` is NULL for a constant. */
 static void
-add_edge(struct search *s, struct flow_node *from, enum edge_kind kind,
-    struct str key, struct flow_node *to)
+add_edge(struct search *s, struct flow_node *from, enum edge_kind kind, struct str key,
+    struct flow_node *to)
 {
 	struct edge *edge;
 
@@ -294,8 +291,7 @@ edge_kind_for_key(struct search *s, ir_operand key, struct str *ret)
 {
 	*ret = (struct str){ 0 };
 	escape(s, key);
-	if (!ir_is_constant(key) ||
-	    s->func->constants[~key].tag != VALUE_STRING)
+	if (!ir_is_constant(key) || s->func->constants[~key].tag != VALUE_STRING)
 		return ANY;
 	*ret = value_str(s->func->constants[~key]);
 	return MEMBER;
@@ -318,8 +314,7 @@ read_input(struct search *s, const struct ir_stmt *stmt)
 
 /* Adds the edge for a member lookup, and returns the target's node. */
 static struct flow_node *
-read_dot(struct search *s, ir_operand source, ir_operand key_operand,
-    int32_t target)
+read_dot(struct search *s, ir_operand source, ir_operand key_operand, int32_t target)
 {
 	struct flow_node *from = node_for_read(s, source), *to;
 	struct str key;
@@ -338,8 +333,7 @@ read_call(struct search *s, const struct ir_stmt *stmt)
 	assert(stmt->n_args == stmt->func->n_args);
 	for (unsigned i = 0; i < stmt->n_args; i++) {
 		if (stmt->func->kind == IR_FUNCTION)
-			add_same(s, node_for_read(s, stmt->args[i]),
-			    &ends[1 + i]);
+			add_same(s, node_for_read(s, stmt->args[i]), &ends[1 + i]);
 		else
 			escape(s, stmt->args[i]);
 	}
@@ -354,11 +348,9 @@ read_builtin(struct search *s, const struct ir_stmt *stmt)
 	static const struct {
 		const char *name;
 		enum edge_kind edge_kind; /* How deep it reads its operand. */
-	} shallow_builtins[] = { { "count", ANY }, { "is_array", SAME },
-		{ "is_boolean", SAME }, { "is_null", SAME },
-		{ "is_number", SAME }, { "is_object", SAME },
-		{ "is_set", SAME }, { "is_string", SAME },
-		{ "type_name", SAME } };
+	} shallow_builtins[] = { { "count", ANY }, { "is_array", SAME }, { "is_boolean", SAME },
+		{ "is_null", SAME }, { "is_number", SAME }, { "is_object", SAME },
+		{ "is_set", SAME }, { "is_string", SAME }, { "type_name", SAME } };
 	const char *name = stmt->builtin->name;
 	const ir_operand *args = stmt->args;
 
@@ -366,8 +358,7 @@ read_builtin(struct search *s, const struct ir_stmt *stmt)
 	    s->func->constants[~args[1]].tag == VALUE_STRING) {
 		struct flow_node *otherwise = node_for_read(s, args[2]);
 
-		add_same(s, otherwise,
-		    read_dot(s, args[0], args[1], stmt->target));
+		add_same(s, otherwise, read_dot(s, args[0], args[1], stmt->target));
 		return true;
 	}
 	for (size_t i = 0; i < ARRAY_LEN(shallow_builtins); i++) {
@@ -409,8 +400,7 @@ read_other(struct search *s, const struct ir_stmt *stmt)
 	if (ir_has_field(stmt, 'd'))
 		reach_document(s, stmt->node);
 	if (ir_has_field(stmt, 't') && stmt->block == NULL &&
-	    (stmt->op != IR_CALL_BUILTIN ||
-		(stmt->builtin->flags & BUILTIN_VOID) == 0))
+	    (stmt->op != IR_CALL_BUILTIN || (stmt->builtin->flags & BUILTIN_VOID) == 0))
 		node_for_write(s, stmt->target);
 }
 
@@ -447,8 +437,7 @@ read_stmt(struct search *s, const struct ir_stmt *stmt)
 		break;
 	case IR_IS_ARRAY_OF:
 	case IR_IS_OBJECT_OF:
-		add_edge(s, node_for_read(s, stmt->a), ANY, (struct str){ 0 },
-		    NULL);
+		add_edge(s, node_for_read(s, stmt->a), ANY, (struct str){ 0 }, NULL);
 		break;
 	case IR_SCAN:
 	case IR_NOT_FALSE:
@@ -468,8 +457,7 @@ read_stmt(struct search *s, const struct ir_stmt *stmt)
 /* Handles the block of a statement or a function. IR_NEST_MAX bounds the
  * recursion, since the walk stops at the first trace statement. */
 static void
-read_block(struct search *s, const struct ir_block *block,
-    const struct ir_stmt *owner)
+read_block(struct search *s, const struct ir_block *block, const struct ir_stmt *owner)
 {
 	bool scan = owner != NULL && owner->op == IR_SCAN;
 	struct flow_node *source = scan ? node_for_read(s, owner->a) : NULL;
@@ -477,8 +465,7 @@ read_block(struct search *s, const struct ir_block *block,
 	avec_push(s->arena, &s->open, s->n_blocks++);
 	if (scan) {
 		node_for_write(s, owner->target);
-		add_edge(s, source, ANY, (struct str){ 0 },
-		    node_for_write(s, owner->b));
+		add_edge(s, source, ANY, (struct str){ 0 }, node_for_write(s, owner->b));
 	}
 	for (uint32_t i = 0; i < block->n && !s->input.whole; i++) {
 		read_stmt(s, &block->stmts[i]);
@@ -502,8 +489,8 @@ read_func(struct search *s, const struct ir_func *func, struct flow_node *ends)
 }
 
 const struct projection *
-input_projection_compute(const struct ir_program *program,
-    const struct ir_func *query, struct arena *arena)
+input_projection_compute(const struct ir_program *program, const struct ir_func *query,
+    struct arena *arena)
 {
 	struct search s = { .arena = arena_new(), .program = program };
 	struct flow_node result = { .escapes = true };

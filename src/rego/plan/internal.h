@@ -55,8 +55,8 @@ struct scope {
 /* ir_builder.c */
 
 /* Initializes a planner that allocates IR in `arena` and reports to `errors`. */
-void planner_init(struct planner *p, const struct plan *plan,
-    struct arena *arena, struct rego_errors *errors);
+void planner_init(struct planner *p, const struct plan *plan, struct arena *arena,
+    struct rego_errors *errors);
 
 /* Frees the planner's working memory. */
 void planner_fini(struct planner *p);
@@ -86,8 +86,7 @@ struct ir_stmt *emit_a(struct planner *p, enum ir_op op, ir_operand a);
 int32_t emit_to(struct planner *p, enum ir_op op, ir_operand a, ir_operand b);
 
 /* Copies an operand list into a statement. */
-void emit_args(struct planner *p, struct ir_stmt *stmt, const ir_operand *args,
-    size_t n);
+void emit_args(struct planner *p, struct ir_stmt *stmt, const ir_operand *args, size_t n);
 /* Appends a statement that always fails. */
 void emit_fail(struct planner *p);
 /* Appends a break out of all blocks opened since `outer`, and out of the block
@@ -118,8 +117,7 @@ ir_operand var_unbound(struct planner *p, struct str name);
 /* Emits the statements that compute a term, and returns its operand. */
 ir_operand plan_term(struct planner *p, const struct ast_term *term);
 /* Folds a term to a constant. Returns false if it is not constant. */
-bool term_constant(struct planner *p, const struct ast_term *term,
-    struct value *ret);
+bool term_constant(struct planner *p, const struct ast_term *term, struct value *ret);
 /* Returns true if the term has an unbound variable outside ref operands and
  * comprehensions. */
 bool term_needs_vars(struct planner *p, const struct ast_term *term);
@@ -127,8 +125,7 @@ bool term_needs_vars(struct planner *p, const struct ast_term *term);
 bool term_has_unbound(struct planner *p, const struct ast_term *term);
 /* Returns the dotted name of a ref, such as "a.b.c", valid until the function
  * ends. Returns false if the ref is not a sequence of names. */
-bool term_dotted(struct planner *p, const struct ast_term *term,
-    struct str *ret);
+bool term_dotted(struct planner *p, const struct ast_term *term, struct str *ret);
 
 /* ref.c */
 
@@ -142,11 +139,9 @@ int32_t ref_node(struct planner *p, const struct ast_term *ref);
 /* unify.c */
 
 /* Emits the unification `a = b`. */
-void plan_unify(struct planner *p, const struct ast_term *a,
-    const struct ast_term *b);
+void plan_unify(struct planner *p, const struct ast_term *a, const struct ast_term *b);
 /* Matches an operand against a pattern, binding the pattern's unbound variables. */
-void plan_match(struct planner *p, ir_operand value,
-    const struct ast_term *pattern);
+void plan_match(struct planner *p, ir_operand value, const struct ast_term *pattern);
 
 /* expr.c */
 
@@ -185,8 +180,7 @@ void trace_expr_next(struct planner *p, const struct ast_expr *expr);
 /* Opens the trace block around a body. */
 void trace_body_begin(struct planner *p, const struct ast_body *body);
 /* Opens the trace block that consumes a solution of the body. */
-void trace_body_exit(struct planner *p, const struct ast_body *body,
-    bool early);
+void trace_body_exit(struct planner *p, const struct ast_body *body, bool early);
 
 /* Opens the trace block around a rule. */
 void trace_rule_begin(struct planner *p, const struct ast_rule *rule);
@@ -197,12 +191,11 @@ void trace_head_begin(struct planner *p, const struct ast_rule *rule);
 void trace_head_next(struct planner *p, const struct ast_rule *rule);
 /* Opens the trace block that consumes a solution of the rule. The local
  * `result` holds the rule's value afterwards. */
-void trace_rule_exit(struct planner *p, const struct ast_rule *rule,
-    int32_t result);
+void trace_rule_exit(struct planner *p, const struct ast_rule *rule, int32_t result);
 /* Opens the block of a traced `every` loop. An iteration succeeds by breaking
  * out of the block. */
-void trace_every(struct planner *p, const struct ast_expr *expr,
-    ir_operand domain, int32_t key, int32_t member);
+void trace_every(struct planner *p, const struct ast_expr *expr, ir_operand domain, int32_t key,
+    int32_t member);
 
 /* Emits the event for a call of trace(). */
 void trace_note(struct planner *p, ir_operand text);
@@ -211,22 +204,19 @@ void trace_note(struct planner *p, ir_operand text);
 
 /* Maps the variables in an expression's source text to their current operands.
  * `key` and `member` are used only for `every`. */
-struct ir_source_map source_map_expr(struct planner *p, const struct ast_expr *expr,
-    int32_t key, int32_t member);
+struct ir_source_map source_map_expr(struct planner *p, const struct ast_expr *expr, int32_t key,
+    int32_t member);
 
 /* Maps the variables in a term's source text to their current operands. */
-struct ir_source_map source_map_term(struct planner *p,
-    const struct ast_term *term);
+struct ir_source_map source_map_term(struct planner *p, const struct ast_term *term);
 
 /* trace_index.c */
 
 /* Builds the OPA-compatible rule index of a traced function. */
-void plan_index(struct planner *p, struct ir_func *func,
-    const struct rule_node *node);
+void plan_index(struct planner *p, struct ir_func *func, const struct rule_node *node);
 
 /* Returns the position of a rule in the index, or IR_INDEX_NONE. */
-uint32_t index_of_rule(const struct ir_index *index,
-    const struct ast_rule *rule);
+uint32_t index_of_rule(const struct ir_index *index, const struct ast_rule *rule);
 
 /* rule.c */
 
@@ -245,8 +235,7 @@ struct names {
 
 /* Appends the constant names that follow the first key in the heads at and
  * below a node. Returns the greatest distance of a name from that key. */
-unsigned node_names(struct arena *arena, const struct rule_node *node,
-    struct names *names);
+unsigned node_names(struct arena *arena, const struct rule_node *node, struct names *names);
 
 /* Returns the number of arguments of the node's function. */
 unsigned node_n_args(const struct rule_node *node);

@@ -35,8 +35,8 @@ ir_node_child(const struct ir_program *program, int32_t node, struct value key)
 	const struct ir_node *at = &program->nodes[node];
 	uint32_t low = 0, high = at->n_children;
 
-	for (uint32_t middle = (uint32_t)search_hint_index(at->hints, key, high);
-	    low < high; middle = low + (high - low) / 2) {
+	for (uint32_t middle = (uint32_t)search_hint_index(at->hints, key, high); low < high;
+	     middle = low + (high - low) / 2) {
 		int32_t child = at->children[middle];
 		int order = value_key_cmp(program->nodes[child].key, key);
 
@@ -49,7 +49,6 @@ ir_node_child(const struct ir_program *program, int32_t node, struct value key)
 	}
 	return IR_NODE_NONE;
 }
-
 
 uint8_t
 ir_input_find(const struct ir_program *program, uint8_t parent, struct str key)

@@ -192,8 +192,7 @@ struct ir_index_condition {
 };
 /* Returns the segment of `text` from `*at` to the next delimiter, and
  * advances `*at`. Returns false after the last segment. */
-bool index_next_part(struct str text, struct str delimiters, size_t *at,
-    struct str *ret);
+bool index_next_part(struct str text, struct str delimiters, size_t *at, struct str *ret);
 
 struct ir_index_rule {
 	const struct ast_rule *rule;
@@ -312,11 +311,9 @@ ir_has_field(const struct ir_stmt *stmt, char field)
 	return false;
 }
 /* Returns the child of a node with that key, or IR_NODE_NONE. */
-int32_t ir_node_child(const struct ir_program *program, int32_t node,
-    struct value key);
+int32_t ir_node_child(const struct ir_program *program, int32_t node, struct value key);
 /* Returns the slot of a key below a parent slot, or VALUE_NO_SLOT. */
-uint8_t ir_input_find(const struct ir_program *program, uint8_t parent,
-    struct str key);
+uint8_t ir_input_find(const struct ir_program *program, uint8_t parent, struct str key);
 /* Appends the listing of a function. With `source`, it is annotated with source
  * lines. */
 void ir_print_func(const struct ir_func *func, bool source, struct buf *out);
@@ -327,14 +324,12 @@ void ir_print(const struct ir_program *program, bool source, struct buf *out);
 const char *ir_kind_name(enum ir_func_kind kind);
 
 /* Appends an operand: "L1" or a constant. */
-void ir_print_operand(const struct ir_func *func, ir_operand operand,
-    struct buf *out);
+void ir_print_operand(const struct ir_func *func, ir_operand operand, struct buf *out);
 
 /* Appends a statement without its block. */
-void ir_print_stmt(const struct ir_func *func, const struct ir_stmt *stmt,
-    struct buf *out);
+void ir_print_stmt(const struct ir_func *func, const struct ir_stmt *stmt, struct buf *out);
 
 /* Pads `out` to `column` bytes and appends the first source line of `loc`,
  * unless `*shown` is on that line. Updates `*shown`. */
-void ir_print_source(const struct ast_loc *loc, size_t column,
-    const struct ast_loc **shown, struct buf *out);
+void ir_print_source(const struct ast_loc *loc, size_t column, const struct ast_loc **shown,
+    struct buf *out);

@@ -10,8 +10,9 @@ void
 planner_init(struct planner *p, const struct plan *plan, struct arena *arena,
     struct rego_errors *errors)
 {
-	*p = (struct planner){ .plan = plan, .arena = arena,
-		.scratch = arena_new(), .errors = errors };
+	*p = (struct planner){
+		.plan = plan, .arena = arena, .scratch = arena_new(), .errors = errors
+	};
 }
 
 void
@@ -112,8 +113,7 @@ int32_t
 new_local(struct planner *p)
 {
 	if (p->n_locals >= IR_LOCALS_MAX) {
-		planner_fail(p, "rule is too large: more than %d locals",
-		    IR_LOCALS_MAX);
+		planner_fail(p, "rule is too large: more than %d locals", IR_LOCALS_MAX);
 		return 0;
 	}
 	p->n_locals++;
@@ -133,8 +133,7 @@ emit(struct planner *p, enum ir_op op)
 {
 	struct open_block *open = innermost(p);
 
-	vec_push(&open->stmts,
-	    ((struct ir_stmt){ .op = (uint8_t)op, .loc = p->loc }));
+	vec_push(&open->stmts, ((struct ir_stmt){ .op = (uint8_t)op, .loc = p->loc }));
 	return &vec_last(&open->stmts);
 }
 
@@ -160,12 +159,10 @@ emit_to(struct planner *p, enum ir_op op, ir_operand a, ir_operand b)
 }
 
 void
-emit_args(struct planner *p, struct ir_stmt *stmt, const ir_operand *args,
-    size_t n)
+emit_args(struct planner *p, struct ir_stmt *stmt, const ir_operand *args, size_t n)
 {
 	if (n > UINT16_MAX) {
-		planner_fail(p, "term is too large: more than %d elements",
-		    UINT16_MAX);
+		planner_fail(p, "term is too large: more than %d elements", UINT16_MAX);
 		return;
 	}
 	stmt->n_args = (uint16_t)n;

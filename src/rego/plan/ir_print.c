@@ -55,8 +55,7 @@ print_with_target(struct printer *p, const struct ir_with_target *target)
 	switch (target->kind) {
 	case IR_WITH_INPUT:
 	case IR_WITH_DATA:
-		buf_add_c(out,
-		    target->kind == IR_WITH_INPUT ? "input" : "data");
+		buf_add_c(out, target->kind == IR_WITH_INPUT ? "input" : "data");
 		for (uint32_t i = 0; i < target->n_path; i++) {
 			buf_add_byte(out, '[');
 			value_to_rego(target->path[i], out);
@@ -64,8 +63,7 @@ print_with_target(struct printer *p, const struct ir_with_target *target)
 		}
 		break;
 	case IR_WITH_MOCK:
-		buf_add_c(out, target->func != NULL ? target->func->name :
-						      target->builtin->name);
+		buf_add_c(out, target->func != NULL ? target->func->name : target->builtin->name);
 		break;
 	}
 	buf_add_c(out, " as ");
@@ -123,26 +121,24 @@ print_field(struct printer *p, const struct ir_stmt *stmt, char field)
 }
 
 void
-ir_print_source(const struct ast_loc *loc, size_t column,
-    const struct ast_loc **shown, struct buf *out)
+ir_print_source(const struct ast_loc *loc, size_t column, const struct ast_loc **shown,
+    struct buf *out)
 {
 	struct str text;
 
 	if (loc == NULL || loc->text.len == 0 ||
-	    (*shown != NULL && (*shown)->row == loc->row &&
-		(*shown)->file == loc->file))
+	    (*shown != NULL && (*shown)->row == loc->row && (*shown)->file == loc->file))
 		return;
 	*shown = loc;
-	text = str_from(loc->text.p,
-	    MIN(loc->text.len, (size_t)PRINT_SOURCE_MAX));
+	text = str_from(loc->text.p, MIN(loc->text.len, (size_t)PRINT_SOURCE_MAX));
 	for (size_t i = 0; i < text.len; i++)
 		if (text.p[i] == '\n' || text.p[i] == '\r')
 			text.len = i;
 	text.len = utf8_invalid_at(text); /* Drop a truncated UTF-8 sequence. */
 	while (out->len < column)
 		buf_add_byte(out, ' ');
-	buf_printf(out, " # %s:%u  " STR_FMT,
-	    loc->file != NULL ? loc->file : "", loc->row, STR_ARG(text));
+	buf_printf(out, " # %s:%u  " STR_FMT, loc->file != NULL ? loc->file : "", loc->row,
+	    STR_ARG(text));
 }
 
 static void
@@ -167,14 +163,12 @@ ir_print_operand(const struct ir_func *func, ir_operand operand, struct buf *out
 }
 
 void
-ir_print_stmt(const struct ir_func *func, const struct ir_stmt *stmt,
-    struct buf *out)
+ir_print_stmt(const struct ir_func *func, const struct ir_stmt *stmt, struct buf *out)
 {
 	print_op_and_fields(&(struct printer){ .func = func, .out = out }, stmt);
 }
 
-static void print_block(struct printer *p, const struct ir_block *block,
-    unsigned depth);
+static void print_block(struct printer *p, const struct ir_block *block, unsigned depth);
 
 static void
 print_stmt(struct printer *p, const struct ir_stmt *stmt, unsigned depth)
@@ -186,8 +180,7 @@ print_stmt(struct printer *p, const struct ir_stmt *stmt, unsigned depth)
 	print_op_and_fields(p, stmt);
 	/* The statements inside a block show their own source. */
 	if (p->source && stmt->op != IR_BLOCK)
-		ir_print_source(stmt->loc, begin + PRINT_COLUMN, &p->shown,
-		    p->out);
+		ir_print_source(stmt->loc, begin + PRINT_COLUMN, &p->shown, p->out);
 	buf_add_byte(p->out, '\n');
 	if (stmt->block != NULL)
 		print_block(p, stmt->block, depth + 1);
@@ -220,8 +213,8 @@ ir_print_func(const struct ir_func *func, bool source, struct buf *out)
 {
 	struct printer printer = { .func = func, .out = out, .source = source };
 
-	buf_printf(out, "%s %s args=%u locals=%u\n", ir_kind_name(func->kind),
-	    func->name, (unsigned)func->n_args, (unsigned)func->n_locals);
+	buf_printf(out, "%s %s args=%u locals=%u\n", ir_kind_name(func->kind), func->name,
+	    (unsigned)func->n_args, (unsigned)func->n_locals);
 	print_block(&printer, func->body, 1);
 }
 

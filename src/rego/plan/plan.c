@@ -14,9 +14,7 @@
 static size_t
 n_children(const struct rule_node *node)
 {
-	return node->n_rules > 0 && node_covers_subtree(node) ?
-	    0 :
-	    node->n_children;
+	return node->n_rules > 0 && node_covers_subtree(node) ? 0 : node->n_children;
 }
 
 static size_t
@@ -32,8 +30,8 @@ count_nodes(const struct rule_node *node)
 /* Numbers a subtree in preorder, starting at `*next`. The longest rule path
  * bounds the recursion. */
 static void
-number_nodes(struct plan *plan, struct ir_node *nodes,
-    const struct rule_node *from, int32_t parent, int32_t *next)
+number_nodes(struct plan *plan, struct ir_node *nodes, const struct rule_node *from, int32_t parent,
+    int32_t *next)
 {
 	int32_t id = (*next)++;
 	struct ir_node *node = &nodes[id];
@@ -138,15 +136,14 @@ func_new(struct plan *plan, int32_t id, enum ir_func_kind kind)
 	 * planned. */
 	func->cold = plan->compiled->options.tests &&
 	    (kind == IR_KEYED ||
-		(node->key.tag == VALUE_STRING &&
-		    test_rules_is_test(value_str(node->key))));
+		(node->key.tag == VALUE_STRING && test_rules_is_test(value_str(node->key))));
 	return func;
 }
 
 /* Creates the functions of a node and returns their number. */
 static size_t
-create_node_funcs(struct plan *plan, int32_t id, struct ir_func **funcs,
-    struct names *names, struct path_cache *cache)
+create_node_funcs(struct plan *plan, int32_t id, struct ir_func **funcs, struct names *names,
+    struct path_cache *cache)
 {
 	const struct rule_node *node = plan->tree[id];
 
@@ -180,13 +177,11 @@ prefetch_rules(const struct plan *plan, const struct ir_func *func)
 static enum err
 plan_funcs(struct plan *plan, struct rego_errors *errors)
 {
-	struct arena *temp = plan->compiled->options.only_check ? arena_new() :
-								     NULL;
+	struct arena *temp = plan->compiled->options.only_check ? arena_new() : NULL;
 	struct planner planner;
 	bool failed;
 
-	planner_init(&planner, plan, temp != NULL ? temp : plan->arena,
-	    errors);
+	planner_init(&planner, plan, temp != NULL ? temp : plan->arena, errors);
 	for (size_t i = 0; i < plan->program.n_funcs && !planner.failed; i++) {
 		struct ir_func *func = plan->program.funcs[i], copy = *func;
 
@@ -203,8 +198,7 @@ plan_funcs(struct plan *plan, struct rego_errors *errors)
 }
 
 enum err
-plan_init(struct plan *ret, const struct compiled *compiled,
-    struct rego_errors *errors)
+plan_init(struct plan *ret, const struct compiled *compiled, struct rego_errors *errors)
 {
 	struct arena *arena = compiled->arena;
 	struct plan plan = { .arena = arena, .compiled = compiled };
@@ -219,8 +213,7 @@ plan_init(struct plan *ret, const struct compiled *compiled,
 	number_nodes(&plan, nodes, compiled->root, -1, &next);
 	funcs = arena_array(arena, 2 * n, sizeof(*funcs));
 	for (size_t i = 0; i < n; i++) {
-		size_t more = create_node_funcs(&plan, (int32_t)i, funcs + n_funcs,
-		    &names, &cache);
+		size_t more = create_node_funcs(&plan, (int32_t)i, funcs + n_funcs, &names, &cache);
 
 		nodes[i].func = more > 0 ? funcs[n_funcs] : NULL;
 		for (; more > 0; more--, n_funcs++)
@@ -243,9 +236,8 @@ emit_row(struct planner *p, const struct compiled_query *query)
 	ir_operand *args = mem_calloc(n, sizeof(*args));
 
 	for (size_t i = 0; i < n; i++) {
-		struct str var = i < query->n_exprs ?
-		    query->exprs[i] :
-		    query->vars[i - query->n_exprs].var;
+		struct str var = i < query->n_exprs ? query->exprs[i] :
+						      query->vars[i - query->n_exprs].var;
 
 		if (var.len == 0)
 			args[i] = new_constant(p, value_bool(true));
@@ -257,9 +249,8 @@ emit_row(struct planner *p, const struct compiled_query *query)
 }
 
 enum err
-plan_query(const struct plan *plan, struct arena *arena,
-    const struct compiled_query *query, struct ir_func **ret,
-    struct rego_errors *errors)
+plan_query(const struct plan *plan, struct arena *arena, const struct compiled_query *query,
+    struct ir_func **ret, struct rego_errors *errors)
 {
 	struct ir_func *func = arena_zalloc(arena, sizeof(*func));
 	struct planner planner;

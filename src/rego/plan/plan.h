@@ -29,10 +29,8 @@ MUST_CHECK enum err plan_init(struct plan *ret, const struct compiled *compiled,
  * by the variable values. `plan` must outlive the result. Fails like
  * plan_init(). */
 MUST_CHECK enum err plan_query(const struct plan *plan, struct arena *arena,
-    const struct compiled_query *query, struct ir_func **ret,
-    struct rego_errors *errors);
+    const struct compiled_query *query, struct ir_func **ret, struct rego_errors *errors);
 
 /* Appends a ref up to its first variable, in OPA's format: a.b["c d"][1]. The
  * head is printed as a name. `n_before` is the number of parts already printed. */
-void plan_print_path(const struct ast_list *ref, size_t n_before,
-    struct buf *out);
+void plan_print_path(const struct ast_list *ref, size_t n_before, struct buf *out);

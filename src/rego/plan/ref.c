@@ -11,8 +11,7 @@
  * receives the number of parts used. `ret_key` is set if the next part is a
  * constant that no node has. */
 static int32_t
-walk(struct planner *p, const struct ast_term *ref, size_t *ret_used,
-    bool *ret_key)
+walk(struct planner *p, const struct ast_term *ref, size_t *ret_used, bool *ret_key)
 {
 	const struct ir_program *program = &p->plan->program;
 	int32_t node = 0;
@@ -62,8 +61,7 @@ ref_func(struct planner *p, const struct ast_term *ref)
 /* Emits the lookups and loops for the parts of a ref from `i` on, starting at
  * an operand. */
 static ir_operand
-plan_parts(struct planner *p, const struct ast_term *ref, size_t i,
-    ir_operand at, enum ir_op dot)
+plan_parts(struct planner *p, const struct ast_term *ref, size_t i, ir_operand at, enum ir_op dot)
 {
 	for (; i < ref->list.n; i++) {
 		const struct ast_term *part = ref->list.items[i];
@@ -93,8 +91,7 @@ plan_parts(struct planner *p, const struct ast_term *ref, size_t i,
 /* Lowers a ref into the input or base documents. Its leading constant keys
  * become one statement. */
 static ir_operand
-plan_path(struct planner *p, const struct ast_term *ref, enum ir_op document,
-    enum ir_op dot)
+plan_path(struct planner *p, const struct ast_term *ref, enum ir_op document, enum ir_op dot)
 {
 	ir_operand keys[IR_PATH_MAX];
 	int32_t target = new_local(p);
@@ -123,8 +120,7 @@ new_pair(struct planner *p)
 /* Lowers the parts of a ref from `i` on to cursor statements, starting at a
  * rule tree node. */
 static ir_operand
-plan_cursor(struct planner *p, const struct ast_term *ref, size_t i,
-    int32_t node)
+plan_cursor(struct planner *p, const struct ast_term *ref, size_t i, int32_t node)
 {
 	int32_t at = new_pair(p), next, key;
 	struct ir_stmt *stmt = emit(p, IR_DOC);
@@ -170,8 +166,7 @@ keyed_name_arg(struct planner *p, const struct ast_term *ref, size_t i)
 
 /* Lowers a ref into a partial rule whose first key is known. */
 static ir_operand
-plan_keyed(struct planner *p, const struct ast_term *ref, size_t i,
-    const struct ir_func *func)
+plan_keyed(struct planner *p, const struct ast_term *ref, size_t i, const struct ir_func *func)
 {
 	ir_operand key = plan_term(p, ref->list.items[i]);
 	ir_operand args[1 + IR_NAMES_MAX] = { key };
@@ -183,8 +178,7 @@ plan_keyed(struct planner *p, const struct ast_term *ref, size_t i,
 	stmt->func = func;
 	stmt->target = target;
 	emit_args(p, stmt, args, func->n_args);
-	return plan_parts(p, ref, i + 1, emit_to(p, IR_DOT, target, key),
-	    IR_DOT);
+	return plan_parts(p, ref, i + 1, emit_to(p, IR_DOT, target, key), IR_DOT);
 }
 
 static ir_operand

@@ -75,22 +75,19 @@ name_after_key(const struct ast_rule *rule, size_t depth, size_t i)
 	if (i >= tail_length(rule, depth))
 		return VALUE_UNDEF;
 	part = rule->head.ref->list.items[tail_start(rule, depth) + i];
-	return part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING ?
-	    part->scalar :
-	    VALUE_UNDEF;
+	return part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING ? part->scalar :
+									       VALUE_UNDEF;
 }
 
 /* The longest rule path bounds the recursion. */
 static unsigned
-names_below(struct arena *arena, const struct rule_node *node, size_t depth,
-    struct names *names)
+names_below(struct arena *arena, const struct rule_node *node, size_t depth, struct names *names)
 {
 	unsigned last = 0;
 
 	for (size_t i = 0; i < node->n_rules; i++) {
 		for (unsigned k = 1; k <= IR_NAMES_MAX; k++) {
-			struct value name = name_after_key(node->rules[i], depth,
-			    k);
+			struct value name = name_after_key(node->rules[i], depth, k);
 
 			if (!value_defined(name))
 				continue;
@@ -99,18 +96,14 @@ names_below(struct arena *arena, const struct rule_node *node, size_t depth,
 		}
 	}
 	for (size_t i = 0; i < node->n_children; i++)
-		last = MAX(last,
-		    names_below(arena, node->children[i], depth, names));
+		last = MAX(last, names_below(arena, node->children[i], depth, names));
 	return last;
 }
 
 unsigned
-node_names(struct arena *arena, const struct rule_node *node,
-    struct names *names)
+node_names(struct arena *arena, const struct rule_node *node, struct names *names)
 {
-	return node_covers_subtree(node) ?
-	    names_below(arena, node, node_depth(node), names) :
-	    0;
+	return node_covers_subtree(node) ? names_below(arena, node, node_depth(node), names) : 0;
 }
 
 /* Complete rules and functions */
@@ -157,8 +150,8 @@ plan_rule_body(struct planner *p, const struct ast_rule *rule)
  * the nesting depth of its block; still being at that depth means that there is
  * no loop, so the result is returned directly. */
 static void
-assign_result(struct planner *p, const struct ast_rule *rule, int32_t target,
-    bool early, unsigned only)
+assign_result(struct planner *p, const struct ast_rule *rule, int32_t target, bool early,
+    unsigned only)
 {
 	ir_operand result;
 
@@ -174,8 +167,7 @@ assign_result(struct planner *p, const struct ast_rule *rule, int32_t target,
 /* Emits a rule with its `else` branches. Each runs only if the earlier ones are
  * undefined. */
 static void
-plan_chain(struct planner *p, const struct ast_rule *rule, int32_t result,
-    bool early, bool only)
+plan_chain(struct planner *p, const struct ast_rule *rule, int32_t result, bool early, bool only)
 {
 	int32_t chain_result = new_local(p);
 	struct ir_stmt *stmt;
@@ -215,8 +207,7 @@ plan_complete(struct planner *p, const struct rule_node *node)
 	int32_t result = new_local(p);
 	struct value common;
 	bool early = common_value(p, node, &common);
-	bool only = node->n_rules == 1 ||
-	    (node->n_rules == 2 && node_has_default(node));
+	bool only = node->n_rules == 1 || (node->n_rules == 2 && node_has_default(node));
 
 	for (size_t i = 0; i < node->n_rules; i++) {
 		const struct ast_rule *rule = node->rules[i];
@@ -232,8 +223,7 @@ plan_complete(struct planner *p, const struct rule_node *node)
 			plan_chain(p, rule, result, early, only);
 		} else {
 			plan_rule_body(p, rule);
-			assign_result(p, rule, result, early,
-			    only ? scope.nest + 1 : 0);
+			assign_result(p, rule, result, early, only ? scope.nest + 1 : 0);
 		}
 		scope_end(p, scope);
 	}
@@ -263,23 +253,20 @@ partial_kind(const struct rule_node *node, size_t depth)
 
 	if (!node_covers_subtree(node))
 		return PARTIAL_SET;
-	if (node->n_rules == 1 && node->n_children == 0 &&
-	    rule_kind(rule) == RULE_SINGLE_VALUE &&
+	if (node->n_rules == 1 && node->n_children == 0 && rule_kind(rule) == RULE_SINGLE_VALUE &&
 	    tail_length(rule, depth) == 1)
 		return PARTIAL_OBJECT;
 	return PARTIAL_TREE;
 }
 
 static void
-plan_tree_insert(struct planner *p, const struct ast_rule *rule, size_t depth,
-    int32_t builder)
+plan_tree_insert(struct planner *p, const struct ast_rule *rule, size_t depth, int32_t builder)
 {
 	bool member = rule_kind(rule) == RULE_MULTI_VALUE;
 	size_t start = tail_start(rule, depth);
 	size_t n = tail_length(rule, depth);
 	ir_operand *path = arena_array(p->arena, n, sizeof(*path));
-	ir_operand value = plan_term(p,
-	    member ? rule->head.key : rule->head.value);
+	ir_operand value = plan_term(p, member ? rule->head.key : rule->head.value);
 	struct ir_stmt *stmt;
 
 	for (size_t i = 0; i < n; i++)
@@ -307,8 +294,7 @@ plan_key(struct planner *p, const struct ast_rule *rule, size_t depth)
 		struct value name = name_after_key(rule, depth, i);
 
 		if (value_defined(name))
-			emit_a(p, IR_IS_NAME, (ir_operand)i)->b =
-			    new_constant(p, name);
+			emit_a(p, IR_IS_NAME, (ir_operand)i)->b = new_constant(p, name);
 	}
 	trace_head_next(p, rule);
 }
@@ -334,8 +320,7 @@ plan_partial_rule(struct planner *p, const struct ast_rule *rule, size_t depth,
 		emit_a(p, IR_APPEND, key)->target = builder;
 		break;
 	case PARTIAL_OBJECT:
-		key = plan_term(p,
-		    rule->head.ref->list.items[tail_start(rule, depth)]);
+		key = plan_term(p, rule->head.ref->list.items[tail_start(rule, depth)]);
 		value = plan_term(p, rule->head.value);
 		stmt = emit_a(p, IR_INSERT, key);
 		stmt->b = value;
@@ -349,16 +334,14 @@ plan_partial_rule(struct planner *p, const struct ast_rule *rule, size_t depth,
 }
 
 static void
-plan_partial_rules(struct planner *p, const struct rule_node *node,
-    size_t depth, bool below, enum partial partial, int32_t builder)
+plan_partial_rules(struct planner *p, const struct rule_node *node, size_t depth, bool below,
+    enum partial partial, int32_t builder)
 {
 	for (size_t i = 0; i < node->n_rules; i++)
 		if (node->rules[i]->head.args.n == 0)
-			plan_partial_rule(p, node->rules[i], depth, partial,
-			    builder);
+			plan_partial_rule(p, node->rules[i], depth, partial, builder);
 	for (size_t i = 0; below && i < node->n_children; i++)
-		plan_partial_rules(p, node->children[i], depth, true, partial,
-		    builder);
+		plan_partial_rules(p, node->children[i], depth, true, partial, builder);
 }
 
 static void

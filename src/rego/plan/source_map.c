@@ -14,8 +14,7 @@ struct map_builder {
 static bool
 is_var(const struct ast_term *term, struct str name)
 {
-	return term != NULL && term->kind == TERM_VAR &&
-	    str_eq(term->var, name);
+	return term != NULL && term->kind == TERM_VAR && str_eq(term->var, name);
 }
 
 static bool
@@ -33,8 +32,7 @@ find_operand(const struct map_builder *s, struct str var, ir_operand *ret)
 /* Locates a term within the expression's text. Returns false for a term that
  * comes from elsewhere. */
 static bool
-find_span(const struct map_builder *s, const struct ast_loc *term,
-    struct ir_span *ret)
+find_span(const struct map_builder *s, const struct ast_loc *term, struct ir_span *ret)
 {
 	const struct ast_loc *loc = s->loc;
 	size_t start = term->offset - loc->offset;
@@ -80,8 +78,8 @@ add_term(struct map_builder *s, const struct ast_term *term)
 		break;
 	case TERM_REF: /* The head is substituted in `x[_]`, but not in `x.y`. */
 	case TERM_CALL:
-		for (size_t i = term->kind == TERM_CALL || term_is_ground(term);
-		     i < term->list.n; i++)
+		for (size_t i = term->kind == TERM_CALL || term_is_ground(term); i < term->list.n;
+		     i++)
 			add_term(s, term->list.items[i]);
 		break;
 	case TERM_OBJECT:
@@ -133,17 +131,14 @@ add_expr(struct map_builder *s, const struct ast_expr *expr)
 }
 
 struct ir_source_map
-source_map_expr(struct planner *p, const struct ast_expr *expr, int32_t key,
-    int32_t member)
+source_map_expr(struct planner *p, const struct ast_expr *expr, int32_t key, int32_t member)
 {
-	struct map_builder s = { .p = p, .loc = expr->loc, .key = key,
-		.member = member };
+	struct map_builder s = { .p = p, .loc = expr->loc, .key = key, .member = member };
 
 	if (expr->kind == EXPR_EVERY)
 		s.every = expr->every;
 	add_expr(&s, expr);
-	return (struct ir_source_map){ expr->loc, s.spans.items,
-		(uint32_t)s.spans.n };
+	return (struct ir_source_map){ expr->loc, s.spans.items, (uint32_t)s.spans.n };
 }
 
 struct ir_source_map
@@ -152,6 +147,5 @@ source_map_term(struct planner *p, const struct ast_term *term)
 	struct map_builder s = { .p = p, .loc = term->loc };
 
 	add_term(&s, term);
-	return (struct ir_source_map){ term->loc, s.spans.items,
-		(uint32_t)s.spans.n };
+	return (struct ir_source_map){ term->loc, s.spans.items, (uint32_t)s.spans.n };
 }

@@ -4,19 +4,16 @@
 
 #include "rego/plan/internal.h"
 
-static bool list_constant(struct planner *p, const struct ast_list *list,
-    struct value **ret);
+static bool list_constant(struct planner *p, const struct ast_list *list, struct value **ret);
 
 static bool
-object_constant(struct planner *p, const struct ast_term *term,
-    struct value *ret)
+object_constant(struct planner *p, const struct ast_term *term, struct value *ret)
 {
 	size_t n = term->object.n;
 	struct value_pair *pairs = arena_array(p->arena, n, sizeof(*pairs));
 
 	for (size_t i = 0; i < n; i++)
-		if (!term_constant(p, term->object.pairs[i].key,
-			&pairs[i].key) ||
+		if (!term_constant(p, term->object.pairs[i].key, &pairs[i].key) ||
 		    !term_constant(p, term->object.pairs[i].val, &pairs[i].val))
 			return false;
 	*ret = value_object_from(pairs, n);
@@ -35,8 +32,7 @@ term_constant(struct planner *p, const struct ast_term *term, struct value *ret)
 	case TERM_VAR: {
 		ir_operand operand;
 
-		if (!var_get(p, term->var, &operand) ||
-		    !ir_is_constant(operand))
+		if (!var_get(p, term->var, &operand) || !ir_is_constant(operand))
 			return false;
 		*ret = p->constants.items[~operand];
 		return true;
@@ -59,8 +55,7 @@ term_constant(struct planner *p, const struct ast_term *term, struct value *ret)
 }
 
 static bool
-list_constant(struct planner *p, const struct ast_list *list,
-    struct value **ret)
+list_constant(struct planner *p, const struct ast_list *list, struct value **ret)
 {
 	struct value *items = arena_array(p->arena, list->n, sizeof(*items));
 
@@ -80,8 +75,7 @@ term_open(struct planner *p, const struct ast_term *term, bool in_refs)
 		return false;
 	switch (term->kind) {
 	case TERM_VAR:
-		return !str_eq_c(term->var, "input") &&
-		    !str_eq_c(term->var, "data") &&
+		return !str_eq_c(term->var, "input") && !str_eq_c(term->var, "data") &&
 		    !var_get(p, term->var, &operand);
 	case TERM_REF:
 		if (term_open(p, term->list.items[0], in_refs))
@@ -153,8 +147,7 @@ scalars_first(const struct ast_term *set, ir_operand *args)
 
 	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; i < n; i++)
-			if ((set->list.items[i]->kind == TERM_SCALAR) ==
-			    (pass == 0))
+			if ((set->list.items[i]->kind == TERM_SCALAR) == (pass == 0))
 				sorted[at++] = args[i];
 	memcpy(args, sorted, n * sizeof(*args));
 	mem_free(sorted);
@@ -167,8 +160,9 @@ plan_literal(struct planner *p, const struct ast_term *term)
 	bool object = term->kind == TERM_OBJECT;
 	size_t n = object ? 2 * term->object.n : term->list.n;
 	ir_operand *args = mem_calloc(n, sizeof(*args));
-	enum ir_op op = object ? IR_MAKE_OBJECT :
-	    term->kind == TERM_SET ? IR_MAKE_SET : IR_MAKE_ARRAY;
+	enum ir_op op = object	   ? IR_MAKE_OBJECT :
+	    term->kind == TERM_SET ? IR_MAKE_SET :
+				     IR_MAKE_ARRAY;
 	int32_t target;
 	struct ir_stmt *stmt;
 
@@ -199,7 +193,8 @@ plan_comprehension(struct planner *p, const struct ast_term *term)
 	const struct ast_comp *comp = term->comp;
 	const struct ast_loc *loc = p->loc;
 	enum ir_op op = term->kind == TERM_ARRAY_COMP ? IR_BEGIN_ARRAY :
-	    term->kind == TERM_SET_COMP ? IR_BEGIN_SET : IR_BEGIN_OBJECT;
+	    term->kind == TERM_SET_COMP		      ? IR_BEGIN_SET :
+							IR_BEGIN_OBJECT;
 	int32_t builder;
 	struct scope scope;
 	struct ir_stmt *stmt;

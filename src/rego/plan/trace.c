@@ -38,8 +38,8 @@ rename_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 	struct buf out = { 0 };
 	struct str name;
 
-	if (expr->kind != EXPR_CALL ||
-	    !term_dotted(p, expr->call.items[0], &name) || str_eq_c(name, "eq"))
+	if (expr->kind != EXPR_CALL || !term_dotted(p, expr->call.items[0], &name) ||
+	    str_eq_c(name, "eq"))
 		return false;
 	ast_walk_list(visitor, &expr->call);
 	print_term(expr->call.items[0], &out);
@@ -61,8 +61,7 @@ rename_expr(struct ast_visitor *visitor, struct ast_expr *expr)
 static struct str
 copy_text(struct planner *p, struct ast_body copy)
 {
-	struct ast_visitor visitor = { .term = rename_term,
-		.expr = rename_expr, .ctx = p };
+	struct ast_visitor visitor = { .term = rename_term, .expr = rename_expr, .ctx = p };
 	struct buf text = { 0 };
 
 	ast_walk_body(&visitor, &copy);
@@ -81,13 +80,11 @@ body_text(struct planner *p, const struct ast_body *body)
 static struct str
 expr_text(struct planner *p, const struct ast_expr *expr)
 {
-	const struct ast_body single = { .exprs = (struct ast_expr **)&expr,
-		.n = 1 };
+	const struct ast_body single = { .exprs = (struct ast_expr **)&expr, .n = 1 };
 	struct ast_body copy = ast_copy_body(p->arena, &single);
 	struct ast_every *every = copy.exprs[0]->every;
 
-	if (expr->kind == EXPR_EVERY && every->key != NULL &&
-	    every->key->kind == TERM_VAR &&
+	if (expr->kind == EXPR_EVERY && every->key != NULL && every->key->kind == TERM_VAR &&
 	    str_starts_with(display_name(p, every->key->var), STR("__local")))
 		every->key = NULL;
 	return copy_text(p, copy);
@@ -172,8 +169,7 @@ copy_body(struct planner *p, const struct ast_body *body)
 {
 	struct ast_body *copy = arena_memdup(p->arena, body, sizeof(*body));
 
-	copy->exprs = arena_memdup(p->arena, body->exprs,
-	    body->n * sizeof(*copy->exprs));
+	copy->exprs = arena_memdup(p->arena, body->exprs, body->n * sizeof(*copy->exprs));
 	return copy;
 }
 
@@ -225,8 +221,7 @@ rule_text(struct planner *p, const struct ast_rule *rule)
 }
 
 static struct ir_mark *
-rule_mark(struct planner *p, enum ir_mark_kind kind,
-    const struct ast_rule *rule)
+rule_mark(struct planner *p, enum ir_mark_kind kind, const struct ast_rule *rule)
 {
 	struct ir_mark *mark = mark_new(p, kind);
 
@@ -277,15 +272,14 @@ trace_rule_exit(struct planner *p, const struct ast_rule *rule, int32_t result)
 	if (!is_traced(p))
 		return;
 	mark = rule_mark(p, IR_MARK_EXIT, rule);
-	mark->is_result = p->func->kind == IR_COMPLETE ||
-	    p->func->kind == IR_FUNCTION;
+	mark->is_result = p->func->kind == IR_COMPLETE || p->func->kind == IR_FUNCTION;
 	emit_mark(p, mark)->a = result;
 	open_block(p);
 }
 
 void
-trace_every(struct planner *p, const struct ast_expr *expr, ir_operand domain,
-    int32_t key, int32_t member)
+trace_every(struct planner *p, const struct ast_expr *expr, ir_operand domain, int32_t key,
+    int32_t member)
 {
 	struct ir_mark *mark = mark_new(p, IR_MARK_EVERY);
 	const struct ast_every *every = expr->every;
@@ -305,8 +299,8 @@ trace_every(struct planner *p, const struct ast_expr *expr, ir_operand domain,
 	else
 		buf_add_byte(&text, '_');
 	buf_add_c(&text, "] = ");
-	buf_add_str(&text, display_name(p, every->value->kind == TERM_VAR ?
-	    every->value->var : STR("_")));
+	buf_add_str(&text,
+	    display_name(p, every->value->kind == TERM_VAR ? every->value->var : STR("_")));
 	mark->generator = buf_move(p->arena, &text);
 	stmt = emit_mark(p, mark);
 	stmt->a = domain;

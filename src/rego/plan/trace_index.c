@@ -65,8 +65,7 @@ find_var(const struct indexer *ix, struct str var, struct ir_index_ref *ret)
 		}
 	}
 	for (size_t i = 0; i < args->n; i++) {
-		if (args->items[i]->kind != TERM_VAR ||
-		    !str_eq(args->items[i]->var, var))
+		if (args->items[i]->kind != TERM_VAR || !str_eq(args->items[i]->var, var))
 			continue;
 		*ret = (struct ir_index_ref){ .arg = (int32_t)i };
 		return true;
@@ -92,8 +91,7 @@ is_base(struct planner *p, const struct ir_index_ref *ref)
 
 /* Converts the first `n` parts of a ref into the input or a base document. */
 static bool
-find_path(const struct indexer *ix, const struct ast_term *term, size_t n,
-    struct ir_index_ref *ret)
+find_path(const struct indexer *ix, const struct ast_term *term, size_t n, struct ir_index_ref *ret)
 {
 	const struct ast_term *root = term->list.items[0];
 	struct ir_index_ref ref = { .arg = -1 };
@@ -110,11 +108,10 @@ find_path(const struct indexer *ix, const struct ast_term *term, size_t n,
 		path[i] = ref.path[i];
 	for (size_t i = 1; i < n; i++) {
 		const struct ast_term *part = term->list.items[i];
-		const struct value *known = part->kind == TERM_VAR ?
-		    find_constant(ix, part->var) : NULL;
+		const struct value *known = part->kind == TERM_VAR ? find_constant(ix, part->var) :
+								     NULL;
 
-		if (part->kind != TERM_SCALAR &&
-		    (known == NULL || value_is_collection(*known)))
+		if (part->kind != TERM_SCALAR && (known == NULL || value_is_collection(*known)))
 			return false;
 		path[ref.n++] = known != NULL ? *known : part->scalar;
 	}
@@ -124,8 +121,7 @@ find_path(const struct indexer *ix, const struct ast_term *term, size_t n,
 }
 
 static bool
-find_document(const struct indexer *ix, const struct ast_term *term,
-    struct ir_index_ref *ret)
+find_document(const struct indexer *ix, const struct ast_term *term, struct ir_index_ref *ret)
 {
 	if (term->kind == TERM_VAR)
 		return find_var(ix, term->var, ret) && ret->arg < 0;
@@ -138,17 +134,15 @@ find_document(const struct indexer *ix, const struct ast_term *term,
 static void
 add(struct indexer *ix, struct ir_index_condition condition)
 {
-	bool affix = condition.test == IR_INDEX_PREFIX ||
-	    condition.test == IR_INDEX_SUFFIX;
+	bool affix = condition.test == IR_INDEX_PREFIX || condition.test == IR_INDEX_SUFFIX;
 
 	for (size_t i = 0; i < ix->conditions.n; i++) {
 		struct ir_index_condition *other = &ix->conditions.items[i];
 
-		if (!same_ref(&other->ref, &condition.ref) ||
-		    other->test != IR_INDEX_DEFINED)
+		if (!same_ref(&other->ref, &condition.ref) || other->test != IR_INDEX_DEFINED)
 			continue;
-		if (condition.test == IR_INDEX_DEFINED ?
-			str_eq(other->text, condition.text) : !affix) {
+		if (condition.test == IR_INDEX_DEFINED ? str_eq(other->text, condition.text) :
+							 !affix) {
 			*other = condition;
 			return;
 		}
@@ -159,19 +153,16 @@ add(struct indexer *ix, struct ir_index_condition condition)
 /* Converts an array of scalars and variables to a pattern, with VALUE_UNDEF as
  * wildcard. */
 static bool
-array_pattern(const struct indexer *ix, const struct ast_term *term,
-    struct value *ret)
+array_pattern(const struct indexer *ix, const struct ast_term *term, struct value *ret)
 {
-	struct value *items = arena_array(ix->p->arena, term->list.n,
-	    sizeof(*items));
+	struct value *items = arena_array(ix->p->arena, term->list.n, sizeof(*items));
 
 	for (size_t i = 0; i < term->list.n; i++) {
 		const struct ast_term *item = term->list.items[i];
 
 		if (item->kind != TERM_SCALAR && item->kind != TERM_VAR)
 			return false;
-		items[i] = item->kind == TERM_SCALAR ? item->scalar :
-						       VALUE_UNDEF;
+		items[i] = item->kind == TERM_SCALAR ? item->scalar : VALUE_UNDEF;
 	}
 	*ret = value_array(items, term->list.n);
 	return true;
@@ -180,19 +171,16 @@ array_pattern(const struct indexer *ix, const struct ast_term *term,
 /* Adds the condition that a document equals a constant, or records the variable
  * bound to it. */
 static bool
-add_equal(struct indexer *ix, struct ir_index_ref ref,
-    const struct ast_term *term)
+add_equal(struct indexer *ix, struct ir_index_ref ref, const struct ast_term *term)
 {
-	struct ir_index_condition condition = { .ref = ref,
-		.test = IR_INDEX_EQUAL };
+	struct ir_index_condition condition = { .ref = ref, .test = IR_INDEX_EQUAL };
 
 	if (term->kind == TERM_VAR) {
 		condition.test = IR_INDEX_DEFINED;
 		condition.text = term->var;
 	} else if (term->kind == TERM_SCALAR) {
 		condition.value = term->scalar;
-	} else if (term->kind != TERM_ARRAY ||
-	    !array_pattern(ix, term, &condition.value)) {
+	} else if (term->kind != TERM_ARRAY || !array_pattern(ix, term, &condition.value)) {
 		return false;
 	}
 	add(ix, condition);
@@ -203,13 +191,11 @@ static void
 record_constant(struct indexer *ix, struct str var, const struct ast_term *term)
 {
 	struct constant_var known = { .var = var };
-	const struct value *other = term->kind == TERM_VAR ?
-	    find_constant(ix, term->var) : NULL;
+	const struct value *other = term->kind == TERM_VAR ? find_constant(ix, term->var) : NULL;
 
 	if (other != NULL)
 		known.value = *other;
-	else if (term->kind == TERM_VAR ||
-	    !term_constant(ix->p, term, &known.value))
+	else if (term->kind == TERM_VAR || !term_constant(ix->p, term, &known.value))
 		return;
 	avec_push(ix->p->arena, &ix->known, known);
 }
@@ -240,8 +226,7 @@ record_element(struct indexer *ix, struct str var, const struct ast_term *term)
 }
 
 static bool
-try_variable(struct indexer *ix, const struct ast_term *a,
-    const struct ast_term *b)
+try_variable(struct indexer *ix, const struct ast_term *a, const struct ast_term *b)
 {
 	const struct ir_index_ref *collection;
 	struct ir_index_ref ref;
@@ -253,14 +238,14 @@ try_variable(struct indexer *ix, const struct ast_term *a,
 	collection = find_element(ix, a);
 	if (collection == NULL || b->kind != TERM_SCALAR)
 		return false;
-	add(ix, (struct ir_index_condition){ .ref = *collection,
-	    .test = IR_INDEX_MEMBER, .value = b->scalar });
+	add(ix,
+	    (struct ir_index_condition){
+		.ref = *collection, .test = IR_INDEX_MEMBER, .value = b->scalar });
 	return true;
 }
 
 static bool
-try_equal(struct indexer *ix, const struct ast_term *a,
-    const struct ast_term *b)
+try_equal(struct indexer *ix, const struct ast_term *a, const struct ast_term *b)
 {
 	struct ir_index_ref ref;
 	const struct value *known;
@@ -272,19 +257,16 @@ try_equal(struct indexer *ix, const struct ast_term *a,
 	known = b->kind == TERM_VAR ? find_constant(ix, b->var) : NULL;
 	if (known == NULL)
 		return add_equal(ix, ref, b);
-	add(ix, (struct ir_index_condition){ .ref = ref,
-	    .test = IR_INDEX_EQUAL, .value = *known });
+	add(ix, (struct ir_index_condition){ .ref = ref, .test = IR_INDEX_EQUAL, .value = *known });
 	return true;
 }
 
 /* Adds a membership condition for `input.list[_] == "x"`. */
 static bool
-try_element(struct indexer *ix, const struct ast_term *a,
-    const struct ast_term *b)
+try_element(struct indexer *ix, const struct ast_term *a, const struct ast_term *b)
 {
 	struct ir_index_condition condition = { .test = IR_INDEX_MEMBER };
-	const struct value *known = b->kind == TERM_VAR ?
-	    find_constant(ix, b->var) : NULL;
+	const struct value *known = b->kind == TERM_VAR ? find_constant(ix, b->var) : NULL;
 
 	if (a->kind != TERM_REF || a->list.n < 2 ||
 	    a->list.items[a->list.n - 1]->kind == TERM_SCALAR ||
@@ -306,16 +288,13 @@ try_element(struct indexer *ix, const struct ast_term *a,
 
 /* Resolves an operand to a constant. Returns false if it is not one. */
 static bool
-operand_constant(const struct indexer *ix, const struct ast_term *term,
-    struct value *ret)
+operand_constant(const struct indexer *ix, const struct ast_term *term, struct value *ret)
 {
-	const struct value *known = term->kind == TERM_VAR ?
-	    find_constant(ix, term->var) : NULL;
+	const struct value *known = term->kind == TERM_VAR ? find_constant(ix, term->var) : NULL;
 
 	if (known != NULL)
 		*ret = *known;
-	return known != NULL ||
-	    (term->kind != TERM_VAR && term_constant(ix->p, term, ret));
+	return known != NULL || (term->kind != TERM_VAR && term_constant(ix->p, term, ret));
 }
 
 /* Adds one alternative condition per member of the collection. */
@@ -324,41 +303,39 @@ add_each(struct indexer *ix, struct ir_index_ref ref, enum ir_index_test test,
     struct value collection)
 {
 	for (uint32_t i = 0; i < collection.len; i++)
-		add(ix, (struct ir_index_condition){ .ref = ref, .test = test,
-		    .value = collection.tag == VALUE_OBJECT ?
-			collection.pairs[i].val : collection.items[i] });
+		add(ix,
+		    (struct ir_index_condition){ .ref = ref,
+			.test = test,
+			.value = collection.tag == VALUE_OBJECT ? collection.pairs[i].val :
+								  collection.items[i] });
 }
 
 static void
-add_member(struct indexer *ix, const struct ast_term *item,
-    const struct ast_term *collection)
+add_member(struct indexer *ix, const struct ast_term *item, const struct ast_term *collection)
 {
 	struct ir_index_condition condition = { .test = IR_INDEX_MEMBER };
 	struct ir_index_ref ref;
 	struct value all;
 
 	if (item->kind == TERM_VAR && find_var(ix, item->var, &ref)) {
-		if (operand_constant(ix, collection, &all) &&
-		    value_is_collection(all))
+		if (operand_constant(ix, collection, &all) && value_is_collection(all))
 			add_each(ix, ref, IR_INDEX_EQUAL, all);
 		return;
 	}
-	if (!operand_constant(ix, item, &condition.value) ||
-	    value_is_collection(condition.value) ||
+	if (!operand_constant(ix, item, &condition.value) || value_is_collection(condition.value) ||
 	    !find_document(ix, collection, &condition.ref))
 		return;
 	add(ix, condition);
 }
 
 static void
-add_affix(struct indexer *ix, const struct ast_term *text,
-    const struct ast_term *affix, enum ir_index_test test, bool any)
+add_affix(struct indexer *ix, const struct ast_term *text, const struct ast_term *affix,
+    enum ir_index_test test, bool any)
 {
 	struct ir_index_condition condition = { .test = test };
 	struct value v;
 
-	if (!find_document(ix, text, &condition.ref) ||
-	    !operand_constant(ix, affix, &v))
+	if (!find_document(ix, text, &condition.ref) || !operand_constant(ix, affix, &v))
 		return;
 	condition.value = v;
 	if (v.tag == VALUE_STRING) {
@@ -374,8 +351,7 @@ add_affix(struct indexer *ix, const struct ast_term *text,
 }
 
 bool
-index_next_part(struct str text, struct str delimiters, size_t *at,
-    struct str *ret)
+index_next_part(struct str text, struct str delimiters, size_t *at, struct str *ret)
 {
 	size_t from = *at, i = from;
 
@@ -411,8 +387,8 @@ add_glob(struct indexer *ix, const struct ast_list *call)
 	if (call->items[3]->kind != TERM_VAR ||
 	    !find_var(ix, call->items[3]->var, &condition.ref) ||
 	    !term_constant(ix->p, call->items[1], &pattern) ||
-	    !term_constant(ix->p, call->items[2], &list) ||
-	    pattern.tag != VALUE_STRING || list.tag != VALUE_ARRAY)
+	    !term_constant(ix->p, call->items[2], &list) || pattern.tag != VALUE_STRING ||
+	    list.tag != VALUE_ARRAY)
 		return;
 	for (uint32_t i = 0; i < list.len; i++)
 		if (list.items[i].tag == VALUE_STRING)
@@ -420,8 +396,7 @@ add_glob(struct indexer *ix, const struct ast_list *call)
 	if (list.len == 0)
 		buf_add_byte(&delimiters, '.');
 	condition.text = buf_move(ix->p->arena, &delimiters);
-	for (size_t at = 0; index_next_part(value_str(pattern), condition.text,
-	    &at, &part);) {
+	for (size_t at = 0; index_next_part(value_str(pattern), condition.text, &at, &part);) {
 		if (!str_eq_c(part, "*") && !is_plain(part))
 			return;
 		avec_push(ix->p->arena, &parts,
@@ -437,8 +412,7 @@ add_call(struct indexer *ix, struct str name, const struct ast_list *call)
 	const struct ast_term *a = call->items[1], *b = call->items[2];
 
 	if (str_eq_c(name, "eq") || str_eq_c(name, "equal")) {
-		if (!try_element(ix, a, b) && !try_element(ix, b, a) &&
-		    !try_equal(ix, a, b))
+		if (!try_element(ix, a, b) && !try_element(ix, b, a) && !try_equal(ix, a, b))
 			IGNORE_RESULT(try_equal(ix, b, a));
 	} else if (str_eq_c(name, "internal.member_2")) {
 		add_member(ix, a, b);
@@ -466,8 +440,7 @@ add_expr(struct indexer *ix, const struct ast_expr *expr)
 		add(ix, (struct ir_index_condition){ .ref = ref });
 	/* A call with an output operand is not a condition, since its result
 	 * may be false. */
-	if (expr->kind != EXPR_CALL ||
-	    !term_dotted(ix->p, expr->call.items[0], &name))
+	if (expr->kind != EXPR_CALL || !term_dotted(ix->p, expr->call.items[0], &name))
 		return;
 	if (expr->call.n == 3)
 		add_call(ix, name, &expr->call);
@@ -493,8 +466,7 @@ prints(struct planner *p, const struct ast_body *body)
 
 /* Returns the length of the shortest prefix or suffix on the document, or SIZE_MAX. */
 static size_t
-shortest(const struct indexer *ix, const struct ir_index_ref *ref,
-    enum ir_index_test test)
+shortest(const struct indexer *ix, const struct ir_index_ref *ref, enum ir_index_test test)
 {
 	size_t len = SIZE_MAX;
 
@@ -534,8 +506,8 @@ is_redundant(const struct indexer *ix, const struct ir_index_condition *conditio
 static void
 store_conditions(const struct indexer *ix, struct ir_index_rule *rule)
 {
-	struct ir_index_condition *list = arena_array(ix->p->arena,
-	    ix->conditions.n, sizeof(*list));
+	struct ir_index_condition *list = arena_array(ix->p->arena, ix->conditions.n,
+	    sizeof(*list));
 	uint32_t n = 0;
 
 	for (size_t i = 0; i < ix->conditions.n; i++) {
@@ -556,14 +528,13 @@ store_conditions(const struct indexer *ix, struct ir_index_rule *rule)
 static bool
 is_member(const struct ast_rule *rule)
 {
-	return !rule->has_if && !rule->head.has_args &&
-	    rule->head.ref->list.n == 2;
+	return !rule->has_if && !rule->head.has_args && rule->head.ref->list.n == 2;
 }
 
 /* Indexes `rule`, which is `first` or one of its `else` branches. */
 static void
-index_rule(struct planner *p, const struct ast_rule *first,
-    const struct ast_rule *rule, uint32_t group, struct ir_index_rule *ret)
+index_rule(struct planner *p, const struct ast_rule *first, const struct ast_rule *rule,
+    uint32_t group, struct ir_index_rule *ret)
 {
 	struct indexer ix = { .p = p, .rule = rule };
 
@@ -587,8 +558,7 @@ count_rules(const struct rule_node *node, bool below, size_t *n)
 }
 
 static void
-index_node(struct planner *p, const struct rule_node *node, bool below,
-    struct ir_index *index)
+index_node(struct planner *p, const struct rule_node *node, bool below, struct ir_index *index)
 {
 	for (size_t i = 0; i < node->n_rules; i++) {
 		const struct ast_rule *rule = node->rules[i];
@@ -605,8 +575,7 @@ index_node(struct planner *p, const struct rule_node *node, bool below,
 }
 
 void
-plan_index(struct planner *p, struct ir_func *func,
-    const struct rule_node *node)
+plan_index(struct planner *p, struct ir_func *func, const struct rule_node *node)
 {
 	struct ir_index *index = arena_zalloc(p->arena, sizeof(*index));
 	bool below = func->kind == IR_PARTIAL || func->kind == IR_KEYED;

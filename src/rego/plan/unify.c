@@ -11,21 +11,18 @@ match_array(struct planner *p, ir_operand value, const struct ast_term *pattern)
 	for (size_t i = 0; i < pattern->list.n; i++) {
 		ir_operand key = new_constant(p, value_int((int64_t)i));
 
-		plan_match(p, emit_to(p, IR_DOT, value, key),
-		    pattern->list.items[i]);
+		plan_match(p, emit_to(p, IR_DOT, value, key), pattern->list.items[i]);
 	}
 }
 
 static void
-match_object(struct planner *p, ir_operand value,
-    const struct ast_term *pattern)
+match_object(struct planner *p, ir_operand value, const struct ast_term *pattern)
 {
 	emit_a(p, IR_IS_OBJECT_OF, value)->n = (uint32_t)pattern->object.n;
 	for (size_t i = 0; i < pattern->object.n; i++) {
 		ir_operand key = plan_term(p, pattern->object.pairs[i].key);
 
-		plan_match(p, emit_to(p, IR_DOT, value, key),
-		    pattern->object.pairs[i].val);
+		plan_match(p, emit_to(p, IR_DOT, value, key), pattern->object.pairs[i].val);
 	}
 }
 
@@ -63,16 +60,14 @@ struct work {
 static bool
 is_open_pattern(struct planner *p, const struct ast_term *term)
 {
-	return (term->kind == TERM_ARRAY || term->kind == TERM_OBJECT) &&
-	    term_needs_vars(p, term);
+	return (term->kind == TERM_ARRAY || term->kind == TERM_OBJECT) && term_needs_vars(p, term);
 }
 
 /* Returns the value term for `key` in an object term, or NULL. Keys with
  * variables are compared syntactically, since the type checker rejects all
  * other cases. */
 static const struct ast_term *
-object_find(struct planner *p, const struct ast_term *object,
-    const struct ast_term *key)
+object_find(struct planner *p, const struct ast_term *object, const struct ast_term *key)
 {
 	struct value wanted, v;
 	bool constant = term_constant(p, key, &wanted);
@@ -80,8 +75,8 @@ object_find(struct planner *p, const struct ast_term *object,
 	for (size_t i = 0; i < object->object.n; i++) {
 		const struct ast_pair *pair = &object->object.pairs[i];
 
-		if (constant && term_constant(p, pair->key, &v) ?
-			value_eq(v, wanted) : term_eq(pair->key, key))
+		if (constant && term_constant(p, pair->key, &v) ? value_eq(v, wanted) :
+								  term_eq(pair->key, key))
 			return pair->val;
 	}
 	return NULL;
@@ -103,8 +98,7 @@ split(struct planner *p, struct work *work, struct pair pair)
 			emit_fail(p);
 		for (size_t i = 0; i < MIN(a->list.n, b->list.n); i++)
 			avec_push(p->scratch, &work->pairs,
-			    ((struct pair){
-				a->list.items[i], b->list.items[i] }));
+			    ((struct pair){ a->list.items[i], b->list.items[i] }));
 		return;
 	}
 	if (a->object.n != b->object.n)
@@ -116,8 +110,7 @@ split(struct planner *p, struct work *work, struct pair pair)
 		if (other == NULL)
 			emit_fail(p);
 		else
-			avec_push(p->scratch, &work->pairs,
-			    ((struct pair){ own->val, other }));
+			avec_push(p->scratch, &work->pairs, ((struct pair){ own->val, other }));
 	}
 }
 
@@ -148,8 +141,7 @@ step(struct planner *p, struct work *work)
 {
 	for (size_t i = 0; i < work->pairs.n; i++) {
 		struct pair pair = work->pairs.items[i];
-		bool open = is_open_pattern(p, pair.a) &&
-		    is_open_pattern(p, pair.b);
+		bool open = is_open_pattern(p, pair.a) && is_open_pattern(p, pair.b);
 
 		if (!open && !unify_known(p, pair))
 			continue;
@@ -175,8 +167,7 @@ step_unknown(struct planner *p, struct work *work)
 }
 
 void
-plan_unify(struct planner *p, const struct ast_term *a,
-    const struct ast_term *b)
+plan_unify(struct planner *p, const struct ast_term *a, const struct ast_term *b)
 {
 	struct work work = { 0 };
 

@@ -12,8 +12,7 @@
 
 /* Resolves the replacement of a function: a function, a builtin or a value. */
 static void
-plan_mock(struct planner *p, const struct ast_term *value,
-    struct ir_with_target *target)
+plan_mock(struct planner *p, const struct ast_term *value, struct ir_with_target *target)
 {
 	const struct ir_func *func = ref_func(p, value);
 	bool root = value->kind == TERM_REF && !term_has_unbound(p, value);
@@ -25,8 +24,7 @@ plan_mock(struct planner *p, const struct ast_term *value,
 	}
 	if ((value->kind == TERM_VAR || value->kind == TERM_REF) && !root &&
 	    term_dotted(p, value, &name)) {
-		target->by_builtin =
-		    builtin_find_in(&p->plan->compiled->custom_builtins, name);
+		target->by_builtin = builtin_find_in(&p->plan->compiled->custom_builtins, name);
 		if (target->by_builtin != NULL)
 			return;
 	}
@@ -36,8 +34,7 @@ plan_mock(struct planner *p, const struct ast_term *value,
 /* Stores the string keys of a target below `input` or `data`. Returns false if
  * it has other parts, which is a run-time error, as in OPA. */
 static bool
-plan_path(struct planner *p, const struct ast_term *ref,
-    struct ir_with_target *target)
+plan_path(struct planner *p, const struct ast_term *ref, struct ir_with_target *target)
 {
 	size_t n = ref->kind == TERM_REF ? ref->list.n - 1 : 0;
 	struct value *path = arena_array(p->arena, n, sizeof(*path));
@@ -45,8 +42,7 @@ plan_path(struct planner *p, const struct ast_term *ref,
 	for (size_t i = 0; i < n; i++) {
 		const struct ast_term *part = ref->list.items[i + 1];
 
-		if (part->kind != TERM_SCALAR ||
-		    part->scalar.tag != VALUE_STRING)
+		if (part->kind != TERM_SCALAR || part->scalar.tag != VALUE_STRING)
 			return false;
 		path[i] = part->scalar;
 	}
@@ -56,13 +52,11 @@ plan_path(struct planner *p, const struct ast_term *ref,
 }
 
 static void
-plan_target(struct planner *p, const struct ast_with *with,
-    struct ir_with_target *target, bool *ret_bad_path)
+plan_target(struct planner *p, const struct ast_with *with, struct ir_with_target *target,
+    bool *ret_bad_path)
 {
 	const struct ast_term *ref = with->target;
-	const struct ast_term *head = ref->kind == TERM_REF ?
-	    ref->list.items[0] :
-	    ref;
+	const struct ast_term *head = ref->kind == TERM_REF ? ref->list.items[0] : ref;
 	const struct ir_func *func = ref_func(p, ref);
 	struct str name;
 
@@ -75,8 +69,7 @@ plan_target(struct planner *p, const struct ast_with *with,
 		return;
 	}
 	if (str_eq_c(head->var, "input") || str_eq_c(head->var, "data")) {
-		target->kind = str_eq_c(head->var, "input") ? IR_WITH_INPUT :
-							      IR_WITH_DATA;
+		target->kind = str_eq_c(head->var, "input") ? IR_WITH_INPUT : IR_WITH_DATA;
 		if (target->kind == IR_WITH_DATA)
 			target->node = ref_node(p, ref);
 		if (!plan_path(p, ref, target))
@@ -86,11 +79,9 @@ plan_target(struct planner *p, const struct ast_with *with,
 	}
 	target->kind = IR_WITH_MOCK;
 	if (term_dotted(p, ref, &name))
-		target->builtin =
-		    builtin_find_in(&p->plan->compiled->custom_builtins, name);
+		target->builtin = builtin_find_in(&p->plan->compiled->custom_builtins, name);
 	if (target->builtin == NULL)
-		planner_fail(p, "with target is neither a function nor a "
-				"document");
+		planner_fail(p, "with target is neither a function nor a document");
 	else
 		plan_mock(p, with->value, target);
 }
@@ -98,8 +89,7 @@ plan_target(struct planner *p, const struct ast_with *with,
 void
 with_open(struct planner *p, const struct ast_expr *expr)
 {
-	struct ir_with_target *targets = arena_zalloc(p->arena,
-	    expr->n_with * sizeof(*targets));
+	struct ir_with_target *targets = arena_zalloc(p->arena, expr->n_with * sizeof(*targets));
 	struct ir_with *with = arena_zalloc(p->arena, sizeof(*with));
 
 	for (size_t i = 0; i < expr->n_with; i++)

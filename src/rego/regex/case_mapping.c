@@ -37,8 +37,7 @@ case_map(const struct case_table *table, uint32_t rune)
 	const struct case_range *range = table->ranges;
 
 	if (rune >= range[1].lo) /* the first range is ASCII */
-		range = bsearch(&rune, range, table->n, sizeof(*range),
-		    compare_range);
+		range = bsearch(&rune, range, table->n, sizeof(*range), compare_range);
 	else if (rune < range->lo || rune > range->hi)
 		return rune;
 	if (range == NULL || (rune - range->lo) % range->step != 0)
@@ -49,9 +48,7 @@ case_map(const struct case_table *table, uint32_t rune)
 bool
 rune_is_space(uint32_t rune)
 {
-	return (rune >= '\t' && rune <= '\r') || rune == ' ' || rune == 0x85 ||
-	    rune == 0xa0 || rune == 0x1680 ||
-	    (rune >= 0x2000 && rune <= 0x200a) || rune == 0x2028 ||
-	    rune == 0x2029 || rune == 0x202f || rune == 0x205f ||
-	    rune == 0x3000;
+	return (rune >= '\t' && rune <= '\r') || rune == ' ' || rune == 0x85 || rune == 0xa0 ||
+	    rune == 0x1680 || (rune >= 0x2000 && rune <= 0x200a) || rune == 0x2028 ||
+	    rune == 0x2029 || rune == 0x202f || rune == 0x205f || rune == 0x3000;
 }

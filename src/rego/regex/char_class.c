@@ -52,8 +52,7 @@ class_normalize(struct class *class)
 	qsort(class->items, class->n, sizeof(*class->items), compare_ranges);
 	for (i = 1; i < class->n; i++) {
 		if (class->items[i].lo <= class->items[n].hi + 1)
-			class->items[n].hi = MAX(class->items[n].hi,
-			    class->items[i].hi);
+			class->items[n].hi = MAX(class->items[n].hi, class->items[i].hi);
 		else
 			class->items[++n] = class->items[i];
 	}
@@ -107,8 +106,7 @@ static const struct group {
 	{ "graph", { { 0x21, 0x7e } } },
 	{ "lower", { { 'a', 'z' } } },
 	{ "print", { { 0x20, 0x7e } } },
-	{ "punct", { { 0x21, 0x2f }, { 0x3a, 0x40 }, { 0x5b, 0x60 },
-	    { 0x7b, 0x7e } } },
+	{ "punct", { { 0x21, 0x2f }, { 0x3a, 0x40 }, { 0x5b, 0x60 }, { 0x7b, 0x7e } } },
 	{ "space", { { '\t', '\r' }, { ' ', ' ' } } },
 	{ "upper", { { 'A', 'Z' } } },
 	{ "word", { { '0', '9' }, { 'A', 'Z' }, { '_', '_' }, { 'a', 'z' } } },
@@ -126,15 +124,14 @@ add_group(struct parser *p, struct class *class, const struct group *group)
 	size_t i;
 
 	for (i = 0; i < GROUP_RANGES_MAX && group->ranges[i].hi != 0; i++)
-		if (!class_add(p, class, group->ranges[i].lo,
-		    group->ranges[i].hi))
+		if (!class_add(p, class, group->ranges[i].lo, group->ranges[i].hi))
 			return false;
 	return true;
 }
 
 static bool
-add_named(struct parser *p, struct class *class, struct str name, size_t from,
-    size_t to, bool *ret_known)
+add_named(struct parser *p, struct class *class, struct str name, size_t from, size_t to,
+    bool *ret_known)
 {
 	size_t i;
 
@@ -148,16 +145,14 @@ add_named(struct parser *p, struct class *class, struct str name, size_t from,
 }
 
 bool
-class_add_perl(struct parser *p, struct class *class, char letter,
-    bool *ret_known)
+class_add_perl(struct parser *p, struct class *class, char letter, bool *ret_known)
 {
-	return add_named(p, class, str_from(&letter, 1), GROUPS_POSIX,
-	    ARRAY_LEN(groups), ret_known);
+	return add_named(p, class, str_from(&letter, 1), GROUPS_POSIX, ARRAY_LEN(groups),
+	    ret_known);
 }
 
 bool
-class_add_posix(struct parser *p, struct class *class, struct str name,
-    bool *ret_known)
+class_add_posix(struct parser *p, struct class *class, struct str name, bool *ret_known)
 {
 	return add_named(p, class, name, 0, GROUPS_POSIX, ret_known);
 }
@@ -180,8 +175,7 @@ at_end(const struct parser *p)
 static char
 peek(const struct parser *p, size_t ahead)
 {
-	return p->at + ahead < p->pattern.len ? p->pattern.p[p->at + ahead] :
-						'\0';
+	return p->at + ahead < p->pattern.len ? p->pattern.p[p->at + ahead] : '\0';
 }
 
 /* Consumes the next rune. At the end, returns U+FFFD without advancing. */
@@ -191,8 +185,7 @@ next_rune(struct parser *p)
 	uint32_t rune = UTF8_REPLACEMENT;
 
 	if (!at_end(p))
-		p->at += utf8_decode(p->pattern.p + p->at,
-		    p->pattern.len - p->at, &rune);
+		p->at += utf8_decode(p->pattern.p + p->at, p->pattern.len - p->at, &rune);
 	return rune;
 }
 
@@ -262,11 +255,9 @@ parser_escape(struct parser *p, uint32_t *ret)
 	uint32_t c;
 
 	if (at_end(p))
-		return parser_fail(p, "trailing backslash at end of expression",
-		    STR(""));
+		return parser_fail(p, "trailing backslash at end of expression", STR(""));
 	c = next_rune(p);
-	if (c == '0' ||
-	    (c >= '1' && c <= '7' && peek(p, 0) >= '0' && peek(p, 0) <= '7')) {
+	if (c == '0' || (c >= '1' && c <= '7' && peek(p, 0) >= '0' && peek(p, 0) <= '7')) {
 		*ret = read_octal(p, c);
 		return true;
 	}
@@ -287,8 +278,7 @@ parser_escape(struct parser *p, uint32_t *ret)
 
 /* Adds `group` or its complement, after case folding if that is enabled. */
 static bool
-add_class_or_complement(struct parser *p, struct class *class, struct class *group,
-    bool negated)
+add_class_or_complement(struct parser *p, struct class *class, struct class *group, bool negated)
 {
 	class_normalize(group);
 	if ((p->flags & PARSE_FOLD) != 0 && !class_fold(p, group))
@@ -313,11 +303,9 @@ unicode_class(struct parser *p, struct class *class)
 		end = str_find(p->pattern, STR("}"), from);
 		if (end < 0) {
 			p->at = p->pattern.len;
-			return parser_fail(p, "invalid character class range",
-			    text_since(p, from));
+			return parser_fail(p, "invalid character class range", text_since(p, from));
 		}
-		name = str_from(p->pattern.p + p->at + 1,
-		    (size_t)end - p->at - 1);
+		name = str_from(p->pattern.p + p->at + 1, (size_t)end - p->at - 1);
 		p->at = (size_t)end + 1;
 	} else {
 		IGNORE_RESULT(next_rune(p));
@@ -330,8 +318,7 @@ unicode_class(struct parser *p, struct class *class)
 	if (!class_add_unicode(p, &group, name, &known))
 		return false;
 	if (!known)
-		return parser_fail(p, "invalid character class range",
-		    text_since(p, from));
+		return parser_fail(p, "invalid character class range", text_since(p, from));
 	return add_class_or_complement(p, class, &group, negated);
 }
 
@@ -349,8 +336,7 @@ parser_class_escape(struct parser *p, struct class *class, bool *ret_matched)
 		*ret_matched = true;
 		return unicode_class(p, class);
 	}
-	if (!class_add_perl(p, &group, negated ? (char)(c - 'A' + 'a') : c,
-	    ret_matched))
+	if (!class_add_perl(p, &group, negated ? (char)(c - 'A' + 'a') : c, ret_matched))
 		return false;
 	if (!*ret_matched)
 		return true;
@@ -383,8 +369,7 @@ posix_class(struct parser *p, struct class *class, bool *ret_matched)
 	if (!class_add_posix(p, &group, name, &known))
 		return false;
 	if (!known)
-		return parser_fail(p, "invalid character class range",
-		    text_since(p, from));
+		return parser_fail(p, "invalid character class range", text_since(p, from));
 	return add_class_or_complement(p, class, &group, negated);
 }
 
@@ -409,14 +394,12 @@ class_range(struct parser *p, struct class *class, size_t open)
 	if (!class_rune(p, open, &lo))
 		return false;
 	hi = lo;
-	if (p->at + 1 < p->pattern.len && peek(p, 0) == '-' &&
-	    peek(p, 1) != ']') {
+	if (p->at + 1 < p->pattern.len && peek(p, 0) == '-' && peek(p, 1) != ']') {
 		p->at++;
 		if (!class_rune(p, open, &hi))
 			return false;
 		if (hi < lo)
-			return parser_fail(p, "invalid character class range",
-			    text_since(p, from));
+			return parser_fail(p, "invalid character class range", text_since(p, from));
 	}
 	return class_add(p, class, lo, hi);
 }

@@ -22,15 +22,14 @@ add_inst(struct builder *b, enum inst_op op, uint32_t out, uint32_t arg)
 
 	if (n % BUDGET_STRIDE == 0 && !b->failed &&
 	    (!b->budget->spend(b->budget->owner, BUDGET_STRIDE) ||
-	    !b->budget->room(b->budget->owner, arena_bytes(b->arena) +
-	    2 * (n + BUDGET_STRIDE) * sizeof(struct inst))))
+		!b->budget->room(b->budget->owner,
+		    arena_bytes(b->arena) + 2 * (n + BUDGET_STRIDE) * sizeof(struct inst))))
 		b->failed = true;
 	if (b->failed || n > (size_t)REGEX_SIZE_MAX * 2) {
 		b->failed = true;
 		return 0;
 	}
-	avec_push(b->arena, &b->insts,
-	    ((struct inst){ (uint32_t)op, out, arg }));
+	avec_push(b->arena, &b->insts, ((struct inst){ (uint32_t)op, out, arg }));
 	return (uint32_t)n;
 }
 
@@ -45,13 +44,11 @@ add_class(struct builder *b, const struct class *class)
 	if (b->classes.n > 0 && class->items == b->last_class)
 		return (uint32_t)b->classes.n - 1;
 	for (i = 0; i < class->n; i++)
-		for (c = class->items[i].lo; c <= class->items[i].hi && c < 128;
-		    c++)
+		for (c = class->items[i].lo; c <= class->items[i].hi && c < 128; c++)
 			result.ascii[c / 64] |= UINT64_C(1) << c % 64;
 	b->last_class = class->items;
 	result.n = (uint32_t) class->n;
-	result.ranges = arena_memdup(b->arena, class->items,
-	    class->n * sizeof(*class->items));
+	result.ranges = arena_memdup(b->arena, class->items, class->n * sizeof(*class->items));
 	avec_push(b->arena, &b->classes, result);
 	return (uint32_t)b->classes.n - 1;
 }
@@ -59,24 +56,21 @@ add_class(struct builder *b, const struct class *class)
 static uint32_t
 add_split(struct builder *b, bool greedy, uint32_t body, uint32_t next)
 {
-	return greedy ? add_inst(b, INST_SPLIT, body, next) :
-			add_inst(b, INST_SPLIT, next, body);
+	return greedy ? add_inst(b, INST_SPLIT, body, next) : add_inst(b, INST_SPLIT, next, body);
 }
 
-static uint32_t build(struct builder *b, const struct node *node,
-    uint32_t next);
+static uint32_t build(struct builder *b, const struct node *node, uint32_t next);
 
 /* Compiles x+. `*ret_split` is the instruction that decides whether to loop. */
 static uint32_t
-build_plus(struct builder *b, const struct node *sub, bool greedy,
-    uint32_t next, uint32_t *ret_split)
+build_plus(struct builder *b, const struct node *sub, bool greedy, uint32_t next,
+    uint32_t *ret_split)
 {
 	uint32_t split = add_split(b, greedy, 0, next), body;
 
 	body = build(b, sub, split);
 	if (!b->failed)
-		*(greedy ? &b->insts.items[split].out :
-			   &b->insts.items[split].arg) = body;
+		*(greedy ? &b->insts.items[split].out : &b->insts.items[split].arg) = body;
 	*ret_split = split;
 	return body;
 }
@@ -84,8 +78,7 @@ build_plus(struct builder *b, const struct node *sub, bool greedy,
 /* Compiles x* as a loop, or as (x+)? if x can match the empty string, which
  * keeps the priorities correct. */
 static uint32_t
-build_star(struct builder *b, const struct node *sub, bool greedy,
-    uint32_t next)
+build_star(struct builder *b, const struct node *sub, bool greedy, uint32_t next)
 {
 	uint32_t split, body = build_plus(b, sub, greedy, next, &split);
 
@@ -149,8 +142,7 @@ build(struct builder *b, const struct node *node, uint32_t next)
 	case NODE_CLASS:
 		if (node->class.n == 0)
 			return add_inst(b, INST_FAIL, 0, 0);
-		return add_inst(b, INST_CLASS, next,
-		    add_class(b, &node->class));
+		return add_inst(b, INST_CLASS, next, add_class(b, &node->class));
 	case NODE_ANY:
 		return add_inst(b, INST_ANY, next, 0);
 	case NODE_ANY_NOT_NL:
@@ -186,8 +178,7 @@ find_prefix(struct regex *regex)
 
 	while (inst->op == INST_CAPTURE)
 		inst = &regex->insts[inst->out];
-	regex->anchored = inst->op == INST_ASSERT &&
-	    inst->arg == ASSERT_BEGIN_TEXT;
+	regex->anchored = inst->op == INST_ASSERT && inst->arg == ASSERT_BEGIN_TEXT;
 	while (inst->op == INST_RUNE || inst->op == INST_CAPTURE) {
 		if (inst->op == INST_RUNE)
 			buf_add(&prefix, bytes, utf8_encode(inst->arg, bytes));
@@ -198,8 +189,7 @@ find_prefix(struct regex *regex)
 }
 
 bool
-program_build(struct regex *regex, struct node *tree,
-    const struct regex_budget *budget)
+program_build(struct regex *regex, struct node *tree, const struct regex_budget *budget)
 {
 	struct builder b = { .arena = regex->arena, .budget = budget };
 	uint32_t start;

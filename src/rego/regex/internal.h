@@ -19,7 +19,8 @@ struct range {
 	uint32_t lo, hi;
 };
 
-struct class {
+struct class
+{
 	struct range *items;
 	size_t n, cap;
 };
@@ -39,24 +40,20 @@ bool class_negate(struct parser *p, struct class *class);
 bool class_fold(struct parser *p, struct class *class);
 
 /* Appends all ranges of `from`. */
-bool class_add_all(struct parser *p, struct class *class,
-    const struct class *from);
+bool class_add_all(struct parser *p, struct class *class, const struct class *from);
 /* Appends a rune and its case variants. */
 bool class_add_folded(struct parser *p, struct class *class, uint32_t rune);
 
 /* Appends the Perl class for a letter such as 'd'. Clears `*ret_known` if there
  * is none. */
-bool class_add_perl(struct parser *p, struct class *class, char letter,
-    bool *ret_known);
+bool class_add_perl(struct parser *p, struct class *class, char letter, bool *ret_known);
 
 /* Appends a POSIX class such as "alpha". Clears `*ret_known` if there is none. */
-bool class_add_posix(struct parser *p, struct class *class, struct str name,
-    bool *ret_known);
+bool class_add_posix(struct parser *p, struct class *class, struct str name, bool *ret_known);
 
 /* Appends a Unicode category or script such as "Lu" or "Greek". Clears
  * `*ret_known` if there is none. */
-bool class_add_unicode(struct parser *p, struct class *class, struct str name,
-    bool *ret_known);
+bool class_add_unicode(struct parser *p, struct class *class, struct str name, bool *ret_known);
 
 /* -- syntax tree -- */
 
@@ -198,5 +195,4 @@ struct regex {
 
 /* Compiles the tree into `regex`, using its arena. Returns false if the budget
  * is exhausted. */
-bool program_build(struct regex *regex, struct node *tree,
-    const struct regex_budget *budget);
+bool program_build(struct regex *regex, struct node *tree, const struct regex_budget *budget);

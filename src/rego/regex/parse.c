@@ -10,8 +10,8 @@ enum { INT_READ_MAX = 100000000 };
 bool
 parser_fail(struct parser *p, const char *message, struct str part)
 {
-	p->failure = err_set(p->diag, ERR_SYNTAX,
-	    "error parsing regexp: %s: `" STR_FMT "`", message, STR_ARG(part));
+	p->failure = err_set(p->diag, ERR_SYNTAX, "error parsing regexp: %s: `" STR_FMT "`",
+	    message, STR_ARG(part));
 	return false;
 }
 
@@ -42,8 +42,7 @@ within_limits(struct parser *p, const struct node *node)
 	if (node->size > REGEX_SIZE_MAX || p->n_runes > REGEX_RUNES_MAX)
 		return parser_fail(p, "expression too large", p->pattern);
 	if (node->height > REGEX_HEIGHT_MAX)
-		return parser_fail(p, "expression nests too deeply",
-		    p->pattern);
+		return parser_fail(p, "expression nests too deeply", p->pattern);
 	return true;
 }
 
@@ -96,8 +95,7 @@ push_rune(struct parser *p, uint32_t rune)
 static struct node *
 top(const struct parser *p, size_t below)
 {
-	return below < p->stack.n ?
-	    p->stack.items[p->stack.n - 1 - below] : NULL;
+	return below < p->stack.n ? p->stack.items[p->stack.n - 1 - below] : NULL;
 }
 
 static bool
@@ -132,14 +130,12 @@ collapse(struct parser *p, enum node_op op)
 		from--;
 	n = p->stack.n - from;
 	if (n == 0)
-		return push_op(p, op == NODE_CONCAT ? NODE_EMPTY : NODE_FAIL,
-		    0);
+		return push_op(p, op == NODE_CONCAT ? NODE_EMPTY : NODE_FAIL, 0);
 	if (n == 1)
 		return true;
 	node = node_new(p, op);
 	node->n_subs = (uint32_t)n;
-	node->subs = arena_memdup(p->arena, p->stack.items + from,
-	    n * sizeof(*node->subs));
+	node->subs = arena_memdup(p->arena, p->stack.items + from, n * sizeof(*node->subs));
 	p->stack.n = from;
 	subs = node->subs;
 	node->size = op == NODE_CONCAT ? 0 : n - 1;
@@ -149,9 +145,8 @@ collapse(struct parser *p, enum node_op op)
 		node->height = MAX(node->height, height);
 		node->copies = MAX(node->copies, subs[i]->copies);
 		node->size += subs[i]->size;
-		node->nullable = op == NODE_CONCAT ?
-		    node->nullable && subs[i]->nullable :
-		    node->nullable || subs[i]->nullable;
+		node->nullable = op == NODE_CONCAT ? node->nullable && subs[i]->nullable :
+						     node->nullable || subs[i]->nullable;
 	}
 	if (op == NODE_CONCAT && is_literal_string(subs, n))
 		node->height = 1;
@@ -234,8 +229,8 @@ is_name(struct str name)
 	for (i = 0; i < name.len; i++) {
 		char c = name.p[i];
 
-		if (c != '_' && !(c >= '0' && c <= '9') &&
-		    !(c >= 'A' && c <= 'Z') && !(c >= 'a' && c <= 'z'))
+		if (c != '_' && !(c >= '0' && c <= '9') && !(c >= 'A' && c <= 'Z') &&
+		    !(c >= 'a' && c <= 'z'))
 			return false;
 	}
 	return name.len > 0;
@@ -245,8 +240,7 @@ is_name(struct str name)
 static bool
 named_group(struct parser *p, size_t head)
 {
-	struct str rest = str_from(p->pattern.p + p->at,
-	    p->pattern.len - p->at);
+	struct str rest = str_from(p->pattern.p + p->at, p->pattern.len - p->at);
 	ptrdiff_t end = str_find(rest, STR(">"), 0);
 	struct str name;
 
@@ -254,8 +248,7 @@ named_group(struct parser *p, size_t head)
 		return parser_fail(p, "invalid named capture", rest);
 	name = str_from(rest.p + head, (size_t)end - head);
 	if (!is_name(name))
-		return parser_fail(p, "invalid named capture",
-		    str_from(rest.p, (size_t)end + 1));
+		return parser_fail(p, "invalid named capture", str_from(rest.p, (size_t)end + 1));
 	p->at += (size_t)end + 1;
 	return open_group(p, true, name);
 }
@@ -265,11 +258,16 @@ static unsigned
 flag_from_letter(char c)
 {
 	switch (c) {
-	case 'i': return PARSE_FOLD;
-	case 'm': return PARSE_LINES;
-	case 's': return PARSE_DOT_NL;
-	case 'U': return PARSE_LAZY;
-	default: return 0;
+	case 'i':
+		return PARSE_FOLD;
+	case 'm':
+		return PARSE_LINES;
+	case 's':
+		return PARSE_DOT_NL;
+	case 'U':
+		return PARSE_LAZY;
+	default:
+		return 0;
 	}
 }
 
@@ -283,8 +281,7 @@ flag_group(struct parser *p)
 	uint32_t c = 0;
 
 	for (p->at += 2; p->at < p->pattern.len;) {
-		p->at += utf8_decode(p->pattern.p + p->at,
-		    p->pattern.len - p->at, &c);
+		p->at += utf8_decode(p->pattern.p + p->at, p->pattern.len - p->at, &c);
 		flag = c < 0x80 ? flag_from_letter((char)c) : 0;
 		if (flag != 0) {
 			*(negative ? &clear : &set) |= flag;
@@ -309,8 +306,7 @@ flag_group(struct parser *p)
 static bool
 begin_group(struct parser *p)
 {
-	struct str rest = str_from(p->pattern.p + p->at,
-	    p->pattern.len - p->at);
+	struct str rest = str_from(p->pattern.p + p->at, p->pattern.len - p->at);
 
 	if (rest.len > 4 && str_starts_with(rest, STR("(?P<")))
 		return named_group(p, 4);
@@ -330,8 +326,7 @@ repeat_size(const struct node *node, uint64_t sub)
 {
 	if (node->max == REPEAT_UNBOUNDED)
 		return node->min == 0 ? sub + 2 : (uint64_t)node->min * sub + 1;
-	return MAX(1,
-	    (uint64_t)node->max * sub + (uint64_t)(node->max - node->min));
+	return MAX(1, (uint64_t)node->max * sub + (uint64_t)(node->max - node->min));
 }
 
 static uint32_t
@@ -361,8 +356,8 @@ repeat(struct parser *p, int min, int max, size_t from, size_t last)
 		return parser_fail(p, "invalid nested repetition operator",
 		    str_from(p->pattern.p + last, p->at - last));
 	if (is_mark(sub))
-		return parser_fail(p, "missing argument to repetition "
-		    "operator", str_from(p->pattern.p + from, p->at - from));
+		return parser_fail(p, "missing argument to repetition operator",
+		    str_from(p->pattern.p + from, p->at - from));
 	node = node_new(p, NODE_REPEAT);
 	node->min = min;
 	node->max = max;
@@ -450,8 +445,7 @@ parse_repetition(struct parser *p, size_t last, bool *ret_matched)
 		return push_rune(p, '{');
 	}
 	p->at = end;
-	if (min < 0 || min > REGEX_COPIES_MAX || max > REGEX_COPIES_MAX ||
-	    (max >= 0 && min > max))
+	if (min < 0 || min > REGEX_COPIES_MAX || max > REGEX_COPIES_MAX || (max >= 0 && min > max))
 		return parser_fail(p, "invalid repeat count",
 		    str_from(p->pattern.p + from, end - from));
 	return repeat(p, min, max, from, last);
@@ -485,14 +479,24 @@ parse_backslash(struct parser *p)
 	bool matched;
 
 	switch (c) {
-	case 'A': assertion = ASSERT_BEGIN_TEXT; break;
-	case 'b': assertion = ASSERT_WORD; break;
-	case 'B': assertion = ASSERT_NOT_WORD; break;
-	case 'z': assertion = ASSERT_END_TEXT; break;
-	case 'C': return parser_fail(p, "invalid escape sequence",
-		    str_from(p->pattern.p + p->at, 2));
-	case 'Q': return parse_quoted(p);
-	default: break;
+	case 'A':
+		assertion = ASSERT_BEGIN_TEXT;
+		break;
+	case 'b':
+		assertion = ASSERT_WORD;
+		break;
+	case 'B':
+		assertion = ASSERT_NOT_WORD;
+		break;
+	case 'z':
+		assertion = ASSERT_END_TEXT;
+		break;
+	case 'C':
+		return parser_fail(p, "invalid escape sequence", str_from(p->pattern.p + p->at, 2));
+	case 'Q':
+		return parse_quoted(p);
+	default:
+		break;
 	}
 	if (assertion != 0) {
 		p->at += 2;
@@ -555,8 +559,7 @@ parse_element(struct parser *p, size_t *last)
 		return assertion(p, ASSERT_END_TEXT, ASSERT_END_LINE);
 	case '.':
 		p->at++;
-		return push_op(p, (p->flags & PARSE_DOT_NL) != 0 ?
-		    NODE_ANY : NODE_ANY_NOT_NL, 0);
+		return push_op(p, (p->flags & PARSE_DOT_NL) != 0 ? NODE_ANY : NODE_ANY_NOT_NL, 0);
 	case '[':
 		return parse_brackets(p);
 	case '\\':
@@ -570,8 +573,7 @@ parse_element(struct parser *p, size_t *last)
 			*last = from;
 		return ok;
 	default:
-		p->at += utf8_decode(p->pattern.p + from, p->pattern.len - from,
-		    &rune);
+		p->at += utf8_decode(p->pattern.p + from, p->pattern.len - from, &rune);
 		return push_rune(p, rune);
 	}
 }
@@ -585,7 +587,7 @@ parser_run(struct parser *p, struct node **ret)
 	while (p->at < p->pattern.len) {
 		if (++n % BUDGET_STRIDE == 0 &&
 		    (!p->budget->spend(p->budget->owner, BUDGET_STRIDE * 8) ||
-		    !p->budget->room(p->budget->owner, arena_bytes(p->arena))))
+			!p->budget->room(p->budget->owner, arena_bytes(p->arena))))
 			return parser_budget_exceeded(p);
 		if (!parse_element(p, &last))
 			return false;

@@ -28,8 +28,7 @@ enum { RUNE_NONE = UINT32_MAX };
 static bool
 has_room(const struct search *s, size_t bytes)
 {
-	return s->budget->room(s->budget->owner,
-	    arena_bytes(s->regex->arena) + bytes);
+	return s->budget->room(s->budget->owner, arena_bytes(s->regex->arena) + bytes);
 }
 
 static void
@@ -47,8 +46,7 @@ vm_prepare(struct search *s)
 	size_t n = re->n_insts, stack = (2 * n + 2) * STACK_ENTRY * 4;
 
 	if (re->stack == NULL) {
-		if (!has_room(s, stack + 2 * n *
-		    (sizeof(struct thread) + sizeof(uint32_t))))
+		if (!has_room(s, stack + 2 * n * (sizeof(struct thread) + sizeof(uint32_t))))
 			return false;
 		queue_init(&re->now, re->arena, n);
 		queue_init(&re->next, re->arena, n);
@@ -117,8 +115,7 @@ assertions_between(uint32_t before, uint32_t after)
 		holds |= ASSERT_END_TEXT | ASSERT_END_LINE;
 	if (after == '\n')
 		holds |= ASSERT_END_LINE;
-	return holds |
-	    (is_word(before) != is_word(after) ? ASSERT_WORD : ASSERT_NOT_WORD);
+	return holds | (is_word(before) != is_word(after) ? ASSERT_WORD : ASSERT_NOT_WORD);
 }
 
 static bool
@@ -142,12 +139,16 @@ static bool
 accepts(const struct regex *re, const struct inst *inst, uint32_t rune)
 {
 	switch (inst->op) {
-	case INST_RUNE: return rune == inst->arg;
-	case INST_ANY: return rune != RUNE_NONE;
-	case INST_ANY_NOT_NL: return rune != RUNE_NONE && rune != '\n';
-	case INST_CLASS: return rune != RUNE_NONE &&
-		    class_has(&re->classes[inst->arg], rune);
-	default: return false;
+	case INST_RUNE:
+		return rune == inst->arg;
+	case INST_ANY:
+		return rune != RUNE_NONE;
+	case INST_ANY_NOT_NL:
+		return rune != RUNE_NONE && rune != '\n';
+	case INST_CLASS:
+		return rune != RUNE_NONE && class_has(&re->classes[inst->arg], rune);
+	default:
+		return false;
 	}
 }
 
@@ -174,9 +175,7 @@ add_thread(struct search *s, struct queue *q, uint32_t pc, uint32_t *captures)
 	uint32_t *stack = re->stack, n = 0;
 	const struct inst *inst;
 
-#define PUSH(a, b, c) \
-	(stack[n] = (a), stack[n + 1] = (b), stack[n + 2] = (c), \
-	    n += STACK_ENTRY)
+#define PUSH(a, b, c) (stack[n] = (a), stack[n + 1] = (b), stack[n + 2] = (c), n += STACK_ENTRY)
 	PUSH(pc, 0, 0);
 	while (n > 0 && !s->failed) {
 		n -= STACK_ENTRY;
@@ -198,8 +197,7 @@ add_thread(struct search *s, struct queue *q, uint32_t pc, uint32_t *captures)
 				PUSH(inst->out, 0, 0);
 		} else if (inst->op == INST_CAPTURE) {
 			if (inst->arg < s->n_captures) {
-				PUSH(STACK_RESTORE, inst->arg,
-				    captures[inst->arg]);
+				PUSH(STACK_RESTORE, inst->arg, captures[inst->arg]);
 				captures[inst->arg] = (uint32_t)s->at;
 			}
 			PUSH(inst->out, 0, 0);
@@ -207,8 +205,7 @@ add_thread(struct search *s, struct queue *q, uint32_t pc, uint32_t *captures)
 			uint32_t *copy = captures_alloc(s);
 
 			if (copy != NULL)
-				memcpy(copy, captures,
-				    s->n_captures * sizeof(*copy));
+				memcpy(copy, captures, s->n_captures * sizeof(*copy));
 			q->dense[q->n - 1].captures = copy;
 		}
 	}
@@ -297,8 +294,9 @@ skip_to_candidate(struct search *s)
 		return false;
 	if (re->prefix.len == 0)
 		return true;
-	found = from > s->text.len ? NULL : memmem(s->text.p + from,
-	    s->text.len - from, re->prefix.p, re->prefix.len);
+	found = from > s->text.len ?
+	    NULL :
+	    memmem(s->text.p + from, s->text.len - from, re->prefix.p, re->prefix.len);
 	if (found == NULL)
 		return false;
 	s->at = (size_t)(found - s->text.p);
@@ -318,8 +316,7 @@ run(struct search *s)
 	size_t width;
 
 	s->failed = !vm_prepare(s);
-	if (s->failed ||
-	    (s->n_captures > 0 && (initial = captures_alloc(s)) == NULL))
+	if (s->failed || (s->n_captures > 0 && (initial = captures_alloc(s)) == NULL))
 		return;
 	if (initial != NULL)
 		memset(initial, 0xff, re->n_captures * sizeof(*initial));
@@ -356,13 +353,16 @@ run(struct search *s)
 }
 
 enum err
-regex_search(struct regex *regex, struct str text, size_t from,
-    const struct regex_budget *budget, uint32_t *captures, size_t n,
-    bool *ret_found)
+regex_search(struct regex *regex, struct str text, size_t from, const struct regex_budget *budget,
+    uint32_t *captures, size_t n, bool *ret_found)
 {
 	struct search s = {
-		.regex = regex, .text = text, .budget = budget, .at = from,
-		.captures = captures, .n_captures = n,
+		.regex = regex,
+		.text = text,
+		.budget = budget,
+		.at = from,
+		.captures = captures,
+		.n_captures = n,
 	};
 
 	assert(from <= text.len);
@@ -381,8 +381,7 @@ regex_search(struct regex *regex, struct str text, size_t from,
 }
 
 enum err
-regex_next(struct regex_iterator *walk, uint32_t *captures, size_t n,
-    bool *ret_found)
+regex_next(struct regex_iterator *walk, uint32_t *captures, size_t n, bool *ret_found)
 {
 	struct search s = { .text = walk->text };
 	size_t end_before, width;
@@ -392,8 +391,8 @@ regex_next(struct regex_iterator *walk, uint32_t *captures, size_t n,
 
 	assert(n >= 2);
 	while (walk->at <= walk->text.len) {
-		e = regex_search(walk->regex, walk->text, walk->at,
-		    walk->budget, captures, n, &found);
+		e = regex_search(walk->regex, walk->text, walk->at, walk->budget, captures, n,
+		    &found);
 		if (e != OK)
 			return e;
 		if (!found)

@@ -16,22 +16,22 @@ compile(struct regex *regex, struct parser *p)
 		return p->failure;
 	}
 	regex->n_groups = p->names.n;
-	regex->names = arena_array(regex->arena, p->names.n,
-	    sizeof(*regex->names));
+	regex->names = arena_array(regex->arena, p->names.n, sizeof(*regex->names));
 	for (i = 0; i < p->names.n; i++)
-		regex->names[i] = str_from(arena_memdup(regex->arena,
-		    p->names.items[i].p, p->names.items[i].len),
+		regex->names[i] = str_from(arena_memdup(regex->arena, p->names.items[i].p,
+					       p->names.items[i].len),
 		    p->names.items[i].len);
 	return OK;
 }
 
 enum err
-regex_compile(struct str pattern, const struct regex_budget *budget,
-    struct regex **ret, struct diag *diag)
+regex_compile(struct str pattern, const struct regex_budget *budget, struct regex **ret,
+    struct diag *diag)
 {
 	struct regex *regex = mem_zalloc(sizeof(*regex));
-	struct parser p = { .arena = arena_new(), .budget = budget,
-		.diag = diag, .pattern = pattern };
+	struct parser p = {
+		.arena = arena_new(), .budget = budget, .diag = diag, .pattern = pattern
+	};
 	enum err e;
 
 	regex->arena = arena_new();

@@ -24,8 +24,8 @@ enum { REGEX_NONE = UINT32_MAX }; /* offset of a group that did not match */
 
 /* Compiles a pattern, without borrowing it. Returns ERR_SYNTAX with Go's
  * message, or ERR_LIMIT if the budget is exhausted. */
-MUST_CHECK enum err regex_compile(struct str pattern,
-    const struct regex_budget *budget, struct regex **ret, struct diag *diag);
+MUST_CHECK enum err regex_compile(struct str pattern, const struct regex_budget *budget,
+    struct regex **ret, struct diag *diag);
 
 /* Frees a regex. Accepts NULL. */
 void regex_free(struct regex *regex);
@@ -45,9 +45,8 @@ struct str regex_group_name(const struct regex *regex, size_t i);
  * first n / 2 groups, stores the start and end of group i in captures[2 * i]
  * and captures[2 * i + 1], or REGEX_NONE. With n = 0 it only tests for a match.
  * Not thread-safe for one regex. Returns ERR_LIMIT if the budget is exhausted. */
-MUST_CHECK enum err regex_search(struct regex *regex, struct str text,
-    size_t from, const struct regex_budget *budget, uint32_t *captures, size_t n,
-    bool *ret_found);
+MUST_CHECK enum err regex_search(struct regex *regex, struct str text, size_t from,
+    const struct regex_budget *budget, uint32_t *captures, size_t n, bool *ret_found);
 
 /* An iterator over successive matches. Like Go's FindAll, it skips an empty
  * match that adjoins the previous one. Set `regex`, `text` and `budget`, and
@@ -61,8 +60,8 @@ struct regex_iterator {
 };
 
 /* Finds the next match and reports it like regex_search(). `n` must be at least 2. */
-MUST_CHECK enum err regex_next(struct regex_iterator *walk, uint32_t *captures,
-    size_t n, bool *ret_found);
+MUST_CHECK enum err regex_next(struct regex_iterator *walk, uint32_t *captures, size_t n,
+    bool *ret_found);
 
 /* -- Unicode categories -- */
 

@@ -8,10 +8,12 @@
 
 /* -- categories ------------------------------------------------------------ */
 
+/* clang-format off */
 #define CATEGORIES(X) \
 	X(Cc) X(Cf) X(Cn) X(Co) X(Cs) X(Ll) X(Lm) X(Lo) X(Lt) X(Lu) X(Mc) \
 	X(Me) X(Mn) X(Nd) X(Nl) X(No) X(Pc) X(Pd) X(Pe) X(Pf) X(Pi) X(Po) \
 	X(Ps) X(Sc) X(Sk) X(Sm) X(So) X(Zl) X(Zp) X(Zs)
+/* clang-format on */
 
 enum category {
 #define X(name) CATEGORY_##name,
@@ -97,8 +99,7 @@ in_category(unsigned category, const char *wanted)
 	if (strcmp(wanted, "LC") == 0)
 		return category == CATEGORY_Lu || category == CATEGORY_Ll ||
 		    category == CATEGORY_Lt;
-	return name[0] == wanted[0] &&
-	    (wanted[1] == '\0' || name[1] == wanted[1]);
+	return name[0] == wanted[0] && (wanted[1] == '\0' || name[1] == wanted[1]);
 }
 
 static bool
@@ -112,14 +113,12 @@ add_category(struct parser *p, struct class *class, const char *wanted)
 	for (i = 0; i < ARRAY_LEN(category_runs); i++) {
 		const struct run *run = &category_runs[i];
 
-		hi = i + 1 < ARRAY_LEN(category_runs) ?
-		    category_runs[i + 1].lo - 1 : RUNE_MAX;
+		hi = i + 1 < ARRAY_LEN(category_runs) ? category_runs[i + 1].lo - 1 : RUNE_MAX;
 		if (run->property == PAIRS && upper != lower) {
 			for (rune = run->lo + lower; rune <= hi; rune += 2)
 				if (!class_add(p, class, rune, rune))
 					return false;
-		} else if (run->property == PAIRS ? upper :
-		    in_category(run->property, wanted)) {
+		} else if (run->property == PAIRS ? upper : in_category(run->property, wanted)) {
 			if (!class_add(p, class, run->lo, hi))
 				return false;
 		}
@@ -142,8 +141,7 @@ find_run(const struct run *runs, size_t n, uint32_t rune)
 static unsigned
 rune_category(uint32_t rune)
 {
-	const struct run *run = find_run(category_runs,
-	    ARRAY_LEN(category_runs), rune);
+	const struct run *run = find_run(category_runs, ARRAY_LEN(category_runs), rune);
 
 	if (run->property == PAIRS)
 		return (rune - run->lo) % 2 == 0 ? CATEGORY_Lu : CATEGORY_Ll;
@@ -191,8 +189,7 @@ add_script(struct parser *p, struct class *class, unsigned script)
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(script_runs); i++) {
-		hi = i + 1 < ARRAY_LEN(script_runs) ?
-		    script_runs[i + 1].lo - 1 : RUNE_MAX;
+		hi = i + 1 < ARRAY_LEN(script_runs) ? script_runs[i + 1].lo - 1 : RUNE_MAX;
 		if (script_runs[i].property == script &&
 		    !class_add(p, class, script_runs[i].lo, hi))
 			return false;
@@ -270,8 +267,7 @@ find_alias(const char *name)
 }
 
 bool
-class_add_unicode(struct parser *p, struct class *class, struct str name,
-    bool *ret_known)
+class_add_unicode(struct parser *p, struct class *class, struct str name, bool *ret_known)
 {
 	char text[NAME_MAX_BYTES];
 	const char *alias;
@@ -352,8 +348,7 @@ fold_range(struct parser *p, struct class *class, struct range range,
 
 		if (mapped->hi < range.lo || mapped->lo > range.hi)
 			continue;
-		for (rune = mapped->lo; rune <= mapped->hi;
-		    rune += mapped->step)
+		for (rune = mapped->lo; rune <= mapped->hi; rune += mapped->step)
 			if (rune >= range.lo && rune <= range.hi &&
 			    !class_add_folded(p, class, rune))
 				return false;
@@ -378,8 +373,7 @@ class_fold(struct parser *p, struct class *class)
 		    !fold_range(p, class, range, &case_to_upper))
 			return false;
 		for (k = 0; k < ARRAY_LEN(orbits); k++)
-			if (orbits[k].rune >= range.lo &&
-			    orbits[k].rune <= range.hi &&
+			if (orbits[k].rune >= range.lo && orbits[k].rune <= range.hi &&
 			    !class_add_folded(p, class, orbits[k].rune))
 				return false;
 	}

@@ -90,31 +90,25 @@ struct schema_reader {
 };
 
 /* Records an error about the schema and returns false. */
-bool schema_fail(struct schema_reader *r, const char *fmt, ...)
-    PRINTF_LIKE(2, 3);
+bool schema_fail(struct schema_reader *r, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* Records that SCHEMA_DEPTH_MAX is exceeded and returns BUILTIN_HALT. */
 enum builtin_status schema_too_deep(struct builtin_ctx *ctx);
 /* Enters a nested schema and charges for it. The caller leaves with r->depth--. */
 bool schema_enter(struct schema_reader *r);
 
 /* Gets the draft that "$schema" names, or 0. */
-bool schema_draft(struct schema_reader *r, struct value document,
-    unsigned *ret);
+bool schema_draft(struct schema_reader *r, struct value document, unsigned *ret);
 /* Registers a document at `base`, and every subschema with an id, and makes its
  * references absolute. */
-bool schema_register(struct schema_reader *r, struct value document,
-    struct str base);
+bool schema_register(struct schema_reader *r, struct value document, struct str base);
 /* Returns the absolute form of an object's "$ref", or `ref` if none was registered. */
-struct str schema_reference(const struct schema_reader *r, struct value object,
-    struct str ref);
+struct str schema_reference(const struct schema_reader *r, struct value object, struct str ref);
 /* Finds the target of an absolute reference. */
-bool schema_resolve(struct schema_reader *r, struct str ref,
-    struct schema_document *ret);
+bool schema_resolve(struct schema_reader *r, struct str ref, struct schema_document *ret);
 
 /* Parses a schema into the context's arena. Call schema_reader_fini() afterward
  * in any case. */
-bool schema_read(struct schema_reader *r, struct value document,
-    const struct schema **ret);
+bool schema_read(struct schema_reader *r, struct value document, const struct schema **ret);
 
 /* Frees the reader's maps. The parsed schema stays valid. */
 void schema_reader_fini(struct schema_reader *r);
@@ -127,11 +121,10 @@ struct value schema_canonical(struct builtin_ctx *ctx, struct value v);
 enum builtin_status schema_is_multiple(struct builtin_ctx *ctx, struct value v,
     struct value divisor, bool *ret);
 /* Tests whether a string has the given format. Unknown formats accept everything. */
-enum builtin_status schema_format(struct builtin_ctx *ctx, struct str format,
-    struct str text, bool *ret);
+enum builtin_status schema_format(struct builtin_ctx *ctx, struct str format, struct str text,
+    bool *ret);
 
 /* Validates a document. `*ret_errors` is an array of error objects, which is
  * empty if the document is valid. */
-enum builtin_status schema_check(struct builtin_ctx *ctx,
-    const struct schema *schema, struct value document,
-    struct value *ret_errors);
+enum builtin_status schema_check(struct builtin_ctx *ctx, const struct schema *schema,
+    struct value document, struct value *ret_errors);

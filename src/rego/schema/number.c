@@ -12,11 +12,8 @@ as_double(struct builtin_ctx *ctx, struct value v)
 
 	if (d - d != 0) /* overflows a double */
 		return v;
-	text = decimal_text(ctx, value_number_from_double(ctx->arena, d), -6, 21,
-	    1);
-	return value_number_parse(ctx->arena, text, &v, NULL) == OK ?
-	    v :
-	    VALUE_UNDEF;
+	text = decimal_text(ctx, value_number_from_double(ctx->arena, d), -6, 21, 1);
+	return value_number_parse(ctx->arena, text, &v, NULL) == OK ? v : VALUE_UNDEF;
 }
 
 /* -- canonical text -- */
@@ -65,8 +62,7 @@ schema_canonical(struct builtin_ctx *ctx, struct value v)
 
 /* Converts a decimal to an integer count of 10^exponent. */
 static enum err
-decimal_integer(struct builtin_ctx *ctx, struct decimal *d, int64_t exponent,
-    struct value *ret)
+decimal_integer(struct builtin_ctx *ctx, struct decimal *d, int64_t exponent, struct value *ret)
 {
 	size_t sign, zeros;
 
@@ -75,18 +71,16 @@ decimal_integer(struct builtin_ctx *ctx, struct decimal *d, int64_t exponent,
 	for (; d->exponent > exponent; d->exponent--)
 		buf_add_byte(&d->digits, '0');
 	sign = d->digits.data[0] == '-';
-	for (zeros = 0; sign + zeros + 1 < d->digits.len &&
-	    d->digits.data[sign + zeros] == '0'; zeros++)
+	for (zeros = 0; sign + zeros + 1 < d->digits.len && d->digits.data[sign + zeros] == '0';
+	     zeros++)
 		;
-	memmove(d->digits.data + sign, d->digits.data + sign + zeros,
-	    d->digits.len - sign - zeros);
+	memmove(d->digits.data + sign, d->digits.data + sign + zeros, d->digits.len - sign - zeros);
 	d->digits.len -= zeros;
 	return value_number_parse(ctx->arena, buf_str(&d->digits), ret, NULL);
 }
 
 enum builtin_status
-schema_is_multiple(struct builtin_ctx *ctx, struct value v, struct value divisor,
-    bool *ret)
+schema_is_multiple(struct builtin_ctx *ctx, struct value v, struct value divisor, bool *ret)
 {
 	struct decimal a, b;
 	struct value x, y, rest = value_int(1);

@@ -5,15 +5,13 @@
 
 #define VALID_SCHEMA "Valid Schema"
 
-static bool read_schema(struct schema_reader *r, struct value v, unsigned draft,
-    struct schema *s);
+static bool read_schema(struct schema_reader *r, struct value v, unsigned draft, struct schema *s);
 
 /* Fails with "Invalid type. Expected: <want>, given: <key>". */
 static bool
 wrong_type(struct schema_reader *r, const char *want, const char *key)
 {
-	return schema_fail(r, "Invalid type. Expected: %s, given: %s", want,
-	    key);
+	return schema_fail(r, "Invalid type. Expected: %s, given: %s", want, key);
 }
 
 static struct value
@@ -42,8 +40,8 @@ read_child(struct schema_reader *r, struct value v, const struct schema *parent,
 }
 
 static bool
-add_child(struct schema_reader *r, struct schema_list *list, struct str key,
-    struct value v, const struct schema *parent)
+add_child(struct schema_reader *r, struct schema_list *list, struct str key, struct value v,
+    const struct schema *parent)
 {
 	struct schema_child child = { .key = key };
 
@@ -57,8 +55,7 @@ add_child(struct schema_reader *r, struct schema_list *list, struct str key,
 
 /* Reads an optional string keyword. */
 static bool
-read_string(struct schema_reader *r, struct value v, const char *key,
-    struct value *ret)
+read_string(struct schema_reader *r, struct value v, const char *key, struct value *ret)
 {
 	*ret = field(v, key);
 	if (value_defined(*ret) && ret->tag != VALUE_STRING)
@@ -67,8 +64,7 @@ read_string(struct schema_reader *r, struct value v, const char *key,
 }
 
 static bool
-read_array(struct schema_reader *r, struct value v, const char *key,
-    struct value *ret)
+read_array(struct schema_reader *r, struct value v, const char *key, struct value *ret)
 {
 	*ret = field(v, key);
 	if (value_defined(*ret) && ret->tag != VALUE_ARRAY)
@@ -98,13 +94,13 @@ add_type(struct schema_reader *r, struct schema *s, struct value v)
 		if (str_eq_c(value_str(v), type_names[i].name))
 			break;
 	if (i == ARRAY_LEN(type_names))
-		return schema_fail(r, "has a primitive type that is NOT "
-		    "VALID -- given: /" STR_FMT "/ Expected valid values are:"
+		return schema_fail(r,
+		    "has a primitive type that is NOT VALID -- given: /" STR_FMT
+		    "/ Expected valid values are:"
 		    "[array boolean integer number null object string]",
 		    STR_ARG(value_str(v)));
 	if ((s->types & type_names[i].type) != 0)
-		return schema_fail(r, "%s type is duplicated",
-		    type_names[i].name);
+		return schema_fail(r, "%s type is duplicated", type_names[i].name);
 	s->types |= type_names[i].type;
 	return true;
 }
@@ -134,16 +130,15 @@ read_types(struct schema_reader *r, struct value v, struct schema *s)
 			buf_add_str(&text, value_str(types.items[i]));
 		}
 	}
-	s->types_text = str_from_c(arena_printf(r->ctx->arena,
-	    types.len > 1 ? "[%s]" : "%s", buf_cstr(&text)));
+	s->types_text = str_from_c(arena_printf(r->ctx->arena, types.len > 1 ? "[%s]" : "%s",
+	    buf_cstr(&text)));
 	buf_fini(&text);
 	return ok;
 }
 
 /* Reads an optional non-negative integer keyword. */
 static bool
-read_count(struct schema_reader *r, struct value v, const char *key,
-    struct value *ret)
+read_count(struct schema_reader *r, struct value v, const char *key, struct value *ret)
 {
 	struct value n = field(v, key);
 
@@ -152,8 +147,7 @@ read_count(struct schema_reader *r, struct value v, const char *key,
 	if (n.tag != VALUE_INT)
 		return schema_fail(r, "%s must be of an integer", key);
 	if (n.i < 0)
-		return schema_fail(r, "%s must be greater than or equal to 0",
-		    key);
+		return schema_fail(r, "%s must be greater than or equal to 0", key);
 	*ret = n;
 	return true;
 }
@@ -173,16 +167,13 @@ read_string_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	    !read_count(r, v, "maxLength", &s->max_length))
 		return false;
 	if (!in_order(s->min_length, s->max_length))
-		return schema_fail(r,
-		    "minLength cannot be greater than maxLength");
+		return schema_fail(r, "minLength cannot be greater than maxLength");
 	if (!read_string(r, v, "pattern", &s->pattern))
 		return false;
 	if (value_defined(s->pattern) && !r->skip_patterns) {
-		r->status = pattern_regex(r->ctx, value_str(s->pattern),
-		    &regex);
+		r->status = pattern_regex(r->ctx, value_str(s->pattern), &regex);
 		if (r->status == BUILTIN_ERROR)
-			return schema_fail(r,
-			    "pattern must be a valid regex");
+			return schema_fail(r, "pattern must be a valid regex");
 		if (r->status != BUILTIN_OK)
 			return false;
 	}
@@ -192,9 +183,8 @@ read_string_keywords(struct schema_reader *r, struct value v, struct schema *s)
 /* Reads a bound and its exclusive variant. The latter is a number, or in draft
  * 4 a boolean that modifies the bound. */
 static bool
-read_bound(struct schema_reader *r, struct value v, unsigned draft,
-    const char *key, const char *exclusive_key, struct value *bound,
-    struct value *exclusive)
+read_bound(struct schema_reader *r, struct value v, unsigned draft, const char *key,
+    const char *exclusive_key, struct value *bound, struct value *exclusive)
 {
 	struct value e = field(v, exclusive_key);
 
@@ -208,12 +198,13 @@ read_bound(struct schema_reader *r, struct value v, unsigned draft,
 		return true;
 	}
 	if (!value_is_bool(e) || (draft != DRAFT_4 && draft != DRAFT_MIXED))
-		return wrong_type(r, draft == DRAFT_4 ? "boolean" :
-		    draft == DRAFT_MIXED ? "boolean/number" : "number",
+		return wrong_type(r,
+		    draft == DRAFT_4	     ? "boolean" :
+			draft == DRAFT_MIXED ? "boolean/number" :
+					       "number",
 		    exclusive_key);
 	if (!value_defined(*bound))
-		return schema_fail(r, "%s cannot be used without %s",
-		    exclusive_key, key);
+		return schema_fail(r, "%s cannot be used without %s", exclusive_key, key);
 	if (e.tag == VALUE_TRUE) {
 		*exclusive = *bound;
 		*bound = VALUE_UNDEF;
@@ -230,14 +221,13 @@ read_number_keywords(struct schema_reader *r, struct value v, struct schema *s)
 		if (!value_is_number(n))
 			return wrong_type(r, "Number", "multipleOf");
 		if (value_cmp(n, value_int(0)) <= 0)
-			return schema_fail(r,
-			    "multipleOf must be strictly greater than 0");
+			return schema_fail(r, "multipleOf must be strictly greater than 0");
 		s->multiple_of = n;
 	}
-	return read_bound(r, v, s->draft, "minimum", "exclusiveMinimum",
-	    &s->minimum, &s->exclusive_minimum) &&
-	    read_bound(r, v, s->draft, "maximum", "exclusiveMaximum",
-	    &s->maximum, &s->exclusive_maximum);
+	return read_bound(r, v, s->draft, "minimum", "exclusiveMinimum", &s->minimum,
+		   &s->exclusive_minimum) &&
+	    read_bound(r, v, s->draft, "maximum", "exclusiveMaximum", &s->maximum,
+		&s->exclusive_maximum);
 }
 
 /* -- objects --------------------------------------------------------------- */
@@ -254,16 +244,15 @@ read_properties(struct schema_reader *r, struct value v, struct schema *s)
 	if (properties.tag != VALUE_OBJECT)
 		return schema_fail(r, "Properties must be of type object");
 	for (i = 0; ok && i < properties.len; i++)
-		ok = add_child(r, &s->properties,
-		    value_str(properties.pairs[i].key), properties.pairs[i].val,
-		    s);
+		ok = add_child(r, &s->properties, value_str(properties.pairs[i].key),
+		    properties.pairs[i].val, s);
 	return ok;
 }
 
 /* Reads a keyword that takes a schema or, in every draft, a boolean. */
 static bool
-read_additional(struct schema_reader *r, struct value v, const char *key,
-    const struct schema *s, const struct schema **ret)
+read_additional(struct schema_reader *r, struct value v, const char *key, const struct schema *s,
+    const struct schema **ret)
 {
 	struct value additional = field(v, key);
 	struct schema *child;
@@ -282,8 +271,7 @@ read_additional(struct schema_reader *r, struct value v, const char *key,
 }
 
 static bool
-read_pattern_properties(struct schema_reader *r, struct value v,
-    struct schema *s)
+read_pattern_properties(struct schema_reader *r, struct value v, struct schema *s)
 {
 	struct value all = field(v, "patternProperties");
 	struct regex *regex;
@@ -298,19 +286,16 @@ read_pattern_properties(struct schema_reader *r, struct value v,
 
 		r->status = pattern_regex(r->ctx, key, &regex);
 		if (r->status == BUILTIN_ERROR)
-			return schema_fail(r, "Invalid regex pattern '"
-			    STR_FMT "'", STR_ARG(key));
+			return schema_fail(r, "Invalid regex pattern '" STR_FMT "'", STR_ARG(key));
 		if (r->status != BUILTIN_OK ||
-		    !add_child(r, &s->pattern_properties, key,
-		    all.pairs[i].val, s))
+		    !add_child(r, &s->pattern_properties, key, all.pairs[i].val, s))
 			return false;
 	}
 	return true;
 }
 
 static bool
-read_dependency(struct schema_reader *r, struct schema *s, struct str key,
-    struct value v)
+read_dependency(struct schema_reader *r, struct schema *s, struct str key, struct value v)
 {
 	struct schema_child child = { .key = key, .names = v };
 	bool ok = v.tag == VALUE_ARRAY || is_schema(v);
@@ -321,8 +306,7 @@ read_dependency(struct schema_reader *r, struct schema *s, struct str key,
 	for (i = 0; ok && i < v.len; i++)
 		ok = v.items[i].tag == VALUE_STRING;
 	if (!ok)
-		return schema_fail(r, "Dependency must be of type "
-		    "Schema Or Array Of Strings");
+		return schema_fail(r, "Dependency must be of type Schema Or Array Of Strings");
 	avec_push(r->ctx->arena, &s->dependencies.all, child);
 	return true;
 }
@@ -339,8 +323,7 @@ read_dependencies(struct schema_reader *r, struct value v, struct schema *s)
 	if (all.tag != VALUE_OBJECT)
 		return schema_fail(r, "dependencies must be of type object");
 	for (i = 0; ok && i < all.len; i++)
-		ok = read_dependency(r, s, value_str(all.pairs[i].key),
-		    all.pairs[i].val);
+		ok = read_dependency(r, s, value_str(all.pairs[i].key), all.pairs[i].val);
 	return ok;
 }
 
@@ -350,8 +333,7 @@ read_object_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	struct value names = field(v, "propertyNames");
 
 	if (!read_properties(r, v, s) ||
-	    !read_additional(r, v, "additionalProperties", s,
-	    &s->additional_properties) ||
+	    !read_additional(r, v, "additionalProperties", s, &s->additional_properties) ||
 	    !read_pattern_properties(r, v, s))
 		return false;
 	if (value_defined(names) && s->draft >= DRAFT_6) {
@@ -373,8 +355,7 @@ read_required(struct schema_reader *r, struct value v, struct schema *s)
 	    !read_count(r, v, "maxProperties", &s->max_properties))
 		return false;
 	if (!in_order(s->min_properties, s->max_properties))
-		return schema_fail(r, "minProperties cannot be greater than "
-		    "maxProperties");
+		return schema_fail(r, "minProperties cannot be greater than maxProperties");
 	if (!read_array(r, v, "required", &s->required))
 		return false;
 	n = s->required.len;
@@ -465,8 +446,8 @@ read_const_and_enum(struct schema_reader *r, struct value v, struct schema *s)
 }
 
 static bool
-read_list(struct schema_reader *r, struct value v, const char *key,
-    struct schema *s, struct schema_list *list)
+read_list(struct schema_reader *r, struct value v, const char *key, struct schema *s,
+    struct schema_list *list)
 {
 	struct value all;
 	bool ok = read_array(r, v, key, &all);
@@ -480,8 +461,8 @@ read_list(struct schema_reader *r, struct value v, const char *key,
 }
 
 static bool
-read_one(struct schema_reader *r, struct value v, const char *key,
-    const struct schema *s, const struct schema **ret)
+read_one(struct schema_reader *r, struct value v, const char *key, const struct schema *s,
+    const struct schema **ret)
 {
 	struct value child = field(v, key);
 
@@ -495,22 +476,18 @@ read_one(struct schema_reader *r, struct value v, const char *key,
 static bool
 read_combinators(struct schema_reader *r, struct value v, struct schema *s)
 {
-	return read_const_and_enum(r, v, s) &&
-	    read_list(r, v, "oneOf", s, &s->one_of) &&
-	    read_list(r, v, "anyOf", s, &s->any_of) &&
-	    read_list(r, v, "allOf", s, &s->all_of) &&
+	return read_const_and_enum(r, v, s) && read_list(r, v, "oneOf", s, &s->one_of) &&
+	    read_list(r, v, "anyOf", s, &s->any_of) && read_list(r, v, "allOf", s, &s->all_of) &&
 	    read_one(r, v, "not", s, &s->negated) &&
 	    (s->draft < DRAFT_7 ||
-	    (read_one(r, v, "if", s, &s->condition) &&
-	    read_one(r, v, "then", s, &s->then) &&
-	    read_one(r, v, "else", s, &s->otherwise)));
+		(read_one(r, v, "if", s, &s->condition) && read_one(r, v, "then", s, &s->then) &&
+		    read_one(r, v, "else", s, &s->otherwise)));
 }
 
 /* -- schemas -- */
 
 static bool
-read_definitions(struct schema_reader *r, struct value v,
-    const struct schema *s)
+read_definitions(struct schema_reader *r, struct value v, const struct schema *s)
 {
 	struct value all = field(v, "definitions");
 	const struct schema *child;
@@ -531,8 +508,7 @@ read_definitions(struct schema_reader *r, struct value v,
 
 /* Reads "$ref". Sets `*ret_done` if the remaining keywords are to be skipped. */
 static bool
-read_reference(struct schema_reader *r, struct value v, struct schema *s,
-    bool *ret_done)
+read_reference(struct schema_reader *r, struct value v, struct schema *s, bool *ret_done)
 {
 	struct schema_document document;
 	struct schema *target;
@@ -559,8 +535,8 @@ read_reference(struct schema_reader *r, struct value v, struct schema *s,
 		return false;
 	if (!is_schema(document.value))
 		return schema_fail(r, "Valid Schema must be of type object");
-	return read_schema(r, document.value,
-	    document.draft != 0 ? document.draft : s->draft, target);
+	return read_schema(r, document.value, document.draft != 0 ? document.draft : s->draft,
+	    target);
 }
 
 static bool
@@ -569,26 +545,24 @@ read_keywords(struct schema_reader *r, struct value v, struct schema *s)
 	struct value ignored;
 	bool done;
 
-	if (!read_string(r, v, s->draft == DRAFT_4 ||
-	    (s->draft == DRAFT_MIXED && value_defined(field(v, "id"))) ?
-	    "id" : "$id", &ignored) ||
-	    !read_definitions(r, v, s) ||
-	    !read_string(r, v, "title", &ignored) ||
-	    !read_string(r, v, "description", &ignored) ||
-	    !read_reference(r, v, s, &done))
+	if (!read_string(r, v,
+		s->draft == DRAFT_4 || (s->draft == DRAFT_MIXED && value_defined(field(v, "id"))) ?
+		    "id" :
+		    "$id",
+		&ignored) ||
+	    !read_definitions(r, v, s) || !read_string(r, v, "title", &ignored) ||
+	    !read_string(r, v, "description", &ignored) || !read_reference(r, v, s, &done))
 		return false;
-	return done || (read_types(r, v, s) &&
-	    read_object_keywords(r, v, s) && read_items(r, v, s) &&
-	    read_additional(r, v, "additionalItems", s,
-	    &s->additional_items) &&
-	    read_number_keywords(r, v, s) && read_string_keywords(r, v, s) &&
-	    read_required(r, v, s) && read_array_keywords(r, v, s) &&
-	    read_combinators(r, v, s));
+	return done ||
+	    (read_types(r, v, s) && read_object_keywords(r, v, s) && read_items(r, v, s) &&
+		read_additional(r, v, "additionalItems", s, &s->additional_items) &&
+		read_number_keywords(r, v, s) && read_string_keywords(r, v, s) &&
+		read_required(r, v, s) && read_array_keywords(r, v, s) &&
+		read_combinators(r, v, s));
 }
 
 static bool
-read_schema(struct schema_reader *r, struct value v, unsigned draft,
-    struct schema *s)
+read_schema(struct schema_reader *r, struct value v, unsigned draft, struct schema *s)
 {
 	bool ok;
 
@@ -600,8 +574,7 @@ read_schema(struct schema_reader *r, struct value v, unsigned draft,
 		s->pass = v.tag == VALUE_TRUE;
 		ok = true;
 	} else if (v.tag != VALUE_OBJECT) {
-		ok = schema_fail(r, "Expected: " VALID_SCHEMA ", given: "
-		    "Invalid JSON");
+		ok = schema_fail(r, "Expected: " VALID_SCHEMA ", given: Invalid JSON");
 	} else {
 		ok = read_keywords(r, v, s);
 	}
@@ -610,15 +583,13 @@ read_schema(struct schema_reader *r, struct value v, unsigned draft,
 }
 
 bool
-schema_read(struct schema_reader *r, struct value document,
-    const struct schema **ret)
+schema_read(struct schema_reader *r, struct value document, const struct schema **ret)
 {
 	struct schema *root = arena_zalloc(r->ctx->arena, sizeof(*root));
 	unsigned draft;
 
 	*ret = root;
-	return schema_register(r, document, STR("")) &&
-	    schema_draft(r, document, &draft) &&
+	return schema_register(r, document, STR("")) && schema_draft(r, document, &draft) &&
 	    read_schema(r, document, draft != 0 ? draft : DRAFT_MIXED, root);
 }
 

@@ -32,8 +32,8 @@ schema_fail(struct schema_reader *r, const char *fmt, ...)
 enum builtin_status
 schema_too_deep(struct builtin_ctx *ctx)
 {
-	IGNORE_RESULT(err_set(&ctx->diag, ERR_LIMIT,
-	    "the schema nests more than %d levels deep", SCHEMA_DEPTH_MAX));
+	IGNORE_RESULT(err_set(&ctx->diag, ERR_LIMIT, "the schema nests more than %d levels deep",
+	    SCHEMA_DEPTH_MAX));
 	return BUILTIN_HALT;
 }
 
@@ -93,8 +93,7 @@ scheme_length(struct str url)
 
 		if (c == ':')
 			return i == 0 ? 0 : i + 1;
-		if (!letter &&
-		    (i == 0 || c == '\0' || strchr("0123456789+-.", c) == NULL))
+		if (!letter && (i == 0 || c == '\0' || strchr("0123456789+-.", c) == NULL))
 			return 0;
 	}
 	return 0;
@@ -124,8 +123,7 @@ add_path(struct buf *out, struct str path)
 		segment = str_from(path.p, n);
 		path = str_tail(path, n);
 		if (str_eq_c(segment, "/..") || str_eq_c(segment, "/.")) {
-			while (segment.len == 3 && out->len > root &&
-			    out->data[--out->len] != '/')
+			while (segment.len == 3 && out->len > root && out->data[--out->len] != '/')
 				;
 			if (path.len == 0)
 				buf_add_byte(out, '/');
@@ -202,8 +200,7 @@ schema_draft(struct schema_reader *r, struct value document, unsigned *ret)
 }
 
 static void
-put_document(struct schema_reader *r, struct str at, struct value v,
-    unsigned draft)
+put_document(struct schema_reader *r, struct str at, struct value v, unsigned draft)
 {
 	struct schema_document *d = arena_alloc(r->ctx->arena, sizeof(*d));
 
@@ -220,8 +217,7 @@ identity(const struct value *object)
 }
 
 struct str
-schema_reference(const struct schema_reader *r, struct value object,
-    struct str ref)
+schema_reference(const struct schema_reader *r, struct value object, struct str ref)
 {
 	const struct str *found = map_get(&r->absolute, identity(&object));
 
@@ -247,21 +243,17 @@ is_map_of_schemas(struct str key)
 	    str_eq_c(key, "patternProperties");
 }
 
-static bool walk(struct schema_reader *r, struct value v, struct str base,
-    unsigned draft);
+static bool walk(struct schema_reader *r, struct value v, struct str base, unsigned draft);
 
 static bool
-walk_children(struct schema_reader *r, struct value v, struct str base,
-    unsigned draft)
+walk_children(struct schema_reader *r, struct value v, struct str base, unsigned draft)
 {
 	bool ok = true;
 	size_t i, k;
 
 	for (i = 0; ok && i < v.len; i++) {
-		struct value item = v.tag == VALUE_OBJECT ? v.pairs[i].val :
-							    v.items[i];
-		struct str key = v.tag == VALUE_OBJECT ?
-		    value_str(v.pairs[i].key) : STR("");
+		struct value item = v.tag == VALUE_OBJECT ? v.pairs[i].val : v.items[i];
+		struct str key = v.tag == VALUE_OBJECT ? value_str(v.pairs[i].key) : STR("");
 
 		if (str_eq_c(key, "const") || str_eq_c(key, "enum"))
 			continue;
@@ -294,8 +286,8 @@ walk(struct schema_reader *r, struct value v, struct str base, unsigned draft)
 	if (id != NULL && id->tag == VALUE_STRING) {
 		base = absolute(r->ctx, base, value_str(*id));
 		if (map_has(&r->documents, base))
-			return schema_fail(r, "Reference already exists: "
-			    "\"" STR_FMT "\"", STR_ARG(base));
+			return schema_fail(r, "Reference already exists: \"" STR_FMT "\"",
+			    STR_ARG(base));
 		put_document(r, base, v, draft);
 	}
 	if (ref != NULL && ref->tag == VALUE_STRING)
@@ -311,10 +303,8 @@ schema_register(struct schema_reader *r, struct value document, struct str base)
 	unsigned draft;
 
 	if (map_has(&r->documents, base))
-		return schema_fail(r,
-		    "Reference already exists: \"" STR_FMT "\"", STR_ARG(base));
-	if (!schema_draft(r, document, &draft) ||
-	    !walk(r, document, base, draft))
+		return schema_fail(r, "Reference already exists: \"" STR_FMT "\"", STR_ARG(base));
+	if (!schema_draft(r, document, &draft) || !walk(r, document, base, draft))
 		return false;
 	put_document(r, base, document, draft);
 	return true;
@@ -330,10 +320,10 @@ unescaped(struct builtin_ctx *ctx, struct str s)
 	size_t i;
 
 	for (i = 0; i < s.len; i++) {
-		if (s.p[i] == '%' && i + 2 < s.len &&
-		    ascii_hex(s.p[i + 1]) >= 0 && ascii_hex(s.p[i + 2]) >= 0) {
-			buf_add_byte(&out, (char)(ascii_hex(s.p[i + 1]) * 16 +
-			    ascii_hex(s.p[i + 2])));
+		if (s.p[i] == '%' && i + 2 < s.len && ascii_hex(s.p[i + 1]) >= 0 &&
+		    ascii_hex(s.p[i + 2]) >= 0) {
+			buf_add_byte(&out,
+			    (char)(ascii_hex(s.p[i + 1]) * 16 + ascii_hex(s.p[i + 2])));
 			i += 2;
 		} else {
 			buf_add_byte(&out, s.p[i]);
@@ -373,25 +363,23 @@ step_into(struct schema_reader *r, struct value *v, struct str step)
 	if (v->tag == VALUE_OBJECT) {
 		found = value_object_get(*v, key);
 		if (found == NULL)
-			return schema_fail(r, "Object has no key '" STR_FMT
-			    "'", STR_ARG(value_str(key)));
+			return schema_fail(r, "Object has no key '" STR_FMT "'",
+			    STR_ARG(value_str(key)));
 		*v = *found;
 		return true;
 	}
 	if (v->tag != VALUE_ARRAY)
-		return schema_fail(r, "Invalid token reference '" STR_FMT "'",
-		    STR_ARG(step));
+		return schema_fail(r, "Invalid token reference '" STR_FMT "'", STR_ARG(step));
 	for (i = 0; i < step.len && i < 10; i++) {
 		if (step.p[i] < '0' || step.p[i] > '9')
 			break;
 		index = index * 10 + (uint64_t)(step.p[i] - '0');
 	}
 	if (i == 0 || i < step.len)
-		return schema_fail(r, "Invalid array index '" STR_FMT "'",
-		    STR_ARG(step));
+		return schema_fail(r, "Invalid array index '" STR_FMT "'", STR_ARG(step));
 	if (index >= v->len)
-		return schema_fail(r, "Out of bound array[0,%u] index "
-		    "'%llu'", v->len, (unsigned long long)index);
+		return schema_fail(r, "Out of bound array[0,%u] index '%llu'", v->len,
+		    (unsigned long long)index);
 	*v = v->items[index];
 	return true;
 }
@@ -424,26 +412,21 @@ load_metaschema(struct schema_reader *r, struct str url, struct str ref)
 	for (i = 0; i < ARRAY_LEN(metaschemas); i++) {
 		if (!str_eq_c(url, metaschemas[i].url))
 			continue;
-		if (value_from_json(r->ctx->arena,
-		    str_from_c(metaschemas[i].text), &json_limits_default, &v,
-		    &r->ctx->diag) != OK) {
+		if (value_from_json(r->ctx->arena, str_from_c(metaschemas[i].text),
+			&json_limits_default, &v, &r->ctx->diag) != OK) {
 			r->status = BUILTIN_ERROR;
 			return false;
 		}
 		/* The walk registers it under its own id, which is this URL. */
 		return walk(r, v, url, metaschema_drafts[i]);
 	}
-	if (scheme_length(url) == 0 || authority_length(url) ==
-	    scheme_length(url))
-		return schema_fail(r, "Reference " STR_FMT " must be "
-		    "canonical", STR_ARG(ref));
-	return schema_fail(r, "remote reference loading disabled: " STR_FMT,
-	    STR_ARG(ref));
+	if (scheme_length(url) == 0 || authority_length(url) == scheme_length(url))
+		return schema_fail(r, "Reference " STR_FMT " must be canonical", STR_ARG(ref));
+	return schema_fail(r, "remote reference loading disabled: " STR_FMT, STR_ARG(ref));
 }
 
 bool
-schema_resolve(struct schema_reader *r, struct str ref,
-    struct schema_document *ret)
+schema_resolve(struct schema_reader *r, struct str ref, struct schema_document *ret)
 {
 	const struct schema_document *found = map_get(&r->documents, ref);
 	struct str url = without_fragment(ref);

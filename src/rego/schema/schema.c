@@ -13,10 +13,10 @@ load(struct builtin_ctx *ctx, struct value v, struct value *ret)
 			return builtin_memory_exceeded(ctx);
 		if (!builtin_charge_steps(ctx, v.len))
 			return BUILTIN_HALT;
-		e = value_from_json(ctx->arena, value_str(v),
-		    &json_limits_default, ret, &ctx->diag);
+		e = value_from_json(ctx->arena, value_str(v), &json_limits_default, ret,
+		    &ctx->diag);
 		return e == OK || e == ERR_LIMIT ? builtin_status_from_err(ctx, e) :
-		    builtin_fail(ctx, "invalid JSON string");
+						   builtin_fail(ctx, "invalid JSON string");
 	case VALUE_OBJECT:
 	case VALUE_ARRAY:
 		if (!builtin_charge_value(ctx, v))
@@ -24,8 +24,7 @@ load(struct builtin_ctx *ctx, struct value v, struct value *ret)
 		*ret = value_to_json_value(ctx->arena, v);
 		return BUILTIN_OK;
 	default:
-		return builtin_fail(ctx,
-		    "wrong type, expected string or object");
+		return builtin_fail(ctx, "wrong type, expected string or object");
 	}
 }
 
@@ -46,8 +45,7 @@ read_schema(struct builtin_ctx *ctx, struct value v, const struct schema **ret)
 }
 
 static enum builtin_status
-make_result(struct builtin_ctx *ctx, bool ok, struct value detail,
-    struct value *ret)
+make_result(struct builtin_ctx *ctx, bool ok, struct value detail, struct value *ret)
 {
 	struct value *items = builtin_items(ctx, 2);
 
@@ -60,8 +58,7 @@ make_result(struct builtin_ctx *ctx, bool ok, struct value detail,
 }
 
 enum builtin_status
-builtin_json_verify_schema(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_verify_schema(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	const struct schema *schema;
 	enum builtin_status status;
@@ -71,13 +68,12 @@ builtin_json_verify_schema(struct builtin_ctx *ctx, const struct value *args,
 		return make_result(ctx, true, VALUE_NIL, ret);
 	if (status == BUILTIN_HALT)
 		return status;
-	return make_result(ctx, false, value_string_c(arena_printf(ctx->arena,
-	    "jsonschema: %s", ctx->diag.text)), ret);
+	return make_result(ctx, false,
+	    value_string_c(arena_printf(ctx->arena, "jsonschema: %s", ctx->diag.text)), ret);
 }
 
 enum builtin_status
-builtin_json_match_schema(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_json_match_schema(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	const struct schema *schema;
 	struct value document, errors;

@@ -20,8 +20,9 @@ enum check {
 #define POINTER "(?:/(?:[^~/]|~[01])*)*"
 #define ATOM "[^\\s\\x00-\\x1f\\x7f()<>\\[\\]:;@\\\\,.\"]+"
 #define QUOTED "\"(?:[^\"\\\\\\x00-\\x08\\n\\r]|\\\\[^\\n\\r])*\""
-#define MAILBOX "(?:" ATOM "(?:\\." ATOM ")*|" QUOTED ")@(?:" ATOM "(?:\\." \
-	ATOM ")*|\\[[^\\[\\]\\\\\\s]*\\])"
+#define MAILBOX \
+	"(?:" ATOM "(?:\\." ATOM ")*|" QUOTED ")@(?:" ATOM "(?:\\." ATOM \
+	")*|\\[[^\\[\\]\\\\\\s]*\\])"
 #define WORDS "(?:[ \\t]*(?:" ATOM "(?:\\." ATOM ")*\\.?|" QUOTED "))*"
 
 static const struct {
@@ -31,11 +32,11 @@ static const struct {
 } formats[] = {
 	{ "date", CHECK_TIMES, "2006-01-02" },
 	{ "time", CHECK_TIMES, "15:04:05Z07:00|15:04:05" },
-	{ "date-time", CHECK_TIMES, "15:04:05|15:04:05Z07:00|2006-01-02|"
+	{ "date-time", CHECK_TIMES,
+	    "15:04:05|15:04:05Z07:00|2006-01-02|"
 	    "2006-01-02T15:04:05Z07:00" },
 	{ "hostname", CHECK_PATTERN, "^(?:" LABEL ")(?:\\." LABEL ")*$" },
-	{ "email", CHECK_PATTERN,
-	    "^[ \\t]*(?:" MAILBOX "|" WORDS "[ \\t]*<" MAILBOX ">)[ \\t]*$" },
+	{ "email", CHECK_PATTERN, "^[ \\t]*(?:" MAILBOX "|" WORDS "[ \\t]*<" MAILBOX ">)[ \\t]*$" },
 	{ "idn-email", CHECK_PATTERN,
 	    "^[ \\t]*(?:" MAILBOX "|" WORDS "[ \\t]*<" MAILBOX ">)[ \\t]*$" },
 	{ "ipv4", CHECK_IPV4, NULL },
@@ -45,17 +46,14 @@ static const struct {
 	{ "uri-reference", CHECK_URI_REFERENCE, NULL },
 	{ "iri-reference", CHECK_URI_REFERENCE, NULL },
 	{ "uri-template", CHECK_URI_TEMPLATE, "^(?:[^{]|\\{[^}]*\\})*$" },
-	{ "uuid", CHECK_PATTERN,
-	    "^(?i)[a-f0-9]{8}(?:-[a-f0-9]{4}){3}-[a-f0-9]{12}$" },
+	{ "uuid", CHECK_PATTERN, "^(?i)[a-f0-9]{8}(?:-[a-f0-9]{4}){3}-[a-f0-9]{12}$" },
 	{ "regex", CHECK_REGEX, NULL },
 	{ "json-pointer", CHECK_PATTERN, "^" POINTER "$" },
-	{ "relative-json-pointer", CHECK_PATTERN,
-	    "^(?:0|[1-9][0-9]*)(?:#|" POINTER ")$" },
+	{ "relative-json-pointer", CHECK_PATTERN, "^(?:0|[1-9][0-9]*)(?:#|" POINTER ")$" },
 };
 
 static enum builtin_status
-matches(struct builtin_ctx *ctx, const char *pattern, struct str text,
-    bool *ret)
+matches(struct builtin_ctx *ctx, const char *pattern, struct str text, bool *ret)
 {
 	struct regex *regex;
 	struct value v;
@@ -89,8 +87,8 @@ is_time(struct builtin_ctx *ctx, const char *layouts, struct str text)
 }
 
 static enum builtin_status
-check_uri(struct builtin_ctx *ctx, enum check check, const char *pattern,
-    struct str text, bool *ret)
+check_uri(struct builtin_ctx *ctx, enum check check, const char *pattern, struct str text,
+    bool *ret)
 {
 	struct buf path = { 0 };
 	bool scheme;
@@ -123,11 +121,9 @@ check_format(struct builtin_ctx *ctx, size_t i, struct str text, bool *ret)
 	case CHECK_URI:
 	case CHECK_URI_REFERENCE:
 	case CHECK_URI_TEMPLATE:
-		return check_uri(ctx, formats[i].check, formats[i].spec, text,
-		    ret);
+		return check_uri(ctx, formats[i].check, formats[i].spec, text, ret);
 	case CHECK_IPV4:
-		*ret = ip_parse(text, &ip, &v4) &&
-		    memchr(text.p, '.', text.len) != NULL;
+		*ret = ip_parse(text, &ip, &v4) && memchr(text.p, '.', text.len) != NULL;
 		break;
 	case CHECK_IPV6:
 		*ret = ip_parse(text, &ip, &v4) && !v4;
@@ -145,8 +141,7 @@ check_format(struct builtin_ctx *ctx, size_t i, struct str text, bool *ret)
 enum { HOSTNAME_MAX = 255 };
 
 enum builtin_status
-schema_format(struct builtin_ctx *ctx, struct str format, struct str text,
-    bool *ret)
+schema_format(struct builtin_ctx *ctx, struct str format, struct str text, bool *ret)
 {
 	size_t i;
 

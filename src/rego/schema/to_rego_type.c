@@ -41,8 +41,7 @@ convert_ref(struct type_converter *t, const struct schema *s)
 		return def->type;
 	if (def != NULL) {
 		if (def->recursive == NULL) {
-			def->recursive = arena_zalloc(t->arena,
-			    sizeof(*def->recursive));
+			def->recursive = arena_zalloc(t->arena, sizeof(*def->recursive));
 			def->recursive->kind = TYPE_RECURSIVE;
 			def->recursive->depth = def->recursive->size = 1;
 			def->recursive->recursive.name = s->ref_name;
@@ -73,8 +72,7 @@ convert_any_of(struct type_converter *t, const struct schema *s)
 		type = convert(t, &core);
 		if (type == NULL)
 			return NULL;
-		if (type->kind == TYPE_OBJECT && type->object.n > 0 &&
-		    !type->object.open)
+		if (type->kind == TYPE_OBJECT && type->object.n > 0 && !type->object.open)
 			all = type;
 	}
 	for (size_t i = 0; i < s->any_of.all.n; i++) {
@@ -89,8 +87,7 @@ convert_any_of(struct type_converter *t, const struct schema *s)
 /* -- allOf ---------------------------------------------------------------- */
 
 static void
-add_schema_type(struct type_converter *t, struct schema *s, unsigned bit,
-    const char *name)
+add_schema_type(struct type_converter *t, struct schema *s, unsigned bit, const char *name)
 {
 	struct str text = s->types_text;
 
@@ -100,10 +97,8 @@ add_schema_type(struct type_converter *t, struct schema *s, unsigned bit,
 		s->types_text = str_from_c(name);
 	else
 		s->types_text = str_from_c(text.p[0] == '[' ?
-			arena_printf(t->arena, STR_FMT ",%s]",
-			    (int)text.len - 1, text.p, name) :
-			arena_printf(t->arena, "[" STR_FMT ",%s]",
-			    STR_ARG(text), name));
+			arena_printf(t->arena, STR_FMT ",%s]", (int)text.len - 1, text.p, name) :
+			arena_printf(t->arena, "[" STR_FMT ",%s]", STR_ARG(text), name));
 	s->types |= bit;
 }
 
@@ -124,8 +119,7 @@ types_text(const struct schema *s)
 }
 
 static void
-append(struct type_converter *t, struct schema_list *to,
-    const struct schema_list *from, size_t i)
+append(struct type_converter *t, struct schema_list *to, const struct schema_list *from, size_t i)
 {
 	struct schema_list all = { 0 };
 
@@ -159,17 +153,15 @@ merge(struct type_converter *t, struct schema *a, struct schema b)
 	infer_type(t, a);
 	infer_type(t, &b);
 	if (!str_eq(types_text(a), types_text(&b))) {
-		(void)conversion_error(t, arena_printf(t->arena,
-		    "unable to merge these schemas: type mismatch: " STR_FMT
-		    " and " STR_FMT, STR_ARG(types_text(a)),
-		    STR_ARG(types_text(&b))));
+		(void)conversion_error(t,
+		    arena_printf(t->arena,
+			"unable to merge these schemas: type mismatch: " STR_FMT " and " STR_FMT,
+			STR_ARG(types_text(a)), STR_ARG(types_text(&b))));
 		return false;
 	}
-	if ((a->types & SCHEMA_OBJECT) != 0 && a->properties.all.n > 0 &&
-	    b.properties.all.n > 0)
+	if ((a->types & SCHEMA_OBJECT) != 0 && a->properties.all.n > 0 && b.properties.all.n > 0)
 		append(t, &a->properties, &b.properties, 0);
-	else if ((a->types & SCHEMA_ARRAY) != 0 && a->items.all.n > 0 &&
-	    b.items.all.n > 0)
+	else if ((a->types & SCHEMA_ARRAY) != 0 && a->items.all.n > 0 && b.items.all.n > 0)
 		return merge_items(t, a, &b);
 	return true;
 }
@@ -178,8 +170,8 @@ merge(struct type_converter *t, struct schema *a, struct schema b)
 static bool
 is_only_any(const struct schema *s)
 {
-	return s->types == 0 && s->any_of.all.n > 0 &&
-	    s->properties.all.n == 0 && s->items.all.n == 0;
+	return s->types == 0 && s->any_of.all.n > 0 && s->properties.all.n == 0 &&
+	    s->items.all.n == 0;
 }
 
 static const struct type *
@@ -230,8 +222,7 @@ convert_object(struct type_converter *t, const struct schema *s)
 	struct type_prop *props = arena_array(t->arena, n, sizeof(*props));
 
 	if (n == 0)
-		return type_object_open(t->arena, NULL, 0, &type_any,
-		    &type_any);
+		return type_object_open(t->arena, NULL, 0, &type_any, &type_any);
 	for (size_t i = 0; i < n; i++) {
 		const struct schema_child *child = &s->properties.all.items[i];
 
@@ -257,7 +248,7 @@ convert_array(struct type_converter *t, const struct schema *s)
 			return NULL;
 	}
 	return s->single_items_schema ? type_array(t->arena, NULL, 0, items[0]) :
-				  type_array(t->arena, items, n, NULL);
+					type_array(t->arena, items, n, NULL);
 }
 
 static const struct type *
@@ -316,15 +307,13 @@ spend(struct builtin_ctx *ctx, uint64_t n)
 }
 
 enum err
-schema_to_type(struct arena *arena, struct value schema,
-    const struct type **ret, struct diag *diag)
+schema_to_type(struct arena *arena, struct value schema, const struct type **ret, struct diag *diag)
 {
 	struct parse_context context = {
 		.ctx = { .arena = arena, .spend = spend },
 		.fuel = SCHEMA_TYPE_FUEL * (uint64_t)SCHEMA_NODE_WORK,
 	};
-	struct schema_reader reader = { .ctx = &context.ctx,
-		.skip_patterns = true };
+	struct schema_reader reader = { .ctx = &context.ctx, .skip_patterns = true };
 	struct type_converter converter = { .arena = arena };
 	const struct schema *read;
 	const struct type *type;
@@ -336,8 +325,8 @@ schema_to_type(struct arena *arena, struct value schema,
 	if (halted)
 		return err_set(diag, ERR_LIMIT, "schema is too large");
 	if (!ok)
-		return err_set(diag, ERR_SYNTAX,
-		    "unable to compile the schema: %s", context.ctx.diag.text);
+		return err_set(diag, ERR_SYNTAX, "unable to compile the schema: %s",
+		    context.ctx.diag.text);
 	type = convert(&converter, read);
 	map_fini(&converter.definitions);
 	if (type == NULL)

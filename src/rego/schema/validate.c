@@ -54,8 +54,7 @@ add_path(struct sink *sink, const struct doc_path *path)
 /* Formats a message. %s is a C string, %S a struct str, %d a long long and %p
  * the path. */
 static void
-add_text(struct sink *sink, const struct doc_path *path, const char *fmt,
-    va_list ap)
+add_text(struct sink *sink, const struct doc_path *path, const char *fmt, va_list ap)
 {
 	char number[24];
 
@@ -84,8 +83,8 @@ add_text(struct sink *sink, const struct doc_path *path, const char *fmt,
 }
 
 static void
-add_error(struct checker *c, struct result *result, const struct doc_path *path,
-    const char *type, const char *fmt, ...)
+add_error(struct checker *c, struct result *result, const struct doc_path *path, const char *type,
+    const char *fmt, ...)
 {
 	struct sink field, text, whole;
 	struct value_pair *pairs;
@@ -112,8 +111,7 @@ add_error(struct checker *c, struct result *result, const struct doc_path *path,
 	pairs[0] = (struct value_pair){ value_string_c("field"), parts[0] };
 	pairs[1] = (struct value_pair){ value_string_c("desc"), parts[1] };
 	pairs[2] = (struct value_pair){ value_string_c("error"), parts[2] };
-	pairs[3] = (struct value_pair){ value_string_c("type"),
-		value_string_c(type) };
+	pairs[3] = (struct value_pair){ value_string_c("type"), value_string_c(type) };
 	avec_push(c->ctx->arena, &result->errors, value_object_from(pairs, 4));
 }
 
@@ -123,14 +121,12 @@ merge(struct checker *c, struct result *result, const struct result *from)
 	size_t i;
 
 	for (i = 0; i < from->errors.n; i++) {
-		if (!arena_room(c->ctx->arena, (result->errors.cap + 8) * 2 *
-		    sizeof(struct value))) {
-			IGNORE_RESULT(record_status(c,
-			    builtin_memory_exceeded(c->ctx)));
+		if (!arena_room(c->ctx->arena,
+			(result->errors.cap + 8) * 2 * sizeof(struct value))) {
+			IGNORE_RESULT(record_status(c, builtin_memory_exceeded(c->ctx)));
 			return;
 		}
-		avec_push(c->ctx->arena, &result->errors,
-		    from->errors.items[i]);
+		avec_push(c->ctx->arena, &result->errors, from->errors.items[i]);
 	}
 	result->score += from->score;
 }
@@ -143,8 +139,7 @@ better(const struct result *best, const struct result *other)
 }
 
 static struct result *
-validate(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path)
+validate(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path)
 {
 	struct result *result = arena_zalloc(c->ctx->arena, sizeof(*result));
 
@@ -183,8 +178,8 @@ merge_best(struct checker *c, struct result *result, const struct result *best)
 /* -- numbers --------------------------------------------------------------- */
 
 static void
-check_number(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_number(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	bool multiple = true;
 
@@ -192,24 +187,19 @@ check_number(struct checker *c, const struct schema *s, struct value v,
 		IGNORE_RESULT(record_status(c,
 		    schema_is_multiple(c->ctx, v, s->multiple_of, &multiple)));
 	if (!multiple)
-		add_error(c, result, path, "multiple_of",
-		    "Must be a multiple of %S", decimal_float_text(c->ctx, s->multiple_of));
+		add_error(c, result, path, "multiple_of", "Must be a multiple of %S",
+		    decimal_float_text(c->ctx, s->multiple_of));
 	if (value_defined(s->maximum) && value_cmp(v, s->maximum) > 0)
-		add_error(c, result, path, "number_lte",
-		    "Must be less than or equal to %S",
+		add_error(c, result, path, "number_lte", "Must be less than or equal to %S",
 		    decimal_float_text(c->ctx, s->maximum));
-	if (value_defined(s->exclusive_maximum) &&
-	    value_cmp(v, s->exclusive_maximum) >= 0)
+	if (value_defined(s->exclusive_maximum) && value_cmp(v, s->exclusive_maximum) >= 0)
 		add_error(c, result, path, "number_lt", "Must be less than %S",
 		    decimal_float_text(c->ctx, s->exclusive_maximum));
 	if (value_defined(s->minimum) && value_cmp(v, s->minimum) < 0)
-		add_error(c, result, path, "number_gte",
-		    "Must be greater than or equal to %S",
+		add_error(c, result, path, "number_gte", "Must be greater than or equal to %S",
 		    decimal_float_text(c->ctx, s->minimum));
-	if (value_defined(s->exclusive_minimum) &&
-	    value_cmp(v, s->exclusive_minimum) <= 0)
-		add_error(c, result, path, "number_gt",
-		    "Must be greater than %S",
+	if (value_defined(s->exclusive_minimum) && value_cmp(v, s->exclusive_minimum) <= 0)
+		add_error(c, result, path, "number_gt", "Must be greater than %S",
 		    decimal_float_text(c->ctx, s->exclusive_minimum));
 	result->score++;
 }
@@ -244,22 +234,21 @@ matches(struct checker *c, struct str pattern, struct str text)
 }
 
 static void
-check_string(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_string(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	size_t n = utf8_count(value_str(v));
 
 	if (below(n, s->min_length))
-		add_error(c, result, path, "string_gte", "String length must "
-		    "be greater than or equal to %d",
+		add_error(c, result, path, "string_gte",
+		    "String length must be greater than or equal to %d",
 		    (long long)s->min_length.i);
 	if (above(n, s->max_length))
-		add_error(c, result, path, "string_lte", "String length must "
-		    "be less than or equal to %d", (long long)s->max_length.i);
-	if (value_defined(s->pattern) &&
-	    !matches(c, value_str(s->pattern), value_str(v)))
-		add_error(c, result, path, "pattern",
-		    "Does not match pattern '%S'", value_str(s->pattern));
+		add_error(c, result, path, "string_lte",
+		    "String length must be less than or equal to %d", (long long)s->max_length.i);
+	if (value_defined(s->pattern) && !matches(c, value_str(s->pattern), value_str(v)))
+		add_error(c, result, path, "pattern", "Does not match pattern '%S'",
+		    value_str(s->pattern));
 	result->score++;
 }
 
@@ -277,14 +266,14 @@ check_enum(struct checker *c, const struct schema *s, struct value text,
 		buf_add_str(&all, value_str(s->enum_values.items[i]));
 	}
 	if (i == s->enum_values.len)
-		add_error(c, result, path, "enum",
-		    "%p must be one of the following: %S", buf_str(&all));
+		add_error(c, result, path, "enum", "%p must be one of the following: %S",
+		    buf_str(&all));
 	buf_fini(&all);
 }
 
 static void
-check_common(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_common(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	struct value text;
 	bool ok;
@@ -292,18 +281,17 @@ check_common(struct checker *c, const struct schema *s, struct value v,
 	if (value_defined(s->constant) || value_defined(s->enum_values)) {
 		text = schema_canonical(c->ctx, v);
 		if (value_defined(s->constant) && !value_eq(text, s->constant))
-			add_error(c, result, path, "const",
-			    "%p does not match: %S", value_str(s->constant));
+			add_error(c, result, path, "const", "%p does not match: %S",
+			    value_str(s->constant));
 		if (value_defined(s->enum_values))
 			check_enum(c, s, text, path, result);
 	}
 	if (value_defined(s->format) && v.tag == VALUE_STRING) {
 		IGNORE_RESULT(record_status(c,
-		    schema_format(c->ctx, value_str(s->format), value_str(v),
-			&ok)));
+		    schema_format(c->ctx, value_str(s->format), value_str(v), &ok)));
 		if (!ok)
-			add_error(c, result, path, "format",
-			    "Does not match format '%S'", value_str(s->format));
+			add_error(c, result, path, "format", "Does not match format '%S'",
+			    value_str(s->format));
 	}
 	result->score++;
 }
@@ -313,8 +301,7 @@ check_common(struct checker *c, const struct schema *s, struct value v,
 static struct doc_path
 index_path(struct checker *c, size_t i, const struct doc_path *outer)
 {
-	return (struct doc_path){ str_from_c(arena_printf(c->ctx->arena, "%zu",
-	    i)), outer };
+	return (struct doc_path){ str_from_c(arena_printf(c->ctx->arena, "%zu", i)), outer };
 }
 
 static void
@@ -327,19 +314,17 @@ check_item(struct checker *c, const struct schema *s, struct value v, size_t i,
 }
 
 static void
-check_items(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_items(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	const struct schema *additional = s->additional_items;
 	size_t n = s->items.all.n, i;
 
 	for (i = 0; i < v.len && c->status == BUILTIN_OK; i++) {
 		if (s->single_items_schema)
-			check_item(c, s->items.all.items[0].schema, v, i, path,
-			    result);
+			check_item(c, s->items.all.items[0].schema, v, i, path, result);
 		else if (i < n)
-			check_item(c, s->items.all.items[i].schema, v, i, path,
-			    result);
+			check_item(c, s->items.all.items[i].schema, v, i, path, result);
 		else if (n > 0 && additional != NULL && !additional->is_bool)
 			check_item(c, additional, v, i, path, result);
 	}
@@ -365,8 +350,7 @@ compare_positions(const void *a, const void *b)
 }
 
 static void
-check_unique(struct checker *c, struct value v, const struct doc_path *path,
-    struct result *result)
+check_unique(struct checker *c, struct value v, const struct doc_path *path, struct result *result)
 {
 	struct position *all;
 	size_t i;
@@ -377,13 +361,11 @@ check_unique(struct checker *c, struct value v, const struct doc_path *path,
 	}
 	all = arena_array(c->ctx->arena, v.len, sizeof(*all));
 	for (i = 0; i < v.len; i++)
-		all[i] = (struct position){
-			schema_canonical(c->ctx, v.items[i]), i };
+		all[i] = (struct position){ schema_canonical(c->ctx, v.items[i]), i };
 	qsort(all, v.len, sizeof(*all), compare_positions);
 	for (i = 1; i < v.len; i++)
 		if (value_eq(all[i].text, all[i - 1].text))
-			add_error(c, result, path, "unique",
-			    "array items[%d,%d] must be unique",
+			add_error(c, result, path, "unique", "array items[%d,%d] must be unique",
 			    (long long)all[i - 1].i, (long long)all[i].i);
 }
 
@@ -400,23 +382,20 @@ check_contains(struct checker *c, const struct schema *s, struct value v,
 		if (try_alternative(c, s->contains, v.items[i], &inner, &best))
 			return;
 	}
-	add_error(c, result, path, "contains",
-	    "At least one of the items must match");
+	add_error(c, result, path, "contains", "At least one of the items must match");
 	merge_best(c, result, best);
 }
 
 static void
-check_array(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_array(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	check_items(c, s, v, path, result);
 	if (below(v.len, s->min_items))
-		add_error(c, result, path, "array_min_items",
-		    "Array must have at least %d items",
+		add_error(c, result, path, "array_min_items", "Array must have at least %d items",
 		    (long long)s->min_items.i);
 	if (above(v.len, s->max_items))
-		add_error(c, result, path, "array_max_items",
-		    "Array must have at most %d items",
+		add_error(c, result, path, "array_max_items", "Array must have at most %d items",
 		    (long long)s->max_items.i);
 	if (s->unique_items && v.len > 1)
 		check_unique(c, v, path, result);
@@ -447,16 +426,14 @@ has_property(const struct schema *s, struct str key)
 }
 
 static bool
-check_patterns(struct checker *c, const struct schema *s,
-    const struct value_pair *pair, const struct doc_path *inner,
-    struct result *result)
+check_patterns(struct checker *c, const struct schema *s, const struct value_pair *pair,
+    const struct doc_path *inner, struct result *result)
 {
 	bool any = false;
 	size_t i;
 
 	for (i = 0; i < s->pattern_properties.all.n; i++) {
-		const struct schema_child *p =
-		    &s->pattern_properties.all.items[i];
+		const struct schema_child *p = &s->pattern_properties.all.items[i];
 
 		if (!matches(c, p->key, value_str(pair->key)))
 			continue;
@@ -478,23 +455,20 @@ check_members(struct checker *c, const struct schema *s, struct value v,
 		const struct value_pair *pair = &v.pairs[i];
 		struct doc_path inner = { value_str(pair->key), path };
 
-		if (check_patterns(c, s, pair, &inner, result) ||
-		    additional == NULL || has_property(s, inner.head))
+		if (check_patterns(c, s, pair, &inner, result) || additional == NULL ||
+		    has_property(s, inner.head))
 			continue;
 		if (!additional->is_bool)
-			merge(c, result,
-			    validate(c, additional, pair->val, &inner));
+			merge(c, result, validate(c, additional, pair->val, &inner));
 		else if (!additional->pass)
-			add_error(c, result, path,
-			    "additional_property_not_allowed",
-			    "Additional property %S is not allowed",
-			    inner.head);
+			add_error(c, result, path, "additional_property_not_allowed",
+			    "Additional property %S is not allowed", inner.head);
 	}
 }
 
 static void
-check_names(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_names(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	const struct result *one;
 	size_t i;
@@ -504,32 +478,29 @@ check_names(struct checker *c, const struct schema *s, struct value v,
 		if (is_valid(one))
 			continue;
 		add_error(c, result, path, "invalid_property_name",
-		    "Property name of \"%S\" does not match",
-		    value_str(v.pairs[i].key));
+		    "Property name of \"%S\" does not match", value_str(v.pairs[i].key));
 		merge(c, result, one);
 	}
 }
 
 static void
-check_object(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_object(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	size_t i;
 
 	if (below(v.len, s->min_properties))
 		add_error(c, result, path, "array_min_properties",
-		    "Must have at least %d properties",
-		    (long long)s->min_properties.i);
+		    "Must have at least %d properties", (long long)s->min_properties.i);
 	if (above(v.len, s->max_properties))
 		add_error(c, result, path, "array_max_properties",
-		    "Must have at most %d properties",
-		    (long long)s->max_properties.i);
+		    "Must have at most %d properties", (long long)s->max_properties.i);
 	for (i = 0; value_defined(s->required) && i < s->required.len; i++) {
 		if (value_object_get(v, s->required.items[i]) != NULL)
 			result->score++;
 		else
-			add_error(c, result, path, "required",
-			    "%S is required", value_str(s->required.items[i]));
+			add_error(c, result, path, "required", "%S is required",
+			    value_str(s->required.items[i]));
 	}
 	check_members(c, s, v, path, result);
 	if (s->property_names != NULL)
@@ -557,24 +528,22 @@ check_properties(struct checker *c, const struct schema *s, struct value v,
 /* -- combinators -- */
 
 static void
-check_any_of(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_any_of(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	const struct result *best = NULL;
 	size_t i;
 
 	for (i = 0; i < s->any_of.all.n && c->status == BUILTIN_OK; i++)
-		if (try_alternative(c, s->any_of.all.items[i].schema, v, path,
-			&best))
+		if (try_alternative(c, s->any_of.all.items[i].schema, v, path, &best))
 			return;
-	add_error(c, result, path, "number_any_of",
-	    "Must validate at least one schema (anyOf)");
+	add_error(c, result, path, "number_any_of", "Must validate at least one schema (anyOf)");
 	merge_best(c, result, best);
 }
 
 static void
-check_one_of(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_one_of(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	const struct result *best = NULL, *one;
 	size_t i, n = 0;
@@ -595,8 +564,8 @@ check_one_of(struct checker *c, const struct schema *s, struct value v,
 }
 
 static void
-check_all_of(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_all_of(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	const struct result *one;
 	bool all = true;
@@ -629,10 +598,8 @@ check_dependencies(struct checker *c, const struct schema *s, struct value v,
 		}
 		for (k = 0; k < d->names.len; k++)
 			if (value_object_get(v, d->names.items[k]) == NULL)
-				add_error(c, result, path,
-				    "missing_dependency",
-				    "Has a dependency on %S",
-				    value_str(d->names.items[k]));
+				add_error(c, result, path, "missing_dependency",
+				    "Has a dependency on %S", value_str(d->names.items[k]));
 	}
 }
 
@@ -669,8 +636,7 @@ check_combinators(struct checker *c, const struct schema *s, struct value v,
 	if (s->all_of.all.n > 0)
 		check_all_of(c, s, v, path, result);
 	if (s->negated != NULL && is_valid(validate(c, s->negated, v, path)))
-		add_error(c, result, path, "number_not",
-		    "Must not validate the schema (not)");
+		add_error(c, result, path, "number_not", "Must not validate the schema (not)");
 	if (v.tag == VALUE_OBJECT)
 		check_dependencies(c, s, v, path, result);
 	if (s->condition != NULL)
@@ -684,28 +650,31 @@ static unsigned
 schema_types(struct value v)
 {
 	switch (v.tag) {
-	case VALUE_NULL: return SCHEMA_NULL;
+	case VALUE_NULL:
+		return SCHEMA_NULL;
 	case VALUE_FALSE:
-	case VALUE_TRUE: return SCHEMA_BOOLEAN;
-	case VALUE_STRING: return SCHEMA_STRING;
-	case VALUE_ARRAY: return SCHEMA_ARRAY;
-	case VALUE_OBJECT: return SCHEMA_OBJECT;
-	default: return value_is_integral(v) ? SCHEMA_INTEGER | SCHEMA_NUMBER :
-					       SCHEMA_NUMBER;
+	case VALUE_TRUE:
+		return SCHEMA_BOOLEAN;
+	case VALUE_STRING:
+		return SCHEMA_STRING;
+	case VALUE_ARRAY:
+		return SCHEMA_ARRAY;
+	case VALUE_OBJECT:
+		return SCHEMA_OBJECT;
+	default:
+		return value_is_integral(v) ? SCHEMA_INTEGER | SCHEMA_NUMBER : SCHEMA_NUMBER;
 	}
 }
 
 static void
-check_parts(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check_parts(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	unsigned types = schema_types(v);
 
 	if (s->types != 0 && (s->types & types) == 0) {
-		add_error(c, result, path, "invalid_type",
-		    "Invalid type. Expected: %S, given: %s", s->types_text,
-		    (types & SCHEMA_INTEGER) != 0 ? "integer" :
-						  value_type_name(v));
+		add_error(c, result, path, "invalid_type", "Invalid type. Expected: %S, given: %s",
+		    s->types_text, (types & SCHEMA_INTEGER) != 0 ? "integer" : value_type_name(v));
 		return;
 	}
 	check_combinators(c, s, v, path, result);
@@ -724,8 +693,8 @@ check_parts(struct checker *c, const struct schema *s, struct value v,
 }
 
 static void
-check(struct checker *c, const struct schema *s, struct value v,
-    const struct doc_path *path, struct result *result)
+check(struct checker *c, const struct schema *s, struct value v, const struct doc_path *path,
+    struct result *result)
 {
 	if (c->status != BUILTIN_OK)
 		return;
@@ -744,8 +713,7 @@ check(struct checker *c, const struct schema *s, struct value v,
 	c->depth++;
 	if (s->is_bool) {
 		if (!s->pass)
-			add_error(c, result, path, "false",
-			    "False always fails validation");
+			add_error(c, result, path, "false", "False always fails validation");
 	} else if (s->ref != NULL) {
 		check(c, s->ref, v, path, result);
 	} else {
@@ -755,8 +723,8 @@ check(struct checker *c, const struct schema *s, struct value v,
 }
 
 enum builtin_status
-schema_check(struct builtin_ctx *ctx, const struct schema *schema,
-    struct value document, struct value *ret_errors)
+schema_check(struct builtin_ctx *ctx, const struct schema *schema, struct value document,
+    struct value *ret_errors)
 {
 	struct checker c = { .ctx = ctx };
 	struct doc_path root = { STR("(Root)"), NULL };

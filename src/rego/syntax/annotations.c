@@ -11,8 +11,7 @@
 const char *
 ast_scope_name(enum ast_scope scope)
 {
-	static const char *const names[] = { "", "rule", "document", "package",
-		"subpackages", "" };
+	static const char *const names[] = { "", "rule", "document", "package", "subpackages", "" };
 
 	assert((size_t)scope < ARRAY_LEN(names));
 	return names[scope];
@@ -33,15 +32,13 @@ begins_block(const struct ast_comment *comment)
 static bool
 ends_block(const struct ast_comment *comment)
 {
-	return comment->loc.col != 1 ||
-	    comment->loc.row - 1 != comment[-1].loc.row ||
+	return comment->loc.col != 1 || comment->loc.row - 1 != comment[-1].loc.row ||
 	    begins_block(comment);
 }
 
 void
-annotations_parse(struct arena *arena, struct str source,
-    struct ast_comment *comments, size_t n, struct ast_annotations *ret,
-    struct rego_errors *errors)
+annotations_parse(struct arena *arena, struct str source, struct ast_comment *comments, size_t n,
+    struct ast_annotations *ret, struct rego_errors *errors)
 {
 	VEC(struct ast_annotation *) list = { 0 };
 	size_t i = 0;
@@ -56,9 +53,8 @@ annotations_parse(struct arena *arena, struct str source,
 			continue;
 		while (i < n && !ends_block(&comments[i]))
 			i++;
-		if (annotation_parse(arena, &comments[first],
-		    &comments[first + 1], i - first - 1, &annotation, &error,
-		    &loc) == OK) {
+		if (annotation_parse(arena, &comments[first], &comments[first + 1], i - first - 1,
+			&annotation, &error, &loc) == OK) {
 			comments[first].loc = annotation->loc;
 			avec_push(arena, &list, annotation);
 			continue;
@@ -92,20 +88,17 @@ statement_cmp(const void *a, const void *b)
 }
 
 static struct statement *
-list_statements(struct arena *arena, const struct ast_module *module,
-    size_t *ret_n)
+list_statements(struct arena *arena, const struct ast_module *module, size_t *ret_n)
 {
 	size_t n = 1 + module->n_imports + module->n_rules, at = 0;
 	struct statement *list = arena_array(arena, n, sizeof(*list));
 
-	list[at++] = (struct statement){ module->package_loc.row, 0, NULL,
-		false };
+	list[at++] = (struct statement){ module->package_loc.row, 0, NULL, false };
 	for (size_t i = 0; i < module->n_imports; i++, at++)
-		list[at] = (struct statement){ module->imports[i].loc.row, at,
-			NULL, true };
+		list[at] = (struct statement){ module->imports[i].loc.row, at, NULL, true };
 	for (size_t i = 0; i < module->n_rules; i++, at++)
-		list[at] = (struct statement){ module->rules[i]->loc.row, at,
-			module->rules[i], false };
+		list[at] = (struct statement){ module->rules[i]->loc.row, at, module->rules[i],
+			false };
 	qsort(list, n, sizeof(*list), statement_cmp);
 	*ret_n = n;
 	return list;
@@ -156,11 +149,9 @@ annotation_rule_path(struct arena *arena, const struct ast_rule *rule)
 	const struct ast_list *package = &rule->module->package->list;
 	const struct ast_list *ref = &rule->head.ref->list;
 	struct ast_list path = { .n = package->n };
-	struct ast_term *name = arena_memdup(arena, ref->items[0],
-	    sizeof(*name));
+	struct ast_term *name = arena_memdup(arena, ref->items[0], sizeof(*name));
 
-	path.items = arena_array(arena, package->n + ref->n,
-	    sizeof(*path.items));
+	path.items = arena_array(arena, package->n + ref->n, sizeof(*path.items));
 	memcpy(path.items, package->items, package->n * sizeof(*path.items));
 	if (name->kind == TERM_VAR) {
 		struct str var = name->var;
@@ -179,27 +170,26 @@ check_scope(const struct ast_annotation *a, const struct statement *below,
     struct rego_errors *errors)
 {
 	bool of_rule = a->scope == SCOPE_RULE || a->scope == SCOPE_DOCUMENT;
-	bool of_package = a->scope == SCOPE_PACKAGE ||
-	    a->scope == SCOPE_SUBPACKAGES;
+	bool of_package = a->scope == SCOPE_PACKAGE || a->scope == SCOPE_SUBPACKAGES;
 	const char *have = below == NULL ? NULL :
-	    below->import ? "import" :
-	    below->rule != NULL ? "rule" : "package";
+	    below->import		 ? "import" :
+	    below->rule != NULL		 ? "rule" :
+					   "package";
 
 	if (of_rule && below != NULL && below->rule != NULL)
 		return true;
-	if (of_package && below != NULL && !below->import &&
-	    below->rule == NULL)
+	if (of_package && below != NULL && !below->import && below->rule == NULL)
 		return true;
 	if (of_rule || of_package)
 		rego_error_add(errors, REGO_PARSE, &a->loc,
-		    "annotation scope '" STR_FMT "' must be applied to "
-		    "%s%s%s%s", STR_ARG(a->scope_text),
-		    of_rule ? "rule" : "package", have == NULL ? "" : " (have ",
-		    have == NULL ? "" : have, have == NULL ? "" : ")");
+		    "annotation scope '" STR_FMT "' must be applied to %s%s%s%s",
+		    STR_ARG(a->scope_text), of_rule ? "rule" : "package",
+		    have == NULL ? "" : " (have ", have == NULL ? "" : have,
+		    have == NULL ? "" : ")");
 	else
-		rego_error_add(errors, REGO_PARSE, &a->loc, "invalid "
-		    "annotation scope '" STR_FMT "'. Use one of 'rule', "
-		    "'document', 'package', or 'subpackages'",
+		rego_error_add(errors, REGO_PARSE, &a->loc,
+		    "invalid annotation scope '" STR_FMT
+		    "'. Use one of 'rule', 'document', 'package', or 'subpackages'",
 		    STR_ARG(a->scope_text));
 	return false;
 }
@@ -214,7 +204,8 @@ default_scope(struct ast_annotation *a, const struct statement *below)
 		return;
 	}
 	a->scope = below->rule == NULL ? SCOPE_PACKAGE :
-	    a->entrypoint ? SCOPE_DOCUMENT : SCOPE_RULE;
+	    a->entrypoint	       ? SCOPE_DOCUMENT :
+					 SCOPE_RULE;
 	a->scope_text = str_from_c(ast_scope_name(a->scope));
 }
 
@@ -228,15 +219,14 @@ attach(struct arena *arena, struct ast_module *module, struct ast_annotation *a,
 	if (below != NULL && !below->import) {
 		a->rule = below->rule;
 		a->path = a->rule == NULL ? module->package->list :
-		    annotation_rule_path(arena, a->rule);
+					    annotation_rule_path(arena, a->rule);
 	}
 	default_scope(a, below);
 	ok = check_scope(a, below, errors);
-	if (a->entrypoint && a->scope != SCOPE_DOCUMENT &&
-	    a->scope != SCOPE_PACKAGE) {
-		rego_error_add(errors, REGO_PARSE, &a->loc, "annotation "
-		    "entrypoint applied to non-document or package scope '"
-		    STR_FMT "'", STR_ARG(a->scope_text));
+	if (a->entrypoint && a->scope != SCOPE_DOCUMENT && a->scope != SCOPE_PACKAGE) {
+		rego_error_add(errors, REGO_PARSE, &a->loc,
+		    "annotation entrypoint applied to non-document or package scope '" STR_FMT "'",
+		    STR_ARG(a->scope_text));
 		ok = false;
 	}
 	return ok;
@@ -275,12 +265,11 @@ assign_to_rule(struct arena *arena, struct group *group, struct ast_rule *rule)
 
 	while (group->next < group->rules.n &&
 	    group->rules.items[group->next]->loc.row < rule->loc.row)
-		avec_push(arena, &group->unclaimed,
-		    group->rules.items[group->next++]);
+		avec_push(arena, &group->unclaimed, group->rules.items[group->next++]);
 	while (d < group->documents.n || r < group->unclaimed.n) {
-		if (r == group->unclaimed.n || (d < group->documents.n &&
-		    group->documents.items[d]->loc.row <
-			group->unclaimed.items[r]->loc.row))
+		if (r == group->unclaimed.n ||
+		    (d < group->documents.n &&
+			group->documents.items[d]->loc.row < group->unclaimed.items[r]->loc.row))
 			avec_push(arena, &list, group->documents.items[d++]);
 		else
 			avec_push(arena, &list, group->unclaimed.items[r++]);
@@ -321,11 +310,9 @@ assign_to_rules(struct arena *arena, struct ast_module *module)
 			avec_push(arena, &group->documents, a);
 	}
 	for (size_t i = 0; groups.n > 0 && i < module->n_rules; i++) {
-		struct ast_list path = annotation_rule_path(arena,
-		    module->rules[i]);
+		struct ast_list path = annotation_rule_path(arena, module->rules[i]);
 
-		assign_to_rule(arena, get_group(arena, &groups, &path),
-		    module->rules[i]);
+		assign_to_rule(arena, get_group(arena, &groups, &path), module->rules[i]);
 	}
 	map_fini(&groups);
 }
@@ -340,8 +327,8 @@ add_own_annotation(struct arena *arena, struct ast_annotation *a)
 	own = a->rule->own_annotations;
 	/* The capacity doubles at each power of two. */
 	if ((own.n & (own.n - 1)) == 0) {
-		struct ast_annotation **grown = arena_array(arena,
-		    own.n == 0 ? 1 : 2 * own.n, sizeof(*grown));
+		struct ast_annotation **grown = arena_array(arena, own.n == 0 ? 1 : 2 * own.n,
+		    sizeof(*grown));
 
 		for (size_t i = 0; i < own.n; i++)
 			grown[i] = own.items[i];
@@ -352,8 +339,7 @@ add_own_annotation(struct arena *arena, struct ast_annotation *a)
 }
 
 bool
-annotations_attach(struct arena *arena, struct ast_module *module,
-    struct rego_errors *errors)
+annotations_attach(struct arena *arena, struct ast_module *module, struct rego_errors *errors)
 {
 	bool ok = true;
 	struct statement *list;
@@ -365,8 +351,7 @@ annotations_attach(struct arena *arena, struct ast_module *module,
 	for (size_t i = 0; i < module->annotations.n; i++) {
 		struct ast_annotation *a = module->annotations.items[i];
 
-		if (!attach(arena, module, a, statement_below(list, n,
-		    a->loc.row), errors))
+		if (!attach(arena, module, a, statement_below(list, n, a->loc.row), errors))
 			ok = false;
 	}
 	if (ok)
@@ -377,16 +362,15 @@ annotations_attach(struct arena *arena, struct ast_module *module,
 }
 
 bool
-ast_annotations(struct arena *arena, struct ast_module *module,
-    struct rego_errors *errors)
+ast_annotations(struct arena *arena, struct ast_module *module, struct rego_errors *errors)
 {
 	size_t n = errors->list.n;
 
 	if (module->annotated)
 		return true;
 	module->annotated = true;
-	annotations_parse(arena, (struct str){ NULL, 0 }, module->comments,
-	    module->n_comments, &module->annotations, errors);
+	annotations_parse(arena, (struct str){ NULL, 0 }, module->comments, module->n_comments,
+	    &module->annotations, errors);
 	return errors->list.n == n && annotations_attach(arena, module, errors);
 }
 
@@ -411,8 +395,8 @@ add_text(struct fields *f, const char *name, struct str s)
 }
 
 static struct value
-string_pair_object(struct arena *arena, const char *first, struct str a,
-    const char *second, struct str b)
+string_pair_object(struct arena *arena, const char *first, struct str a, const char *second,
+    struct str b)
 {
 	struct fields f = { arena_array(arena, 2, sizeof(*f.pairs)), 0 };
 
@@ -448,13 +432,11 @@ schemas_value(struct arena *arena, const struct ast_annotation *a)
 
 	for (size_t i = 0; i < a->n_schemas; i++) {
 		const struct ast_schema *schema = &a->schemas[i];
-		struct fields f = { arena_array(arena, 2, sizeof(*f.pairs)),
-			0 };
+		struct fields f = { arena_array(arena, 2, sizeof(*f.pairs)), 0 };
 
 		add(&f, "path", annotation_path(arena, &schema->path->list, 0));
 		if (schema->schema != NULL)
-			add(&f, "schema",
-			    annotation_path(arena, &schema->schema->list, 0));
+			add(&f, "schema", annotation_path(arena, &schema->schema->list, 0));
 		else
 			add(&f, "definition", schema->definition);
 		items[i] = value_object_from(f.pairs, f.n);
@@ -469,11 +451,10 @@ lists_value(struct arena *arena, const struct ast_annotation *a, bool authors)
 	struct value *items = arena_array(arena, n, sizeof(*items));
 
 	for (size_t i = 0; i < n; i++)
-		items[i] = authors ?
-		    string_pair_object(arena, "name", a->authors[i].name,
-			"email", a->authors[i].email) :
-		    string_pair_object(arena, "ref", a->resources[i].ref,
-			"description", a->resources[i].description);
+		items[i] = authors ? string_pair_object(arena, "name", a->authors[i].name, "email",
+					 a->authors[i].email) :
+				     string_pair_object(arena, "ref", a->resources[i].ref,
+					 "description", a->resources[i].description);
 	return value_array(items, n);
 }
 
@@ -488,13 +469,11 @@ annotation_value(struct arena *arena, const struct ast_annotation *a)
 		add(&f, "entrypoint", value_bool(true));
 	add_text(&f, "description", a->description);
 	if (a->n_organizations > 0) {
-		struct value *items = arena_array(arena, a->n_organizations,
-		    sizeof(*items));
+		struct value *items = arena_array(arena, a->n_organizations, sizeof(*items));
 
 		for (size_t i = 0; i < a->n_organizations; i++)
 			items[i] = value_string(a->organizations[i]);
-		add(&f, "organizations",
-		    value_array(items, a->n_organizations));
+		add(&f, "organizations", value_array(items, a->n_organizations));
 	}
 	if (a->n_resources > 0)
 		add(&f, "related_resources", lists_value(arena, a, false));

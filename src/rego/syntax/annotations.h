@@ -64,22 +64,20 @@ struct ast_annotation {
 /* Parses one block. `first` is the METADATA line and `rest` the `n` comments
  * below it. Returns ERR_SYNTAX and sets the error's message and location if the
  * block is invalid. */
-MUST_CHECK enum err annotation_parse(struct arena *arena,
-    const struct ast_comment *first, const struct ast_comment *rest, size_t n,
-    struct ast_annotation **ret, const char **ret_error,
+MUST_CHECK enum err annotation_parse(struct arena *arena, const struct ast_comment *first,
+    const struct ast_comment *rest, size_t n, struct ast_annotation **ret, const char **ret_error,
     struct ast_loc *ret_loc);
 
 /* Parses all METADATA blocks among the comments and returns the valid ones in
  * `ret`. As in OPA, the location text of each block's first comment is extended
  * to the whole block. Each error quotes its line of `source`, unless `source.p`
  * is NULL. */
-void annotations_parse(struct arena *arena, struct str source,
-    struct ast_comment *comments, size_t n, struct ast_annotations *ret,
-    struct rego_errors *errors);
+void annotations_parse(struct arena *arena, struct str source, struct ast_comment *comments,
+    size_t n, struct ast_annotations *ret, struct rego_errors *errors);
 /* Attaches each annotation of the module to its package or rules. Returns false
  * and adds errors if an annotation is not allowed at its position. */
-MUST_CHECK bool annotations_attach(struct arena *arena,
-    struct ast_module *module, struct rego_errors *errors);
+MUST_CHECK bool annotations_attach(struct arena *arena, struct ast_module *module,
+    struct rego_errors *errors);
 /* Parses and attaches the annotations of a module that was parsed without them.
  * Does nothing if the module already has them. Returns false on errors. */
 MUST_CHECK bool ast_annotations(struct arena *arena, struct ast_module *module,
@@ -88,12 +86,9 @@ MUST_CHECK bool ast_annotations(struct arena *arena, struct ast_module *module,
 /* Returns the scope's name, such as "rule" or "document". */
 const char *ast_scope_name(enum ast_scope scope);
 /* Returns the annotation as the object that rego.metadata.rule() yields. */
-struct value annotation_value(struct arena *arena,
-    const struct ast_annotation *annotation);
+struct value annotation_value(struct arena *arena, const struct ast_annotation *annotation);
 /* Returns the path's elements from index `from` on as an array, such as ["pkg",
  * "rule"]. */
-struct value annotation_path(struct arena *arena, const struct ast_list *path,
-    size_t from);
+struct value annotation_path(struct arena *arena, const struct ast_list *path, size_t from);
 /* Returns a rule's path: its package path followed by the ground prefix of its ref. */
-struct ast_list annotation_rule_path(struct arena *arena,
-    const struct ast_rule *rule);
+struct ast_list annotation_rule_path(struct arena *arena, const struct ast_rule *rule);

@@ -19,10 +19,16 @@ static unsigned
 kind_order(const struct ast_term *term)
 {
 	static const unsigned char orders[] = {
-		[TERM_TEMPLATE] = 4, [TERM_VAR] = 5, [TERM_REF] = 6,
-		[TERM_ARRAY] = 7, [TERM_OBJECT] = 8, [TERM_SET] = 9,
-		[TERM_ARRAY_COMP] = 10, [TERM_OBJECT_COMP] = 11,
-		[TERM_SET_COMP] = 12, [TERM_CALL] = 13,
+		[TERM_TEMPLATE] = 4,
+		[TERM_VAR] = 5,
+		[TERM_REF] = 6,
+		[TERM_ARRAY] = 7,
+		[TERM_OBJECT] = 8,
+		[TERM_SET] = 9,
+		[TERM_ARRAY_COMP] = 10,
+		[TERM_OBJECT_COMP] = 11,
+		[TERM_SET_COMP] = 12,
+		[TERM_CALL] = 13,
 	};
 
 	if (term->kind != TERM_SCALAR)
@@ -67,11 +73,9 @@ object_cmp(const struct ast_term *a, const struct ast_term *b)
 	int order = 0;
 
 	for (size_t i = 0; i < n && i < m && order == 0; i++) {
-		order = ast_term_cmp(a->object.pairs[i].key,
-		    b->object.pairs[i].key);
+		order = ast_term_cmp(a->object.pairs[i].key, b->object.pairs[i].key);
 		if (order == 0)
-			order = ast_term_cmp(a->object.pairs[i].val,
-			    b->object.pairs[i].val);
+			order = ast_term_cmp(a->object.pairs[i].val, b->object.pairs[i].val);
 	}
 	return order != 0 ? order : number_cmp(n, m);
 }
@@ -140,8 +144,12 @@ static unsigned
 expr_order(const struct ast_expr *expr)
 {
 	static const unsigned char orders[] = {
-		[EXPR_SOME] = 0, [EXPR_TERM] = 1, [EXPR_CALL] = 2,
-		[EXPR_EVERY] = 3, [EXPR_NOT_BODY] = 4, [EXPR_AND] = 5,
+		[EXPR_SOME] = 0,
+		[EXPR_TERM] = 1,
+		[EXPR_CALL] = 2,
+		[EXPR_EVERY] = 3,
+		[EXPR_NOT_BODY] = 4,
+		[EXPR_AND] = 5,
 		[EXPR_OR] = 6,
 	};
 
@@ -205,8 +213,7 @@ expr_cmp(const struct ast_expr *a, const struct ast_expr *b)
 	for (size_t i = 0; i < a->n_with && i < b->n_with && order == 0; i++) {
 		order = ast_term_cmp(a->with[i].target, b->with[i].target);
 		if (order == 0)
-			order = ast_term_cmp(a->with[i].value,
-			    b->with[i].value);
+			order = ast_term_cmp(a->with[i].value, b->with[i].value);
 	}
 	return order != 0 ? order : number_cmp(a->n_with, b->n_with);
 }
@@ -238,8 +245,7 @@ sort_set(struct arena *arena, struct ast_list *list)
 		items[i] = (struct sort_entry){ { list->items[i], NULL }, i };
 	qsort(items, list->n, sizeof(*items), sort_entry_cmp);
 	for (size_t i = 0; i < list->n; i++)
-		if (n == 0 ||
-		    ast_term_cmp(list->items[n - 1], items[i].pair.key) != 0)
+		if (n == 0 || ast_term_cmp(list->items[n - 1], items[i].pair.key) != 0)
 			list->items[n++] = items[i].pair.key;
 	list->n = n;
 }
@@ -264,10 +270,9 @@ is_sorted(const struct ast_term *term)
 	size_t n = set ? term->list.n : term->object.n;
 
 	for (size_t i = 1; i < n; i++)
-		if (set ? ast_term_cmp(term->list.items[i - 1],
-			      term->list.items[i]) >= 0 :
-			  ast_term_cmp(term->object.pairs[i - 1].key,
-			      term->object.pairs[i].key) > 0)
+		if (set ?
+			ast_term_cmp(term->list.items[i - 1], term->list.items[i]) >= 0 :
+			ast_term_cmp(term->object.pairs[i - 1].key, term->object.pairs[i].key) > 0)
 			return false;
 	return true;
 }
@@ -275,8 +280,7 @@ is_sorted(const struct ast_term *term)
 void
 ast_term_sort(struct arena *arena, struct ast_term *term)
 {
-	if ((term->kind != TERM_SET && term->kind != TERM_OBJECT) ||
-	    is_sorted(term))
+	if ((term->kind != TERM_SET && term->kind != TERM_OBJECT) || is_sorted(term))
 		return;
 	if (term->kind == TERM_SET)
 		sort_set(arena, &term->list);

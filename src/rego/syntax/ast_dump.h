@@ -11,18 +11,18 @@ struct ast_dump_options {
 
 /* Appends the module as compact JSON in OPA's key order. The module must be
  * sorted with ast_sort_module(). Returns false if the output exceeds `max`. */
-bool ast_dump_json(const struct ast_module *module,
-    const struct ast_dump_options *options, struct buf *out);
+bool ast_dump_json(const struct ast_module *module, const struct ast_dump_options *options,
+    struct buf *out);
 /* Appends one line per node, indented by one space per level. */
-void ast_dump_tree(const struct ast_module *module,
-    const struct ast_dump_options *options, struct buf *out);
+void ast_dump_tree(const struct ast_module *module, const struct ast_dump_options *options,
+    struct buf *out);
 
 /* Appends a location as JSON, with its base64-encoded source if `text` is set. */
 void ast_dump_json_location(const struct ast_loc *loc, bool text, struct buf *out);
 
 /* Appends an annotation as JSON. */
-void ast_dump_json_annotation(const struct ast_annotation *annotation,
-    bool locations, struct buf *out);
+void ast_dump_json_annotation(const struct ast_annotation *annotation, bool locations,
+    struct buf *out);
 
 /* Appends a ref as a JSON array of terms. */
 void ast_dump_json_ref(const struct ast_list *ref, bool locations, struct buf *out);

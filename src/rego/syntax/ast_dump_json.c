@@ -61,8 +61,7 @@ void
 ast_dump_json_location(const struct ast_loc *loc, bool text, struct buf *out)
 {
 	buf_add_c(out, "{\"file\":");
-	value_to_json(value_string_c(loc->file != NULL ? loc->file : ""),
-	    JSON_HTML_ESCAPE, out);
+	value_to_json(value_string_c(loc->file != NULL ? loc->file : ""), JSON_HTML_ESCAPE, out);
 	buf_printf(out, ",\"row\":%u,\"col\":%u", loc->row, loc->col);
 	if (text && loc->text.len > 0) {
 		buf_add_c(out, ",\"text\":\"");
@@ -89,13 +88,17 @@ static const char *
 type_name(const struct ast_term *term)
 {
 	static const char *const names[] = {
-		[TERM_SCALAR] = "", [TERM_VAR] = "var", [TERM_REF] = "ref",
-		[TERM_ARRAY] = "array", [TERM_SET] = "set",
+		[TERM_SCALAR] = "",
+		[TERM_VAR] = "var",
+		[TERM_REF] = "ref",
+		[TERM_ARRAY] = "array",
+		[TERM_SET] = "set",
 		[TERM_OBJECT] = "object",
 		[TERM_ARRAY_COMP] = "arraycomprehension",
 		[TERM_SET_COMP] = "setcomprehension",
 		[TERM_OBJECT_COMP] = "objectcomprehension",
-		[TERM_CALL] = "call", [TERM_TEMPLATE] = "templatestring",
+		[TERM_CALL] = "call",
+		[TERM_TEMPLATE] = "templatestring",
 	};
 
 	if (term->kind == TERM_SCALAR)
@@ -208,8 +211,7 @@ write_term(struct writer *w, const struct ast_term *term)
 
 /* Writes the location of the expression's `some` or `every` keyword. */
 static void
-write_keyword_location(struct writer *w, const struct ast_expr *expr,
-    struct str word)
+write_keyword_location(struct writer *w, const struct ast_expr *expr, struct str word)
 {
 	ptrdiff_t at = str_find(expr->loc->text, word, 0);
 	struct ast_loc loc = *expr->loc;
@@ -280,8 +282,7 @@ write_logic(struct writer *w, const struct ast_expr *expr, size_t n)
 	}
 	write_c(w, ",\"rhs\":");
 	write_body(w, &right->body);
-	buf_printf(w->out, ",\"type\":\"%s\"}",
-	    expr->kind == EXPR_AND ? "and" : "or");
+	buf_printf(w->out, ",\"type\":\"%s\"}", expr->kind == EXPR_AND ? "and" : "or");
 }
 
 static void
@@ -536,8 +537,7 @@ write_head(struct writer *w, const struct ast_rule *rule, bool is_else)
 	bool locations = w->locations;
 
 	write_c(w, "{");
-	write_field(w, "name",
-	    head->shows_name ? ref->items[0]->var : head->name);
+	write_field(w, "name", head->shows_name ? ref->items[0]->var : head->name);
 	if (head->args.n > 0) {
 		write_c(w, "\"args\":");
 		write_list(w, &head->args);
@@ -654,8 +654,7 @@ write_module(struct writer *w, const struct ast_module *module, bool comments)
 		write_rule(w, module->rules[i]);
 	}
 	write_c(w, module->n_rules > 0 ? "]," : "");
-	for (size_t i = 0; comments && i < module->n_comments && !is_full(w);
-	    i++) {
+	for (size_t i = 0; comments && i < module->n_comments && !is_full(w); i++) {
 		write_c(w, i == 0 ? "\"comments\":[" : ",");
 		write_comment(w, &module->comments[i]);
 	}
@@ -666,8 +665,8 @@ write_module(struct writer *w, const struct ast_module *module, bool comments)
 }
 
 bool
-ast_dump_json(const struct ast_module *module,
-    const struct ast_dump_options *options, struct buf *out)
+ast_dump_json(const struct ast_module *module, const struct ast_dump_options *options,
+    struct buf *out)
 {
 	struct writer w = { out, options->locations,
 		options->max == 0 ? 0 : out->len + options->max };
@@ -677,8 +676,7 @@ ast_dump_json(const struct ast_module *module,
 }
 
 void
-ast_dump_json_annotation(const struct ast_annotation *annotation, bool locations,
-    struct buf *out)
+ast_dump_json_annotation(const struct ast_annotation *annotation, bool locations, struct buf *out)
 {
 	struct writer w = { out, locations, 0 };
 

@@ -303,8 +303,8 @@ line_terms(struct tree_printer *l, const struct ast_expr *expr)
 static void
 line_expr(struct tree_printer *l, const struct ast_expr *expr)
 {
-	buf_printf(l->out, "%*sexpr %sindex=%u\n", l->depth, "",
-	    expr->negated ? "negated " : "", expr->index);
+	buf_printf(l->out, "%*sexpr %sindex=%u\n", l->depth, "", expr->negated ? "negated " : "",
+	    expr->index);
 	l->depth++;
 	line_terms(l, expr);
 	for (size_t i = 0; i < expr->n_with; i++) {
@@ -348,8 +348,8 @@ line_rule(struct tree_printer *l, const struct ast_rule *rule)
 }
 
 void
-ast_dump_tree(const struct ast_module *module,
-    const struct ast_dump_options *options, struct buf *out)
+ast_dump_tree(const struct ast_module *module, const struct ast_dump_options *options,
+    struct buf *out)
 {
 	struct tree_printer l = { out, 0 };
 
@@ -369,8 +369,7 @@ ast_dump_tree(const struct ast_module *module,
 		begin(&l, "annotations");
 		end(&l);
 	}
-	for (size_t i = 0; !options->no_comments && i < module->n_comments;
-	    i++) {
+	for (size_t i = 0; !options->no_comments && i < module->n_comments; i++) {
 		begin(&l, "comment");
 		end(&l);
 	}

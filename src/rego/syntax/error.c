@@ -23,14 +23,13 @@ static size_t
 error_limit(const struct rego_errors *errors, enum rego_code code)
 {
 	if (code == REGO_PARSE || code == REGO_OK)
-		return errors->parse_limit != 0 ? errors->parse_limit :
-						  REGO_PARSE_ERRORS_MAX;
+		return errors->parse_limit != 0 ? errors->parse_limit : REGO_PARSE_ERRORS_MAX;
 	return errors->limit != 0 ? errors->limit : REGO_ERRORS_MAX;
 }
 
 void
-rego_error_add(struct rego_errors *errors, enum rego_code code,
-    const struct ast_loc *loc, const char *fmt, ...)
+rego_error_add(struct rego_errors *errors, enum rego_code code, const struct ast_loc *loc,
+    const char *fmt, ...)
 {
 	size_t limit = error_limit(errors, code);
 	struct rego_error error = { .code = code };
@@ -56,23 +55,20 @@ rego_error_add(struct rego_errors *errors, enum rego_code code,
 }
 
 void
-rego_error_details(struct rego_errors *errors, const char *details,
-    const char *json)
+rego_error_details(struct rego_errors *errors, const char *details, const char *json)
 {
 	if (errors->list.n == 0 || errors->limit_reached)
 		return;
 	vec_last(&errors->list).details = arena_strdup(errors->arena, details);
 	if (json != NULL)
-		vec_last(&errors->list).details_json =
-		    arena_strdup(errors->arena, json);
+		vec_last(&errors->list).details_json = arena_strdup(errors->arena, json);
 }
 
 void
 rego_error_hint(struct rego_errors *errors, const char *hint)
 {
 	if (errors->list.n > 0 && !errors->limit_reached)
-		vec_last(&errors->list).hint = arena_strdup(errors->arena,
-		    hint);
+		vec_last(&errors->list).hint = arena_strdup(errors->arena, hint);
 }
 
 static bool
@@ -82,8 +78,7 @@ is_newline(char c)
 }
 
 void
-rego_error_set_source_line(struct rego_errors *errors, struct str source,
-    size_t offset)
+rego_error_set_source_line(struct rego_errors *errors, struct str source, size_t offset)
 {
 	size_t begin, end;
 
@@ -100,8 +95,9 @@ rego_error_set_source_line(struct rego_errors *errors, struct str source,
 	while (end < source.len && !is_newline(source.p[end]))
 		end++;
 	begin = MIN(begin, end);
-	vec_last(&errors->list).line = str_from(arena_strndup(errors->arena,
-	    source.p + begin, end - begin), end - begin);
+	vec_last(&errors->list).line = str_from(arena_strndup(errors->arena, source.p + begin,
+						    end - begin),
+	    end - begin);
 	vec_last(&errors->list).line_offset = offset > begin ? offset - begin : 0;
 }
 
@@ -149,9 +145,8 @@ format_one(const struct rego_error *error, struct buf *out)
 	if (error->loc.row > 0 || error->loc.file != NULL) {
 		/* For a query, OPA's evaluator prints the expression instead of a
 		 * location. */
-		if (error->code >= REGO_EVAL_INTERNAL &&
-		    error->loc.file != NULL && error->loc.file[0] == '\0' &&
-		    error->loc.text.len > 0)
+		if (error->code >= REGO_EVAL_INTERNAL && error->loc.file != NULL &&
+		    error->loc.file[0] == '\0' && error->loc.text.len > 0)
 			buf_add_str(out, error->loc.text);
 		else
 			format_loc(&error->loc, out);

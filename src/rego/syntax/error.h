@@ -67,17 +67,15 @@ struct rego_errors {
 
 /* Adds an error and formats its message into the arena. `loc` may be NULL. At
  * the limit, adds "error limit reached" once and drops further errors. */
-void rego_error_add(struct rego_errors *errors, enum rego_code code,
-    const struct ast_loc *loc, const char *fmt, ...) PRINTF_LIKE(4, 5);
+void rego_error_add(struct rego_errors *errors, enum rego_code code, const struct ast_loc *loc,
+    const char *fmt, ...) PRINTF_LIKE(4, 5);
 /* Sets the details of the last error. `details` has no trailing newline; `json`
  * is a JSON object or NULL. Copies both. */
-void rego_error_details(struct rego_errors *errors, const char *details,
-    const char *json);
+void rego_error_details(struct rego_errors *errors, const char *details, const char *json);
 /* Sets the hint of the last error. Copies `hint`. */
 void rego_error_hint(struct rego_errors *errors, const char *hint);
 /* Copies the line of `source` that contains byte `offset` into the last error. */
-void rego_error_set_source_line(struct rego_errors *errors, struct str source,
-    size_t offset);
+void rego_error_set_source_line(struct rego_errors *errors, struct str source, size_t offset);
 /* Appends a stack frame as "file:row: text". */
 void rego_frame_format(const struct rego_frame *frame, struct buf *out);
 /* Appends the errors as OPA prints them: "file:row: code: message", followed by

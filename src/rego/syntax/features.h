@@ -19,7 +19,7 @@ enum feature_bit {
 #define X(name, text) FEATURE_BIT_##name,
 	FEATURES(X)
 #undef X
-	FEATURE_COUNT
+	    FEATURE_COUNT
 };
 
 enum feature {
@@ -46,6 +46,5 @@ features_have(const struct features *features, unsigned which, bool v2)
 	unsigned implied = FEATURE_KEYWORDS_IN_REFS | FEATURE_TEMPLATES;
 
 	return features == NULL || (features->list & which) != 0 ||
-	    (v2 && (features->list & FEATURE_V2) != 0 &&
-		(which & implied) != 0);
+	    (v2 && (features->list & FEATURE_V2) != 0 && (which & implied) != 0);
 }

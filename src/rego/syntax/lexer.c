@@ -42,8 +42,7 @@ lexer_check_rune(struct lexer *lexer)
 	uint32_t rune;
 	unsigned n;
 
-	if (left == 0 || lexer->at < lexer->checked_end ||
-	    is_plain_ascii((unsigned char)*p))
+	if (left == 0 || lexer->at < lexer->checked_end || is_plain_ascii((unsigned char)*p))
 		return;
 	n = utf8_decode(p, left, &rune);
 	lexer->checked_end = lexer->at + n;
@@ -58,8 +57,7 @@ lexer_check_rune(struct lexer *lexer)
 void
 lexer_init(struct lexer *lexer, struct str text, unsigned keywords)
 {
-	*lexer = (struct lexer){ .text = text, .row = 1, .col = 1,
-		.keywords = keywords };
+	*lexer = (struct lexer){ .text = text, .row = 1, .col = 1, .keywords = keywords };
 	if (str_starts_with(text, STR("\xef\xbb\xbf")))
 		lexer->at = 3;
 	lexer_check_rune(lexer);
@@ -165,8 +163,8 @@ enum {
 #define IS_LETTER(c) ((((c) | 0x20) >= 'a' && ((c) | 0x20) <= 'z') || (c) == '_')
 #define RUNS_OF(c) \
 	((c) == '\n' || (c) == '"' || (c) == '\\' || (c) == '`' ? 0 : \
-	    IS_LETTER(c) || ((c) >= '0' && (c) <= '9') ? CLASS_STRING | CLASS_WORD : \
-							 CLASS_STRING)
+		IS_LETTER(c) || ((c) >= '0' && (c) <= '9')	? CLASS_STRING | CLASS_WORD : \
+								  CLASS_STRING)
 #define RUNS_4(c) RUNS_OF(c), RUNS_OF(c + 1), RUNS_OF(c + 2), RUNS_OF(c + 3)
 #define RUNS_16(c) RUNS_4(c), RUNS_4(c + 4), RUNS_4(c + 8), RUNS_4(c + 12)
 #define RUNS_64(c) RUNS_16(c), RUNS_16(c + 16), RUNS_16(c + 32), RUNS_16(c + 48)
@@ -308,11 +306,9 @@ scan_template(struct lexer *lexer, bool raw, struct lex_token *token)
 	if (token->error != NULL)
 		return;
 	if (raw)
-		token->kind = c == '{' ? TOKEN_RAW_TEMPLATE_PART :
-					 TOKEN_RAW_TEMPLATE_END;
+		token->kind = c == '{' ? TOKEN_RAW_TEMPLATE_PART : TOKEN_RAW_TEMPLATE_END;
 	else
-		token->kind = c == '{' ? TOKEN_TEMPLATE_PART :
-					 TOKEN_TEMPLATE_END;
+		token->kind = c == '{' ? TOKEN_TEMPLATE_PART : TOKEN_TEMPLATE_END;
 }
 
 static void
@@ -375,8 +371,7 @@ bytes_between(uint64_t word, unsigned char low, unsigned char high)
 {
 	const uint64_t ones = UINT64_MAX / 0xff;
 
-	return (word + (0x80u - low) * ones) & ~(word + (0x7fu - high) * ones) &
-	    0x80 * ones;
+	return (word + (0x80u - low) * ones) & ~(word + (0x7fu - high) * ones) & 0x80 * ones;
 }
 
 /* Skips most of an identifier eight bytes at a time (SWAR). This avoids the
@@ -390,8 +385,9 @@ skip_identifier_swar(struct lexer *lexer)
 	while (others == 0 && lexer->at + sizeof(word) <= lexer->ascii_end) {
 		memcpy(&word, lexer->text.p + lexer->at, sizeof(word));
 		word = le64toh(word);
-		others = 0x80 * ones ^ (bytes_between(word | 0x20 * ones, 'a', 'z') |
-		    bytes_between(word, '0', '9') | bytes_between(word, '_', '_'));
+		others = 0x80 * ones ^
+		    (bytes_between(word | 0x20 * ones, 'a', 'z') | bytes_between(word, '0', '9') |
+			bytes_between(word, '_', '_'));
 		lexer->at += others == 0 ? sizeof(word) :
 					   (size_t)__builtin_ctzll(others) / CHAR_BIT;
 	}
@@ -403,7 +399,8 @@ scan_word(struct lexer *lexer, struct lex_token *token)
 	skip_identifier_swar(lexer);
 	lexer_advance_over(lexer, CLASS_WORD);
 	token->kind = lexer_keyword(str_from(lexer->text.p + token->offset,
-	    lexer->at - token->offset), lexer->keywords);
+					lexer->at - token->offset),
+	    lexer->keywords);
 }
 
 /* Operator tokens by first character: alone, and followed by `=`. */
@@ -432,8 +429,7 @@ static const struct {
 	['>'] = { TOKEN_GT, TOKEN_GTE },
 	['!'] = { TOKEN_ILLEGAL, TOKEN_NEQ },
 };
-_Static_assert(TOKEN_ILLEGAL == 0, "characters missing from the table must be "
-    "illegal");
+_Static_assert(TOKEN_ILLEGAL == 0, "characters missing from the table must be illegal");
 
 static void
 scan_operator(struct lexer *lexer, struct lex_token *token)
@@ -442,8 +438,7 @@ scan_operator(struct lexer *lexer, struct lex_token *token)
 
 	token->kind = operators[c].plain;
 	lexer_advance(lexer);
-	if (operators[c].with_equals != TOKEN_ILLEGAL &&
-	    lexer_peek(lexer, 0) == '=') {
+	if (operators[c].with_equals != TOKEN_ILLEGAL && lexer_peek(lexer, 0) == '=') {
 		token->kind = operators[c].with_equals;
 		lexer_advance(lexer);
 	}
@@ -454,8 +449,7 @@ scan_operator(struct lexer *lexer, struct lex_token *token)
 	else if (c == '$')
 		token->error = "illegal $ character";
 	else if (c == 0xc2 && lexer_peek(lexer, 0) == 0xa0)
-		token->error = "illegal non-breaking space character, use a "
-		    "regular space instead";
+		token->error = "illegal non-breaking space character, use a regular space instead";
 }
 
 static void
@@ -471,34 +465,26 @@ static inline void
 lexer_end(struct lexer *lexer, struct lex_token *token)
 {
 	token->end = lexer->at;
-	token->lit = str_from(lexer->text.p + token->offset,
-	    token->end - token->offset);
+	token->lit = str_from(lexer->text.p + token->offset, token->end - token->offset);
 	if (lexer->pending_error != NULL) {
 		token->kind = TOKEN_ILLEGAL;
-		token->earlier_errors[0] = token->error == NULL ?
-		    NULL :
-		    lexer->pending_error;
-		token->error = token->error == NULL ? lexer->pending_error :
-						      token->error;
+		token->earlier_errors[0] = token->error == NULL ? NULL : lexer->pending_error;
+		token->error = token->error == NULL ? lexer->pending_error : token->error;
 		lexer->pending_error = NULL;
 	}
 }
 
 static void
-skip_comment(struct lexer *lexer,
-    void (*on_comment)(void *arg, const struct lex_token *comment), void *arg)
+skip_comment(struct lexer *lexer, void (*on_comment)(void *arg, const struct lex_token *comment),
+    void *arg)
 {
-	struct lex_token comment = { .offset = lexer->at, .row = lexer->row,
-		.col = lexer->col };
-	const char *newline = memchr(lexer->text.p + lexer->at, '\n',
-	    lexer->text.len - lexer->at);
+	struct lex_token comment = { .offset = lexer->at, .row = lexer->row, .col = lexer->col };
+	const char *newline = memchr(lexer->text.p + lexer->at, '\n', lexer->text.len - lexer->at);
 
-	lexer->at = newline != NULL ? (size_t)(newline - lexer->text.p) :
-				      lexer->text.len;
+	lexer->at = newline != NULL ? (size_t)(newline - lexer->text.p) : lexer->text.len;
 	lexer_update_position(lexer, comment.offset);
 	comment.end = lexer->at;
-	comment.lit = str_from(lexer->text.p + comment.offset,
-	    comment.end - comment.offset);
+	comment.lit = str_from(lexer->text.p + comment.offset, comment.end - comment.offset);
 	if (on_comment != NULL)
 		on_comment(arg, &comment);
 }
@@ -578,8 +564,7 @@ scan_token(struct lexer *lexer, struct lex_token *token)
 	} else if (c == '`') {
 		lexer_advance(lexer);
 		scan_raw_string(lexer, token);
-	} else if (c == '$' &&
-	    (lexer_peek(lexer, 1) == '"' || lexer_peek(lexer, 1) == '`')) {
+	} else if (c == '$' && (lexer_peek(lexer, 1) == '"' || lexer_peek(lexer, 1) == '`')) {
 		scan_template_start(lexer, token);
 	} else {
 		scan_operator(lexer, token);

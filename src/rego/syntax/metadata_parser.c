@@ -40,11 +40,9 @@ type_error(struct reader *r, const struct yaml_node *node, const char *type)
 
 	if (cut)
 		text.len = TERROR_TEXT_MAX - 3;
-	buf_printf(&r->errors, "\n  line %u: cannot unmarshal %s", node->line,
-	    node->tag);
+	buf_printf(&r->errors, "\n  line %u: cannot unmarshal %s", node->line, node->tag);
 	if (scalar)
-		buf_printf(&r->errors, " `" STR_FMT "%s`", STR_ARG(text),
-		    cut ? "..." : "");
+		buf_printf(&r->errors, " `" STR_FMT "%s`", STR_ARG(text), cut ? "..." : "");
 	buf_printf(&r->errors, " into %s", type);
 }
 
@@ -70,10 +68,8 @@ decode_string(struct reader *r, const struct yaml_node *node, struct str *ret)
 static void
 decode_bool(struct reader *r, const struct yaml_node *node, bool *ret)
 {
-	static const char *const yes[] = { "y", "Y", "yes", "Yes", "YES", "on",
-		"On", "ON" };
-	static const char *const no[] = { "n", "N", "no", "No", "NO", "off",
-		"Off", "OFF" };
+	static const char *const yes[] = { "y", "Y", "yes", "Yes", "YES", "on", "On", "ON" };
+	static const char *const no[] = { "n", "N", "no", "No", "NO", "off", "Off", "OFF" };
 
 	if (node->kind == YAML_KIND_SCALAR) {
 		if (value_is_bool(node->value)) {
@@ -81,8 +77,7 @@ decode_bool(struct reader *r, const struct yaml_node *node, bool *ret)
 			return;
 		}
 		for (size_t i = 0; i < ARRAY_LEN(yes); i++) {
-			if (str_eq_c(node->text, yes[i]) ||
-			    str_eq_c(node->text, no[i])) {
+			if (str_eq_c(node->text, yes[i]) || str_eq_c(node->text, no[i])) {
 				*ret = str_eq_c(node->text, yes[i]);
 				return;
 			}
@@ -96,8 +91,7 @@ decode_bool(struct reader *r, const struct yaml_node *node, bool *ret)
 /* Returns true if the node has this kind. Records a type error for any other
  * node except null. */
 static bool
-has_kind(struct reader *r, const struct yaml_node *node, enum yaml_kind kind,
-    const char *type)
+has_kind(struct reader *r, const struct yaml_node *node, enum yaml_kind kind, const char *type)
 {
 	if (is_null(node))
 		return false;
@@ -114,11 +108,9 @@ decode_organizations(struct reader *r, const struct yaml_node *node)
 
 	if (!has_kind(r, node, YAML_KIND_SEQUENCE, type_strings))
 		return;
-	a->organizations = arena_array(r->arena, node->n,
-	    sizeof(*a->organizations));
+	a->organizations = arena_array(r->arena, node->n, sizeof(*a->organizations));
 	for (size_t i = 0; i < node->n; i++)
-		if (decode_string(r, node->items[i],
-		    &a->organizations[a->n_organizations]))
+		if (decode_string(r, node->items[i], &a->organizations[a->n_organizations]))
 			a->n_organizations++;
 }
 
@@ -131,8 +123,7 @@ decode_map(struct reader *r, const struct yaml_node *node, struct value *ret)
 
 	if (!has_kind(r, node, YAML_KIND_MAPPING, type_map))
 		return;
-	if (yaml_node_value(r->arena, node, true, &v, &r->errors, &error) !=
-	    OK) {
+	if (yaml_node_value(r->arena, node, true, &v, &r->errors, &error) != OK) {
 		if (r->error == NULL)
 			r->error = error;
 		return;
@@ -142,17 +133,14 @@ decode_map(struct reader *r, const struct yaml_node *node, struct value *ret)
 }
 
 static void
-decode_map_list(struct reader *r, const struct yaml_node *node,
-    const struct yaml_node **ret)
+decode_map_list(struct reader *r, const struct yaml_node *node, const struct yaml_node **ret)
 {
 	if (!has_kind(r, node, YAML_KIND_SEQUENCE, type_maps))
 		return;
 	*ret = node;
 	for (size_t i = 0; i < node->n; i++)
 		if (has_kind(r, node->items[i], YAML_KIND_MAPPING, type_map))
-			IGNORE_RESULT(yaml_node_report_duplicates(node->items
-								      [i],
-			    &r->errors));
+			IGNORE_RESULT(yaml_node_report_duplicates(node->items[i], &r->errors));
 }
 
 static void
@@ -243,8 +231,10 @@ go_print(struct value v, struct buf *out)
 		buf_add_c(out, "%!s(<nil>)");
 		return;
 	default:
-		buf_add_c(out, value_is_bool(v) ? "%!s(bool=" :
-		    v.tag == VALUE_INT ? "%!s(int=" : "%!s(float64=");
+		buf_add_c(out,
+		    value_is_bool(v)	   ? "%!s(bool=" :
+			v.tag == VALUE_INT ? "%!s(int=" :
+					     "%!s(float64=");
 		value_to_json(v, JSON_COMPACT, out);
 		buf_add_byte(out, ')');
 	}
@@ -252,8 +242,7 @@ go_print(struct value v, struct buf *out)
 
 /* Records an "invalid ... definition" error and returns ERR_SYNTAX. */
 static MUST_CHECK enum err
-invalid_definition(struct reader *r, const char *field, struct value v,
-    const char *reason)
+invalid_definition(struct reader *r, const char *field, struct value v, const char *reason)
 {
 	struct buf text = { 0 };
 
@@ -280,8 +269,7 @@ get_trimmed_string(struct value object, const char *key)
 {
 	const struct value *v = value_object_get_c(object, key);
 
-	return v != NULL && v->tag == VALUE_STRING ? trim(value_str(*v)) :
-						     STR("");
+	return v != NULL && v->tag == VALUE_STRING ? trim(value_str(*v)) : STR("");
 }
 
 static const char *
@@ -299,18 +287,15 @@ read_resource(struct reader *r, struct value v, struct ast_resource *ret)
 	else
 		return "invalid value type, must be string or map";
 	if (ref.len == 0)
-		return v.tag == VALUE_STRING ?
-		    "ref URL may not be empty string" :
-		    "'ref' value required in object";
+		return v.tag == VALUE_STRING ? "ref URL may not be empty string" :
+					       "'ref' value required in object";
 	ok = uri_text(&ctx, ref, &text);
 	if (ok)
-		ret->ref = str_from(arena_strndup(r->arena, text.data,
-					text.len), text.len);
+		ret->ref = str_from(arena_strndup(r->arena, text.data, text.len), text.len);
 	buf_fini(&text);
 	if (!ok)
 		return arena_strdup(r->arena, ctx.diag.text);
-	ret->description = v.tag == VALUE_OBJECT ?
-	    get_trimmed_string(v, "description") : STR("");
+	ret->description = v.tag == VALUE_OBJECT ? get_trimmed_string(v, "description") : STR("");
 	return NULL;
 }
 
@@ -338,8 +323,8 @@ read_author_text(struct reader *r, struct str s, struct ast_author *ret)
 	else
 		buf_printf(&name, STR_FMT " ", STR_ARG(word));
 	if (name.len > 0)
-		ret->name = str_from(arena_strndup(r->arena, name.data,
-					 name.len - 1), name.len - 1);
+		ret->name = str_from(arena_strndup(r->arena, name.data, name.len - 1),
+		    name.len - 1);
 	buf_fini(&name);
 	return NULL;
 }
@@ -353,7 +338,8 @@ read_author(struct reader *r, struct value v, struct ast_author *ret)
 		return "invalid value type, must be string or map";
 	ret->name = get_trimmed_string(v, "name");
 	ret->email = get_trimmed_string(v, "email");
-	return ret->name.len > 0 || ret->email.len > 0 ? NULL :
+	return ret->name.len > 0 || ret->email.len > 0 ?
+	    NULL :
 	    "'name' and/or 'email' values required in object";
 }
 
@@ -369,8 +355,7 @@ read_resources(struct reader *r)
 		struct value v = VALUE_NIL;
 
 		a->resources[i] = (struct ast_resource){ { 0 }, { 0 } };
-		if (yaml_node_value(r->arena, list->items[i], false, &v,
-		    &r->errors, &error) == OK)
+		if (yaml_node_value(r->arena, list->items[i], false, &v, &r->errors, &error) == OK)
 			error = read_resource(r, v, &a->resources[i]);
 		if (error != NULL)
 			return invalid_definition(r, "related-resource", v, error);
@@ -391,8 +376,7 @@ read_authors(struct reader *r)
 		struct value v = VALUE_NIL;
 
 		a->authors[i] = (struct ast_author){ { 0 }, { 0 } };
-		if (yaml_node_value(r->arena, list->items[i], false, &v,
-		    &r->errors, &error) == OK)
+		if (yaml_node_value(r->arena, list->items[i], false, &v, &r->errors, &error) == OK)
 			error = read_author(r, v, &a->authors[i]);
 		if (error != NULL)
 			return invalid_definition(r, "author", v, error);
@@ -449,8 +433,7 @@ is_schema_var(const struct ast_term *term)
 }
 
 static MUST_CHECK enum err
-read_schema(struct reader *r, const struct yaml_node *pair,
-    struct ast_schema *ret)
+read_schema(struct reader *r, const struct yaml_node *pair, struct ast_schema *ret)
 {
 	const struct yaml_node *v = pair->n > 1 ? pair->items[1] : NULL;
 	struct str path = pair->n > 1 ? pair->items[0]->text : STR("");
@@ -468,22 +451,19 @@ read_schema(struct reader *r, const struct yaml_node *pair,
 			return ERR_SYNTAX;
 		if (is_schema_var(term))
 			ret->schema = wrap_in_ref(r, term);
-		else if (term->kind == TERM_REF &&
-		    is_schema_var(term->list.items[0]))
+		else if (term->kind == TERM_REF && is_schema_var(term->list.items[0]))
 			ret->schema = term;
 		else
 			return ERR_SYNTAX;
 	} else if (v->kind == YAML_KIND_MAPPING) {
-		if (yaml_node_value(r->arena, v, false, &ret->definition,
-		    &r->errors, &error) != OK) {
-			r->error = arena_printf(r->arena,
-			    "invalid schema definition: %s", error);
+		if (yaml_node_value(r->arena, v, false, &ret->definition, &r->errors, &error) !=
+		    OK) {
+			r->error = arena_printf(r->arena, "invalid schema definition: %s", error);
 			return ERR_SYNTAX;
 		}
 	} else {
 		r->error = arena_printf(r->arena,
-		    "invalid schema declaration for path \"" STR_FMT "\"",
-		    STR_ARG(path));
+		    "invalid schema declaration for path \"" STR_FMT "\"", STR_ARG(path));
 		return ERR_SYNTAX;
 	}
 	r->error = NULL;
@@ -521,14 +501,13 @@ read_unknowns(struct reader *r, const struct yaml_node *list)
 		const struct yaml_node *item = list->items[i];
 		struct ast_term *ref;
 
-		if (item->kind != YAML_KIND_SCALAR ||
-		    item->value.tag != VALUE_STRING)
+		if (item->kind != YAML_KIND_SCALAR || item->value.tag != VALUE_STRING)
 			continue;
 		ref = read_path(r, item->text, &error);
 		if (ref == NULL) {
 			r->error = arena_printf(r->arena,
-			    "invalid unknowns element \"" STR_FMT "\": %s",
-			    STR_ARG(item->text), error);
+			    "invalid unknowns element \"" STR_FMT "\": %s", STR_ARG(item->text),
+			    error);
 			return ERR_SYNTAX;
 		}
 		compile->unknowns.items[i] = ref;
@@ -547,8 +526,7 @@ read_mask(struct reader *r, const struct yaml_node *mask)
 	term = read_term(r, mask->text, &error);
 	if (term == NULL) {
 		r->error = arena_printf(r->arena,
-		    "invalid mask_rule annotation \"" STR_FMT "\": %s",
-		    STR_ARG(mask->text), error);
+		    "invalid mask_rule annotation \"" STR_FMT "\": %s", STR_ARG(mask->text), error);
 		return ERR_SYNTAX;
 	}
 	if (term->kind == TERM_REF)
@@ -598,8 +576,7 @@ add_hint(const struct ast_comment *comment, struct buf *error)
 		uint32_t rune = 0xfffd;
 
 		if (*at != ':')
-			IGNORE_RESULT(utf8_decode(at, s.len - (size_t)colon - 1,
-			    &rune));
+			IGNORE_RESULT(utf8_decode(at, s.len - (size_t)colon - 1, &rune));
 		if (rune == ' ' || rune == '\t')
 			break;
 		if (symbols.len > 0)
@@ -609,14 +586,14 @@ add_hint(const struct ast_comment *comment, struct buf *error)
 		else if (rune < 0x7f)
 			buf_printf(&symbols, "'%c'", (int)rune);
 		else
-			buf_printf(&symbols,
-			    rune > 0xffff ? "'\\U%08x'" : "'\\u%04x'", rune);
+			buf_printf(&symbols, rune > 0xffff ? "'\\U%08x'" : "'\\u%04x'", rune);
 		colon = str_find(s, STR(":"), (size_t)colon + 1);
 	}
 	if (symbols.len > 0)
-		buf_printf(error, "\n  Hint: on line %u, symbol(s) [%s] "
-		    "immediately following a key/value separator ':' is not a "
-		    "legal yaml space character",
+		buf_printf(error,
+		    "\n  Hint: on line %u, symbol(s) [%s] "
+		    "immediately following a key/value separator ':' is not a legal yaml space "
+		    "character",
 		    comment->loc.row, buf_cstr(&symbols));
 	buf_fini(&symbols);
 }
@@ -635,8 +612,7 @@ comment_for_error(const struct reader *r, const char *error)
 }
 
 static void
-yaml_error(struct reader *r, const char *error, const char **ret_error,
-    struct ast_loc *ret_loc)
+yaml_error(struct reader *r, const char *error, const char **ret_error, struct ast_loc *ret_loc)
 {
 	struct buf text = { 0 };
 
@@ -682,8 +658,8 @@ resolve_scope(struct ast_annotation *a)
 
 enum err
 annotation_parse(struct arena *arena, const struct ast_comment *first,
-    const struct ast_comment *rest, size_t n, struct ast_annotation **ret,
-    const char **ret_error, struct ast_loc *ret_loc)
+    const struct ast_comment *rest, size_t n, struct ast_annotation **ret, const char **ret_error,
+    struct ast_loc *ret_loc)
 {
 	struct reader r = { .arena = arena, .rest = rest, .n_rest = n };
 	struct arena *scratch = arena_new();
@@ -708,8 +684,7 @@ annotation_parse(struct arena *arena, const struct ast_comment *first,
 		buf_add_str(&whole, s);
 	}
 	r.a->loc = first->loc;
-	r.a->loc.text = str_from(arena_strndup(arena, whole.data, whole.len),
-	    whole.len);
+	r.a->loc.text = str_from(arena_strndup(arena, whole.data, whole.len), whole.len);
 	if (trim(buf_str(&text)).len == 0) {
 		*ret_error = "expected METADATA block, found whitespace";
 		e = ERR_SYNTAX;
@@ -719,8 +694,7 @@ annotation_parse(struct arena *arena, const struct ast_comment *first,
 	if (e == OK && root != NULL)
 		decode_fields(&r, root);
 	if (e == OK && r.errors.len > 0) {
-		error = arena_printf(arena, "yaml: unmarshal errors:%s",
-		    buf_cstr(&r.errors));
+		error = arena_printf(arena, "yaml: unmarshal errors:%s", buf_cstr(&r.errors));
 		e = ERR_SYNTAX;
 	}
 	if (e != OK) {

@@ -58,8 +58,7 @@ member_operands(const struct ast_term *term)
 		return 0;
 	op = term->list.items[0];
 	if (op->list.n != 2 || op->list.items[1]->kind != TERM_SCALAR ||
-	    op->list.items[0]->kind != TERM_VAR ||
-	    !str_eq_c(op->list.items[0]->var, "internal"))
+	    op->list.items[0]->kind != TERM_VAR || !str_eq_c(op->list.items[0]->var, "internal"))
 		return 0;
 	return term->list.n - 1;
 }
@@ -78,8 +77,8 @@ static const struct {
 static void
 hint_import(struct parser *p, const char *word, const char *like)
 {
-	p->hint = arena_printf(p->arena, "`import future.keywords.%s` for `%s` "
-	    "expressions", word, like);
+	p->hint = arena_printf(p->arena, "`import future.keywords.%s` for `%s` expressions", word,
+	    like);
 }
 
 static void
@@ -111,8 +110,7 @@ hint_missing_keyword(struct parser *p)
 	if (p->hint != NULL)
 		return;
 	for (size_t i = 0; i < ARRAY_LEN(hint_words); i++)
-		if (p->tok.kind == TOKEN_IDENT &&
-		    str_eq_c(p->tok.lit, hint_words[i].word))
+		if (p->tok.kind == TOKEN_IDENT && str_eq_c(p->tok.lit, hint_words[i].word))
 			hint_import(p, hint_words[i].word, hint_words[i].like);
 	if (p->tok.kind == TOKEN_COMMA && would_be_in(p))
 		hint_import(p, "in", "x in xs");
@@ -123,14 +121,13 @@ static struct ast_expr *parse_every(struct parser *p);
 /* Sets an import hint if `every` was parsed as a variable although the text
  * from `mark` on is a valid `every` expression. */
 static void
-hint_every(struct parser *p, const struct ast_expr *expr,
-    const struct parser_mark *mark)
+hint_every(struct parser *p, const struct ast_expr *expr, const struct parser_mark *mark)
 {
 	struct parser_mark here = parser_mark(p);
 	bool matches;
 
-	if (p->version != REGO_V0 || expr->kind != EXPR_TERM ||
-	    expr->term->kind != TERM_VAR || !str_eq_c(expr->term->var, "every"))
+	if (p->version != REGO_V0 || expr->kind != EXPR_TERM || expr->term->kind != TERM_VAR ||
+	    !str_eq_c(expr->term->var, "every"))
 		return;
 	parser_backtrack(p, mark);
 	enable_all_keywords(p);
@@ -148,8 +145,7 @@ parse_some_in(struct parser *p, struct ast_term *call)
 	struct ast_expr *expr;
 
 	if (member_operands(call) == 0) {
-		parser_illegal(p,
-		    "expected `x in xs` or `x, y in xs` expression");
+		parser_illegal(p, "expected `x in xs` or `x, y in xs` expression");
 		return NULL;
 	}
 	expr = ast_new_expr(p->arena, EXPR_SOME);
@@ -269,8 +265,8 @@ parse_assignment(struct parser *p, struct ast_term *lhs)
 	if (rhs == NULL)
 		return NULL;
 	expr = expr_at(p, EXPR_CALL, lhs);
-	expr->call.items = arena_memdup(p->arena,
-	    (struct ast_term *[]){ op, lhs, rhs }, 3 * sizeof(op));
+	expr->call.items = arena_memdup(p->arena, (struct ast_term *[]){ op, lhs, rhs },
+	    3 * sizeof(op));
 	expr->call.n = 3;
 	return expr;
 }
@@ -337,12 +333,10 @@ parse_literal_rest(struct parser *p, bool negated, struct ast_loc loc)
 		return expr;
 	if (p->tok.kind == TOKEN_SOME || p->tok.kind == TOKEN_EVERY) {
 		if (negated) {
-			parser_illegal(p, "illegal negation of '%s'",
-			    token_text(p->tok.kind));
+			parser_illegal(p, "illegal negation of '%s'", token_text(p->tok.kind));
 			return NULL;
 		}
-		return p->tok.kind == TOKEN_SOME ? parse_some(p) :
-		    parse_every(p);
+		return p->tok.kind == TOKEN_SOME ? parse_some(p) : parse_every(p);
 	}
 	return parse_plain(p, negated);
 }
@@ -380,8 +374,8 @@ parse_literal(struct parser *p)
 		expr = parse_logic_first(p, &found);
 	if (!found) {
 		expr = parse_simple_literal(p);
-		if (expr != NULL && parser_at_logic(p) &&
-		    expr->kind != EXPR_SOME && expr->kind != EXPR_EVERY)
+		if (expr != NULL && parser_at_logic(p) && expr->kind != EXPR_SOME &&
+		    expr->kind != EXPR_EVERY)
 			expr = parse_logic(p, expr);
 	}
 	parser_leave(p);
@@ -418,8 +412,7 @@ parse_exprs(struct parser *p, bool single, enum token end, struct ast_body *ret)
 			if (p->errors.list.n == 0)
 				hint_missing_keyword(p);
 			if (p->errors.list.n == 0)
-				parser_illegal(p, "expected \\n or ; or %s",
-				    token_text(end));
+				parser_illegal(p, "expected \\n or ; or %s", token_text(end));
 			return false;
 		}
 	}

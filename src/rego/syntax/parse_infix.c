@@ -32,17 +32,15 @@ operator_term(struct parser *p, const char *name, const char *second)
 	ref->list.items = arena_array(p->arena, 2, sizeof(*ref->list.items));
 	ref->list.items[ref->list.n++] = term_var(p, str_from_c(name), loc);
 	if (second != NULL)
-		ref->list.items[ref->list.n++] = term_string(p,
-		    str_from_c(second), loc);
+		ref->list.items[ref->list.n++] = term_string(p, str_from_c(second), loc);
 	return ref;
 }
 
 struct ast_term *
-call_term(struct parser *p, struct ast_loc loc, size_t offset,
-    struct ast_term *const *terms, size_t n)
+call_term(struct parser *p, struct ast_loc loc, size_t offset, struct ast_term *const *terms,
+    size_t n)
 {
-	struct ast_term *call = term_new(p, TERM_CALL,
-	    parser_span(p, loc, offset, p->last_end));
+	struct ast_term *call = term_new(p, TERM_CALL, parser_span(p, loc, offset, p->last_end));
 
 	call->list.items = arena_memdup(p->arena, terms, n * sizeof(*terms));
 	call->list.n = n;
@@ -52,8 +50,7 @@ call_term(struct parser *p, struct ast_loc loc, size_t offset,
 /* Parses operators of level `min` or higher, starting with `lhs`. Parses the
  * left operand first if `lhs` is NULL. */
 static struct ast_term *
-parse_binary(struct parser *p, struct ast_term *lhs, unsigned min,
-    size_t offset)
+parse_binary(struct parser *p, struct ast_term *lhs, unsigned min, size_t offset)
 {
 	unsigned below = UINT_MAX;
 
@@ -61,8 +58,7 @@ parse_binary(struct parser *p, struct ast_term *lhs, unsigned min,
 		return NULL;
 	if (lhs == NULL)
 		lhs = parse_term(p);
-	while (lhs != NULL && precedence[p->tok.kind] > min &&
-	    precedence[p->tok.kind] < below) {
+	while (lhs != NULL && precedence[p->tok.kind] > min && precedence[p->tok.kind] < below) {
 		unsigned level = precedence[p->tok.kind];
 		struct ast_term *op, *rhs;
 		size_t rhs_offset;
@@ -75,8 +71,8 @@ parse_binary(struct parser *p, struct ast_term *lhs, unsigned min,
 			below = level; /* lower levels may report more errors */
 		else
 			lhs = !parser_chain(p) ? NULL :
-			    call_term(p, *lhs->loc, offset,
-				(struct ast_term *[]){ op, lhs, rhs }, 3);
+						 call_term(p, *lhs->loc, offset,
+						     (struct ast_term *[]){ op, lhs, rhs }, 3);
 	}
 	parser_leave(p);
 	return lhs;
@@ -133,8 +129,7 @@ parse_in(struct parser *p, struct ast_term *lhs, bool key_value, size_t offset)
 			lhs = NULL;
 			break;
 		}
-		lhs = call_term(p, *lhs->loc, offset,
-		    (struct ast_term *[]){ op, lhs, rhs }, 3);
+		lhs = call_term(p, *lhs->loc, offset, (struct ast_term *[]){ op, lhs, rhs }, 3);
 		more = p->tok.kind == TOKEN_IN;
 	}
 	parser_leave(p);

@@ -20,8 +20,7 @@ parser_has_logic(const struct parser *p)
 bool
 parser_at_logic(const struct parser *p)
 {
-	return p->tok.kind == TOKEN_LOGICAL_AND ||
-	    p->tok.kind == TOKEN_LOGICAL_OR;
+	return p->tok.kind == TOKEN_LOGICAL_AND || p->tok.kind == TOKEN_LOGICAL_OR;
 }
 
 /* Moves the start of an operand's location past its `not`. */
@@ -33,8 +32,7 @@ skip_not(struct parser *p, struct ast_expr *expr)
 
 	if (!expr->negated || !str_starts_with(loc.text, STR("not")))
 		return;
-	while (i < loc.text.len &&
-	    (loc.text.p[i] == ' ' || loc.text.p[i] == '\t'))
+	while (i < loc.text.len && (loc.text.p[i] == ' ' || loc.text.p[i] == '\t'))
 		i++;
 	loc.col += (unsigned)i;
 	loc.offset += i;
@@ -70,19 +68,20 @@ error_with_on_operand(struct parser *p, const struct ast_loc *loc)
 {
 	const char *operator= token_text(p->tok.kind);
 
-	parser_error(p, loc, "`with` modifier is not allowed on operand of "
-	    "`%s` (hint: Wrap the operand in `(...)` or `{...}` to scope, or "
-	    "move `with` after the `%s` expression to apply it to the whole "
-	    "expression)", operator, operator);
+	parser_error(p, loc,
+	    "`with` modifier is not allowed on operand of `%s` (hint: Wrap the operand in `(...)` "
+	    "or `{...}` to scope, or move `with` after the `%s` expression to apply it to the "
+	    "whole expression)",
+	    operator, operator);
 }
 
 static void
 error_value_in_braces(struct parser *p, const struct ast_loc *loc, struct str text,
     const char *operator)
 {
-	parser_error(p, loc, "operand of `%s` cannot begin with `{` unless "
-	    "the braces hold a body (hint: wrap the operand to keep the "
-	    "value: `(" STR_FMT ") %s ...`)",
+	parser_error(p, loc,
+	    "operand of `%s` cannot begin with `{` unless the braces hold a body (hint: wrap the "
+	    "operand to keep the value: `(" STR_FMT ") %s ...`)",
 	    operator, STR_ARG(text), operator);
 }
 
@@ -90,8 +89,8 @@ error_value_in_braces(struct parser *p, const struct ast_loc *loc, struct str te
 static const char *
 value_name(const struct ast_term *term)
 {
-	while (term->kind == TERM_CALL && term->list.n == 3 &&
-	    term->loc->text.len > 0 && term->loc->text.p[0] == '{')
+	while (term->kind == TERM_CALL && term->list.n == 3 && term->loc->text.len > 0 &&
+	    term->loc->text.p[0] == '{')
 		term = term->list.items[1];
 	return term_kind_name(term);
 }
@@ -99,8 +98,7 @@ value_name(const struct ast_term *term)
 /* Rejects an operand that only calls void builtins such as print(), because it
  * can never fail. */
 static void
-check_not_void(struct parser *p, const struct ast_body *body,
-    enum token operator)
+check_not_void(struct parser *p, const struct ast_body *body, enum token operator)
 {
 	const char *name = NULL;
 
@@ -111,19 +109,17 @@ check_not_void(struct parser *p, const struct ast_body *body,
 
 		if (expr->kind == EXPR_CALL && !expr->negated) {
 			called = expr->call.items[0];
-			if (called->list.n == 1 &&
-			    called->list.items[0]->kind == TERM_VAR)
-				builtin =
-				    builtin_find(called->list.items[0]->var);
+			if (called->list.n == 1 && called->list.items[0]->kind == TERM_VAR)
+				builtin = builtin_find(called->list.items[0]->var);
 		}
 		if (builtin == NULL || (builtin->flags & BUILTIN_VOID) == 0)
 			return;
 		name = builtin->name;
 	}
-	parser_error(p, body->exprs[0]->loc, "operand of `%s` cannot consist "
-	    "only of calls to `%s` (hint: `%s` produces no value and always "
-	    "succeeds, so the operand can never fail; move it out of the "
-	    "operand, or add an expression that can fail)",
+	parser_error(p, body->exprs[0]->loc,
+	    "operand of `%s` cannot consist only of calls to `%s` (hint: `%s` produces no value "
+	    "and always succeeds, so the operand can never fail; move it out of the operand, or "
+	    "add an expression that can fail)",
 	    token_text(operator), name, name);
 }
 
@@ -134,28 +130,26 @@ is_ambiguous(const struct ast_body *body)
 {
 	const struct ast_expr *expr = body->exprs[0];
 
-	return expr->kind == EXPR_CALL &&
-	    str_eq_c(expr->call.items[0]->loc->text, "|") &&
+	return expr->kind == EXPR_CALL && str_eq_c(expr->call.items[0]->loc->text, "|") &&
 	    expr->loc->text.len > 0 && expr->loc->text.p[0] != '(';
 }
 
 static void
-error_ambiguous(struct parser *p, const struct ast_loc *loc,
-    const struct ast_body *body, const char *prefix)
+error_ambiguous(struct parser *p, const struct ast_loc *loc, const struct ast_body *body,
+    const char *prefix)
 {
 	const char *from = p->text.p + loc->offset;
 	struct str braces = str_from(from, p->last_end - loc->offset);
 	struct str each = body->exprs[0]->loc->text;
 	struct str before = str_from(from, (size_t)(each.p - from));
-	struct str after = str_from(each.p + each.len,
-	    braces.len - before.len - each.len);
+	struct str after = str_from(each.p + each.len, braces.len - before.len - each.len);
 
-	parser_error(p, loc, "ambiguous `{ ... | ... }` operand: read as a "
-	    "body holding a set-union expression, not as a comprehension "
-	    "(hint: write `%s(" STR_FMT ")` for the comprehension, or `%s"
-	    STR_FMT "(" STR_FMT ")" STR_FMT "` for the set union)", prefix,
-	    STR_ARG(braces), prefix, STR_ARG(before), STR_ARG(each),
-	    STR_ARG(after));
+	parser_error(p, loc,
+	    "ambiguous `{ ... | ... }` operand: read as a body holding a set-union expression, not "
+	    "as a comprehension (hint: write `%s(" STR_FMT
+	    ")` for the comprehension, or `%s" STR_FMT "(" STR_FMT ")" STR_FMT
+	    "` for the set union)",
+	    prefix, STR_ARG(braces), prefix, STR_ARG(before), STR_ARG(each), STR_ARG(after));
 }
 
 /* -- braces --------------------------------------------------------------- */
@@ -163,14 +157,14 @@ error_ambiguous(struct parser *p, const struct ast_loc *loc,
 /* Handles braces at `mark` that failed to parse as a body. Reports a specific
  * error if they hold a value, and otherwise keeps the original errors. */
 static void
-error_not_a_body(struct parser *p, const struct parser_mark *mark,
-    enum token operator, bool negated)
+error_not_a_body(struct parser *p, const struct parser_mark *mark, enum token operator,
+    bool negated)
 {
 	struct parser_mark failed = parser_mark(p);
 	size_t n = failed.n_errors - MIN(mark->n_errors, failed.n_errors);
-	struct rego_error *saved = n == 0 ? NULL :
-	    arena_memdup(p->arena, p->errors.list.items + mark->n_errors,
-	    n * sizeof(*saved));
+	struct rego_error *saved = n == 0 ?
+	    NULL :
+	    arena_memdup(p->arena, p->errors.list.items + mark->n_errors, n * sizeof(*saved));
 	struct ast_loc loc;
 	struct ast_term *term;
 	struct str text;
@@ -183,17 +177,16 @@ error_not_a_body(struct parser *p, const struct parser_mark *mark,
 	if (term == NULL && !p->exhausted) {
 		parser_backtrack(p, &failed);
 		if (n > 0)
-			memcpy(p->errors.list.items + mark->n_errors, saved,
-			    n * sizeof(*saved));
+			memcpy(p->errors.list.items + mark->n_errors, saved, n * sizeof(*saved));
 		return;
 	}
 	if (term == NULL)
 		return;
 	text = str_from(p->text.p + loc.offset, p->last_end - loc.offset);
 	if (negated)
-		parser_error(p, &loc, "`{...}` in an operand position must "
-		    "contain expression(s), got: %s (hint: write `not (" STR_FMT
-		    ")` to negate the value, or `not {" STR_FMT
+		parser_error(p, &loc,
+		    "`{...}` in an operand position must contain expression(s), got: %s (hint: "
+		    "write `not (" STR_FMT ")` to negate the value, or `not {" STR_FMT
 		    "}` for a body holding it)",
 		    value_name(term), STR_ARG(text), STR_ARG(text));
 	else
@@ -211,14 +204,12 @@ parser_at_ref_operand(const struct parser *p)
  * operator it reports no error about values, because the caller tries a value
  * next. */
 static bool
-parse_braces(struct parser *p, enum token operator, bool negated,
-    struct logic_operand *ret)
+parse_braces(struct parser *p, enum token operator, bool negated, struct logic_operand *ret)
 {
 	struct parser_mark mark = parser_mark(p);
 	bool empty;
 
-	*ret = (struct logic_operand){ .part.braces = true,
-		.loc = parser_loc(p) };
+	*ret = (struct logic_operand){ .part.braces = true, .loc = parser_loc(p) };
 	parser_scan(p);
 	empty = p->tok.kind == TOKEN_RBRACE;
 	if (!parse_body(p, TOKEN_RBRACE, &ret->part.body)) {
@@ -255,8 +246,7 @@ parse_not_braces(struct parser *p, struct ast_loc loc, enum logic_group *found)
 
 /* -- chains of operands --------------------------------------------------- */
 
-static bool parse_operand(struct parser *p, enum token operator,
-    struct logic_operand * ret);
+static bool parse_operand(struct parser *p, enum token operator, struct logic_operand * ret);
 
 /* Joins `io` with all following operands that are separated by `operator`. */
 static bool
@@ -272,9 +262,8 @@ parse_joined(struct parser *p, enum token operator, struct logic_operand * io)
 		parser_scan(p);
 		if (!parse_operand(p, operator, & next))
 			return false;
-		if (operator == TOKEN_LOGICAL_OR &&
-		    p->tok.kind == TOKEN_LOGICAL_AND &&
-		    !parse_joined(p, TOKEN_LOGICAL_AND, &next))
+		if (operator== TOKEN_LOGICAL_OR &&
+		    p->tok.kind == TOKEN_LOGICAL_AND && !parse_joined(p, TOKEN_LOGICAL_AND, &next))
 			return false;
 		if (parts.n == 1)
 			check_not_void(p, &io->part.body, operator);
@@ -292,11 +281,9 @@ parse_joined(struct parser *p, enum token operator, struct logic_operand * io)
 static bool
 parse_chain(struct parser *p, struct logic_operand *io)
 {
-	if (p->tok.kind == TOKEN_LOGICAL_AND &&
-	    !parse_joined(p, TOKEN_LOGICAL_AND, io))
+	if (p->tok.kind == TOKEN_LOGICAL_AND && !parse_joined(p, TOKEN_LOGICAL_AND, io))
 		return false;
-	return p->tok.kind != TOKEN_LOGICAL_OR ||
-	    parse_joined(p, TOKEN_LOGICAL_OR, io);
+	return p->tok.kind != TOKEN_LOGICAL_OR || parse_joined(p, TOKEN_LOGICAL_OR, io);
 }
 
 /* Parses the rest of the expression that starts with `operand` at `loc`. */
@@ -339,8 +326,7 @@ parse_logic(struct parser *p, struct ast_expr *first)
 	if (is_empty_object(first))
 		parser_error(p, first->loc, "found empty body");
 	else
-		error_value_in_braces(p, first->loc, first->loc->text,
-		    token_text(p->tok.kind));
+		error_value_in_braces(p, first->loc, first->loc->text, token_text(p->tok.kind));
 	return NULL;
 }
 
@@ -352,8 +338,7 @@ close_group(struct parser *p)
 	struct ast_loc loc = parser_loc(p);
 
 	if (p->tok.kind != TOKEN_RPAREN) {
-		parser_error(p, &loc,
-		    "expected ) to close parenthesized group");
+		parser_error(p, &loc, "expected ) to close parenthesized group");
 		return GROUP_INVALID;
 	}
 	parser_scan(p);
@@ -362,8 +347,8 @@ close_group(struct parser *p)
 
 /* Handles `({ ... })`, which must be a term. `mark` is at the opening parenthesis. */
 static enum logic_group
-parens_around_braces(struct parser *p, const struct parser_mark *mark,
-    const char *prefix, const struct logic_operand *operand)
+parens_around_braces(struct parser *p, const struct parser_mark *mark, const char *prefix,
+    const struct logic_operand *operand)
 {
 	struct str text = str_from(p->text.p + operand->loc.offset,
 	    p->last_end - operand->loc.offset);
@@ -377,8 +362,9 @@ parens_around_braces(struct parser *p, const struct parser_mark *mark,
 	parser_backtrack(p, mark);
 	if (term != NULL || p->exhausted)
 		return GROUP_ABSENT;
-	parser_error(p, &loc, "`(...)` in an operand position cannot contain "
-	    "a body (hint: drop the parens to keep the body: `%s" STR_FMT "`)",
+	parser_error(p, &loc,
+	    "`(...)` in an operand position cannot contain a body (hint: drop the parens to keep "
+	    "the body: `%s" STR_FMT "`)",
 	    prefix, STR_ARG(text));
 	return GROUP_INVALID;
 }
@@ -408,8 +394,7 @@ parse_group_rest(struct parser *p, bool is_operand, const char *prefix,
 	struct ast_expr *expr = io->part.body.exprs[0];
 
 	if (parser_at_logic(p))
-		return parse_whole(p, io->loc, io) == NULL ? GROUP_INVALID :
-						    close_group(p);
+		return parse_whole(p, io->loc, io) == NULL ? GROUP_INVALID : close_group(p);
 	if (io->part.braces)
 		return parens_around_braces(p, mark, prefix, io);
 	if (p->tok.kind == TOKEN_WITH)
@@ -420,8 +405,7 @@ parse_group_rest(struct parser *p, bool is_operand, const char *prefix,
 }
 
 enum logic_group
-parse_logic_group(struct parser *p, bool is_operand, const char *prefix,
-    struct logic_operand *ret)
+parse_logic_group(struct parser *p, bool is_operand, const char *prefix, struct logic_operand *ret)
 {
 	struct parser_mark mark = parser_mark(p);
 	struct ast_loc loc = parser_loc(p);
@@ -433,8 +417,7 @@ parse_logic_group(struct parser *p, bool is_operand, const char *prefix,
 	if (p->tok.kind == TOKEN_RPAREN && is_operand) {
 		parser_error(p, &loc, "empty parenthesized group");
 		found = GROUP_INVALID;
-	} else if (p->tok.kind != TOKEN_RPAREN &&
-	    parse_operand(p, TOKEN_EOF, ret)) {
+	} else if (p->tok.kind != TOKEN_RPAREN && parse_operand(p, TOKEN_EOF, ret)) {
 		found = parse_group_rest(p, is_operand, prefix, &mark, ret);
 	}
 	parser_leave(p);
@@ -505,8 +488,7 @@ parse_operand(struct parser *p, enum token operator, struct logic_operand * ret)
 			return found == GROUP_PARSED;
 		expr = parse_single(p);
 		if (expr != NULL)
-			expr->loc = loc_new(p,
-			    parser_span(p, loc, loc.offset, p->last_end));
+			expr->loc = loc_new(p, parser_span(p, loc, loc.offset, p->last_end));
 	}
 	if (expr == NULL)
 		return false;
@@ -524,10 +506,8 @@ parse_logic_first(struct parser *p, bool *ret_found)
 	if (p->tok.kind == TOKEN_LPAREN) {
 		found = parse_logic_group(p, false, "", &operand);
 	} else if (p->tok.kind == TOKEN_LBRACE) {
-		if (parse_braces(p, TOKEN_EOF, false, &operand) &&
-		    parser_at_logic(p))
-			found = p->errors.list.n == mark.n_errors ?
-			    GROUP_PARSED : GROUP_INVALID;
+		if (parse_braces(p, TOKEN_EOF, false, &operand) && parser_at_logic(p))
+			found = p->errors.list.n == mark.n_errors ? GROUP_PARSED : GROUP_INVALID;
 		if (found == GROUP_ABSENT)
 			parser_backtrack(p, &mark);
 	}

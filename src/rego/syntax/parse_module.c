@@ -7,17 +7,14 @@
 #include "rego/syntax/print.h"
 
 void
-module_add_rule(struct parser *p, struct ast_module *module,
-    struct ast_rule *rule)
+module_add_rule(struct parser *p, struct ast_module *module, struct ast_rule *rule)
 {
 	size_t n = module->n_rules;
 
-	rule->extent = (uint16_t)MIN(arena_bytes_from(p->arena, rule),
-	    (size_t)AST_EXTENT_MAX);
+	rule->extent = (uint16_t)MIN(arena_bytes_from(p->arena, rule), (size_t)AST_EXTENT_MAX);
 	/* The capacity doubles at each power of two. */
 	if ((n & (n - 1)) == 0) {
-		struct ast_rule **grown = arena_array(p->arena,
-		    n == 0 ? 1 : 2 * n, sizeof(*grown));
+		struct ast_rule **grown = arena_array(p->arena, n == 0 ? 1 : 2 * n, sizeof(*grown));
 
 		if (n != 0)
 			memcpy(grown, module->rules, n * sizeof(*grown));
@@ -28,8 +25,7 @@ module_add_rule(struct parser *p, struct ast_module *module,
 }
 
 static void
-module_add_import(struct parser *p, struct ast_module *module,
-    const struct ast_import *import)
+module_add_import(struct parser *p, struct ast_module *module, const struct ast_import *import)
 {
 	size_t n = module->n_imports;
 	struct ast_import *grown = arena_array(p->arena, n + 1, sizeof(*grown));
@@ -54,26 +50,22 @@ package_path(struct parser *p, struct ast_module *module, struct ast_term *term)
 		from = term->list;
 	if (from.items[0]->kind != TERM_VAR) {
 		if (term->kind == TERM_REF)
-			parser_error(p, from.items[0]->loc, "unexpected %s "
-			    "token: expecting var",
+			parser_error(p, from.items[0]->loc, "unexpected %s token: expecting var",
 			    term_kind_name(from.items[0]));
 		else
 			parser_illegal_token(p);
 		return false;
 	}
 	path->list.n = from.n + 1;
-	path->list.items = arena_array(p->arena, path->list.n,
-	    sizeof(*path->list.items));
+	path->list.items = arena_array(p->arena, path->list.n, sizeof(*path->list.items));
 	path->list.items[0] = term_var(p, STR("data"), *from.items[0]->loc);
-	path->list.items[1] = term_string(p, from.items[0]->var,
-	    *from.items[0]->loc);
+	path->list.items[1] = term_string(p, from.items[0]->var, *from.items[0]->loc);
 	for (i = 1; i < from.n; i++) {
 		const struct ast_term *part = from.items[i];
 
-		if (part->kind != TERM_SCALAR ||
-		    part->scalar.tag != VALUE_STRING) {
-			parser_error(p, part->loc, "unexpected %s token: "
-			    "expecting string", term_kind_name(part));
+		if (part->kind != TERM_SCALAR || part->scalar.tag != VALUE_STRING) {
+			parser_error(p, part->loc, "unexpected %s token: expecting string",
+			    term_kind_name(part));
 			return false;
 		}
 		path->list.items[i + 1] = from.items[i];
@@ -162,8 +154,8 @@ allowed_keywords(const struct parser *p)
 
 	if (features == NULL || p->version == REGO_V2)
 		return LEX_ALL | LEX_AND | LEX_OR | LEX_NOT;
-	return features->keywords | (p->version == REGO_V1 ||
-	    (features->list & FEATURE_V1) != 0 ? LEX_ALL : 0);
+	return features->keywords |
+	    (p->version == REGO_V1 || (features->list & FEATURE_V1) != 0 ? LEX_ALL : 0);
 }
 
 static void
@@ -175,36 +167,30 @@ enable_keywords(struct parser *p, struct ast_module *module, unsigned words)
 }
 
 static void
-unexpected_keyword(struct parser *p, const struct ast_term *path,
-    unsigned allowed)
+unexpected_keyword(struct parser *p, const struct ast_term *path, unsigned allowed)
 {
 	struct buf list = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(future_keywords); i++)
 		if ((future_keywords[i].bits & ~allowed) == 0)
-			buf_printf(&list, "%s%s", list.len > 0 ? " " : "",
-			    future_keywords[i].name);
-	parser_error(p, path->loc, "unexpected keyword, must be one of [%s]",
-	    buf_cstr(&list));
+			buf_printf(&list, "%s%s", list.len > 0 ? " " : "", future_keywords[i].name);
+	parser_error(p, path->loc, "unexpected keyword, must be one of [%s]", buf_cstr(&list));
 	buf_fini(&list);
 }
 
 static void
-import_future(struct parser *p, struct ast_module *module,
-    const struct ast_import *import)
+import_future(struct parser *p, struct ast_module *module, const struct ast_import *import)
 {
 	const struct ast_term *path = import->path;
 	struct str keyword = ref_part(path, 2);
 	unsigned allowed = allowed_keywords(p);
 
 	if (!str_eq_c(ref_part(path, 1), "keywords")) {
-		parser_error(p, path->loc,
-		    "invalid import, must be `future.keywords`");
+		parser_error(p, path->loc, "invalid import, must be `future.keywords`");
 		return;
 	}
 	if (import->alias.len != 0) {
-		parser_error(p, &import->alias_loc,
-		    "`future` imports cannot be aliased");
+		parser_error(p, &import->alias_loc, "`future` imports cannot be aliased");
 		return;
 	}
 	if (path->list.n != 3) /* a path of any other length enables all */
@@ -217,33 +203,28 @@ import_future(struct parser *p, struct ast_module *module,
 }
 
 static void
-import_rego(struct parser *p, struct ast_module *module,
-    const struct ast_import *import)
+import_rego(struct parser *p, struct ast_module *module, const struct ast_import *import)
 {
 	bool v2 = str_eq_c(ref_part(import->path, 1), "v2");
 	struct buf path = { 0 };
 
-	if (import->path->list.n != 2 ||
-	    (!v2 && !str_eq_c(ref_part(import->path, 1), "v1"))) {
+	if (import->path->list.n != 2 || (!v2 && !str_eq_c(ref_part(import->path, 1), "v1"))) {
 		print_term(import->path, &path);
-		parser_error(p, import->path->loc, "invalid import `" STR_FMT
-		    "`, must be one of: `rego.v1`, `rego.v2`",
+		parser_error(p, import->path->loc,
+		    "invalid import `" STR_FMT "`, must be one of: `rego.v1`, `rego.v2`",
 		    STR_ARG(buf_str(&path)));
 		buf_fini(&path);
 		return;
 	}
-	if (!parser_has_feature(p,
-		v2 ? FEATURE_V2_IMPORT : FEATURE_V1_IMPORT) &&
-	    !parser_has_feature(p, FEATURE_V2) &&
-	    (v2 || !parser_has_feature(p, FEATURE_V1))) {
-		parser_error(p, import->path->loc, "invalid import, `rego.%s` "
-		    "is not supported by current capabilities",
+	if (!parser_has_feature(p, v2 ? FEATURE_V2_IMPORT : FEATURE_V1_IMPORT) &&
+	    !parser_has_feature(p, FEATURE_V2) && (v2 || !parser_has_feature(p, FEATURE_V1))) {
+		parser_error(p, import->path->loc,
+		    "invalid import, `rego.%s` is not supported by current capabilities",
 		    v2 ? "v2" : "v1");
 		return;
 	}
 	if (import->alias.len != 0) {
-		parser_error(p, &import->alias_loc,
-		    "`rego` imports cannot be aliased");
+		parser_error(p, &import->alias_loc, "`rego` imports cannot be aliased");
 		return;
 	}
 	p->lexer.keywords |= LEX_ALL;
@@ -300,22 +281,20 @@ check_import_path(struct parser *p, struct ast_import *import)
 	for (i = 1; i < path->list.n; i++) {
 		const struct ast_term *part = path->list.items[i];
 
-		if (part->kind == TERM_SCALAR &&
-		    part->scalar.tag == VALUE_STRING)
+		if (part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING)
 			continue;
-		parser_error(p, part->loc,
-		    "unexpected %s token: expecting string",
+		parser_error(p, part->loc, "unexpected %s token: expecting string",
 		    term_kind_name(part));
 		return false;
 	}
 	root = ref_part(path, 0);
-	if (str_eq_c(root, "data") || str_eq_c(root, "input") ||
-	    str_eq_c(root, "future") || str_eq_c(root, "rego"))
+	if (str_eq_c(root, "data") || str_eq_c(root, "input") || str_eq_c(root, "future") ||
+	    str_eq_c(root, "rego"))
 		return true;
 	print_term(path->list.items[0], &text);
-	parser_error(p, path->loc, "unexpected import path, must begin with "
-	    "one of: {data, future, input, rego}, got: " STR_FMT
-	    " (hint: if this is unexpected, try updating OPA)",
+	parser_error(p, path->loc,
+	    "unexpected import path, must begin with one of: {data, future, input, rego}, "
+	    "got: " STR_FMT " (hint: if this is unexpected, try updating OPA)",
 	    STR_ARG(buf_str(&text)));
 	buf_fini(&text);
 	return false;
@@ -341,8 +320,8 @@ parse_alias(struct parser *p, struct ast_import *import)
 	}
 	if (alias != NULL && alias->kind == TERM_REF && alias->list.n == 1 &&
 	    term_is_root(alias->list.items[0]))
-		parser_error(p, alias->loc, "unexpected import alias, must "
-		    "not be a reserved name, got: " STR_FMT,
+		parser_error(p, alias->loc,
+		    "unexpected import alias, must not be a reserved name, got: " STR_FMT,
 		    STR_ARG(alias->list.items[0]->var));
 	else
 		parser_illegal(p, "expected var");
@@ -421,8 +400,7 @@ at_statement_keyword(struct parser *p, enum token token)
 		return false;
 	mark = parser_mark(p);
 	parser_scan(p);
-	matches = p->tok.space_before ||
-	    (p->tok.kind != TOKEN_DOT && p->tok.kind != TOKEN_LBRACK);
+	matches = p->tok.space_before || (p->tok.kind != TOKEN_DOT && p->tok.kind != TOKEN_LBRACK);
 	parser_backtrack(p, &mark);
 	return matches;
 }
@@ -440,9 +418,9 @@ hint_keyword(struct parser *p, size_t fault, struct str name)
 	for (size_t i = 0; i < ARRAY_LEN(words); i++) {
 		if (!str_eq_c(name, words[i][0]))
 			continue;
-		error->text = arena_printf(p->arena, "%s (hint: "
-		    "`import future.keywords.%s` for `%s` rules)",
-		    error->text, words[i][0], words[i][1]);
+		error->text = arena_printf(p->arena,
+		    "%s (hint: `import future.keywords.%s` for `%s` rules)", error->text,
+		    words[i][0], words[i][1]);
 		return true;
 	}
 	return false;
@@ -497,8 +475,7 @@ parse_statement(struct parser *p, struct ast_module *module)
 	if (at_statement_keyword(p, TOKEN_IMPORT))
 		return parse_import(p, module);
 	if (parse_rules(p, module)) {
-		hint_statement(p, module->rules[n_rules]->head.name,
-		    mark.tok.row, false);
+		hint_statement(p, module->rules[n_rules]->head.name, mark.tok.row, false);
 		return true;
 	}
 	if (p->errors.list.n > 0)
@@ -531,8 +508,7 @@ copy_errors(const struct rego_errors *from, struct rego_errors *to)
 		if (error->hint != NULL)
 			rego_error_hint(to, error->hint);
 		if (error->line.p != NULL)
-			rego_error_set_source_line(to, error->line,
-			    error->line_offset);
+			rego_error_set_source_line(to, error->line, error->line_offset);
 	}
 }
 
@@ -542,8 +518,7 @@ finish(struct parser *p, struct rego_errors *errors)
 	vec_fini(&p->comments);
 	if (p->errors.list.n == 0 && p->statement_errors.list.n == 0)
 		return OK;
-	copy_errors(p->errors.list.n != 0 ? &p->errors : &p->statement_errors,
-	    errors);
+	copy_errors(p->errors.list.n != 0 ? &p->errors : &p->statement_errors, errors);
 	return ERR_SYNTAX;
 }
 
@@ -557,21 +532,18 @@ check_v1_rule(struct parser *p, const struct ast_rule *rule)
 
 	if (lexer_keyword(name, LEX_ALL) != TOKEN_IDENT)
 		parser_statement_error(p, &rule->loc,
-		    STR_FMT " keyword cannot be used for rule name",
-		    STR_ARG(name));
+		    STR_FMT " keyword cannot be used for rule name", STR_ARG(name));
 	/* OPA allows a function without value and body: f(x) is true for every x. */
-	if (rule->generated_body && rule->head.generated_value &&
-	    !rule->is_default && !rule->head.has_args)
+	if (rule->generated_body && rule->head.generated_value && !rule->is_default &&
+	    !rule->head.has_args)
 		parser_statement_error(p, &rule->loc,
-		    "rule must have value assignment "
-		    "and/or body declaration");
+		    "rule must have value assignment and/or body declaration");
 	if (!rule->generated_body && !rule->has_if && !rule->is_default)
-		parser_statement_error(p, &rule->loc,
-		    "`if` keyword is required before %s body", kind);
+		parser_statement_error(p, &rule->loc, "`if` keyword is required before %s body",
+		    kind);
 	if (rule->head.contains && !rule->head.has_contains_keyword)
 		parser_statement_error(p, &rule->loc,
-		    "`contains` keyword is required "
-		    "for partial set rules");
+		    "`contains` keyword is required for partial set rules");
 }
 
 static void
@@ -594,8 +566,8 @@ check_size(struct str text, const char *file, struct rego_errors *errors)
 
 	if (text.len <= PARSE_SOURCE_MAX)
 		return OK;
-	rego_error_add(errors, REGO_PARSE, &loc,
-	    "source text exceeds the limit of %d bytes", PARSE_SOURCE_MAX);
+	rego_error_add(errors, REGO_PARSE, &loc, "source text exceeds the limit of %d bytes",
+	    PARSE_SOURCE_MAX);
 	return ERR_SYNTAX;
 }
 
@@ -608,14 +580,14 @@ check_features(const struct parser_options *options, struct rego_errors *errors)
 
 	if (options->features == NULL)
 		return OK;
-	if (version != REGO_V0 && !features_have(options->features,
-	    version == REGO_V1 ? FEATURE_V1 : FEATURE_V2, false))
-		rego_error_add(errors, REGO_PARSE, NULL, "illegal "
-		    "capabilities: rego_%s feature required for parsing %s "
-		    "Rego", names[version], names[version]);
+	if (version != REGO_V0 &&
+	    !features_have(options->features, version == REGO_V1 ? FEATURE_V1 : FEATURE_V2, false))
+		rego_error_add(errors, REGO_PARSE, NULL,
+		    "illegal capabilities: rego_%s feature required for parsing %s Rego",
+		    names[version], names[version]);
 	else if (options->features->unknown_keyword != NULL)
-		rego_error_add(errors, REGO_PARSE, NULL, "illegal "
-		    "capabilities: unknown keyword: %s",
+		rego_error_add(errors, REGO_PARSE, NULL,
+		    "illegal capabilities: unknown keyword: %s",
 		    options->features->unknown_keyword);
 	else
 		return OK;
@@ -624,8 +596,7 @@ check_features(const struct parser_options *options, struct rego_errors *errors)
 
 enum err
 parse_source(struct arena *arena, const char *file, struct str text,
-    const struct parser_options *options, struct ast_module **ret,
-    struct rego_errors *errors)
+    const struct parser_options *options, struct ast_module **ret, struct rego_errors *errors)
 {
 	struct ast_module *module = arena_zalloc(arena, sizeof(*module));
 	struct ast_loc start = { .file = file };
@@ -661,8 +632,8 @@ parse_source(struct arena *arena, const char *file, struct str text,
 	module->n_comments = p.comments.n;
 	module->annotated = options->annotated;
 	if (options->annotated)
-		annotations_parse(arena, text, module->comments,
-		    module->n_comments, &module->annotations, &p.errors);
+		annotations_parse(arena, text, module->comments, module->n_comments,
+		    &module->annotations, &p.errors);
 	e = finish(&p, errors);
 	if (e == OK && !annotations_attach(arena, module, errors))
 		e = ERR_SYNTAX;
@@ -672,9 +643,8 @@ parse_source(struct arena *arena, const char *file, struct str text,
 }
 
 enum err
-parse_module(struct arena *arena, const char *file, struct str text,
-    enum rego_version version, struct ast_module **ret,
-    struct rego_errors *errors)
+parse_module(struct arena *arena, const char *file, struct str text, enum rego_version version,
+    struct ast_module **ret, struct rego_errors *errors)
 {
 	const struct parser_options options = { .version = version };
 
@@ -682,23 +652,19 @@ parse_module(struct arena *arena, const char *file, struct str text,
 }
 
 enum err
-parse_annotated(struct arena *arena, const char *file, struct str text,
-    enum rego_version version, struct ast_module **ret,
-    struct rego_errors *errors)
+parse_annotated(struct arena *arena, const char *file, struct str text, enum rego_version version,
+    struct ast_module **ret, struct rego_errors *errors)
 {
-	const struct parser_options options = { .version = version,
-		.annotated = true };
+	const struct parser_options options = { .version = version, .annotated = true };
 
 	return parse_source(arena, file, text, &options, ret, errors);
 }
 
 enum err
-parse_query(struct arena *arena, const char *file, struct str text,
-    enum rego_version version, bool not_keyword, struct ast_body *ret,
-    struct rego_errors *errors)
+parse_query(struct arena *arena, const char *file, struct str text, enum rego_version version,
+    bool not_keyword, struct ast_body *ret, struct rego_errors *errors)
 {
-	const struct parser_options options = { .version = version,
-		.not_keyword = not_keyword };
+	const struct parser_options options = { .version = version, .not_keyword = not_keyword };
 
 	return parse_query_with_options(arena, file, text, &options, ret, errors);
 }
@@ -715,8 +681,7 @@ parse_query_text(struct parser *p, bool one_statement, struct ast_body *ret)
 	while (p->tok.kind != TOKEN_EOF) {
 		struct ast_body part;
 
-		if (!parse_exprs(p, true, TOKEN_EOF, &part) ||
-		    p->errors.list.n > 0)
+		if (!parse_exprs(p, true, TOKEN_EOF, &part) || p->errors.list.n > 0)
 			return false;
 		for (size_t i = 0; i < part.n; i++) {
 			part.exprs[i]->index = (unsigned)exprs.n;
@@ -729,8 +694,7 @@ parse_query_text(struct parser *p, bool one_statement, struct ast_body *ret)
 
 enum err
 parse_query_with_options(struct arena *arena, const char *file, struct str text,
-    const struct parser_options *options, struct ast_body *ret,
-    struct rego_errors *errors)
+    const struct parser_options *options, struct ast_body *ret, struct rego_errors *errors)
 {
 	struct ast_body body = { 0 };
 	struct parser_depths depths;
@@ -744,8 +708,7 @@ parse_query_with_options(struct arena *arena, const char *file, struct str text,
 	parser_init(&p, &depths, arena, file, text, options->version);
 	p.features = options->features;
 	p.not_keyword = options->not_keyword || options->version == REGO_V2;
-	if (!parse_query_text(&p, options->one_statement, &body) &&
-	    p.errors.list.n == 0)
+	if (!parse_query_text(&p, options->one_statement, &body) && p.errors.list.n == 0)
 		parser_illegal_token(&p);
 	e = finish(&p, errors);
 	if (e == OK)
@@ -777,8 +740,7 @@ parse_term_text(struct arena *arena, struct str text, struct ast_term **ret,
 /* -- values --------------------------------------------------------------- */
 
 static enum err
-list_to_value(struct arena *arena, const struct ast_term *term,
-    struct value *ret)
+list_to_value(struct arena *arena, const struct ast_term *term, struct value *ret)
 {
 	struct value *items = arena_array(arena, term->list.n, sizeof(*items));
 	size_t i;
@@ -790,24 +752,21 @@ list_to_value(struct arena *arena, const struct ast_term *term,
 			return e;
 	}
 	*ret = term->kind == TERM_SET ? value_set_from(items, term->list.n) :
-	    value_array(items, term->list.n);
+					value_array(items, term->list.n);
 	return OK;
 }
 
 static enum err
-object_to_value(struct arena *arena, const struct ast_term *term,
-    struct value *ret)
+object_to_value(struct arena *arena, const struct ast_term *term, struct value *ret)
 {
 	size_t i, n = term->object.n;
 	struct value_pair *pairs = arena_array(arena, n, sizeof(*pairs));
 	enum err e;
 
 	for (i = 0; i < n; i++) {
-		e = term_to_value(arena, term->object.pairs[i].key,
-		    &pairs[i].key);
+		e = term_to_value(arena, term->object.pairs[i].key, &pairs[i].key);
 		if (e == OK)
-			e = term_to_value(arena, term->object.pairs[i].val,
-			    &pairs[i].val);
+			e = term_to_value(arena, term->object.pairs[i].val, &pairs[i].val);
 		if (e != OK)
 			return e;
 	}
@@ -816,8 +775,7 @@ object_to_value(struct arena *arena, const struct ast_term *term,
 }
 
 enum err
-term_to_value(struct arena *arena, const struct ast_term *term,
-    struct value *ret)
+term_to_value(struct arena *arena, const struct ast_term *term, struct value *ret)
 {
 	switch (term->kind) {
 	case TERM_SCALAR:

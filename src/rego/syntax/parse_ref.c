@@ -5,8 +5,7 @@
 bool
 parser_at_ref_keyword(const struct parser *p)
 {
-	return token_is_keyword(p->tok.kind) &&
-	    parser_has_feature(p, FEATURE_KEYWORDS_IN_REFS);
+	return token_is_keyword(p->tok.kind) && parser_has_feature(p, FEATURE_KEYWORDS_IN_REFS);
 }
 
 /* Parses a call's arguments, from '(' through ')'. */
@@ -28,8 +27,7 @@ parse_call(struct parser *p, struct ast_term *operator, size_t offset)
 	end = p->tok.end;
 	parser_scan(p);
 	parser_leave(p);
-	if (terms.n == 1 &&
-	    operator->list.n == 1 && ast_is_var(operator->list.items[0], "set"))
+	if (terms.n == 1 && operator->list.n == 1 && ast_is_var(operator->list.items[0], "set"))
 		call = term_new(p, TERM_SET, *operator->loc);
 	else
 		call = list_term(p, TERM_CALL, &terms);
@@ -57,17 +55,19 @@ scan_after_dot(struct parser *p)
 	size_t at = dot.end;
 	bool newline;
 
-	while (at < p->text.len && p->text.p[dot.end] == '#' &&
-	    p->text.p[at] != '\n')
+	while (at < p->text.len && p->text.p[dot.end] == '#' && p->text.p[at] != '\n')
 		at++;
 	if (at == p->text.len || strchr(" \t\r\n", p->text.p[at]) == NULL) {
 		parser_scan(p);
 		return true;
 	}
 	newline = p->text.p[at] == '\n';
-	p->tok = (struct lex_token){ .kind = TOKEN_SPACE, .offset = at,
-		.end = at + 1, .row = newline ? dot.row + 1 : dot.row,
-		.col = newline ? 0 : dot.col + 1, .newline_before = newline,
+	p->tok = (struct lex_token){ .kind = TOKEN_SPACE,
+		.offset = at,
+		.end = at + 1,
+		.row = newline ? dot.row + 1 : dot.row,
+		.col = newline ? 0 : dot.col + 1,
+		.newline_before = newline,
 		.lit = str_from(p->text.p + at, 1) };
 	return false;
 }
@@ -109,8 +109,7 @@ parse_ref(struct parser *p, struct ast_term *head, size_t offset)
 	if (!parser_enter(p))
 		return NULL;
 	if (head->kind == TERM_SCALAR || head->kind == TERM_TEMPLATE)
-		parser_error(p, head->loc, "illegal ref (head cannot be %s)",
-		    term_kind_name(head));
+		parser_error(p, head->loc, "illegal ref (head cannot be %s)", term_kind_name(head));
 	/* Most refs have two parts. */
 	parts.cap = 2;
 	parts.items = arena_array(p->arena, parts.cap, sizeof(*parts.items));
@@ -120,15 +119,15 @@ parse_ref(struct parser *p, struct ast_term *head, size_t offset)
 			term = ref_term(p, &parts, offset, p->last_end);
 			term = parse_call(p, term, offset);
 			if (term != NULL && !p->tok.space_before &&
-			    (p->tok.kind == TOKEN_DOT ||
-			    p->tok.kind == TOKEN_LBRACK))
+			    (p->tok.kind == TOKEN_DOT || p->tok.kind == TOKEN_LBRACK))
 				term = parse_ref(p, term, offset);
 			goto out;
 		}
 		if (!parse_ref_part(p, &parts))
 			goto out;
-	} while (!p->tok.space_before && (p->tok.kind == TOKEN_DOT ||
-	    p->tok.kind == TOKEN_LBRACK || p->tok.kind == TOKEN_LPAREN));
+	} while (!p->tok.space_before &&
+	    (p->tok.kind == TOKEN_DOT || p->tok.kind == TOKEN_LBRACK ||
+		p->tok.kind == TOKEN_LPAREN));
 	term = ref_term(p, &parts, offset, p->last_end);
 out:
 	parser_leave(p);
@@ -145,8 +144,7 @@ parse_keyword_as_ref(struct parser *p)
 		return false;
 	mark = parser_mark(p);
 	parser_scan(p);
-	is_ref = !p->tok.space_before &&
-	    (p->tok.kind == TOKEN_DOT || p->tok.kind == TOKEN_LBRACK);
+	is_ref = !p->tok.space_before && (p->tok.kind == TOKEN_DOT || p->tok.kind == TOKEN_LBRACK);
 	parser_backtrack(p, &mark);
 	if (is_ref)
 		p->tok.kind = TOKEN_IDENT;

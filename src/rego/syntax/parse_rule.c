@@ -24,11 +24,9 @@ head_from_term(struct parser *p, struct ast_head *head, struct ast_term *term)
 	}
 	if (ref->kind == TERM_VAR) {
 		head->ref = term_new(p, TERM_REF, *ref->loc);
-		head->ref->list.items = arena_memdup(p->arena, &ref,
-		    sizeof(ref));
+		head->ref->list.items = arena_memdup(p->arena, &ref, sizeof(ref));
 		head->ref->list.n = 1;
-	} else if (ref->kind == TERM_REF &&
-	    ref->list.items[0]->kind == TERM_VAR) {
+	} else if (ref->kind == TERM_REF && ref->list.items[0]->kind == TERM_VAR) {
 		head->ref = ref;
 	} else {
 		return false;
@@ -47,12 +45,10 @@ parse_head_term(struct parser *p)
 	size_t offset = p->tok.offset;
 
 	parser_scan(p);
-	if (!p->tok.space_before && p->tok.kind >= TOKEN_ADD &&
-	    p->tok.kind <= TOKEN_LTE && p->tok.kind != TOKEN_UNIFY &&
-	    p->tok.kind != TOKEN_ASSIGN)
+	if (!p->tok.space_before && p->tok.kind >= TOKEN_ADD && p->tok.kind <= TOKEN_LTE &&
+	    p->tok.kind != TOKEN_UNIFY && p->tok.kind != TOKEN_ASSIGN)
 		parser_illegal_token(p);
-	if (p->tok.kind == TOKEN_LPAREN || p->tok.kind == TOKEN_DOT ||
-	    p->tok.kind == TOKEN_LBRACK)
+	if (p->tok.kind == TOKEN_LPAREN || p->tok.kind == TOKEN_DOT || p->tok.kind == TOKEN_LBRACK)
 		return parse_ref(p, head, offset);
 	return head;
 }
@@ -67,15 +63,16 @@ static void
 parse_head_key(struct parser *p, struct ast_head *head)
 {
 	if (head->has_args)
-		parser_illegal(p, "the contains keyword can only be used with "
-		    "multi-value rule definitions (e.g., %s contains <VALUE> "
-		    "{ ... })", head_name(p, head));
+		parser_illegal(p,
+		    "the contains keyword can only be used with multi-value rule definitions "
+		    "(e.g., %s contains <VALUE> { ... })",
+		    head_name(p, head));
 	parser_scan(p);
 	head->contains = head->has_contains_keyword = true;
 	head->key = parse_infix(p);
 	if (head->key == NULL)
-		parser_illegal(p, "expected rule key term (e.g., %s contains "
-		    "<VALUE> { ... })", head_name(p, head));
+		parser_illegal(p, "expected rule key term (e.g., %s contains <VALUE> { ... })",
+		    head_name(p, head));
 }
 
 static void
@@ -90,14 +87,15 @@ parse_head_value(struct parser *p, struct ast_head *head, bool is_default)
 		return;
 	name = head_name(p, head);
 	if (head->assign && head->args.n > 0)
-		parser_illegal(p, "expected function value term (e.g., %s(...)"
-		    " := <VALUE> { ... })", name);
+		parser_illegal(p,
+		    "expected function value term (e.g., %s(...)"
+		    " := <VALUE> { ... })",
+		    name);
 	else if (head->assign && is_default)
-		parser_illegal(p, "expected default rule value term (e.g., "
-		    "default %s := <VALUE>)", name);
+		parser_illegal(p, "expected default rule value term (e.g., default %s := <VALUE>)",
+		    name);
 	else
-		parser_illegal(p, "expected rule value term (e.g., %s%s "
-		    "<VALUE> { ... })", name,
+		parser_illegal(p, "expected rule value term (e.g., %s%s <VALUE> { ... })", name,
 		    head->assign ? " :=" : "[<nil>] =");
 }
 
@@ -137,8 +135,7 @@ parse_head(struct parser *p, struct ast_head *head, bool is_default)
 
 /* Adds an error for each ref, variable or call outside a comprehension. */
 static bool
-check_default_value(struct parser *p, const struct ast_rule *rule,
-    const struct ast_term *term)
+check_default_value(struct parser *p, const struct ast_rule *rule, const struct ast_term *term)
 {
 	bool ok = true;
 	size_t i;
@@ -147,8 +144,7 @@ check_default_value(struct parser *p, const struct ast_rule *rule,
 	case TERM_REF:
 	case TERM_VAR:
 	case TERM_CALL:
-		parser_error(p, &rule->loc,
-		    "illegal default rule (value cannot contain %s)",
+		parser_error(p, &rule->loc, "illegal default rule (value cannot contain %s)",
 		    term_kind_name(term));
 		return false;
 	case TERM_ARRAY:
@@ -158,10 +154,8 @@ check_default_value(struct parser *p, const struct ast_rule *rule,
 		return ok;
 	case TERM_OBJECT:
 		for (i = 0; i < term->object.n; i++) {
-			ok &= check_default_value(p, rule,
-			    term->object.pairs[i].key);
-			ok &= check_default_value(p, rule,
-			    term->object.pairs[i].val);
+			ok &= check_default_value(p, rule, term->object.pairs[i].key);
+			ok &= check_default_value(p, rule, term->object.pairs[i].val);
 		}
 		return ok;
 	case TERM_TEMPLATE:
@@ -171,8 +165,7 @@ check_default_value(struct parser *p, const struct ast_rule *rule,
 			if (part->kind == EXPR_TERM)
 				ok &= check_default_value(p, rule, part->term);
 			else if (part->kind == EXPR_CALL)
-				ok &= check_default_value(p, rule,
-				    part->call.items[0]);
+				ok &= check_default_value(p, rule, part->call.items[0]);
 		}
 		return ok;
 	default:
@@ -191,8 +184,8 @@ check_default_args(struct parser *p, const struct ast_rule *rule)
 		const struct ast_term *arg = args->items[i];
 
 		if (arg->kind != TERM_VAR) {
-			parser_error(p, &rule->loc, "illegal default rule "
-			    "(arguments cannot contain %s)",
+			parser_error(p, &rule->loc,
+			    "illegal default rule (arguments cannot contain %s)",
 			    term_kind_name(arg));
 			ok = false;
 			continue;
@@ -200,9 +193,10 @@ check_default_args(struct parser *p, const struct ast_rule *rule)
 		for (k = 0; k < i; k++) {
 			if (args->items[k]->kind == TERM_VAR &&
 			    str_eq(args->items[k]->var, arg->var)) {
-				parser_error(p, &rule->loc, "illegal default "
-				    "rule (arguments cannot be repeated "
-				    STR_FMT ")", STR_ARG(arg->var));
+				parser_error(p, &rule->loc,
+				    "illegal default rule (arguments cannot be repeated " STR_FMT
+				    ")",
+				    STR_ARG(arg->var));
 				ok = false;
 			}
 		}
@@ -217,9 +211,10 @@ default_hint(struct parser *p, const struct ast_head *head)
 	const char *hint;
 
 	print_term(head->ref, &name);
-	hint = arena_printf(p->arena, "a default must be a constant, such as "
-	    "`default " STR_FMT " := 0`; to compute the value, drop this line "
-	    "and end the last rule for it with `else := " STR_FMT "`",
+	hint = arena_printf(p->arena,
+	    "a default must be a constant, such as `default " STR_FMT
+	    " := 0`; to compute the value, drop this line and end the last rule for it with `else "
+	    ":= " STR_FMT "`",
 	    STR_ARG(buf_str(&name)), STR_ARG(head->value->loc->text));
 	buf_fini(&name);
 	return hint;
@@ -229,8 +224,7 @@ static bool
 finish_default(struct parser *p, struct ast_rule *rule)
 {
 	if (rule->head.value == NULL) {
-		parser_error(p, &rule->loc,
-		    "illegal default rule (must have a value)");
+		parser_error(p, &rule->loc, "illegal default rule (must have a value)");
 		return false;
 	}
 	if (!check_default_value(p, rule, rule->head.value)) {
@@ -271,8 +265,7 @@ parses_as_non_set(struct parser *p)
 {
 	const struct ast_expr *expr = parse_literal(p);
 
-	return expr != NULL &&
-	    !(expr->kind == EXPR_TERM && expr->term->kind == TERM_SET);
+	return expr != NULL && !(expr->kind == EXPR_TERM && expr->term->kind == TERM_SET);
 }
 
 /* Fast path: returns true for `{ some x` and `{ x :=`, which cannot start a
@@ -289,7 +282,7 @@ begins_a_body(const struct parser *p)
 	lexer_next(&ahead, &first, NULL, NULL);
 	lexer_next(&ahead, &second, NULL, NULL);
 	return first.kind == TOKEN_IDENT ? second.kind == TOKEN_ASSIGN :
-	    first.kind == TOKEN_SOME && second.kind == TOKEN_IDENT;
+					   first.kind == TOKEN_SOME && second.kind == TOKEN_IDENT;
 }
 
 /* Parses one expression or a braced body after `if`. A set literal is never
@@ -299,8 +292,7 @@ parse_if_body(struct parser *p, struct ast_body *ret)
 {
 	struct ast_expr *expr;
 
-	if (p->tok.kind == TOKEN_LBRACE &&
-	    (begins_a_body(p) || !parser_try(p, parses_as_non_set)))
+	if (p->tok.kind == TOKEN_LBRACE && (begins_a_body(p) || !parser_try(p, parses_as_non_set)))
 		return parse_braced(p, ret);
 	expr = parse_literal(p);
 	if (expr != NULL)
@@ -316,15 +308,12 @@ copy_head(struct parser *p, const struct ast_head *head, struct ast_loc loc)
 	size_t i;
 
 	copy.loc = loc;
-	copy.args.items = arena_array(p->arena, head->args.n,
-	    sizeof(*copy.args.items));
+	copy.args.items = arena_array(p->arena, head->args.n, sizeof(*copy.args.items));
 	for (i = 0; i < head->args.n; i++) {
-		struct ast_term *arg = arena_memdup(p->arena,
-		    head->args.items[i], sizeof(*arg));
+		struct ast_term *arg = arena_memdup(p->arena, head->args.items[i], sizeof(*arg));
 
 		if (arg->kind == TERM_VAR && arg->var.p[0] == '$')
-			arg->var = ast_numbered_name(p->arena, STR("$"),
-			    p->wildcards++, STR(""));
+			arg->var = ast_numbered_name(p->arena, STR("$"), p->wildcards++, STR(""));
 		copy.args.items[i] = arg;
 	}
 	return copy;
@@ -344,8 +333,7 @@ parse_else_value(struct parser *p, struct ast_rule *rule)
 		rule->head.assign = p->tok.kind == TOKEN_ASSIGN;
 		parser_scan(p);
 		rule->head.value = parse_infix(p);
-		rule->head.loc = parser_span(p, rule->head.loc,
-		    rule->head.loc.offset, p->last_end);
+		rule->head.loc = parser_span(p, rule->head.loc, rule->head.loc.offset, p->last_end);
 		return rule->head.value != NULL;
 	default:
 		parser_illegal(p, "expected else value term or rule body");
@@ -411,8 +399,9 @@ relocate_with(struct ast_visitor *visitor, struct ast_with *with)
 static struct ast_visitor
 relocation_visitor(const struct ast_loc **loc)
 {
-	return (struct ast_visitor){ .term = relocate_term, .expr = relocate_expr,
-		.with = relocate_with, .ctx = loc };
+	return (struct ast_visitor){
+		.term = relocate_term, .expr = relocate_expr, .with = relocate_with, .ctx = loc
+	};
 }
 
 /* Extends each branch's location to the end of the chain. As in OPA, a body
@@ -424,8 +413,7 @@ set_else_locations(struct parser *p, struct ast_rule *rule)
 	const struct ast_loc *loc;
 
 	for (; rule != NULL; rule = rule->else_rule) {
-		rule->loc = parser_span(p, rule->loc, rule->loc.offset,
-		    p->last_end);
+		rule->loc = parser_span(p, rule->loc, rule->loc.offset, p->last_end);
 		loc = loc_new(p, rule->loc);
 		visitor = relocation_visitor(&loc);
 		if (rule->body.exprs[0]->loc->offset == rule->loc.offset)
@@ -466,13 +454,12 @@ check_else(struct parser *p, const struct ast_rule *rule)
 	struct ast_loc loc = parser_loc(p);
 
 	if (rule->head.ref->list.n > 1 && !term_is_ground(rule->head.ref)) {
-		parser_error(p, &loc, "else keyword cannot be used on rules "
-		    "with variables in head");
+		parser_error(p, &loc,
+		    "else keyword cannot be used on rules with variables in head");
 		return false;
 	}
 	if (rule->head.key != NULL) {
-		parser_error(p, &loc,
-		    "else keyword cannot be used on multi-value rules");
+		parser_error(p, &loc, "else keyword cannot be used on multi-value rules");
 		return false;
 	}
 	return true;
@@ -490,8 +477,8 @@ resolve_head(struct parser *p, struct ast_rule *rule)
 	struct ast_term *last;
 
 	rule->has_if = p->tok.kind == TOKEN_IF;
-	head->shows_name = ref->n == 2 && !head->contains &&
-	    head->value != NULL && (rule->has_if || !head->has_args);
+	head->shows_name = ref->n == 2 && !head->contains && head->value != NULL &&
+	    (rule->has_if || !head->has_args);
 	if (head->contains || head->has_args || ref->n != 2)
 		return;
 	last = ref->items[1];
@@ -506,8 +493,7 @@ resolve_head(struct parser *p, struct ast_rule *rule)
 	}
 	head->key = last;
 	if (head->value == NULL) {
-		struct ast_term *short_ref = term_new(p, TERM_REF,
-		    *head->ref->loc);
+		struct ast_term *short_ref = term_new(p, TERM_REF, *head->ref->loc);
 
 		short_ref->list = (struct ast_list){ ref->items, 1 };
 		head->ref = short_ref;
@@ -525,8 +511,7 @@ chained_head(struct parser *p, const struct ast_head *head, struct ast_loc loc)
 	struct ast_visitor visitor = relocation_visitor(&place);
 
 	for (size_t i = 0; i < copy.args.n; i++)
-		copy.args.items[i] = ast_copy_term(p->arena,
-		    copy.args.items[i]);
+		copy.args.items[i] = ast_copy_term(p->arena, copy.args.items[i]);
 	if (head->key != NULL)
 		copy.key = ast_copy_term(p->arena, head->key);
 	if (head->value != NULL)
@@ -541,8 +526,7 @@ chained_head(struct parser *p, const struct ast_head *head, struct ast_loc loc)
 
 /* Parses further braced bodies after a rule as rules with the same head (v0). */
 static bool
-parse_chained(struct parser *p, struct ast_module *module,
-    const struct ast_rule *first)
+parse_chained(struct parser *p, struct ast_module *module, const struct ast_rule *first)
 {
 	while (p->tok.kind == TOKEN_LBRACE) {
 		struct ast_rule *rule = arena_zalloc(p->arena, sizeof(*rule));
@@ -614,8 +598,7 @@ names_rule(struct parser *p, size_t i)
 		return rule_keywords[i].word != TOKEN_CONTAINS;
 	if (next == TOKEN_LPAREN)
 		return rule_keywords[i].takes_group;
-	return rule_keywords[i].takes_word &&
-	    (next == TOKEN_IF || next == TOKEN_CONTAINS);
+	return rule_keywords[i].takes_word && (next == TOKEN_IF || next == TOKEN_CONTAINS);
 }
 
 bool
@@ -624,8 +607,7 @@ keyword_names_rule(struct parser *p, bool is_default)
 	struct ast_loc loc = parser_loc(p);
 
 	for (size_t i = 0; i < ARRAY_LEN(rule_keywords); i++) {
-		if (p->tok.kind != rule_keywords[i].word ||
-		    (!is_default && !names_rule(p, i)))
+		if (p->tok.kind != rule_keywords[i].word || (!is_default && !names_rule(p, i)))
 			continue;
 		parser_error(p, &loc, "%s keyword cannot be used for rule name",
 		    token_text(p->tok.kind));
@@ -664,8 +646,7 @@ parse_rules(struct parser *p, struct ast_module *module)
 	resolve_head(p, rule);
 	if (!parse_rule_body(p, rule))
 		return false;
-	if (!rule->generated_body && p->tok.kind == TOKEN_ELSE &&
-	    !parse_keyword_as_ref(p) &&
+	if (!rule->generated_body && p->tok.kind == TOKEN_ELSE && !parse_keyword_as_ref(p) &&
 	    (!check_else(p, rule) || !parse_else_chain(p, rule)))
 		return false;
 	if (!rule->generated_body)
@@ -689,16 +670,15 @@ reject_statement(struct parser *p, const struct ast_body *body, const char *fmt,
 
 /* Reports a head whose ref or call does not start with a variable. */
 static bool
-reject_head(struct parser *p, const struct ast_body *body,
-    const struct ast_term *term)
+reject_head(struct parser *p, const struct ast_body *body, const struct ast_term *term)
 {
 	struct buf text = { 0 };
 
 	if (term->kind == TERM_CALL)
 		term = term->list.items[0];
 	print_term(term, &text);
-	parser_statement_error(p, body->exprs[0]->loc,
-	    "invalid rule head: " STR_FMT, STR_ARG(buf_str(&text)));
+	parser_statement_error(p, body->exprs[0]->loc, "invalid rule head: " STR_FMT,
+	    STR_ARG(buf_str(&text)));
 	buf_fini(&text);
 	return false;
 }
@@ -706,18 +686,17 @@ reject_head(struct parser *p, const struct ast_body *body,
 /* Converts a lone term to a rule. `p` is invalid, `p.q.r` has the value true,
  * and v0's `p[x]` is a partial set. */
 static bool
-rule_from_term(struct parser *p, const struct ast_body *body,
-    struct ast_rule *rule, struct ast_term *term)
+rule_from_term(struct parser *p, const struct ast_body *body, struct ast_rule *rule,
+    struct ast_term *term)
 {
 	struct ast_list ref;
 
 	if (term->kind != TERM_REF)
-		return reject_statement(p, body,
-		    " cannot be used for rule name", term_kind_name(term));
+		return reject_statement(p, body, " cannot be used for rule name",
+		    term_kind_name(term));
 	ref = term->list;
 	if (ref.n == 1)
-		return reject_statement(p, body,
-		    "refs cannot be used for rule head", "");
+		return reject_statement(p, body, "refs cannot be used for rule head", "");
 	if (!head_from_term(p, &rule->head, term))
 		return reject_head(p, body, term);
 	rule->loc = rule->head.loc = *term->loc;
@@ -736,19 +715,18 @@ rule_from_term(struct parser *p, const struct ast_body *body,
 }
 
 static bool
-rule_from_equation(struct parser *p, const struct ast_body *body,
-    struct ast_rule *rule, const struct ast_list *call)
+rule_from_equation(struct parser *p, const struct ast_body *body, struct ast_rule *rule,
+    const struct ast_list *call)
 {
 	struct ast_term *lhs;
 
 	if (call->n < 3)
-		return reject_statement(p, body,
-		    "assignment requires two operands", "");
+		return reject_statement(p, body, "assignment requires two operands", "");
 	lhs = call->items[1];
 	if (!head_from_term(p, &rule->head, lhs))
-		return lhs->kind == TERM_REF ? reject_head(p, body, lhs) :
-		    reject_statement(p, body, " cannot be used for rule name",
-			term_kind_name(lhs));
+		return lhs->kind == TERM_REF ?
+		    reject_head(p, body, lhs) :
+		    reject_statement(p, body, " cannot be used for rule name", term_kind_name(lhs));
 	rule->head.value = call->items[2];
 	rule->head.shows_name = lhs->kind == TERM_REF && lhs->list.n == 2;
 	if (rule->head.shows_name)
@@ -762,14 +740,12 @@ is_operator(const struct ast_list *call, const char *name)
 {
 	const struct ast_term *op = call->items[0];
 
-	return op->kind == TERM_REF && op->list.n == 1 &&
-	    op->list.items[0]->kind == TERM_VAR &&
+	return op->kind == TERM_REF && op->list.n == 1 && op->list.items[0]->kind == TERM_VAR &&
 	    str_eq_c(op->list.items[0]->var, name);
 }
 
 static bool
-rule_from_call(struct parser *p, const struct ast_body *body,
-    struct ast_rule *rule)
+rule_from_call(struct parser *p, const struct ast_body *body, struct ast_rule *rule)
 {
 	struct ast_expr *expr = body->exprs[0];
 	struct buf name = { 0 };
@@ -783,13 +759,12 @@ rule_from_call(struct parser *p, const struct ast_body *body,
 	is_builtin = builtin_find(buf_str(&name)) != NULL;
 	buf_fini(&name);
 	if (is_builtin)
-		return reject_statement(p, body,
-		    "rule name conflicts with built-in function", "");
+		return reject_statement(p, body, "rule name conflicts with built-in function", "");
 	term = term_new(p, TERM_CALL, *expr->loc);
 	term->list = expr->call;
 	if (expr->call.n == 1)
-		return reject_statement(p, body, "rule argument list must take "
-		    "at least one argument", "");
+		return reject_statement(p, body,
+		    "rule argument list must take at least one argument", "");
 	if (!head_from_term(p, &rule->head, term))
 		return reject_head(p, body, term);
 	/* As in OPA, the head's location is that of its name. */
@@ -808,8 +783,7 @@ invalid_head_reason(const struct ast_body *body)
 	if (body->n != 1)
 		return "multiple expressions cannot be used for rule head";
 	if (expr->n_with != 0)
-		return "expressions using with keyword cannot be used for "
-		       "rule head";
+		return "expressions using with keyword cannot be used for rule head";
 	if (expr->negated)
 		return "negated expressions cannot be used for rule head";
 	if (expr->kind == EXPR_SOME)
@@ -820,8 +794,7 @@ invalid_head_reason(const struct ast_body *body)
 }
 
 void
-rule_from_body(struct parser *p, struct ast_module *module,
-    const struct ast_body *body)
+rule_from_body(struct parser *p, struct ast_module *module, const struct ast_body *body)
 {
 	struct ast_rule *rule = arena_zalloc(p->arena, sizeof(*rule));
 	struct ast_expr *expr = body->exprs[0];
@@ -834,9 +807,8 @@ rule_from_body(struct parser *p, struct ast_module *module,
 		parser_statement_error(p, expr->loc, "%s", fault);
 		return;
 	}
-	if (expr->kind == EXPR_TERM ?
-		!rule_from_term(p, body, rule, expr->term) :
-		!rule_from_call(p, body, rule))
+	if (expr->kind == EXPR_TERM ? !rule_from_term(p, body, rule, expr->term) :
+				      !rule_from_call(p, body, rule))
 		return;
 	rule->generated_body = true;
 	module_add_rule(p, module, rule);

@@ -8,8 +8,7 @@ has_leading_zero(struct str lit)
 {
 	if (lit.len < 2 || lit.p[0] != '0')
 		return false;
-	return lit.p[1] != '.' &&
-	    !(lit.len > 2 && (lit.p[1] == 'e' || lit.p[1] == 'E'));
+	return lit.p[1] != '.' && !(lit.len > 2 && (lit.p[1] == 'e' || lit.p[1] == 'E'));
 }
 
 /* Returns true if the exponent does not fit in 32 bits. Go reports this
@@ -57,15 +56,13 @@ parse_number(struct parser *p)
 		}
 		e = value_number_parse(p->arena, all, &term->scalar, &diag);
 		loc = parser_loc(p);
-		if (e == ERR_LIMIT &&
-		    exponent_overflows(arena_strndup(p->arena, all.p, all.len)))
+		if (e == ERR_LIMIT && exponent_overflows(arena_strndup(p->arena, all.p, all.len)))
 			parser_illegal(p, "invalid float");
 		else if (e == ERR_LIMIT)
 			parser_error(p, &loc, "number too big");
 		else if (e != OK)
 			parser_illegal(p, "%s", diag.text);
-		term->loc = loc_new(p,
-		    parser_span(p, *term->loc, term->loc->offset, p->tok.end));
+		term->loc = loc_new(p, parser_span(p, *term->loc, term->loc->offset, p->tok.end));
 	}
 	buf_fini(&text);
 	return e == OK ? term : NULL;
@@ -104,11 +101,9 @@ unescape_unicode(struct str s, size_t at, struct buf *out)
 	if (at + 4 > s.len || (high = hex4(s.p + at)) < 0)
 		return 0;
 	rune = (uint32_t)high;
-	if (high >= 0xd800 && high < 0xdc00 && at + 10 <= s.len &&
-	    s.p[at + 4] == '\\' && s.p[at + 5] == 'u' &&
-	    (low = hex4(s.p + at + 6)) >= 0xdc00 && low < 0xe000) {
-		rune = 0x10000 + (((uint32_t)high - 0xd800) << 10) +
-		    ((uint32_t)low - 0xdc00);
+	if (high >= 0xd800 && high < 0xdc00 && at + 10 <= s.len && s.p[at + 4] == '\\' &&
+	    s.p[at + 5] == 'u' && (low = hex4(s.p + at + 6)) >= 0xdc00 && low < 0xe000) {
+		rune = 0x10000 + (((uint32_t)high - 0xd800) << 10) + ((uint32_t)low - 0xdc00);
 		used = 10;
 	}
 	buf_add(out, utf8, utf8_encode(rune, utf8));
@@ -161,8 +156,8 @@ parse_escapes(struct parser *p, struct str inner, bool braces, struct str *ret)
 	}
 	ok = unescape(inner, braces, &out);
 	if (ok)
-		*ret = utf8_to_valid(p->arena, str_from(arena_strndup(p->arena,
-		    out.data, out.len), out.len));
+		*ret = utf8_to_valid(p->arena,
+		    str_from(arena_strndup(p->arena, out.data, out.len), out.len));
 	buf_fini(&out);
 	return ok;
 }

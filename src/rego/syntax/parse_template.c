@@ -8,8 +8,7 @@
 static bool
 at_template_end(const struct parser *p)
 {
-	return p->tok.kind == TOKEN_TEMPLATE_END ||
-	    p->tok.kind == TOKEN_RAW_TEMPLATE_END;
+	return p->tok.kind == TOKEN_TEMPLATE_END || p->tok.kind == TOKEN_RAW_TEMPLATE_END;
 }
 
 /* Unescapes `\{`, the only escape in a raw template. */
@@ -20,8 +19,7 @@ unescape_braces(struct parser *p, struct str inner)
 	size_t n = 0;
 
 	for (size_t i = 0; i < inner.len; i++) {
-		if (inner.p[i] == '\\' && i + 1 < inner.len &&
-		    inner.p[i + 1] == '{')
+		if (inner.p[i] == '\\' && i + 1 < inner.len && inner.p[i + 1] == '{')
 			continue;
 		out[n++] = inner.p[i];
 	}
@@ -45,8 +43,7 @@ template_text(struct parser *p, bool raw, size_t open, struct str *ret)
 		return true;
 	if (open > 0) /* omit the '$' */
 		lit = str_from(lit.p + 1, lit.len - 1);
-	parser_error(p, &loc, "illegal template-string part: " STR_FMT,
-	    STR_ARG(lit));
+	parser_error(p, &loc, "illegal template-string part: " STR_FMT, STR_ARG(lit));
 	return false;
 }
 
@@ -96,19 +93,16 @@ template_expr(struct parser *p)
 	loc = parser_loc(p);
 	if (expr == NULL) {
 		if (p->errors.list.n == n_errors)
-			parser_error(p, &loc,
-			    "invalid template-string expression");
+			parser_error(p, &loc, "invalid template-string expression");
 		return NULL;
 	}
 	invalid = valueless_expr_name(expr);
 	if (invalid != NULL) {
-		parser_error(p, expr->loc,
-		    "unexpected %s in template-string expression", invalid);
+		parser_error(p, expr->loc, "unexpected %s in template-string expression", invalid);
 		return NULL;
 	}
 	if (p->tok.kind != TOKEN_RBRACE) {
-		parser_error(p, &loc,
-		    "expected } to end template string expression");
+		parser_error(p, &loc, "expected } to end template string expression");
 		return NULL;
 	}
 	expr->commented = p->comments.n > n;
@@ -118,8 +112,7 @@ template_expr(struct parser *p)
 static struct ast_term *
 parse_parts(struct parser *p)
 {
-	bool raw = p->tok.kind == TOKEN_RAW_TEMPLATE_PART ||
-	    p->tok.kind == TOKEN_RAW_TEMPLATE_END;
+	bool raw = p->tok.kind == TOKEN_RAW_TEMPLATE_PART || p->tok.kind == TOKEN_RAW_TEMPLATE_END;
 	struct ast_term *term = term_new(p, TERM_TEMPLATE, parser_loc(p));
 	VEC(struct ast_expr *) parts = { 0 };
 	size_t open = 2;
@@ -128,8 +121,8 @@ parse_parts(struct parser *p)
 	struct str text;
 
 	if (!parser_has_feature(p, FEATURE_TEMPLATES)) {
-		parser_error(p, term->loc, "template strings are not "
-		    "supported by current capabilities");
+		parser_error(p, term->loc,
+		    "template strings are not supported by current capabilities");
 		return NULL;
 	}
 	for (;; open = 0) {
@@ -157,8 +150,7 @@ parse_parts(struct parser *p)
 	}
 	term->is_raw = raw;
 	term->parts = (struct ast_body){ parts.items, parts.n };
-	term->loc = loc_new(p,
-	    parser_span(p, *term->loc, term->loc->offset, p->tok.end));
+	term->loc = loc_new(p, parser_span(p, *term->loc, term->loc->offset, p->tok.end));
 	return term;
 }
 

@@ -26,8 +26,8 @@ parse_term_list(struct parser *p, enum token end, struct term_vec *terms)
 		if (p->tok.kind == end)
 			return true;
 		if (p->tok.kind != TOKEN_COMMA) {
-			parser_illegal(p, "expected \"%s\" or \"%s\"",
-			    token_text(TOKEN_COMMA), token_text(end));
+			parser_illegal(p, "expected \"%s\" or \"%s\"", token_text(TOKEN_COMMA),
+			    token_text(end));
 			return false;
 		}
 		parser_scan(p);
@@ -45,8 +45,7 @@ list_term(struct parser *p, enum ast_term_kind kind, const struct term_vec *term
 }
 
 static struct ast_term *
-parse_list_rest(struct parser *p, enum ast_term_kind kind, enum token end,
-    struct ast_term *first)
+parse_list_rest(struct parser *p, enum ast_term_kind kind, enum token end, struct ast_term *first)
 {
 	struct term_vec terms = { 0 };
 
@@ -55,8 +54,8 @@ parse_list_rest(struct parser *p, enum ast_term_kind kind, enum token end,
 		if (p->tok.kind == TOKEN_COMMA) {
 			parser_scan(p);
 		} else if (p->tok.kind != end) {
-			parser_illegal(p, kind == TERM_SET ?
-			    "non-terminated set" : "expected \",\" or \"]\"");
+			parser_illegal(p,
+			    kind == TERM_SET ? "non-terminated set" : "expected \",\" or \"]\"");
 			return NULL;
 		}
 	}
@@ -67,8 +66,8 @@ parse_list_rest(struct parser *p, enum ast_term_kind kind, enum token end,
 
 /* Parses the rest of a comprehension, starting at its '|'. */
 static struct ast_term *
-parse_comprehension(struct parser *p, enum ast_term_kind kind, enum token end,
-    struct ast_term *key, struct ast_term *head)
+parse_comprehension(struct parser *p, enum ast_term_kind kind, enum token end, struct ast_term *key,
+    struct ast_term *head)
 {
 	struct ast_term *term;
 	struct ast_body body;
@@ -86,14 +85,14 @@ parse_comprehension(struct parser *p, enum ast_term_kind kind, enum token end,
 
 /* Parses the rest of an array or set whose first term, `head`, starts at `mark`. */
 static struct ast_term *
-parse_list_from(struct parser *p, enum ast_term_kind kind, enum token end,
-    struct ast_term *head, bool allow_comprehension, const struct parser_mark *mark)
+parse_list_from(struct parser *p, enum ast_term_kind kind, enum token end, struct ast_term *head,
+    bool allow_comprehension, const struct parser_mark *mark)
 {
 	struct ast_term *term;
 
 	if (p->tok.kind == TOKEN_OR && allow_comprehension) {
-		term = parse_comprehension(p, kind == TERM_SET ?
-		    TERM_SET_COMP : TERM_ARRAY_COMP, end, NULL, head);
+		term = parse_comprehension(p, kind == TERM_SET ? TERM_SET_COMP : TERM_ARRAY_COMP,
+		    end, NULL, head);
 		if (term != NULL || p->tok.kind != TOKEN_COMMA)
 			return term;
 		parser_backtrack(p, mark);
@@ -123,8 +122,7 @@ parse_array(struct parser *p)
 	head = parse_term(p);
 	if (head == NULL)
 		return NULL;
-	return parse_list_from(p, TERM_ARRAY, TOKEN_RBRACK, head,
-	    allow_comprehension, &mark);
+	return parse_list_from(p, TERM_ARRAY, TOKEN_RBRACK, head, allow_comprehension, &mark);
 }
 
 /* Parses the pairs after the first comma, up to '}'. */
@@ -172,8 +170,7 @@ parse_object(struct parser *p, struct ast_term *key, bool allow_comprehension)
 	if (first.val == NULL)
 		return NULL;
 	if (p->tok.kind == TOKEN_OR && allow_comprehension) {
-		object = parse_comprehension(p, TERM_OBJECT_COMP, TOKEN_RBRACE,
-		    key, first.val);
+		object = parse_comprehension(p, TERM_OBJECT_COMP, TOKEN_RBRACE, key, first.val);
 		if (object != NULL || p->exhausted)
 			return object;
 		parser_backtrack(p, &mark);
@@ -218,8 +215,7 @@ parse_set_or_object(struct parser *p)
 	if (p->tok.kind == TOKEN_COLON)
 		return parse_object(p, head, allow_comprehension);
 	if (p->tok.kind == TOKEN_OR && allow_comprehension)
-		return parse_list_from(p, TERM_SET, TOKEN_RBRACE, head, true,
-		    &mark);
+		return parse_list_from(p, TERM_SET, TOKEN_RBRACE, head, true, &mark);
 	head = parse_in(p, head, false, mark.tok.offset);
 	if (head == NULL)
 		return NULL;
@@ -270,8 +266,7 @@ parse_bracketed(struct parser *p)
 
 	if (p->tok.kind == TOKEN_LPAREN)
 		return parse_group(p);
-	term = p->tok.kind == TOKEN_LBRACK ? parse_array(p) :
-	    parse_set_or_object(p);
+	term = p->tok.kind == TOKEN_LBRACK ? parse_array(p) : parse_set_or_object(p);
 	if (term != NULL)
 		term->loc = loc_new(p, parser_span(p, loc, offset, p->tok.end));
 	return term;
@@ -327,8 +322,9 @@ parse_term_rest(struct parser *p, struct ast_term *head)
 	if (head->kind == TERM_VAR)
 		offset = head->loc->offset;
 	parser_scan(p);
-	if (!p->tok.space_before && (p->tok.kind == TOKEN_LPAREN ||
-	    p->tok.kind == TOKEN_DOT || p->tok.kind == TOKEN_LBRACK))
+	if (!p->tok.space_before &&
+	    (p->tok.kind == TOKEN_LPAREN || p->tok.kind == TOKEN_DOT ||
+		p->tok.kind == TOKEN_LBRACK))
 		return parse_ref(p, head, offset);
 	if (!term_is_root(head))
 		return head;
@@ -352,8 +348,7 @@ parse_unary_minus(struct parser *p)
 		return NULL;
 	zero = term_new(p, TERM_SCALAR, loc);
 	zero->scalar = value_int(0);
-	return call_term(p, loc, loc.offset,
-	    (struct ast_term *[]){ operator, zero, term }, 3);
+	return call_term(p, loc, loc.offset, (struct ast_term *[]){ operator, zero, term }, 3);
 }
 
 static bool

@@ -17,11 +17,10 @@ parser_keywords(enum rego_version version)
 }
 
 void
-parser_init(struct parser *p, struct parser_depths *chained, struct arena *arena,
-    const char *file, struct str text, enum rego_version version)
+parser_init(struct parser *p, struct parser_depths *chained, struct arena *arena, const char *file,
+    struct str text, enum rego_version version)
 {
-	*p = (struct parser){ .arena = arena, .file = file, .text = text,
-		.version = version };
+	*p = (struct parser){ .arena = arena, .file = file, .text = text, .version = version };
 	p->errors.arena = arena;
 	p->errors.limit = p->errors.parse_limit = SIZE_MAX;
 	p->statement_errors = p->errors;
@@ -46,17 +45,17 @@ parser_on_comment(void *arg, const struct lex_token *token)
 {
 	struct parser *p = arg;
 	struct ast_comment comment = { .loc = { .file = p->file,
-		.row = token->row, .col = token->col, .offset = token->offset,
-		.text = token->lit } };
+					   .row = token->row,
+					   .col = token->col,
+					   .offset = token->offset,
+					   .text = token->lit } };
 	size_t n = p->comments.n;
 
 	/* After backtracking, the lexer reports a comment again. */
-	if (p->speculating ||
-	    (n != 0 && p->comments.items[n - 1].loc.offset >= token->offset))
+	if (p->speculating || (n != 0 && p->comments.items[n - 1].loc.offset >= token->offset))
 		return;
 	comment.text = str_from(token->lit.p + 1, token->lit.len - 1);
-	while (comment.text.len > 0 &&
-	    comment.text.p[comment.text.len - 1] == '\r')
+	while (comment.text.len > 0 && comment.text.p[comment.text.len - 1] == '\r')
 		comment.text.len--;
 	vec_push(&p->comments, comment);
 }
@@ -123,8 +122,9 @@ parser_try(struct parser *p, bool (*reads)(struct parser *p))
 	assert(!p->speculating);
 	p->speculating = true;
 	p->arena = p->scratch_arena;
-	p->errors = (struct rego_errors){ .arena = p->scratch_arena,
-		.limit = SIZE_MAX, .parse_limit = SIZE_MAX };
+	p->errors = (struct rego_errors){
+		.arena = p->scratch_arena, .limit = SIZE_MAX, .parse_limit = SIZE_MAX
+	};
 	p->last_loc = NULL;
 	matched = reads(p) || p->exhausted;
 	steps_left = matched ? before.steps_left : p->steps_left;
@@ -145,8 +145,8 @@ parser_exhaust(struct parser *p)
 	if (p->depth >= PARSE_DEPTH_MAX)
 		parser_error(p, &loc, "max parsing recursion depth exceeded");
 	else
-		parser_error(p, &loc, "too many ambiguous expressions to "
-		    "parse: use parentheses around set unions");
+		parser_error(p, &loc,
+		    "too many ambiguous expressions to parse: use parentheses around set unions");
 	p->exhausted = true;
 }
 
@@ -173,8 +173,7 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 	if (p->exhausted || p->template_failed)
 		return;
 	if (p->speculating) { /* the message would be discarded */
-		avec_push(p->scratch_arena, &p->errors.list,
-		    (struct rego_error){ 0 });
+		avec_push(p->scratch_arena, &p->errors.list, (struct rego_error){ 0 });
 		p->hint = NULL;
 		return;
 	}
@@ -182,8 +181,7 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
 	if (p->hint != NULL)
-		rego_error_add(&p->errors, REGO_PARSE, loc, "%s (hint: %s)",
-		    text, p->hint);
+		rego_error_add(&p->errors, REGO_PARSE, loc, "%s (hint: %s)", text, p->hint);
 	else
 		rego_error_add(&p->errors, REGO_PARSE, loc, "%s", text);
 	p->hint = NULL;
@@ -191,8 +189,7 @@ parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 }
 
 void
-parser_statement_error(struct parser *p, const struct ast_loc *loc,
-    const char *fmt, ...)
+parser_statement_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
 {
 	va_list ap;
 	char text[512];
@@ -211,8 +208,7 @@ parser_illegal_token(struct parser *p)
 	if (p->tok.kind == TOKEN_ILLEGAL)
 		parser_error(p, &loc, "illegal token");
 	else
-		parser_error(p, &loc, "unexpected %s %s",
-		    token_text(p->tok.kind),
+		parser_error(p, &loc, "unexpected %s %s", token_text(p->tok.kind),
 		    token_is_keyword(p->tok.kind) ? "keyword" : "token");
 }
 
@@ -249,8 +245,7 @@ parse_var(struct parser *p)
 	struct str name = p->tok.lit;
 
 	if (str_eq_c(name, "_"))
-		name = ast_numbered_name(p->arena, STR("$"), p->wildcards++,
-		    STR(""));
+		name = ast_numbered_name(p->arena, STR("$"), p->wildcards++, STR(""));
 	return term_var(p, name, parser_loc(p));
 }
 

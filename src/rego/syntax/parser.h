@@ -62,9 +62,8 @@ struct parser_mark {
 unsigned parser_keywords(enum rego_version version);
 
 /* Initializes the parser and scans the first token. Borrows all arguments. */
-void parser_init(struct parser *p, struct parser_depths *chained,
-    struct arena *arena, const char *file, struct str text,
-    enum rego_version version);
+void parser_init(struct parser *p, struct parser_depths *chained, struct arena *arena,
+    const char *file, struct str text, enum rego_version version);
 /* Returns true if the language feature is enabled. */
 bool parser_has_feature(const struct parser *p, enum feature feature);
 
@@ -75,9 +74,8 @@ void parser_scan_template(struct parser *p, bool raw);
 static inline struct parser_mark
 parser_mark(const struct parser *p)
 {
-	return (struct parser_mark){ p->lexer, p->tok, p->last_end,
-		p->wildcards, p->errors.list.n, p->hint, p->template_failed,
-		p->chained[p->depth] };
+	return (struct parser_mark){ p->lexer, p->tok, p->last_end, p->wildcards, p->errors.list.n,
+		p->hint, p->template_failed, p->chained[p->depth] };
 }
 
 /* Restores a saved state and discards later errors, unless a limit was hit. */
@@ -123,8 +121,7 @@ parser_loc(const struct parser *p)
 	/* EOF has the column of the preceding byte. */
 	unsigned col = p->tok.col - (p->tok.kind == TOKEN_EOF);
 
-	return (struct ast_loc){ p->file, p->tok.row, col, p->tok.offset,
-		p->tok.lit };
+	return (struct ast_loc){ p->file, p->tok.row, col, p->tok.offset, p->tok.lit };
 }
 
 /* Returns `loc` with its text set to the source range [from, to). */
@@ -137,12 +134,12 @@ parser_span(const struct parser *p, struct ast_loc loc, size_t from, size_t to)
 }
 
 /* Records a syntax error, with the pending hint and the source line. */
-void parser_error(struct parser *p, const struct ast_loc *loc,
-    const char *fmt, ...) PRINTF_LIKE(3, 4);
+void parser_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
 
 /* Records an error in a statement that parsed but is invalid. */
-void parser_statement_error(struct parser *p, const struct ast_loc *loc,
-    const char *fmt, ...) PRINTF_LIKE(3, 4);
+void parser_statement_error(struct parser *p, const struct ast_loc *loc, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
 /* Records "unexpected X token: <message>" at the current token. */
 void parser_illegal(struct parser *p, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
@@ -153,8 +150,8 @@ void parser_illegal_token(struct parser *p);
 static inline bool
 loc_eq(const struct ast_loc *a, const struct ast_loc *b)
 {
-	return a->offset == b->offset && a->text.p == b->text.p &&
-	    a->text.len == b->text.len && a->row == b->row && a->col == b->col;
+	return a->offset == b->offset && a->text.p == b->text.p && a->text.len == b->text.len &&
+	    a->row == b->row && a->col == b->col;
 }
 
 /* Allocates a node's location. Consecutive equal locations share one
@@ -174,8 +171,7 @@ loc_new(struct parser *p, struct ast_loc loc)
 static ALWAYS_INLINE struct ast_term *
 term_new(struct parser *p, enum ast_term_kind kind, struct ast_loc loc)
 {
-	struct ast_term *term = p->spare != NULL ? p->spare :
-	    arena_alloc(p->arena, sizeof(*term));
+	struct ast_term *term = p->spare != NULL ? p->spare : arena_alloc(p->arena, sizeof(*term));
 
 	p->spare = NULL;
 	*term = (struct ast_term){ .kind = kind, .loc = loc_new(p, loc) };
@@ -220,12 +216,10 @@ term_vec_list(const struct term_vec *terms)
 }
 
 /* Creates an array, set or call from the terms, without a location. */
-struct ast_term *list_term(struct parser *p, enum ast_term_kind kind,
-    const struct term_vec *terms);
+struct ast_term *list_term(struct parser *p, enum ast_term_kind kind, const struct term_vec *terms);
 /* Creates the ref of an operator, such as `plus` or `internal.member_2`.
  * `second` may be NULL. */
-struct ast_term *operator_term(struct parser *p, const char *name,
-    const char *second);
+struct ast_term *operator_term(struct parser *p, const char *name, const char *second);
 /* Creates a call that spans from `offset` to the end of the previous token. */
 struct ast_term *call_term(struct parser *p, struct ast_loc loc, size_t offset,
     struct ast_term *const *terms, size_t n);
@@ -247,8 +241,7 @@ struct ast_term *parse_infix(struct parser *p);
 struct ast_term *parse_infix_in_list(struct parser *p);
 /* Parses infix operators starting with `lhs`, or with a new term if `lhs` is
  * NULL. `key_value` allows `k, v in xs`. */
-struct ast_term *parse_in(struct parser *p, struct ast_term *lhs,
-    bool key_value, size_t offset);
+struct ast_term *parse_in(struct parser *p, struct ast_term *lhs, bool key_value, size_t offset);
 
 /* Parses a number with an optional leading sign or dot. */
 struct ast_term *parse_number(struct parser *p);
@@ -257,16 +250,13 @@ struct ast_term *parse_number(struct parser *p);
 struct ast_term *parse_string(struct parser *p);
 /* Decodes the escapes in a string's contents, including \{ if `braces` is set.
  * Returns false for an invalid escape. */
-MUST_CHECK bool parse_escapes(struct parser *p, struct str inner, bool braces,
-    struct str *ret);
+MUST_CHECK bool parse_escapes(struct parser *p, struct str inner, bool braces, struct str *ret);
 /* Parses a template string and leaves its last token as the current token. */
 struct ast_term *parse_template(struct parser *p);
 /* Appends comma-separated terms to `terms` until `end`. Allows a trailing comma. */
-MUST_CHECK bool parse_term_list(struct parser *p, enum token end,
-    struct term_vec *terms);
+MUST_CHECK bool parse_term_list(struct parser *p, enum token end, struct term_vec *terms);
 /* Parses the ref operands or call arguments that follow `head`. */
-struct ast_term *parse_ref(struct parser *p, struct ast_term *head,
-    size_t offset);
+struct ast_term *parse_ref(struct parser *p, struct ast_term *head, size_t offset);
 
 /* Parses a literal: an expression with optional `not`, `with`, `and` and `or`. */
 struct ast_expr *parse_literal(struct parser *p);
@@ -300,23 +290,20 @@ enum logic_group {
 /* Parses a parenthesized group of conditions. `is_operand` is set if the group
  * is known to be an operand. `prefix` is the preceding text, for error
  * messages. */
-enum logic_group parse_logic_group(struct parser *p, bool is_operand,
-    const char *prefix, struct logic_operand *ret);
+enum logic_group parse_logic_group(struct parser *p, bool is_operand, const char *prefix,
+    struct logic_operand *ret);
 /* Parses a parenthesized group after the `not` at `loc` and returns its negation. */
-struct ast_expr *parse_not_group(struct parser *p, struct ast_loc loc,
-    enum logic_group *found);
+struct ast_expr *parse_not_group(struct parser *p, struct ast_loc loc, enum logic_group *found);
 /* Parses `{ body }` after the `not` at `loc`. Reports GROUP_ABSENT if the braces
  * are the head of a ref, as in `not {1}[x]`. */
-struct ast_expr *parse_not_braces(struct parser *p, struct ast_loc loc,
-    enum logic_group *found);
+struct ast_expr *parse_not_braces(struct parser *p, struct ast_loc loc, enum logic_group *found);
 
 /* Parses a non-empty body and leaves `end` as the current token. */
 bool parse_body(struct parser *p, enum token end, struct ast_body *ret);
 
 /* Parses expressions up to `end`, which is not consumed. If `single` is set,
  * stops after the first expression that no ';' follows. */
-bool parse_exprs(struct parser *p, bool single, enum token end,
-    struct ast_body *ret);
+bool parse_exprs(struct parser *p, bool single, enum token end, struct ast_body *ret);
 /* Returns true if the current token is a keyword that is allowed in a ref. */
 bool parser_at_ref_keyword(const struct parser *p);
 /* Turns the current keyword into an identifier if it starts a ref, as in
@@ -324,8 +311,7 @@ bool parser_at_ref_keyword(const struct parser *p);
 bool parse_keyword_as_ref(struct parser *p);
 
 /* Creates an expression at `loc`. */
-struct ast_expr *expr_new(struct parser *p, enum ast_expr_kind kind,
-    struct ast_loc loc);
+struct ast_expr *expr_new(struct parser *p, enum ast_expr_kind kind, struct ast_loc loc);
 
 /* Creates the implicit body `true`. */
 struct ast_body body_true(struct parser *p, struct ast_loc loc);
@@ -338,11 +324,9 @@ bool parse_rules(struct parser *p, struct ast_module *module);
 bool keyword_names_rule(struct parser *p, bool is_default);
 /* Adds a bodiless statement such as `p := 1` to the module as a rule, or
  * records a statement error. */
-void rule_from_body(struct parser *p, struct ast_module *module,
-    const struct ast_body *body);
+void rule_from_body(struct parser *p, struct ast_module *module, const struct ast_body *body);
 
 /* Appends a completely parsed rule to the module. */
-void module_add_rule(struct parser *p, struct ast_module *module,
-    struct ast_rule *rule);
+void module_add_rule(struct parser *p, struct ast_module *module, struct ast_rule *rule);
 /* Returns OPA's name for the term's type, such as "var", "ref" or "array". */
 const char *term_kind_name(const struct ast_term *term);

@@ -30,8 +30,7 @@ print_ref(const struct ast_list *ref, struct buf *out)
 	for (i = 1; i < ref->n; i++) {
 		const struct ast_term *part = ref->items[i];
 
-		if (part->kind == TERM_SCALAR &&
-		    part->scalar.tag == VALUE_STRING &&
+		if (part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING &&
 		    print_is_name(value_str(part->scalar))) {
 			buf_add_byte(out, '.');
 			buf_add_str(out, value_str(part->scalar));
@@ -49,8 +48,7 @@ print_key(const struct ast_list *path, struct buf *out)
 {
 	for (size_t i = 0; i < path->n; i++) {
 		const struct ast_term *part = path->items[i];
-		bool text = part->kind == TERM_SCALAR &&
-		    part->scalar.tag == VALUE_STRING;
+		bool text = part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING;
 
 		buf_add_byte(out, text ? '\xff' : '\xfe');
 		if (text)
@@ -127,8 +125,7 @@ print_template(const struct ast_body *parts, struct buf *out)
 		const struct ast_expr *part = parts->exprs[i];
 
 		if (part->kind == EXPR_TERM && part->n_with == 0 &&
-		    part->term->kind == TERM_SCALAR &&
-		    part->term->scalar.tag == VALUE_STRING) {
+		    part->term->kind == TERM_SCALAR && part->term->scalar.tag == VALUE_STRING) {
 			print_text(part->term->scalar, out);
 			continue;
 		}
@@ -223,8 +220,7 @@ print_some(const struct ast_list *symbols, struct buf *out)
 		print_list(symbols, 0, out);
 		return;
 	}
-	print_list(&(struct ast_list){ first->list.items, first->list.n - 1 },
-	    1, out);
+	print_list(&(struct ast_list){ first->list.items, first->list.n - 1 }, 1, out);
 	buf_add_c(out, " in ");
 	print_term(first->list.items[first->list.n - 1], out);
 }
@@ -252,8 +248,7 @@ is_braced(const struct ast_term *term)
 	if (term->kind == TERM_REF)
 		term = term->list.items[0];
 	return term->kind == TERM_OBJECT || term->kind == TERM_OBJECT_COMP ||
-	    term->kind == TERM_SET_COMP ||
-	    (term->kind == TERM_SET && term->list.n > 0);
+	    term->kind == TERM_SET_COMP || (term->kind == TERM_SET && term->list.n > 0);
 }
 
 /* Returns true if the expression needs parentheses to parse back unchanged: it
@@ -262,8 +257,7 @@ is_braced(const struct ast_term *term)
 static bool
 needs_group(const struct ast_expr *expr, bool joined)
 {
-	return expr->n_with > 0 ||
-	    (joined && (expr->kind == EXPR_AND || expr->kind == EXPR_OR)) ||
+	return expr->n_with > 0 || (joined && (expr->kind == EXPR_AND || expr->kind == EXPR_OR)) ||
 	    (expr->kind == EXPR_TERM && is_braced(expr->term));
 }
 
@@ -284,8 +278,7 @@ print_not(const struct ast_expr *expr, struct buf *out)
 {
 	const struct ast_expr *first = expr->body.exprs[0];
 	bool braces = expr->explicit_body || expr->body.n != 1;
-	bool group = !braces &&
-	    (needs_group(first, true) || first->kind == EXPR_NOT_BODY);
+	bool group = !braces && (needs_group(first, true) || first->kind == EXPR_NOT_BODY);
 
 	buf_add_c(out, braces ? "not {" : group ? "not (" : "not ");
 	print_body(&expr->body, out);
@@ -297,12 +290,10 @@ print_logic(const struct ast_expr *expr, struct buf *out)
 {
 	for (size_t i = 0; i < expr->logic.n; i++) {
 		const struct ast_operand *operand = &expr->logic.operands[i];
-		bool tighter = operand->body.exprs[0]->kind == EXPR_AND &&
-		    expr->kind == EXPR_OR;
+		bool tighter = operand->body.exprs[0]->kind == EXPR_AND && expr->kind == EXPR_OR;
 
 		if (i > 0)
-			buf_add_c(out,
-			    expr->kind == EXPR_AND ? " and " : " or ");
+			buf_add_c(out, expr->kind == EXPR_AND ? " and " : " or ");
 		print_operand(operand, !tighter, out);
 	}
 }
@@ -365,8 +356,9 @@ static void
 print_condition(const struct ast_body *body, struct buf *out)
 {
 	const struct ast_expr *first = body->n > 0 ? body->exprs[0] : NULL;
-	const char *infix = first != NULL && first->kind == EXPR_CALL &&
-	    !first->negated ? infix_operator(&first->call) : NULL;
+	const char *infix = first != NULL && first->kind == EXPR_CALL && !first->negated ?
+	    infix_operator(&first->call) :
+	    NULL;
 	struct ast_body rest = *body;
 
 	buf_add_c(out, " if { ");
@@ -443,8 +435,7 @@ print_module(const struct ast_module *module, struct buf *out)
 		buf_add_c(out, "import ");
 		print_term(module->imports[i].path, out);
 		if (module->imports[i].alias.len != 0)
-			buf_printf(out, " as " STR_FMT,
-			    STR_ARG(module->imports[i].alias));
+			buf_printf(out, " as " STR_FMT, STR_ARG(module->imports[i].alias));
 		buf_add_byte(out, '\n');
 	}
 	for (i = 0; i < module->n_rules; i++) {

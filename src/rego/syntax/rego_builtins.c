@@ -15,13 +15,12 @@ enum {
 static enum builtin_status
 fail_outside_rule(struct builtin_ctx *ctx, const char *name)
 {
-	return builtin_fail(ctx, "the %s function must only be called within "
-	    "the scope of a rule", name);
+	return builtin_fail(ctx, "the %s function must only be called within the scope of a rule",
+	    name);
 }
 
 enum builtin_status
-builtin_rego_metadata_chain(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_rego_metadata_chain(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(args);
 	UNUSED(ret);
@@ -29,8 +28,7 @@ builtin_rego_metadata_chain(struct builtin_ctx *ctx, const struct value *args,
 }
 
 enum builtin_status
-builtin_rego_metadata_rule(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_rego_metadata_rule(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	UNUSED(args);
 	UNUSED(ret);
@@ -56,8 +54,7 @@ syntax_fail(struct builtin_ctx *ctx, const struct rego_errors *errors)
 /* Converts the AST to a value through JSON. The size is unknown in advance, so
  * it is checked while writing and again before parsing. */
 static enum builtin_status
-tree_value(struct builtin_ctx *ctx, const struct ast_module *module,
-    struct value *ret)
+tree_value(struct builtin_ctx *ctx, const struct ast_module *module, struct value *ret)
 {
 	enum { TREE_JSON_FIRST = 8 << 10 }; /* bytes; enough for a few rules */
 	const struct ast_dump_options options = { .max = TREE_JSON_MAX };
@@ -65,19 +62,18 @@ tree_value(struct builtin_ctx *ctx, const struct ast_module *module,
 	enum builtin_status status = BUILTIN_HALT;
 
 	buf_reserve(&json, TREE_JSON_FIRST);
-	if (!ast_dump_json(module, &options, &json) ||
-	    !arena_room(ctx->arena, json.len))
+	if (!ast_dump_json(module, &options, &json) || !arena_room(ctx->arena, json.len))
 		status = builtin_memory_exceeded(ctx);
 	else if (builtin_charge_steps(ctx, json.len))
-		status = builtin_status_from_err(ctx, value_from_json(ctx->arena,
-		    buf_str(&json), &json_limits_default, ret, &ctx->diag));
+		status = builtin_status_from_err(ctx,
+		    value_from_json(ctx->arena, buf_str(&json), &json_limits_default, ret,
+			&ctx->diag));
 	buf_fini(&json);
 	return status;
 }
 
 enum builtin_status
-builtin_rego_parse_module(struct builtin_ctx *ctx, const struct value *args,
-    struct value *ret)
+builtin_rego_parse_module(struct builtin_ctx *ctx, const struct value *args, struct value *ret)
 {
 	struct rego_errors errors = { 0 };
 	enum builtin_status status;
@@ -90,8 +86,7 @@ builtin_rego_parse_module(struct builtin_ctx *ctx, const struct value *args,
 		return builtin_memory_exceeded(ctx);
 	errors.arena = arena_new();
 	file = arena_strndup(errors.arena, args[0].text, args[0].len);
-	if (parse_module(errors.arena, file, value_str(args[1]), REGO_V1,
-	    &module, &errors) != OK) {
+	if (parse_module(errors.arena, file, value_str(args[1]), REGO_V1, &module, &errors) != OK) {
 		status = syntax_fail(ctx, &errors);
 	} else {
 		ast_sort_module(errors.arena, module);

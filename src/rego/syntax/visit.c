@@ -188,8 +188,7 @@ ast_new_expr(struct arena *arena, enum ast_expr_kind kind)
 }
 
 struct str
-ast_numbered_name(struct arena *arena, struct str prefix, unsigned number,
-    struct str suffix)
+ast_numbered_name(struct arena *arena, struct str prefix, unsigned number, struct str suffix)
 {
 	size_t digits = 1, len;
 	char *name;
@@ -260,8 +259,7 @@ copy_expr(struct arena *arena, const struct ast_expr *expr)
 	copy->with = arena_array(arena, expr->n_with, sizeof(copy->with[0]));
 	for (size_t i = 0; i < expr->n_with; i++) {
 		copy->with[i] = expr->with[i];
-		copy->with[i].target = ast_copy_term(arena,
-		    expr->with[i].target);
+		copy->with[i].target = ast_copy_term(arena, expr->with[i].target);
 		copy->with[i].value = ast_copy_term(arena, expr->with[i].value);
 	}
 	return copy;
@@ -299,10 +297,8 @@ ast_copy_term(struct arena *arena, const struct ast_term *term)
 		for (size_t i = 0; i < term->object.n; i++) {
 			const struct ast_pair *pair = &term->object.pairs[i];
 
-			copy->object.pairs[i].key = ast_copy_term(arena,
-			    pair->key);
-			copy->object.pairs[i].val = ast_copy_term(arena,
-			    pair->val);
+			copy->object.pairs[i].key = ast_copy_term(arena, pair->key);
+			copy->object.pairs[i].val = ast_copy_term(arena, pair->val);
 		}
 		break;
 	case TERM_ARRAY_COMP:

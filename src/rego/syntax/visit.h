@@ -57,8 +57,7 @@ ast_is_constant(const struct ast_term *term)
 static inline bool
 ast_is_constant_part(const struct ast_expr *part)
 {
-	return part->kind == EXPR_TERM && part->n_with == 0 &&
-	    part->term->kind == TERM_SCALAR;
+	return part->kind == EXPR_TERM && part->n_with == 0 && part->term->kind == TERM_SCALAR;
 }
 
 /* Returns true for an `and` or `or` expression. */
@@ -97,20 +96,18 @@ struct ast_expr *ast_new_expr(struct arena *arena, enum ast_expr_kind kind);
 
 /* Returns a NUL-terminated variable name in the arena: the prefix, the decimal
  * number and the suffix. */
-struct str ast_numbered_name(struct arena *arena, struct str prefix,
-    unsigned number, struct str suffix);
+struct str ast_numbered_name(struct arena *arena, struct str prefix, unsigned number,
+    struct str suffix);
 
 /* Returns a temporary ref term that borrows `list`. */
 static inline struct ast_term
 ast_ref_from_list(struct ast_list list)
 {
-	return (struct ast_term){ .kind = TERM_REF, .loc = &ast_no_location,
-		.list = list };
+	return (struct ast_term){ .kind = TERM_REF, .loc = &ast_no_location, .list = list };
 }
 
 /* Returns a deep copy that shares nothing a compiler stage may modify. */
-struct ast_term *ast_copy_term(struct arena *arena,
-    const struct ast_term *term);
+struct ast_term *ast_copy_term(struct arena *arena, const struct ast_term *term);
 
 /* Returns a deep copy of a body, like ast_copy_term(). */
 struct ast_body ast_copy_body(struct arena *arena, const struct ast_body *body);

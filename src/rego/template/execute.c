@@ -33,8 +33,7 @@ static PRINTF_LIKE(2, 3) bool fail(struct runner *r, const char *fmt, ...)
 	va_start(ap, fmt);
 	IGNORE_RESULT(vsnprintf(text, sizeof(text), fmt, ap));
 	va_end(ap);
-	r->status = builtin_fail(r->ctx, "template: template: executing "
-	    "\"template\": %s", text);
+	r->status = builtin_fail(r->ctx, "template: template: executing \"template\": %s", text);
 	return false;
 }
 
@@ -73,8 +72,7 @@ from_bool(bool b)
 static bool
 is_string(const struct variable *x)
 {
-	return x->v.tag == VALUE_STRING ||
-	    (value_is_number(x->v) && !x->number);
+	return x->v.tag == VALUE_STRING || (value_is_number(x->v) && !x->number);
 }
 
 static bool
@@ -84,8 +82,7 @@ is_true(const struct variable *x)
 		return value_cmp(x->v, value_int(0)) != 0;
 	if (value_is_number(x->v))
 		return true;
-	return x->v.tag == VALUE_TRUE ||
-	    (x->v.tag >= VALUE_STRING && x->v.len > 0);
+	return x->v.tag == VALUE_TRUE || (x->v.tag >= VALUE_STRING && x->v.len > 0);
 }
 
 static void print_value(struct sink *out, struct value v, bool inner);
@@ -102,8 +99,7 @@ print_collection(struct sink *out, struct value v)
 			print_value(out, v.pairs[i].key, true);
 			sink_byte(out, ':');
 		}
-		print_value(out,
-		    v.tag == VALUE_OBJECT ? v.pairs[i].val : v.items[i], true);
+		print_value(out, v.tag == VALUE_OBJECT ? v.pairs[i].val : v.items[i], true);
 	}
 	sink_byte(out, ']');
 }
@@ -172,37 +168,33 @@ compare(const struct variable *a, const struct variable *b)
 	if (comparison_class(a) != 1)
 		return value_cmp(a->v, b->v);
 	return str_cmp(a->v.tag == VALUE_STRING ? value_str(a->v) :
-	    value_number_text(a->v, scratch_a),
-	    b->v.tag == VALUE_STRING ? value_str(b->v) :
-	    value_number_text(b->v, scratch_b));
+						  value_number_text(a->v, scratch_a),
+	    b->v.tag == VALUE_STRING ? value_str(b->v) : value_number_text(b->v, scratch_b));
 }
 
 static bool
-equals(struct runner *r, const struct variable *a, const struct variable *b,
-    bool *ret)
+equals(struct runner *r, const struct variable *a, const struct variable *b, bool *ret)
 {
 	if (!value_defined(a->v) || !value_defined(b->v)) {
 		*ret = !value_defined(a->v) && !value_defined(b->v);
 		return true;
 	}
 	if (comparison_class(a) == 0 || comparison_class(a) != comparison_class(b))
-		return fail(r, "error calling eq: incompatible types for "
-		    "comparison");
+		return fail(r, "error calling eq: incompatible types for comparison");
 	*ret = compare(a, b) == 0;
 	return true;
 }
 
 static bool
-call_comparison(struct runner *r, struct str name, const struct variable *args,
-    size_t n, struct variable *ret)
+call_comparison(struct runner *r, struct str name, const struct variable *args, size_t n,
+    struct variable *ret)
 {
 	bool equal = false, eq = str_eq_c(name, "eq"), ne = str_eq_c(name, "ne");
 	size_t i;
 	int cmp;
 
 	if (n < 2 || (!eq && n > 2))
-		return fail(r, "wrong number of args for " STR_FMT,
-		    STR_ARG(name));
+		return fail(r, "wrong number of args for " STR_FMT, STR_ARG(name));
 	if (eq || ne) {
 		for (i = 1; i < n && !equal; i++)
 			if (!equals(r, &args[0], &args[i], &equal))
@@ -212,17 +204,16 @@ call_comparison(struct runner *r, struct str name, const struct variable *args,
 	}
 	if (comparison_class(&args[0]) != comparison_class(&args[1]) ||
 	    comparison_class(&args[0]) == 0 || comparison_class(&args[0]) == 2)
-		return fail(r, "error calling " STR_FMT ": incompatible types "
-		    "for comparison", STR_ARG(name));
+		return fail(r, "error calling " STR_FMT ": incompatible types for comparison",
+		    STR_ARG(name));
 	cmp = compare(&args[0], &args[1]);
 	*ret = from_bool(name.p[0] == 'l' ? cmp < 0 + (name.p[1] == 'e') :
-					cmp > 0 - (name.p[1] == 'e'));
+					    cmp > 0 - (name.p[1] == 'e'));
 	return true;
 }
 
 static bool
-call_len(struct runner *r, const struct variable *args, size_t n,
-    struct variable *ret)
+call_len(struct runner *r, const struct variable *args, size_t n, struct variable *ret)
 {
 	char scratch[VALUE_NUMBER_TEXT];
 
@@ -231,8 +222,7 @@ call_len(struct runner *r, const struct variable *args, size_t n,
 	if (args[0].v.tag >= VALUE_STRING)
 		*ret = number(value_int(args[0].v.len));
 	else if (is_string(&args[0]))
-		*ret = number(value_int((int64_t)value_number_text(args[0].v,
-		    scratch).len));
+		*ret = number(value_int((int64_t)value_number_text(args[0].v, scratch).len));
 	else
 		return fail(r, "error calling len: len of that type");
 	return true;
@@ -250,8 +240,7 @@ to_index(struct runner *r, const struct variable *x, size_t len, size_t *ret)
 }
 
 static bool
-call_index(struct runner *r, const struct variable *args, size_t n,
-    struct variable *ret)
+call_index(struct runner *r, const struct variable *args, size_t n, struct variable *ret)
 {
 	struct variable at;
 	const struct value *found;
@@ -263,8 +252,7 @@ call_index(struct runner *r, const struct variable *args, size_t n,
 	for (i = 1; i < n; i++) {
 		if (at.v.tag == VALUE_OBJECT && is_string(&args[i])) {
 			found = value_object_get(at.v, args[i].v);
-			at = found == NULL ? from_data(VALUE_NIL) :
-					     from_data(*found);
+			at = found == NULL ? from_data(VALUE_NIL) : from_data(*found);
 		} else if (at.v.tag == VALUE_ARRAY) {
 			if (!to_index(r, &args[i], at.v.len, &k))
 				return false;
@@ -282,8 +270,7 @@ call_index(struct runner *r, const struct variable *args, size_t n,
 }
 
 static bool
-call_slice(struct runner *r, const struct variable *args, size_t n,
-    struct variable *ret)
+call_slice(struct runner *r, const struct variable *args, size_t n, struct variable *ret)
 {
 	struct value v;
 	size_t from = 0, to;
@@ -299,25 +286,22 @@ call_slice(struct runner *r, const struct variable *args, size_t n,
 		return false;
 	if (from > to)
 		return fail(r, "invalid slice index: %zu > %zu", from, to);
-	*ret = from_data(v.tag == VALUE_ARRAY ?
-	    value_array(v.items + from, to - from) :
-	    value_string(str_from(v.text + from, to - from)));
+	*ret = from_data(v.tag == VALUE_ARRAY ? value_array(v.items + from, to - from) :
+						value_string(str_from(v.text + from, to - from)));
 	return true;
 }
 
 /* Implements print, which adds a space between two non-strings, and println,
  * which always adds one. */
 static bool
-call_print(struct runner *r, bool line, const struct variable *args, size_t n,
-    struct variable *ret)
+call_print(struct runner *r, bool line, const struct variable *args, size_t n, struct variable *ret)
 {
 	struct sink sink;
 	size_t i;
 
 	sink_init(&sink, r->ctx);
 	for (i = 0; i < n; i++) {
-		if (i > 0 &&
-		    (line || (!is_string(&args[i - 1]) && !is_string(&args[i]))))
+		if (i > 0 && (line || (!is_string(&args[i - 1]) && !is_string(&args[i]))))
 			sink_byte(&sink, ' ');
 		print_value(&sink, args[i].v, true);
 	}
@@ -326,16 +310,14 @@ call_print(struct runner *r, bool line, const struct variable *args, size_t n,
 }
 
 static bool
-call_printf(struct runner *r, const struct variable *args, size_t n,
-    struct variable *ret)
+call_printf(struct runner *r, const struct variable *args, size_t n, struct variable *ret)
 {
 	struct format_arg *operands;
 	struct value v;
 
 	if (n == 0 || args[0].v.tag != VALUE_STRING)
 		return fail(r, "wrong type for value; expected string");
-	if (!arena_room(r->ctx->arena, n * sizeof(*operands)) ||
-	    !builtin_charge_steps(r->ctx, n)) {
+	if (!arena_room(r->ctx->arena, n * sizeof(*operands)) || !builtin_charge_steps(r->ctx, n)) {
 		r->status = BUILTIN_HALT;
 		return false;
 	}
@@ -344,8 +326,7 @@ call_printf(struct runner *r, const struct variable *args, size_t n,
 		operands[i - 1] = args[i].number ?
 		    format_arg_from_value(r->ctx, args[i].v) :
 		    (struct format_arg){ .kind = FORMAT_JSON, .v = args[i].v };
-	r->status = format_text(r->ctx, value_str(args[0].v), operands, n - 1,
-	    &v);
+	r->status = format_text(r->ctx, value_str(args[0].v), operands, n - 1, &v);
 	*ret = from_data(v);
 	return r->status == BUILTIN_OK;
 }
@@ -355,13 +336,11 @@ static const char *
 escape_byte(char c, bool html, char scratch[8])
 {
 	static const char special[] = "\"'&<>";
-	static const char *const entities[] = { "&#34;", "&#39;", "&amp;",
-		"&lt;", "&gt;" };
+	static const char *const entities[] = { "&#34;", "&#39;", "&amp;", "&lt;", "&gt;" };
 	const char *at = c == '\0' ? NULL : strchr(special, c);
 
 	if (html)
-		return c == '\0' ? "\xef\xbf\xbd" :
-		    at == NULL ? NULL : entities[at - special];
+		return c == '\0' ? "\xef\xbf\xbd" : at == NULL ? NULL : entities[at - special];
 	if (c == '\\' || c == '\'' || c == '"') {
 		IGNORE_RESULT(snprintf(scratch, 8, "\\%c", c));
 		return scratch;
@@ -373,8 +352,8 @@ escape_byte(char c, bool html, char scratch[8])
 }
 
 static bool
-call_escape(struct runner *r, struct str name, const struct variable *args,
-    size_t n, struct variable *ret)
+call_escape(struct runner *r, struct str name, const struct variable *args, size_t n,
+    struct variable *ret)
 {
 	struct variable text, *shown;
 	struct value encoded;
@@ -390,7 +369,7 @@ call_escape(struct runner *r, struct str name, const struct variable *args,
 	shown = arena_array(r->ctx->arena, n, sizeof(*shown));
 	for (i = 0; i < n; i++)
 		shown[i] = value_defined(args[i].v) ? args[i] :
-		    from_data(value_string_c("<no value>"));
+						      from_data(value_string_c("<no value>"));
 	if (!call_print(r, false, shown, n, &text))
 		return false;
 	if (name.p[0] == 'u') {
@@ -410,8 +389,7 @@ call_escape(struct runner *r, struct str name, const struct variable *args,
 }
 
 static bool
-call(struct runner *r, struct str name, const struct variable *args, size_t n,
-    struct variable *ret)
+call(struct runner *r, struct str name, const struct variable *args, size_t n, struct variable *ret)
 {
 	if (str_eq_c(name, "len"))
 		return call_len(r, args, n, ret);
@@ -436,8 +414,8 @@ call(struct runner *r, struct str name, const struct variable *args, size_t n,
 
 /* -- operands -------------------------------------------------------------- */
 
-static bool evaluate(struct runner *r, const struct pipe *pipe,
-    struct variable dot, struct variable *ret);
+static bool evaluate(struct runner *r, const struct pipe *pipe, struct variable dot,
+    struct variable *ret);
 
 static bool
 get_fields(struct runner *r, const struct operand *o, struct variable *v)
@@ -451,14 +429,12 @@ get_fields(struct runner *r, const struct operand *o, struct variable *v)
 		if (!value_defined(v->v))
 			return true;
 		if (v->v.tag != VALUE_OBJECT)
-			return fail(r,
-			    "can't evaluate field " STR_FMT " in type %s",
-			    STR_ARG(name), value_type_name(v->v));
+			return fail(r, "can't evaluate field " STR_FMT " in type %s", STR_ARG(name),
+			    value_type_name(v->v));
 		found = value_object_get(v->v, value_string(name));
-		if (found != NULL && found->tag == VALUE_NULL &&
-		    i + 1 < o->fields.n)
-			return fail(r, "nil data; no entry for key \"" STR_FMT
-			    "\"", STR_ARG(o->fields.items[i + 1]));
+		if (found != NULL && found->tag == VALUE_NULL && i + 1 < o->fields.n)
+			return fail(r, "nil data; no entry for key \"" STR_FMT "\"",
+			    STR_ARG(o->fields.items[i + 1]));
 		*v = from_data(found == NULL ? VALUE_UNDEF : *found);
 	}
 	return true;
@@ -476,8 +452,7 @@ find_variable(struct runner *r, struct str name)
 }
 
 static bool
-get_operand(struct runner *r, const struct operand *o, struct variable dot,
-    struct variable *ret)
+get_operand(struct runner *r, const struct operand *o, struct variable dot, struct variable *ret)
 {
 	const struct variable *variable;
 
@@ -488,13 +463,11 @@ get_operand(struct runner *r, const struct operand *o, struct variable dot,
 	case OPERAND_VARIABLE:
 		variable = find_variable(r, o->name);
 		if (variable == NULL)
-			return fail(r, "undefined variable \"$" STR_FMT "\"",
-			    STR_ARG(o->name));
+			return fail(r, "undefined variable \"$" STR_FMT "\"", STR_ARG(o->name));
 		*ret = *variable;
 		break;
 	case OPERAND_LITERAL:
-		*ret = value_is_number(o->literal) ? number(o->literal) :
-						     from_data(o->literal);
+		*ret = value_is_number(o->literal) ? number(o->literal) : from_data(o->literal);
 		break;
 	case OPERAND_NIL:
 		*ret = from_data(VALUE_UNDEF);
@@ -511,15 +484,14 @@ get_operand(struct runner *r, const struct operand *o, struct variable dot,
 
 /* Implements `and` and `or` with short-circuit evaluation. */
 static bool
-call_lazily(struct runner *r, const struct command *command,
-    struct variable dot, const struct variable *last, struct variable *ret)
+call_lazily(struct runner *r, const struct command *command, struct variable dot,
+    const struct variable *last, struct variable *ret)
 {
 	bool all = str_eq_c(command->operands.items[0].name, "and");
 	size_t i, n = command->operands.n;
 
 	if (n == 1 && last == NULL)
-		return fail(r, "wrong number of args for %s",
-		    all ? "and" : "or");
+		return fail(r, "wrong number of args for %s", all ? "and" : "or");
 	for (i = 1; i < n; i++) {
 		if (!get_operand(r, &command->operands.items[i], dot, ret))
 			return false;
@@ -533,8 +505,8 @@ call_lazily(struct runner *r, const struct command *command,
 
 /* Runs a command. `last` is the previous command's result in the pipeline, or NULL. */
 static bool
-run_command(struct runner *r, const struct command *command,
-    struct variable dot, const struct variable *last, struct variable *ret)
+run_command(struct runner *r, const struct command *command, struct variable dot,
+    const struct variable *last, struct variable *ret)
 {
 	const struct operand *first = &command->operands.items[0];
 	size_t n = command->operands.n, i, n_args = n - 1 + (last != NULL);
@@ -555,8 +527,7 @@ run_command(struct runner *r, const struct command *command,
 	}
 	args = arena_array(r->ctx->arena, n_args + 1, sizeof(*args));
 	for (i = 1; i < n; i++)
-		if (!get_operand(r, &command->operands.items[i], dot,
-		    &args[i - 1]))
+		if (!get_operand(r, &command->operands.items[i], dot, &args[i - 1]))
 			return false;
 	if (last != NULL)
 		args[n - 1] = *last;
@@ -571,8 +542,7 @@ set_variable(struct runner *r, struct str name, struct variable v)
 }
 
 static bool
-evaluate(struct runner *r, const struct pipe *pipe, struct variable dot,
-    struct variable *ret)
+evaluate(struct runner *r, const struct pipe *pipe, struct variable dot, struct variable *ret)
 {
 	struct variable v = { 0 }, last, *target;
 	size_t i;
@@ -581,13 +551,11 @@ evaluate(struct runner *r, const struct pipe *pipe, struct variable dot,
 		return false;
 	for (i = 0; i < pipe->commands.n; i++) {
 		last = v;
-		if (!run_command(r, &pipe->commands.items[i], dot,
-		    i == 0 ? NULL : &last, &v))
+		if (!run_command(r, &pipe->commands.items[i], dot, i == 0 ? NULL : &last, &v))
 			return false;
 	}
 	for (i = 0; i < pipe->n_variables; i++) {
-		target = pipe->assigns ? find_variable(r, pipe->variables[i]) :
-					 NULL;
+		target = pipe->assigns ? find_variable(r, pipe->variables[i]) : NULL;
 		if (pipe->assigns && target == NULL)
 			return fail(r, "undefined variable: $" STR_FMT,
 			    STR_ARG(pipe->variables[i]));
@@ -605,13 +573,11 @@ evaluate(struct runner *r, const struct pipe *pipe, struct variable dot,
 
 /* -- actions --------------------------------------------------------------- */
 
-static enum flow run_list(struct runner *r, const struct action_list *list,
-    struct variable dot);
+static enum flow run_list(struct runner *r, const struct action_list *list, struct variable dot);
 
 /* Runs one iteration of a range with fresh variables. */
 static enum flow
-run_iteration(struct runner *r, const struct action *a, struct variable key,
-    struct variable item)
+run_iteration(struct runner *r, const struct action *a, struct variable key, struct variable item)
 {
 	size_t mark = r->variables.n;
 	unsigned n = a->pipe->n_variables;
@@ -629,8 +595,7 @@ run_iteration(struct runner *r, const struct action *a, struct variable key,
 }
 
 static enum flow
-run_range(struct runner *r, const struct action *a, struct variable over,
-    struct variable dot)
+run_range(struct runner *r, const struct action *a, struct variable over, struct variable dot)
 {
 	bool count = over.number && over.v.tag == VALUE_INT;
 	enum flow flow = FLOW_NEXT;
@@ -668,8 +633,7 @@ run_template(struct runner *r, const struct action *a, struct variable dot)
 	enum flow flow;
 
 	if (list == NULL) {
-		IGNORE_RESULT(fail(r, "template \"" STR_FMT "\" not defined",
-		    STR_ARG(a->text)));
+		IGNORE_RESULT(fail(r, "template \"" STR_FMT "\" not defined", STR_ARG(a->text)));
 		return FLOW_FAILED;
 	}
 	if (a->pipe != NULL && !evaluate(r, a->pipe, dot, &data))
@@ -727,20 +691,18 @@ run_list(struct runner *r, const struct action_list *list, struct variable dot)
 	size_t i;
 
 	if (++r->depth > TEMPLATE_DEPTH_MAX) {
-		IGNORE_RESULT(fail(r, "exceeded maximum template depth (%d)",
-		    TEMPLATE_DEPTH_MAX));
+		IGNORE_RESULT(fail(r, "exceeded maximum template depth (%d)", TEMPLATE_DEPTH_MAX));
 		return FLOW_FAILED;
 	}
 	for (i = 0; i < list->all.n && flow == FLOW_NEXT; i++)
-		flow = charge_step(r) ? run_action(r, &list->all.items[i], dot) :
-				 FLOW_FAILED;
+		flow = charge_step(r) ? run_action(r, &list->all.items[i], dot) : FLOW_FAILED;
 	r->depth--;
 	return flow;
 }
 
 enum builtin_status
-template_run(struct builtin_ctx *ctx, const struct template *template,
-    struct value data, struct sink *out)
+template_run(struct builtin_ctx *ctx, const struct template *template, struct value data,
+    struct sink *out)
 {
 	struct runner r = { .ctx = ctx, .template = template, .out = out };
 
@@ -764,8 +726,8 @@ read_variables(struct builtin_ctx *ctx, struct value vars, struct value *ret)
 }
 
 enum builtin_status
-builtin_strings_render_template(struct builtin_ctx *ctx,
-    const struct value *args, struct value *ret)
+builtin_strings_render_template(struct builtin_ctx *ctx, const struct value *args,
+    struct value *ret)
 {
 	struct template template = { 0 };
 	struct value text, vars, replace[3];

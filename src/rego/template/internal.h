@@ -65,7 +65,8 @@ struct action {
 	struct action_list body, otherwise;
 };
 
-struct template {
+struct template
+{
 	struct action_list main;
 	struct map named; /* name -> struct action_list, from define */
 };
@@ -79,5 +80,5 @@ enum builtin_status template_parse(struct builtin_ctx *ctx, struct str text,
 void template_fini(struct template *template);
 
 /* Executes a template on `data` and appends the output to `out`. */
-enum builtin_status template_run(struct builtin_ctx *ctx,
-    const struct template *template, struct value data, struct sink *out);
+enum builtin_status template_run(struct builtin_ctx *ctx, const struct template *template,
+    struct value data, struct sink *out);

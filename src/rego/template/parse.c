@@ -28,8 +28,7 @@ static PRINTF_LIKE(2, 3) bool fail(struct parser *p, const char *fmt, ...)
 	va_end(ap);
 	for (i = 0; i < p->at && i < p->text.len; i++)
 		line += p->text.p[i] == '\n';
-	p->status = builtin_fail(p->ctx, "template: template:%zu: %s", line,
-	    text);
+	p->status = builtin_fail(p->ctx, "template: template:%zu: %s", line, text);
 	return false;
 }
 
@@ -37,8 +36,7 @@ static bool
 enter(struct parser *p)
 {
 	if (++p->depth > TEMPLATE_DEPTH_MAX)
-		return fail(p, "nests more than %d levels deep",
-		    TEMPLATE_DEPTH_MAX);
+		return fail(p, "nests more than %d levels deep", TEMPLATE_DEPTH_MAX);
 	return true;
 }
 
@@ -131,9 +129,10 @@ read_escape(struct parser *p, struct buf *out)
 	for (i = 0; i < digits; i++, p->at++) {
 		char h = peek(p);
 
-		rune = rune * 16 + (uint32_t)(h >= '0' && h <= '9' ? h - '0' :
-		    (h | 32) >= 'a' && (h | 32) <= 'f' ? (h | 32) - 'a' + 10 :
-		    1 << 24);
+		rune = rune * 16 +
+		    (uint32_t)(h >= '0' && h <= '9'	       ? h - '0' :
+			    (h | 32) >= 'a' && (h | 32) <= 'f' ? (h | 32) - 'a' + 10 :
+								 1 << 24);
 	}
 	if (digits == 0 || rune > 0x10ffff)
 		return fail(p, "bad escape in string");
@@ -185,9 +184,9 @@ read_prefixed_int(struct str s, struct value *ret)
 		c = s.p[i];
 		if (c == '_')
 			continue;
-		digit = c >= '0' && c <= '9' ? (unsigned)(c - '0') :
-		    (c | 0x20) >= 'a' && (c | 0x20) <= 'f' ?
-		    (unsigned)((c | 0x20) - 'a' + 10) : 16;
+		digit = c >= '0' && c <= '9'		   ? (unsigned)(c - '0') :
+		    (c | 0x20) >= 'a' && (c | 0x20) <= 'f' ? (unsigned)((c | 0x20) - 'a' + 10) :
+							     16;
 		if (digit >= base || n > (INT64_MAX - digit) / base)
 			return false;
 		n = n * base + digit;
@@ -212,8 +211,8 @@ read_char(struct parser *p, struct value *ret)
 		while (p->at < p->end && peek(p) != '\'' && out.len < UTF8_MAX)
 			buf_add_byte(&out, p->text.p[p->at++]);
 	}
-	if (ok && (peek(p) != '\'' || out.len == 0 ||
-		utf8_decode(out.data, out.len, &rune) != out.len))
+	if (ok &&
+	    (peek(p) != '\'' || out.len == 0 || utf8_decode(out.data, out.len, &rune) != out.len))
 		ok = fail(p, "malformed character constant");
 	p->at++;
 	buf_fini(&out);
@@ -227,25 +226,22 @@ read_number(struct parser *p, struct value *ret)
 	size_t from = p->at;
 	struct str text;
 
-	while (p->at < p->end &&
-	    (is_name_byte(peek(p)) || strchr("+-.", peek(p)) != NULL))
+	while (p->at < p->end && (is_name_byte(peek(p)) || strchr("+-.", peek(p)) != NULL))
 		p->at++;
 	text = str_from(p->text.p + from, p->at - from);
 	if (text.len > 0 && text.p[0] == '+')
 		text = str_from(text.p + 1, text.len - 1);
 	if (!read_prefixed_int(text, ret) &&
 	    value_number_parse(p->ctx->arena, text, ret, NULL) != OK)
-		return fail(p, "bad number syntax: \"" STR_FMT "\"",
-		    STR_ARG(text));
+		return fail(p, "bad number syntax: \"" STR_FMT "\"", STR_ARG(text));
 	return true;
 }
 
 static bool
 is_function(struct str name)
 {
-	static const char *const names[] = { "and", "eq", "ge", "gt", "html",
-		"index", "js", "le", "len", "lt", "ne", "not", "or", "print",
-		"printf", "println", "slice", "urlquery" };
+	static const char *const names[] = { "and", "eq", "ge", "gt", "html", "index", "js", "le",
+		"len", "lt", "ne", "not", "or", "print", "printf", "println", "slice", "urlquery" };
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(names); i++)
@@ -265,8 +261,7 @@ read_word(struct parser *p, struct operand *o)
 	}
 	o->kind = str_eq_c(o->name, "nil") ? OPERAND_NIL : OPERAND_FUNCTION;
 	if (o->kind == OPERAND_FUNCTION && !is_function(o->name))
-		return fail(p, "function \"" STR_FMT "\" not defined",
-		    STR_ARG(o->name));
+		return fail(p, "function \"" STR_FMT "\" not defined", STR_ARG(o->name));
 	return true;
 }
 
@@ -312,8 +307,7 @@ read_operand(struct parser *p, struct operand *ret)
 	} else if (c == '(') {
 		p->at++;
 		o.kind = OPERAND_PIPE;
-		ok = enter(p) && read_pipe(p, true, &o.pipe) &&
-		    read_fields(p, &o);
+		ok = enter(p) && read_pipe(p, true, &o.pipe) && read_fields(p, &o);
 		p->depth--;
 	} else if (c == '"' || c == '`') {
 		ok = read_string(p, &o.literal);
@@ -336,16 +330,14 @@ read_command(struct parser *p, struct command *command)
 {
 	struct operand operand;
 
-	for (skip_spaces(p); p->at < p->end && peek(p) != '|' &&
-	    peek(p) != ')'; skip_spaces(p)) {
+	for (skip_spaces(p); p->at < p->end && peek(p) != '|' && peek(p) != ')'; skip_spaces(p)) {
 		if (!read_operand(p, &operand))
 			return false;
 		avec_push(p->ctx->arena, &command->operands, operand);
 	}
 	if (command->operands.n == 0)
 		return fail(p, "missing value for command");
-	if (command->operands.n > 1 &&
-	    command->operands.items[0].kind != OPERAND_FUNCTION)
+	if (command->operands.n > 1 && command->operands.items[0].kind != OPERAND_FUNCTION)
 		return fail(p, "can't give argument to non-function");
 	return true;
 }
@@ -461,8 +453,7 @@ enter_action(struct parser *p)
 {
 	if (!find_end(p))
 		return false;
-	if (p->end > p->at + 1 && p->text.p[p->end - 1] == '-' &&
-	    is_space(p->text.p[p->end - 2])) {
+	if (p->end > p->at + 1 && p->text.p[p->end - 1] == '-' && is_space(p->text.p[p->end - 2])) {
 		p->trim = true;
 		p->end--;
 	}
@@ -481,8 +472,7 @@ finish_action(struct parser *p)
 	leave_action(p);
 }
 
-static bool read_list(struct parser *p, struct action_list *list,
-    enum ending *ret);
+static bool read_list(struct parser *p, struct action_list *list, enum ending *ret);
 
 /* Parses the pipeline and body of if, with or range. `else if` starts a nested
  * action that shares the {{end}}. */
@@ -505,7 +495,8 @@ read_block(struct parser *p, enum action_kind kind, struct action *ret)
 		skip_spaces(p);
 		if (kind != ACTION_RANGE && p->at < p->end) {
 			kind = consume_keyword(p, "if") ? ACTION_IF :
-			    consume_keyword(p, "with") ? ACTION_WITH : ACTION_TEXT;
+			    consume_keyword(p, "with")	? ACTION_WITH :
+							  ACTION_TEXT;
 			if (kind == ACTION_TEXT)
 				return fail(p, "unexpected text after else");
 			if (!read_block(p, kind, &inner))
@@ -521,8 +512,7 @@ read_block(struct parser *p, enum action_kind kind, struct action *ret)
 		}
 	}
 	if (ending != ENDING_END)
-		return fail(p, ending == ENDING_EOF ? "unexpected EOF" :
-						      "unexpected {{else}}");
+		return fail(p, ending == ENDING_EOF ? "unexpected EOF" : "unexpected {{else}}");
 	p->depth--;
 	*ret = action;
 	return true;
@@ -552,8 +542,7 @@ read_define(struct parser *p)
 
 	skip_spaces(p);
 	if ((peek(p) != '"' && peek(p) != '`') || !read_string(p, &name))
-		return p->status != BUILTIN_OK ||
-		    fail(p, "unexpected token in define clause");
+		return p->status != BUILTIN_OK || fail(p, "unexpected token in define clause");
 	return read_named(p, name);
 }
 
@@ -656,8 +645,7 @@ read_action(struct parser *p, struct action_list *list, enum ending *ret_ending)
 static bool
 read_text(struct parser *p, struct action_list *list)
 {
-	ptrdiff_t open = p->at < p->text.len ? str_find(p->text, STR("{{"),
-	    p->at) : -1;
+	ptrdiff_t open = p->at < p->text.len ? str_find(p->text, STR("{{"), p->at) : -1;
 	size_t end = open < 0 ? p->text.len : (size_t)open, to = end;
 	struct action action = { .kind = ACTION_TEXT };
 
@@ -707,8 +695,7 @@ read_list(struct parser *p, struct action_list *list, enum ending *ret)
 }
 
 enum builtin_status
-template_parse(struct builtin_ctx *ctx, struct str text,
-    struct template *template)
+template_parse(struct builtin_ctx *ctx, struct str text, struct template *template)
 {
 	struct parser p = { .ctx = ctx, .template = template, .text = text };
 	enum ending ending;
@@ -717,8 +704,8 @@ template_parse(struct builtin_ctx *ctx, struct str text,
 		return builtin_memory_exceeded(ctx);
 	if (!read_list(&p, &template->main, &ending))
 		return p.status;
-	if (ending != ENDING_EOF && !fail(&p, "unexpected {{%s}}",
-	    ending == ENDING_END ? "end" : "else"))
+	if (ending != ENDING_EOF &&
+	    !fail(&p, "unexpected {{%s}}", ending == ENDING_END ? "end" : "else"))
 		return p.status;
 	return BUILTIN_OK;
 }

@@ -7,9 +7,8 @@
 #include "rego/tool/result_format.h"
 
 enum err
-tool_dump_ast(const struct rego_source *source,
-    const struct tool_ast_options *options, struct buf *out,
-    struct rego_errors *errors)
+tool_dump_ast(const struct rego_source *source, const struct tool_ast_options *options,
+    struct buf *out, struct rego_errors *errors)
 {
 	const struct ast_dump_options show = { .locations = options->locations,
 		.no_comments = options->no_comments };
@@ -17,8 +16,8 @@ tool_dump_ast(const struct rego_source *source,
 	struct buf json = { 0 };
 	enum err e;
 
-	e = parse_annotated(errors->arena, source->file, source->text,
-	    source->version, &module, errors);
+	e = parse_annotated(errors->arena, source->file, source->text, source->version, &module,
+	    errors);
 	if (e != OK)
 		return e;
 	ast_sort_module(errors->arena, module);

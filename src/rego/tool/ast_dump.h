@@ -13,5 +13,4 @@ struct tool_ast_options {
 /* Parses the source, including annotations, and appends its AST. Returns
  * ERR_SYNTAX and fills `errors` on failure. */
 MUST_CHECK enum err tool_dump_ast(const struct rego_source *source,
-    const struct tool_ast_options *options, struct buf *out,
-    struct rego_errors *errors);
+    const struct tool_ast_options *options, struct buf *out, struct rego_errors *errors);

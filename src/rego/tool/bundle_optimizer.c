@@ -53,8 +53,7 @@ drop_edit_at(struct optimizer *o, const struct ast_loc *loc)
 	for (size_t i = 0; i < o->n_edits && loc->file != NULL; i++) {
 		struct applied_edit *applied = &o->edits[i];
 
-		if (applied->dropped ||
-		    strcmp(applied->edit->file, loc->file) != 0 ||
+		if (applied->dropped || strcmp(applied->edit->file, loc->file) != 0 ||
 		    loc->offset < applied->start || loc->offset >= applied->end)
 			continue;
 		applied->dropped = found = true;
@@ -98,8 +97,7 @@ try_compile(struct optimizer *o, const struct rego_options *options)
 
 static MUST_CHECK enum err
 find_edits(struct optimizer *o, const struct rego_policy *policy,
-    const struct tool_optimize_options *options, struct partial_edits *ret,
-    struct diag *diag)
+    const struct tool_optimize_options *options, struct partial_edits *ret, struct diag *diag)
 {
 	struct ast_term input = { .kind = TERM_VAR, .var = STR("input") };
 	struct ast_term *head = &input;
@@ -111,12 +109,11 @@ find_edits(struct optimizer *o, const struct rego_policy *policy,
 		.enumerates = options->level > 1,
 		.roots = options->roots };
 	const char *missing;
-	enum err e = rego_policy_optimize(policy, &partial, options->entries,
-	    options->n_entries, o->arena, ret, &missing);
+	enum err e = rego_policy_optimize(policy, &partial, options->entries, options->n_entries,
+	    o->arena, ret, &missing);
 
 	if (e == ERR_NOTFOUND)
-		return err_set(diag, ERR_REFUSED, "undefined entrypoint %s",
-		    missing);
+		return err_set(diag, ERR_REFUSED, "undefined entrypoint %s", missing);
 	if (e != OK)
 		return err_set(diag, ERR_REFUSED,
 		    "bundle optimizations require at least one entrypoint");
@@ -125,8 +122,7 @@ find_edits(struct optimizer *o, const struct rego_policy *policy,
 
 enum err
 tool_optimize(struct arena *arena, struct rego_source *sources, size_t n,
-    const struct tool_optimize_options *options, struct rego_errors *errors,
-    struct diag *diag)
+    const struct tool_optimize_options *options, struct rego_errors *errors, struct diag *diag)
 {
 	struct optimizer o = { .arena = arena, .before = sources, .n = n };
 	struct partial_edits edits;

@@ -32,8 +32,7 @@ add(struct fields *f, const char *name, struct value v)
 static struct value
 object(struct arena *arena, const struct fields *f)
 {
-	return value_object_from(arena_memdup(arena, f->pairs,
-				     f->n * sizeof(f->pairs[0])), f->n);
+	return value_object_from(arena_memdup(arena, f->pairs, f->n * sizeof(f->pairs[0])), f->n);
 }
 
 static struct value type_value(struct arena *arena, const struct type *t);
@@ -79,8 +78,7 @@ arg_value(struct arena *arena, const struct type_arg *arg, bool names)
 
 	if (!names || arg->name.len == 0)
 		return v;
-	return value_object_with(arena, v, value_string_c("name"),
-	    value_string(arg->name));
+	return value_object_with(arena, v, value_string_c("name"), value_string(arg->name));
 }
 
 static struct value
@@ -107,8 +105,8 @@ function_value(struct arena *arena, const struct type *t, bool names)
 static struct value
 type_value(struct arena *arena, const struct type *t)
 {
-	static const char *const names[] = { "null", "boolean", "number",
-		"string", "array", "object", "set", "any", "function", "any" };
+	static const char *const names[] = { "null", "boolean", "number", "string", "array",
+		"object", "set", "any", "function", "any" };
 	struct fields f = { .n = 0 };
 
 	if (t == NULL)
@@ -148,8 +146,7 @@ builtin_value(struct arena *arena, const struct builtin *b, bool names)
 	struct value_pair *pairs = arena_array(arena, 8, sizeof(*pairs));
 	size_t n = 0;
 
-#define ADD(name, v) \
-	(pairs[n++] = (struct value_pair){ value_string_c(name), (v) })
+#define ADD(name, v) (pairs[n++] = (struct value_pair){ value_string_c(name), (v) })
 	ADD("name", value_string_c(b->name));
 	if (names && (b->flags & BUILTIN_DEPRECATED) == 0)
 		ADD("description", value_string_c(b->help));
@@ -168,16 +165,14 @@ builtin_value(struct arena *arena, const struct builtin *b, bool names)
 
 /* -- serialization -- */
 
-static void write_list(struct value list, const char *const *keys,
-    struct buf *out);
+static void write_list(struct value list, const char *const *keys, struct buf *out);
 
 /* Writes the listed keys of an object, in the order of the list. Any other
  * value is written unchanged. */
 static void
 write_ordered(struct value v, const char *const *keys, struct buf *out)
 {
-	static const char *const abi_keys[] = { "version", "minor_version",
-		NULL };
+	static const char *const abi_keys[] = { "version", "minor_version", NULL };
 	bool has_members = false;
 
 	if (v.tag != VALUE_OBJECT) {
@@ -191,8 +186,7 @@ write_ordered(struct value v, const char *const *keys, struct buf *out)
 		if (field == NULL || field->tag == VALUE_NULL)
 			continue;
 		buf_printf(out, "%s\"%s\":", has_members ? "," : "", *keys);
-		if (strcmp(*keys, "wasm_abi_versions") == 0 &&
-		    field->tag == VALUE_ARRAY)
+		if (strcmp(*keys, "wasm_abi_versions") == 0 && field->tag == VALUE_ARRAY)
 			write_list(*field, abi_keys, out);
 		else
 			value_to_json(*field, JSON_HTML_ESCAPE, out);
@@ -217,14 +211,12 @@ write_list(struct value list, const char *const *keys, struct buf *out)
 static void
 write_capabilities(struct value v, struct buf *out)
 {
-	static const char *const builtin_keys[] = { "name", "description",
-		"categories", "decl", "infix", "relation", "deprecated",
-		"nondeterministic", NULL };
-	static const char *const keys[] = { "future_keywords",
-		"wasm_abi_versions", "features", "allow_net", NULL };
+	static const char *const builtin_keys[] = { "name", "description", "categories", "decl",
+		"infix", "relation", "deprecated", "nondeterministic", NULL };
+	static const char *const keys[] = { "future_keywords", "wasm_abi_versions", "features",
+		"allow_net", NULL };
 	const struct value *builtins = value_object_get_c(v, "builtins");
-	bool has_builtins = builtins != NULL && builtins->tag == VALUE_ARRAY &&
-	    builtins->len > 0;
+	bool has_builtins = builtins != NULL && builtins->tag == VALUE_ARRAY && builtins->len > 0;
 	struct buf rest = { 0 };
 
 	buf_add_byte(out, '{');
@@ -267,14 +259,14 @@ string_array(struct arena *arena, const char *const *list)
 void
 tool_capabilities(enum rego_version version, struct buf *out)
 {
-	static const char *const v0_keywords[] = { "and", "contains", "every",
-		"if", "in", "not", "or", NULL };
+	static const char *const v0_keywords[] = { "and", "contains", "every", "if", "in", "not",
+		"or", NULL };
 	static const char *const words[] = { "and", "not", "or", NULL };
-	static const char *const v0_features[] = { "keywords_in_refs",
-		"rego_v1", "rego_v1_import", "rego_v2", "rego_v2_import",
-		"rule_head_ref_string_prefixes", "rule_head_refs", NULL };
-	static const char *const features[] = { "keywords_in_refs", "rego_v1",
-		"rego_v2", "rego_v2_import", "template_strings", NULL };
+	static const char *const v0_features[] = { "keywords_in_refs", "rego_v1", "rego_v1_import",
+		"rego_v2", "rego_v2_import", "rule_head_ref_string_prefixes", "rule_head_refs",
+		NULL };
+	static const char *const features[] = { "keywords_in_refs", "rego_v1", "rego_v2",
+		"rego_v2_import", "template_strings", NULL };
 	struct arena *arena = arena_new();
 	struct fields f = { .n = 0 };
 	struct value *items;
@@ -285,10 +277,8 @@ tool_capabilities(enum rego_version version, struct buf *out)
 	for (size_t i = 0; i < n; i++)
 		items[i] = builtin_value(arena, &all[i], true);
 	add(&f, "builtins", value_array(items, n));
-	add(&f, "future_keywords",
-	    string_array(arena, version == REGO_V0 ? v0_keywords : words));
-	add(&f, "features",
-	    string_array(arena, version == REGO_V0 ? v0_features : features));
+	add(&f, "future_keywords", string_array(arena, version == REGO_V0 ? v0_keywords : words));
+	add(&f, "features", string_array(arena, version == REGO_V0 ? v0_features : features));
 	write_indented(object(arena, &f), out);
 	arena_free(arena);
 }
@@ -297,7 +287,7 @@ tool_capabilities(enum rego_version version, struct buf *out)
 
 enum { OLDEST = 17, LAST_OF_0 = 70 }; /* 0.17 and 0.70, encoded by version_number() */
 
-#define VERSION_NUMBER(major, minor) ((major) * 1000 + (minor))
+#define VERSION_NUMBER(major, minor) ((major)*1000 + (minor))
 
 /* Encodes "v1.12.3" as 1012. Returns -1 if the text is not a version. */
 static long
@@ -312,8 +302,7 @@ version_number(const char *text)
 	if (*end != '.' || major > 1000)
 		return -1;
 	minor = strtol(end + 1, &end, 10);
-	return *end != '.' || minor < 0 || minor >= 1000 ? -1 :
-	    VERSION_NUMBER(major, minor);
+	return *end != '.' || minor < 0 || minor >= 1000 ? -1 : VERSION_NUMBER(major, minor);
 }
 
 void
@@ -322,7 +311,7 @@ tool_capabilities_versions(struct buf *out)
 	long newest = version_number(TOOL_CAPABILITIES_VERSION);
 
 	for (long number = OLDEST; number <= newest;
-	    number = number == LAST_OF_0 ? VERSION_NUMBER(1, 0) : number + 1)
+	     number = number == LAST_OF_0 ? VERSION_NUMBER(1, 0) : number + 1)
 		buf_printf(out, "v%ld.%ld.0\n", number / VERSION_NUMBER(1, 0),
 		    number % VERSION_NUMBER(1, 0));
 	if (!str_ends_with(STR(TOOL_CAPABILITIES_VERSION), STR(".0")))
@@ -388,15 +377,12 @@ tool_capabilities_for_release(const char *version, struct buf *out)
 	arena = arena_new();
 	items = arena_array(arena, n, sizeof(*items));
 	for (size_t i = 0; i < n; i++)
-		if ((all[i].flags & BUILTIN_HOST) == 0 &&
-		    builtin_exists_in(all[i].name, number))
+		if ((all[i].flags & BUILTIN_HOST) == 0 && builtin_exists_in(all[i].name, number))
 			items[n_available++] = builtin_value(arena, &all[i], true);
-	while (language + 1 < ARRAY_LEN(languages) &&
-	    languages[language + 1].since <= number)
+	while (language + 1 < ARRAY_LEN(languages) && languages[language + 1].since <= number)
 		language++;
 	add(&f, "builtins", value_array(items, n_available));
-	add(&f, "future_keywords",
-	    split_words(arena, languages[language].keywords));
+	add(&f, "future_keywords", split_words(arena, languages[language].keywords));
 	add(&f, "features", split_words(arena, languages[language].features));
 	write_indented(object(arena, &f), out);
 	arena_free(arena);
@@ -404,18 +390,15 @@ tool_capabilities_for_release(const char *version, struct buf *out)
 }
 
 enum err
-tool_capabilities_file(struct arena *arena, struct str text, struct buf *out,
-    struct diag *diag)
+tool_capabilities_file(struct arena *arena, struct str text, struct buf *out, struct diag *diag)
 {
 	struct value v;
-	enum err e = value_from_json(arena, text, &json_limits_default, &v,
-	    diag);
+	enum err e = value_from_json(arena, text, &json_limits_default, &v, diag);
 
 	if (e != OK)
 		return e;
 	if (v.tag != VALUE_OBJECT)
-		return err_set(diag, ERR_SYNTAX, "invalid capabilities: "
-		    "expected a JSON object");
+		return err_set(diag, ERR_SYNTAX, "invalid capabilities: expected a JSON object");
 	write_indented(v, out);
 	return OK;
 }
@@ -451,13 +434,11 @@ require_operator(struct requirements *required, const struct ast_term *op)
 			buf_add_byte(&name, '.');
 		if (part->kind == TERM_VAR)
 			buf_add_str(&name, part->var);
-		else if (part->kind == TERM_SCALAR &&
-		    part->scalar.tag == VALUE_STRING)
+		else if (part->kind == TERM_SCALAR && part->scalar.tag == VALUE_STRING)
 			buf_add_str(&name, value_str(part->scalar));
 	}
 	if (!required->before_compile || strcmp(buf_cstr(&name), "equal") == 0 ||
-	    strcmp(buf_cstr(&name), "assign") == 0 ||
-	    strcmp(buf_cstr(&name), "print") == 0)
+	    strcmp(buf_cstr(&name), "assign") == 0 || strcmp(buf_cstr(&name), "print") == 0)
 		require_builtin(required, buf_cstr(&name));
 	buf_fini(&name);
 }
@@ -481,8 +462,7 @@ scan_term(struct ast_visitor *visitor, struct ast_term *term)
 static void
 scan_modules(struct requirements *required, struct ast_module **modules, size_t n)
 {
-	struct ast_visitor visitor = { .expr = scan_expr, .term = scan_term,
-		.ctx = required };
+	struct ast_visitor visitor = { .expr = scan_expr, .term = scan_term, .ctx = required };
 
 	for (size_t m = 0; m < n; m++) {
 		for (size_t i = 0; i < modules[m]->n_rules; i++) {
@@ -497,13 +477,10 @@ scan_modules(struct requirements *required, struct ast_module **modules, size_t 
 /* Marks the keywords that an import requires: x for "future.keywords.x", or all
  * version 0 keywords for "future.keywords". */
 static void
-require_keywords(const struct ast_import *import, enum rego_version version,
-    bool *ret_keywords)
+require_keywords(const struct ast_import *import, enum rego_version version, bool *ret_keywords)
 {
-	static const char *const words[] = { "and", "contains", "every", "if",
-		"in", "not", "or" };
-	static const bool is_old[] = { false, true, true, true, true, false,
-		false };
+	static const char *const words[] = { "and", "contains", "every", "if", "in", "not", "or" };
+	static const bool is_old[] = { false, true, true, true, true, false, false };
 	const struct ast_list *path = &import->path->list;
 
 	if (!str_eq_c(path->items[0]->var, "future"))
@@ -512,19 +489,17 @@ require_keywords(const struct ast_import *import, enum rego_version version,
 		bool old = is_old[i];
 
 		if (path->n == 2 ? old && version == REGO_V0 :
-			(!old || version == REGO_V0) &&
-			    str_eq_c(value_str(path->items[2]->scalar),
-				words[i]))
+				   (!old || version == REGO_V0) &&
+			    str_eq_c(value_str(path->items[2]->scalar), words[i]))
 			ret_keywords[i] = true;
 	}
 }
 
 enum { FEATURES = 7, KEYWORDS = 7 };
-static const char *const keyword_names[KEYWORDS] = { "and", "contains", "every",
-	"if", "in", "not", "or" };
-static const char *const feature_names[FEATURES] = { "rego_v1",
-	"rego_v1_import", "rego_v2", "rego_v2_import",
-	"rule_head_ref_string_prefixes", "rule_head_refs", "template_strings" };
+static const char *const keyword_names[KEYWORDS] = { "and", "contains", "every", "if", "in", "not",
+	"or" };
+static const char *const feature_names[FEATURES] = { "rego_v1", "rego_v1_import", "rego_v2",
+	"rego_v2_import", "rule_head_ref_string_prefixes", "rule_head_refs", "template_strings" };
 
 static void
 require_head_features(const struct ast_module *module, bool *features)
@@ -541,8 +516,8 @@ require_head_features(const struct ast_module *module, bool *features)
 }
 
 static void
-require_language_features(const struct ast_module *module,
-    enum rego_version version, bool *features, bool *ret_keywords)
+require_language_features(const struct ast_module *module, enum rego_version version,
+    bool *features, bool *ret_keywords)
 {
 	for (size_t i = 0; i < module->n_imports; i++) {
 		const struct ast_list *path = &module->imports[i].path->list;
@@ -564,8 +539,7 @@ require_language_features(const struct ast_module *module,
 }
 
 static struct value
-select_names(struct arena *arena, const char *const *names, const bool *wanted,
-    size_t n)
+select_names(struct arena *arena, const char *const *names, const bool *wanted, size_t n)
 {
 	struct value *items = arena_array(arena, n, sizeof(*items));
 	size_t used = 0;
@@ -577,8 +551,7 @@ select_names(struct arena *arena, const char *const *names, const bool *wanted,
 }
 
 static void
-write_required(struct requirements *required, bool *features, const bool *words,
-    struct buf *out)
+write_required(struct requirements *required, bool *features, const bool *words, struct buf *out)
 {
 	struct fields f = { .n = 0 };
 	struct value *items, list;
@@ -589,8 +562,7 @@ write_required(struct requirements *required, bool *features, const bool *words,
 	for (size_t i = 0; i < n; i++) {
 		if (!required->builtins[i])
 			continue;
-		features[6] |= strcmp(all[i].name,
-		    "internal.template_string") == 0;
+		features[6] |= strcmp(all[i].name, "internal.template_string") == 0;
 		items[used++] = builtin_value(required->arena, &all[i], false);
 	}
 	add(&f, "builtins", value_array(items, used));
@@ -604,16 +576,13 @@ write_required(struct requirements *required, bool *features, const bool *words,
 }
 
 enum err
-tool_required_capabilities(const struct rego_source *sources, size_t n,
-    struct buf *out, struct rego_errors *errors)
+tool_required_capabilities(const struct rego_source *sources, size_t n, struct buf *out,
+    struct rego_errors *errors)
 {
-	static const struct rego_options options = { .host = true,
-		.partial = true };
-	struct requirements required = { .arena = errors->arena,
-		.before_compile = true };
+	static const struct rego_options options = { .host = true, .partial = true };
+	struct requirements required = { .arena = errors->arena, .before_compile = true };
 	bool features[FEATURES] = { false }, words[KEYWORDS] = { false };
-	struct ast_module **modules = arena_array(errors->arena, n,
-	    sizeof(*modules));
+	struct ast_module **modules = arena_array(errors->arena, n, sizeof(*modules));
 	struct compiled *compiled;
 	size_t n_builtins;
 	enum err e = OK;
@@ -621,19 +590,16 @@ tool_required_capabilities(const struct rego_source *sources, size_t n,
 	IGNORE_RESULT(builtin_all(&n_builtins));
 	required.builtins = arena_zalloc(errors->arena, n_builtins);
 	for (size_t i = 0; i < n; i++) {
-		if (parse_annotated(errors->arena, sources[i].file,
-		    sources[i].text, sources[i].version, &modules[i],
-		    errors) != OK)
+		if (parse_annotated(errors->arena, sources[i].file, sources[i].text,
+			sources[i].version, &modules[i], errors) != OK)
 			e = ERR_SYNTAX;
 		else
-			require_language_features(modules[i],
-			    sources[i].version, features, words);
+			require_language_features(modules[i], sources[i].version, features, words);
 	}
 	if (e != OK)
 		return e;
 	scan_modules(&required, modules, n);
-	e = compile_modules(errors->arena, modules, n, &options, &compiled,
-	    errors);
+	e = compile_modules(errors->arena, modules, n, &options, &compiled, errors);
 	if (e != OK)
 		return e;
 	required.before_compile = false;

@@ -21,11 +21,10 @@ bool tool_capabilities_for_release(const char *version, struct buf *out);
 void tool_capabilities_versions(struct buf *out);
 /* Parses a capabilities file and appends it in the format of
  * tool_capabilities(). Fails if the text is not a JSON object. */
-MUST_CHECK enum err tool_capabilities_file(struct arena *arena, struct str text,
-    struct buf *out, struct diag *diag);
+MUST_CHECK enum err tool_capabilities_file(struct arena *arena, struct str text, struct buf *out,
+    struct diag *diag);
 
 /* Compiles the sources and appends the capabilities that they require, as
  * compact JSON. Returns ERR_SYNTAX and fills `errors` if they do not compile. */
-MUST_CHECK enum err
-tool_required_capabilities(const struct rego_source *sources, size_t n,
+MUST_CHECK enum err tool_required_capabilities(const struct rego_source *sources, size_t n,
     struct buf *out, struct rego_errors *errors);

@@ -19,8 +19,7 @@ struct cover_ranges {
 	struct map seen; /* deduplicates the list; the keys are in the arena */
 };
 
-static const char *const kind_names[COVER__PASSES] = { "", "index_excluded",
-	"early_exit" };
+static const char *const kind_names[COVER__PASSES] = { "", "index_excluded", "early_exit" };
 
 /* -- ranges --------------------------------------------------------------- */
 
@@ -60,8 +59,7 @@ static bool
 contains(const struct range *a, const struct range *b)
 {
 	return (a->row < b->row || (a->row == b->row && a->col <= b->col)) &&
-	    (a->end_row > b->end_row ||
-		(a->end_row == b->end_row && a->end_col >= b->end_col));
+	    (a->end_row > b->end_row || (a->end_row == b->end_row && a->end_col >= b->end_col));
 }
 
 static bool
@@ -74,8 +72,7 @@ is_covered(const struct cover_ranges *ranges, const struct range *range)
 }
 
 static void
-add_range(struct arena *arena, struct cover_ranges *ranges,
-    const struct range *range)
+add_range(struct arena *arena, struct cover_ranges *ranges, const struct range *range)
 {
 	struct str key = str_from((const char *)range, 4 * sizeof(unsigned));
 
@@ -115,8 +112,7 @@ on_event(void *ctx, const struct trace_event *event)
 	if (loc == NULL || loc->file == NULL || loc->file[0] == '\0')
 		return;
 	range = range_from_loc(loc);
-	add_range(set->cover->arena,
-	    get_file_ranges(set->cover, &set->files, loc->file), &range);
+	add_range(set->cover->arena, get_file_ranges(set->cover, &set->files, loc->file), &range);
 }
 
 void
@@ -153,21 +149,19 @@ cover_fini(struct cover *cover)
 }
 
 enum err
-cover_select_passes(struct cover *cover, const char *const *names, size_t n,
-    struct diag *diag)
+cover_select_passes(struct cover *cover, const char *const *names, size_t n, struct diag *diag)
 {
 	bool wanted[COVER__PASSES] = { true };
 
 	for (size_t i = 0; i < n; i++) {
 		size_t k = 1;
 
-		while (k < COVER__PASSES &&
-		    strcmp(kind_names[k], names[i]) != 0)
+		while (k < COVER__PASSES && strcmp(kind_names[k], names[i]) != 0)
 			k++;
 		if (k == COVER__PASSES)
-			return err_set(diag, ERR_INVAL, "invalid "
-			    "--coverage-runs value \"%s\" (expected \"%s\" or "
-			    "\"%s\")", names[i], kind_names[1], kind_names[2]);
+			return err_set(diag, ERR_INVAL,
+			    "invalid --coverage-runs value \"%s\" (expected \"%s\" or \"%s\")",
+			    names[i], kind_names[1], kind_names[2]);
 		wanted[k] = true;
 	}
 	memcpy(cover->enabled, wanted, sizeof(wanted));
@@ -194,8 +188,7 @@ add_missing(struct walk *walk, const struct ast_loc *loc)
 		return;
 	for (size_t i = 1; i < COVER__PASSES; i++)
 		if (walk->cover->enabled[i] &&
-		    is_covered(map_get(&walk->cover->sets[i].files,
-			str_from_c(loc->file)), &range))
+		    is_covered(map_get(&walk->cover->sets[i].files, str_from_c(loc->file)), &range))
 			range.kinds |= 1u << i;
 	add_range(walk->cover->arena, walk->missing, &range);
 }
@@ -233,21 +226,19 @@ add_ranges(struct cover_ranges *ranges, const char *name, struct buf *out)
 
 	if (ranges->list.n == 0)
 		return 0;
-	qsort(ranges->list.items, ranges->list.n, sizeof(*ranges->list.items),
-	    range_cmp);
-	buf_printf(out, "%s\"%s\":[", out->data[out->len - 1] == '{' ? "" : ",",
-	    name);
+	qsort(ranges->list.items, ranges->list.n, sizeof(*ranges->list.items), range_cmp);
+	buf_printf(out, "%s\"%s\":[", out->data[out->len - 1] == '{' ? "" : ",", name);
 	for (size_t i = 0; i < ranges->list.n; i++) {
 		const struct range *r = &ranges->list.items[i];
 		unsigned from = MAX(r->row, last + 1);
 
-		buf_printf(out, "%s{\"start\":{\"row\":%u,\"col\":%u},"
-		    "\"end\":{\"row\":%u,\"col\":%u}", i > 0 ? "," : "",
-		    r->row, r->col, r->end_row, r->end_col);
+		buf_printf(out,
+		    "%s{\"start\":{\"row\":%u,\"col\":%u},"
+		    "\"end\":{\"row\":%u,\"col\":%u}",
+		    i > 0 ? "," : "", r->row, r->col, r->end_row, r->end_col);
 		if (r->kinds != 0)
 			buf_printf(out, ",\"kinds\":[%s%s%s]",
-			    r->kinds & 2 ? "\"index_excluded\"" : "",
-			    r->kinds == 6 ? "," : "",
+			    r->kinds & 2 ? "\"index_excluded\"" : "", r->kinds == 6 ? "," : "",
 			    r->kinds & 4 ? "\"early_exit\"" : "");
 		buf_add_byte(out, '}');
 		if (r->end_row >= from)
@@ -265,8 +256,7 @@ add_lines(const struct cover_ranges *missing, struct buf *out)
 	unsigned from = 0, to = 0;
 
 	for (size_t i = 0; i <= missing->list.n; i++) {
-		const struct range *r = i < missing->list.n ?
-		    &missing->list.items[i] : NULL;
+		const struct range *r = i < missing->list.n ? &missing->list.items[i] : NULL;
 
 		if (r != NULL && from != 0 && r->row <= to + 1) {
 			to = MAX(to, r->end_row);
@@ -275,8 +265,7 @@ add_lines(const struct cover_ranges *missing, struct buf *out)
 		if (from != 0 && from == to)
 			buf_printf(out, "\n\t%s:%u", missing->file, from);
 		else if (from != 0)
-			buf_printf(out, "\n\t%s:%u-%u", missing->file, from,
-			    to);
+			buf_printf(out, "\n\t%s:%u-%u", missing->file, from, to);
 		if (r != NULL)
 			from = r->row, to = r->end_row;
 	}
@@ -321,33 +310,30 @@ add_counts(struct counts counts, bool zeroes, struct buf *out)
 }
 
 static struct counts
-report_file(struct cover *cover, const struct rego_source *source,
-    struct buf *json, struct buf *missing)
+report_file(struct cover *cover, const struct rego_source *source, struct buf *json,
+    struct buf *missing)
 {
 	struct map *files = &cover->sets[COVER_PLAIN].files;
 	struct walk walk = { .cover = cover,
 		.covered = get_file_ranges(cover, files, source->file),
-		.missing = arena_zalloc(cover->arena,
-		    sizeof(struct cover_ranges)) };
-	struct ast_visitor visitor = { .term = walk_term, .expr = walk_expr,
-		.ctx = &walk };
+		.missing = arena_zalloc(cover->arena, sizeof(struct cover_ranges)) };
+	struct ast_visitor visitor = { .term = walk_term, .expr = walk_expr, .ctx = &walk };
 	struct rego_errors errors = { .arena = cover->arena };
 	struct ast_module *module;
 	struct counts counts;
 
 	walk.missing->file = source->file;
-	if (parse_module(cover->arena, source->file, source->text,
-	    source->version, &module, &errors) == OK)
+	if (parse_module(cover->arena, source->file, source->text, source->version, &module,
+		&errors) == OK)
 		for (size_t i = 0; i < module->n_rules; i++)
-			for (struct ast_rule *rule = module->rules[i];
-			     rule != NULL; rule = rule->else_rule) {
+			for (struct ast_rule *rule = module->rules[i]; rule != NULL;
+			     rule = rule->else_rule) {
 				add_missing(&walk, &rule->head.loc);
 				ast_walk_rule(&visitor, rule);
 			}
 	value_to_json(value_string_c(source->file), JSON_HTML_ESCAPE, json);
 	buf_add_c(json, ":{");
-	counts.covered = add_ranges(map_get(files, str_from_c(source->file)),
-	    "covered", json);
+	counts.covered = add_ranges(map_get(files, str_from_c(source->file)), "covered", json);
 	counts.missing = add_ranges(walk.missing, "not_covered", json);
 	if (counts.covered + counts.missing > 0)
 		add_counts(counts, false, json);
@@ -367,8 +353,7 @@ source_cmp(const void *a, const void *b)
 struct cover_report
 cover_report(struct cover *cover, const struct rego_source *sources, size_t n)
 {
-	const struct rego_source **sorted = arena_array(cover->arena, n,
-	    sizeof(*sorted));
+	const struct rego_source **sorted = arena_array(cover->arena, n, sizeof(*sorted));
 	struct buf json = { 0 }, missing = { 0 };
 	struct cover_report report;
 	struct counts all = { 0 };
@@ -394,10 +379,9 @@ cover_report(struct cover *cover, const struct rego_source *sources, size_t n)
 	add_counts(all, true, &json);
 	buf_add_byte(&json, '}');
 	report.percent = percent(all);
-	report.json = str_from(arena_strndup(cover->arena, json.data, json.len),
-	    json.len);
-	report.missing = str_from(arena_strndup(cover->arena, missing.data,
-	    missing.len), missing.len);
+	report.json = str_from(arena_strndup(cover->arena, json.data, json.len), json.len);
+	report.missing = str_from(arena_strndup(cover->arena, missing.data, missing.len),
+	    missing.len);
 	buf_fini(&json);
 	buf_fini(&missing);
 	return report;

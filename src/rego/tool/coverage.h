@@ -31,8 +31,8 @@ void cover_init(struct cover *cover, struct arena *arena);
 void cover_fini(struct cover *cover);
 /* Enables only the plain pass and the named extra passes ("index_excluded",
  * "early_exit"). Returns ERR_INVAL for any other name. */
-MUST_CHECK enum err cover_select_passes(struct cover *cover,
-    const char *const *names, size_t n, struct diag *diag);
+MUST_CHECK enum err cover_select_passes(struct cover *cover, const char *const *names, size_t n,
+    struct diag *diag);
 
 struct cover_report {
 	struct str json; /* {"files": ...} */
@@ -41,5 +41,4 @@ struct cover_report {
 };
 /* Builds the coverage report in the collector's arena. Parses the sources again
  * to find the code that was not evaluated. */
-struct cover_report cover_report(struct cover *cover,
-    const struct rego_source *sources, size_t n);
+struct cover_report cover_report(struct cover *cover, const struct rego_source *sources, size_t n);

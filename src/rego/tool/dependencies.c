@@ -83,8 +83,7 @@ sort_unique(struct refs *refs)
 	if (refs->n > 1)
 		qsort(refs->items, refs->n, sizeof(*refs->items), ref_cmp);
 	for (size_t i = 0; i < refs->n; i++)
-		if (n == 0 ||
-		    ast_list_cmp(&refs->items[n - 1], &refs->items[i]) != 0)
+		if (n == 0 || ast_list_cmp(&refs->items[n - 1], &refs->items[i]) != 0)
 			refs->items[n++] = refs->items[i];
 	refs->n = n;
 }
@@ -108,8 +107,7 @@ find_binding(struct body_deps *d, const struct ast_term *head)
 
 /* Returns `ref` with its head replaced by `by`. */
 static struct ast_list
-replace_head(struct body_deps *d, const struct ast_list *by,
-    const struct ast_list *ref)
+replace_head(struct body_deps *d, const struct ast_list *by, const struct ast_list *ref)
 {
 	struct ast_list list = { .n = by->n + ref->n - 1 };
 
@@ -133,8 +131,7 @@ expand(struct body_deps *d, const struct ast_list *ref, struct refs *out)
 	}
 	binding = find_binding(d, ref->items[0]);
 	for (size_t i = 0; binding != NULL && i < binding->expanded.n; i++)
-		avec_push(d->arena, out,
-		    replace_head(d, &binding->expanded.items[i], ref));
+		avec_push(d->arena, out, replace_head(d, &binding->expanded.items[i], ref));
 }
 
 /* -- analysis of one body -- */
@@ -145,7 +142,7 @@ init_bindings(struct body_deps *d, struct ast_body *body)
 	struct var_set vars = { 0 };
 
 	vars_collect_body(d->arena, &vars, 0, body);
-	VAR_SET_EACH(e, &vars) {
+	VAR_SET_EACH (e, &vars) {
 		struct binding binding = { .var = e->var };
 
 		avec_push(d->arena, &d->bindings, binding);
@@ -163,8 +160,7 @@ record_binding(struct body_deps *d, const struct ast_expr *expr)
 	if (expr->kind != EXPR_CALL || call->n != 3)
 		return false;
 	op = &call->items[0]->list;
-	if (call->items[0]->kind != TERM_REF || op->n != 1 ||
-	    op->items[0]->kind != TERM_VAR ||
+	if (call->items[0]->kind != TERM_REF || op->n != 1 || op->items[0]->kind != TERM_VAR ||
 	    !str_eq_c(op->items[0]->var, "eq"))
 		return false;
 	for (size_t i = 1; i <= 2; i++) {
@@ -183,16 +179,14 @@ record_binding(struct body_deps *d, const struct ast_expr *expr)
 }
 
 static bool
-expand_binding(struct body_deps *d, struct binding *binding,
-    const struct ast_list *ref)
+expand_binding(struct body_deps *d, struct binding *binding, const struct ast_list *ref)
 {
 	struct refs found = { 0 };
 	bool grown = false;
 
 	expand(d, ref, &found);
 	for (size_t i = 0; i < found.n; i++) {
-		if (found.items[i].n > DEPS_PARTS_MAX ||
-		    d->n_expanded >= DEPS_REFS_MAX ||
+		if (found.items[i].n > DEPS_PARTS_MAX || d->n_expanded >= DEPS_REFS_MAX ||
 		    has_ref(&binding->expanded, &found.items[i]))
 			continue;
 		avec_push(d->arena, &binding->expanded, found.items[i]);
@@ -215,8 +209,7 @@ expand_bindings(struct body_deps *d)
 			struct binding *binding = &d->bindings.items[i];
 
 			for (size_t k = 0; k < binding->direct.n; k++)
-				grown |= expand_binding(d, binding,
-				    &binding->direct.items[k]);
+				grown |= expand_binding(d, binding, &binding->direct.items[k]);
 		}
 	}
 }
@@ -252,8 +245,7 @@ record_index_vars(struct ast_visitor *visitor, struct ast_term *term)
 
 	for (size_t i = 1; term->kind == TERM_REF && i < term->list.n; i++)
 		if (term->list.items[i]->kind == TERM_VAR)
-			(void)var_set_add(d->arena, &d->used,
-			    term->list.items[i]->var);
+			(void)var_set_add(d->arena, &d->used, term->list.items[i]->var);
 	return false;
 }
 
@@ -271,8 +263,7 @@ ends_in_head_var(struct body_deps *d, const struct ast_expr *expr)
 }
 
 static bool
-any_begins_with(const struct refs *refs, size_t n, const struct ast_list *ref,
-    bool or_is_within)
+any_begins_with(const struct refs *refs, size_t n, const struct ast_list *ref, bool or_is_within)
 {
 	for (size_t i = 0; i < n; i++)
 		if (begins_with(&refs->items[i], ref) ||
@@ -282,19 +273,16 @@ any_begins_with(const struct refs *refs, size_t n, const struct ast_list *ref,
 }
 
 static void
-resolve_others(struct body_deps *d, struct ast_body *others,
-    const struct refs *heads)
+resolve_others(struct body_deps *d, struct ast_body *others, const struct refs *heads)
 {
 	struct ast_visitor visitor = { .term = resolve_ref, .ctx = d };
 
 	for (size_t i = 0; i < others->n; i++) {
 		ast_walk_expr(&visitor, others->exprs[i]);
-		vars_collect_expr(d->arena, &d->used, VARS_SKIP_REF_HEAD,
-		    others->exprs[i]);
+		vars_collect_expr(d->arena, &d->used, VARS_SKIP_REF_HEAD, others->exprs[i]);
 	}
 	for (size_t i = 0; i < heads->n; i++) {
-		if (!any_begins_with(d->resolved, d->resolved->n,
-		    &heads->items[i], false))
+		if (!any_begins_with(d->resolved, d->resolved->n, &heads->items[i], false))
 			avec_push(d->arena, d->resolved, heads->items[i]);
 		resolve_list(d, &heads->items[i], true);
 	}
@@ -305,8 +293,7 @@ resolve_others(struct body_deps *d, struct ast_body *others,
 static bool
 is_alias(struct body_deps *d, const struct binding *binding)
 {
-	return binding->expanded.n == 1 &&
-	    !var_set_has(&d->head_vars, binding->var) &&
+	return binding->expanded.n == 1 && !var_set_has(&d->head_vars, binding->var) &&
 	    !var_set_has(&d->used, binding->var);
 }
 
@@ -326,10 +313,9 @@ resolve_bindings(struct body_deps *d)
 	for (size_t i = 0; i < d->bindings.n; i++) {
 		const struct binding *binding = &d->bindings.items[i];
 
-		if (is_alias(d, binding) && !any_begins_with(d->resolved, n,
-		    &binding->expanded.items[0], true))
-			avec_push(d->arena, d->resolved,
-			    binding->expanded.items[0]);
+		if (is_alias(d, binding) &&
+		    !any_begins_with(d->resolved, n, &binding->expanded.items[0], true))
+			avec_push(d->arena, d->resolved, binding->expanded.items[0]);
 	}
 }
 
@@ -338,8 +324,7 @@ static void
 body_refs(struct body_deps *d, struct ast_body *body, struct refs *out)
 {
 	struct ast_visitor positions = { .term = record_index_vars, .ctx = d };
-	struct ast_body others = { .exprs = arena_array(d->arena, body->n,
-				       sizeof(*others.exprs)) };
+	struct ast_body others = { .exprs = arena_array(d->arena, body->n, sizeof(*others.exprs)) };
 	struct refs heads = { 0 };
 	size_t n = 0;
 
@@ -410,7 +395,8 @@ add_rules(struct search *s, const struct ast_list *ref)
 		return 0;
 	for (i = 1; node != NULL && i < ref->n && node->n_rules == 0; i++)
 		node = term_to_value(s->arena, ref->items[i], &key) == OK ?
-		    rule_node_child(node, key) : NULL;
+		    rule_node_child(node, key) :
+		    NULL;
 	if (node == NULL)
 		return 0;
 	if (i < ref->n) {
@@ -437,8 +423,7 @@ follow(struct search *s, struct refs *refs)
 		if (i > 0 && begins_with(&ref, &refs->items[last]))
 			continue;
 		last = i;
-		while (n < ref.n &&
-		    term_to_value(s->arena, ref.items[n], &part) == OK)
+		while (n < ref.n && term_to_value(s->arena, ref.items[n], &part) == OK)
 			n++;
 		ref.n = n;
 		if (add_rules(s, &ref) == 0)
@@ -477,38 +462,34 @@ follow_query(struct search *s, struct ast_body *body)
 
 	/* Every named variable of a query is part of its result. */
 	vars_collect_body(s->arena, &vars, 0, body);
-	VAR_SET_EACH(e, &vars)
-	if (!var_is_wildcard(e->var))
-		(void)var_set_add(s->arena, &d.head_vars, e->var);
+	VAR_SET_EACH (e, &vars)
+		if (!var_is_wildcard(e->var))
+			(void)var_set_add(s->arena, &d.head_vars, e->var);
 	body_refs(&d, body, &refs);
 	follow(s, &refs);
 }
 
 static enum err
-compile(const struct rego_source *sources, size_t n, struct compiled **ret,
-    bool *ret_loading, struct rego_errors *errors)
+compile(const struct rego_source *sources, size_t n, struct compiled **ret, bool *ret_loading,
+    struct rego_errors *errors)
 {
-	static const struct rego_options options = { .print = true,
-		.host = true };
-	struct ast_module **modules = arena_array(errors->arena, n,
-	    sizeof(*modules));
+	static const struct rego_options options = { .print = true, .host = true };
+	struct ast_module **modules = arena_array(errors->arena, n, sizeof(*modules));
 	enum err e = OK;
 
 	for (size_t i = 0; i < n; i++)
-		if (parse_module(errors->arena, sources[i].file,
-		    sources[i].text, sources[i].version, &modules[i],
-		    errors) != OK)
+		if (parse_module(errors->arena, sources[i].file, sources[i].text,
+			sources[i].version, &modules[i], errors) != OK)
 			e = ERR_SYNTAX;
 	*ret_loading = e != OK;
 	if (e == OK)
-		e = compile_modules(errors->arena, modules, n, &options, ret,
-		    errors);
+		e = compile_modules(errors->arena, modules, n, &options, ret, errors);
 	return e;
 }
 
 enum err
-tool_deps(const struct rego_source *sources, size_t n, struct str query,
-    struct tool_deps *ret, bool *ret_loading, struct rego_errors *errors)
+tool_deps(const struct rego_source *sources, size_t n, struct str query, struct tool_deps *ret,
+    bool *ret_loading, struct rego_errors *errors)
 {
 	struct search s = { .arena = errors->arena };
 	struct compiled *compiled;
@@ -528,16 +509,14 @@ tool_deps(const struct rego_source *sources, size_t n, struct str query,
 	map_fini(&s.seen);
 	sort_unique(&s.base);
 	sort_unique(&s.virtual);
-	*ret = (struct tool_deps){ s.base.items, s.base.n, s.virtual.items,
-		s.virtual.n };
+	*ret = (struct tool_deps){ s.base.items, s.base.n, s.virtual.items, s.virtual.n };
 	return OK;
 }
 
 /* -- output --------------------------------------------------------------- */
 
 static void
-add_json(const char *name, const struct ast_list *refs, size_t n,
-    struct buf *out)
+add_json(const char *name, const struct ast_list *refs, size_t n, struct buf *out)
 {
 	if (n == 0)
 		return;
@@ -565,8 +544,8 @@ tool_deps_json(const struct tool_deps *deps, struct buf *out)
 }
 
 static void
-add_column(struct table *table, const char *head, const struct ast_list *refs,
-    size_t n, size_t n_rows)
+add_column(struct table *table, const char *head, const struct ast_list *refs, size_t n,
+    size_t n_rows)
 {
 	if (n == 0)
 		return;
@@ -590,8 +569,7 @@ tool_deps_table(const struct tool_deps *deps, struct buf *out)
 	size_t n_rows = MAX(deps->n_base, deps->n_virtual);
 
 	add_column(&table, "BASE DOCUMENTS", deps->base, deps->n_base, n_rows);
-	add_column(&table, "VIRTUAL DOCUMENTS", deps->virtual, deps->n_virtual,
-	    n_rows);
+	add_column(&table, "VIRTUAL DOCUMENTS", deps->virtual, deps->n_virtual, n_rows);
 	table_print(&table, out);
 	arena_free(table.arena);
 }

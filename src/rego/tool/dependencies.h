@@ -15,9 +15,8 @@ struct tool_deps {
  * each truncated to its constant prefix. The result is allocated in the arena
  * of `errors`. Returns ERR_SYNTAX and fills `errors` on failure; `*ret_loading`
  * is set if a source failed to parse. */
-MUST_CHECK enum err tool_deps(const struct rego_source *sources, size_t n,
-    struct str query, struct tool_deps *ret, bool *ret_loading,
-    struct rego_errors *errors);
+MUST_CHECK enum err tool_deps(const struct rego_source *sources, size_t n, struct str query,
+    struct tool_deps *ret, bool *ret_loading, struct rego_errors *errors);
 /* Appends the dependencies as indented JSON. */
 void tool_deps_json(const struct tool_deps *deps, struct buf *out);
 

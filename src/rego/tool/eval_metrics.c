@@ -67,8 +67,7 @@ on_operation(struct rego_meter *meter, enum rego_op op, int64_t ns)
 void
 stopwatch_instrument(struct stopwatch *watch, struct rego_eval *eval)
 {
-	watch->instruments = arena_zalloc(watch->arena,
-	    sizeof(*watch->instruments));
+	watch->instruments = arena_zalloc(watch->arena, sizeof(*watch->instruments));
 	watch->instruments->meter = (struct rego_meter){ .now_ns = clock_mono_ns,
 		.record = on_operation };
 	eval->meter = &watch->instruments->meter;
@@ -111,8 +110,7 @@ timer_name(const char *name, struct arena *arena)
 static int
 compare_laps(const void *a, const void *b)
 {
-	return strcmp(((const struct lap *)a)->name,
-	    ((const struct lap *)b)->name);
+	return strcmp(((const struct lap *)a)->name, ((const struct lap *)b)->name);
 }
 
 /* Computes the distribution of the consecutive laps that share the name of lap
@@ -137,8 +135,7 @@ report_aggregated(struct stopwatch *watch, struct arena *arena)
 	struct buf json = { 0 }, pretty = { 0 };
 
 	if (watch->laps.n > 0)
-		qsort(watch->laps.items, watch->laps.n, sizeof(struct lap),
-		    compare_laps);
+		qsort(watch->laps.items, watch->laps.n, sizeof(struct lap), compare_laps);
 	table_column(&table, STR("Metric"));
 	for (size_t i = 0; i < watch->laps.n;) {
 		const char *name = timer_name(watch->laps.items[i].name, arena);
@@ -160,8 +157,7 @@ report_aggregated(struct stopwatch *watch, struct arena *arena)
 static void
 add_timer(struct metric_rows *all, const char *name, int64_t ns)
 {
-	struct metric_row timer = { .name = timer_name(name, all->arena),
-		.n = (uint64_t)ns };
+	struct metric_row timer = { .name = timer_name(name, all->arena), .n = (uint64_t)ns };
 
 	avec_push(all->arena, &all->list, timer);
 }
@@ -213,8 +209,7 @@ add_instruments(struct metric_rows *all, struct instruments *instruments)
 static int
 compare_rows(const void *a, const void *b)
 {
-	return strcmp(((const struct metric_row *)a)->name,
-	    ((const struct metric_row *)b)->name);
+	return strcmp(((const struct metric_row *)a)->name, ((const struct metric_row *)b)->name);
 }
 
 static struct metric_rows
@@ -223,16 +218,13 @@ collect_rows(struct stopwatch *watch, struct arena *arena)
 	struct metric_rows all = { .arena = arena };
 
 	for (size_t i = 0; i < watch->laps.n; i++)
-		add_timer(&all, watch->laps.items[i].name,
-		    watch->laps.items[i].ns);
+		add_timer(&all, watch->laps.items[i].name, watch->laps.items[i].ns);
 	for (size_t i = 0; i < watch->counters.n; i++)
-		add_counter(&all, watch->counters.items[i].name,
-		    watch->counters.items[i].n);
+		add_counter(&all, watch->counters.items[i].name, watch->counters.items[i].n);
 	if (watch->instruments != NULL)
 		add_instruments(&all, watch->instruments);
 	if (all.list.n > 0)
-		qsort(all.list.items, all.list.n, sizeof(struct metric_row),
-		    compare_rows);
+		qsort(all.list.items, all.list.n, sizeof(struct metric_row), compare_rows);
 	return all;
 }
 
@@ -262,15 +254,15 @@ rows_column(const struct metric_rows *all, bool names, struct table *table)
 		const struct times_stats *histogram = row->histogram;
 
 		if (histogram == NULL)
-			table_cell(table, str_from_c(names ? row->name :
-			    arena_printf(all->arena, "%llu",
-				(unsigned long long)row->n)));
+			table_cell(table,
+			    str_from_c(names ?
+				    row->name :
+				    arena_printf(all->arena, "%llu", (unsigned long long)row->n)));
 		for (size_t k = 0; histogram != NULL && k < TIMES__STATISTICS; k++)
-			table_cell(table, str_from_c(names ?
-			    arena_printf(all->arena, "%s_%s", row->name,
-				times_names[k]) :
-			    arena_printf(all->arena, "%.15g",
-				histogram->values[k])));
+			table_cell(table,
+			    str_from_c(names ?
+				    arena_printf(all->arena, "%s_%s", row->name, times_names[k]) :
+				    arena_printf(all->arena, "%.15g", histogram->values[k])));
 	}
 }
 

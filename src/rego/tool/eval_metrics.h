@@ -45,5 +45,4 @@ void stopwatch_done(void *watch, enum rego_phase phase);
 void stopwatch_add_run(struct stopwatch *watch, const struct stopwatch *run);
 /* Builds the "metrics" report part, sorted by name. After several runs it is
  * "aggregated_metrics", with the distribution of each timer. */
-struct report_part stopwatch_report(struct stopwatch *watch,
-    struct arena *arena);
+struct report_part stopwatch_report(struct stopwatch *watch, struct arena *arena);

@@ -35,11 +35,10 @@ static void
 add_diag(struct rego_errors *errors, const char *file, const struct diag *diag)
 {
 	if (diag->row != 0)
-		rego_error_add(errors, REGO_OK, NULL, "%s:%u:%u: %s", file,
-		    diag->row, diag->col, diag->text);
-	else
-		rego_error_add(errors, REGO_OK, NULL, "%s: %s", file,
+		rego_error_add(errors, REGO_OK, NULL, "%s:%u:%u: %s", file, diag->row, diag->col,
 		    diag->text);
+	else
+		rego_error_add(errors, REGO_OK, NULL, "%s: %s", file, diag->text);
 }
 
 /* -- data ----------------------------------------------------------------- */
@@ -68,16 +67,15 @@ find_conflict(struct value a, struct value b, struct buf *path)
 }
 
 enum err
-load_add_data(struct arena *arena, const char *file, struct value doc,
-    struct load *load, struct rego_errors *errors)
+load_add_data(struct arena *arena, const char *file, struct value doc, struct load *load,
+    struct rego_errors *errors)
 {
 	struct load_data item = { file, doc };
 	struct buf path = { 0 };
 	enum err e = OK;
 
 	if (doc.tag != VALUE_OBJECT) {
-		rego_error_add(errors, REGO_OK, NULL,
-		    "%s: document must be of type object", file);
+		rego_error_add(errors, REGO_OK, NULL, "%s: document must be of type object", file);
 		return ERR_SYNTAX;
 	}
 	for (size_t i = 0; i < load->docs.n && e == OK; i++) {
@@ -85,8 +83,8 @@ load_add_data(struct arena *arena, const char *file, struct value doc,
 		buf_add_c(&path, "data");
 		if (!find_conflict(load->docs.items[i].doc, doc, &path))
 			continue;
-		rego_error_add(errors, REGO_OK, NULL, "%s: merge error: "
-		    "conflicting values at %s, also defined in %s", file,
+		rego_error_add(errors, REGO_OK, NULL,
+		    "%s: merge error: conflicting values at %s, also defined in %s", file,
 		    buf_cstr(&path), load->docs.items[i].file);
 		e = ERR_SYNTAX;
 	}
@@ -94,34 +92,30 @@ load_add_data(struct arena *arena, const char *file, struct value doc,
 	if (e != OK)
 		return e;
 	avec_push(arena, &load->docs, item);
-	load->data = load->data.tag == VALUE_OBJECT ?
-	    value_merge(arena, load->data, doc) :
-	    doc;
+	load->data = load->data.tag == VALUE_OBJECT ? value_merge(arena, load->data, doc) : doc;
 	return OK;
 }
 
 enum err
-load_value(struct arena *arena, const char *file, struct str text,
-    struct value *ret, struct diag *diag)
+load_value(struct arena *arena, const char *file, struct str text, struct value *ret,
+    struct diag *diag)
 {
 	struct diag inner = { 0 };
 	enum err e;
 
 	if (has_suffix(file, ".yaml") || has_suffix(file, ".yml")) {
 		e = yaml_to_data(arena, text, ret, &inner);
-		return e == OK ? OK : err_set(diag, e, "error converting YAML "
-		    "to JSON: %s", inner.text);
+		return e == OK ? OK :
+				 err_set(diag, e, "error converting YAML to JSON: %s", inner.text);
 	}
 	return value_from_json(arena, text, &json_limits_default, ret, diag);
 }
 
 enum err
-load_input(struct arena *arena, struct str text, struct value *ret,
-    struct diag *diag)
+load_input(struct arena *arena, struct str text, struct value *ret, struct diag *diag)
 {
 	struct diag json = { 0 };
-	enum err e = value_from_json(arena, text, &json_limits_default, ret,
-	    &json);
+	enum err e = value_from_json(arena, text, &json_limits_default, ret, &json);
 
 	if (e == OK)
 		return OK;
@@ -163,8 +157,7 @@ nest_document(const struct loader *l, struct value doc)
 
 		while (from > 0 && prefix.p[from - 1] != '.')
 			from--;
-		doc = wrap(l->arena,
-		    str_from(prefix.p + from, prefix.len - from), doc);
+		doc = wrap(l->arena, str_from(prefix.p + from, prefix.len - from), doc);
 		prefix.len = from > 0 ? from - 1 : 0;
 	}
 	return doc;
@@ -184,8 +177,8 @@ read_data(struct loader *l, const char *path, struct str text)
 	if (e != OK)
 		add_diag(l->errors, path, &diag);
 	else
-		IGNORE_RESULT(load_add_data(l->arena, path, nest_document(l, doc),
-		    l->load, l->errors));
+		IGNORE_RESULT(load_add_data(l->arena, path, nest_document(l, doc), l->load,
+		    l->errors));
 }
 
 static void
@@ -198,8 +191,8 @@ read_text(struct loader *l, const char *path)
 		add_diag(l->errors, path, &diag);
 	} else if (has_suffix(path, ".rego")) {
 		struct rego_source source = { path,
-			str_from(arena_strndup(l->arena, text.data, text.len),
-			    text.len), l->version };
+			str_from(arena_strndup(l->arena, text.data, text.len), text.len),
+			l->version };
 
 		avec_push(l->arena, &l->load->sources, source);
 	} else {
@@ -274,8 +267,9 @@ read_file(struct loader *l, const char *path, size_t depth)
 	if (!has_known_extension(path)) {
 		if (depth == 0)
 			rego_error_add(l->errors, REGO_OK, NULL,
-			    "%s: unrecognized file: expected a policy (.rego) "
-			    "or data (.json, .yaml or .yml)", path);
+			    "%s: unrecognized file: expected a policy (.rego) or data (.json, "
+			    ".yaml or .yml)",
+			    path);
 		return;
 	}
 	key = str_from_c(file_key(l, path));
@@ -287,8 +281,8 @@ read_file(struct loader *l, const char *path, size_t depth)
 	if (load->files->n <= LOAD_FILES_MAX)
 		read_text(l, path);
 	else if (load->files->n == LOAD_FILES_MAX + 1)
-		rego_error_add(l->errors, REGO_OK, NULL,
-		    "%s: more than %d files", path, LOAD_FILES_MAX);
+		rego_error_add(l->errors, REGO_OK, NULL, "%s: more than %d files", path,
+		    LOAD_FILES_MAX);
 }
 
 static bool
@@ -311,8 +305,7 @@ struct entry {
 static int
 entry_cmp(const void *a, const void *b)
 {
-	return strcmp(((const struct entry *)a)->name,
-	    ((const struct entry *)b)->name);
+	return strcmp(((const struct entry *)a)->name, ((const struct entry *)b)->name);
 }
 
 /* Returns a directory's entries in sorted order. Adds an error and returns NULL
@@ -330,10 +323,11 @@ list_directory(struct loader *l, const char *path, size_t *ret_n)
 		return NULL;
 	}
 	while (names.n <= LOAD_FILES_MAX && (entry = readdir(dir)) != NULL)
-		if (strcmp(entry->d_name, ".") != 0 &&
-		    strcmp(entry->d_name, "..") != 0 && !file_is_volume_internal(entry->d_name))
-			avec_push(l->arena, &names, ((struct entry){
-			    arena_strdup(l->arena, entry->d_name), entry->d_type }));
+		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+		    !file_is_volume_internal(entry->d_name))
+			avec_push(l->arena, &names,
+			    ((struct entry){
+				arena_strdup(l->arena, entry->d_name), entry->d_type }));
 	IGNORE_RESULT(closedir(dir));
 	if (names.n > 0)
 		qsort(names.items, names.n, sizeof(*names.items), entry_cmp);
@@ -361,8 +355,8 @@ read_path(struct loader *l, const char *path, unsigned char type, size_t depth)
 
 	if (type != DT_DIR && type != DT_REG) {
 		if (stat(path, &info) != 0) {
-			rego_error_add(l->errors, REGO_OK, NULL, "stat %s: %s",
-			    path, load_errno_text(l->arena, errno));
+			rego_error_add(l->errors, REGO_OK, NULL, "stat %s: %s", path,
+			    load_errno_text(l->arena, errno));
 			return;
 		}
 		is_dir = S_ISDIR(info.st_mode);
@@ -376,17 +370,16 @@ read_path(struct loader *l, const char *path, unsigned char type, size_t depth)
 	}
 	if (depth > LOAD_DEPTH_MAX) {
 		rego_error_add(l->errors, REGO_OK, NULL,
-		    "%s: directories are nested more than %d levels deep", path,
-		    LOAD_DEPTH_MAX);
+		    "%s: directories are nested more than %d levels deep", path, LOAD_DEPTH_MAX);
 		return;
 	}
 	if (depth > 0)
-		l->dirs[l->n_dirs++] = strrchr(path, '/') != NULL ?
-		    strrchr(path, '/') + 1 : path;
+		l->dirs[l->n_dirs++] = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
 	names = list_directory(l, path, &n);
 	for (size_t i = 0; names != NULL && i < n; i++)
-		read_path(l, load_clean_path(l->arena, arena_printf(l->arena,
-		    "%s/%s", path, names[i].name)), names[i].type, depth + 1);
+		read_path(l,
+		    load_clean_path(l->arena, arena_printf(l->arena, "%s/%s", path, names[i].name)),
+		    names[i].type, depth + 1);
 	if (depth > 0)
 		l->n_dirs--;
 }
@@ -408,15 +401,12 @@ load_url_path(struct arena *arena, struct str uri)
 	    !str_starts_with(uri, STR("file://localhost/")))
 		return NULL;
 	path = arena_alloc(arena, uri.len);
-	for (size_t i = (size_t)str_find(uri, STR("/"), strlen("file://"));
-	    i < uri.len; i++) {
+	for (size_t i = (size_t)str_find(uri, STR("/"), strlen("file://")); i < uri.len; i++) {
 		char c = uri.p[i];
 
-		if (c == '%' && i + 2 < uri.len &&
-		    ascii_hex(uri.p[i + 1]) >= 0 &&
+		if (c == '%' && i + 2 < uri.len && ascii_hex(uri.p[i + 1]) >= 0 &&
 		    ascii_hex(uri.p[i + 2]) >= 0) {
-			c = (char)(ascii_hex(uri.p[i + 1]) * 16 +
-			    ascii_hex(uri.p[i + 2]));
+			c = (char)(ascii_hex(uri.p[i + 1]) * 16 + ascii_hex(uri.p[i + 2]));
 			i += 2;
 		}
 		if (c == '\0')
@@ -443,11 +433,10 @@ load_split(const char *path, struct str *ret_prefix)
 }
 
 enum err
-load_path(struct arena *arena, const char *path, enum rego_version version,
-    struct load *load, struct rego_errors *errors)
+load_path(struct arena *arena, const char *path, enum rego_version version, struct load *load,
+    struct rego_errors *errors)
 {
-	struct loader l = { .arena = arena, .version = version, .load = load,
-		.errors = errors };
+	struct loader l = { .arena = arena, .version = version, .load = load, .errors = errors };
 	size_t n_errors = errors->list.n;
 
 	path = load_split(path, &l.prefix);

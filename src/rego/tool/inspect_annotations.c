@@ -40,8 +40,7 @@ collect_annotations(struct arena *arena, struct tool_modules *m)
 
 	for (size_t i = 0; i < m->n; i++)
 		for (size_t k = 0; k < m->modules[i]->annotations.n; k++)
-			avec_push(arena, &list,
-			    m->modules[i]->annotations.items[k]);
+			avec_push(arena, &list, m->modules[i]->annotations.items[k]);
 	if (list.n > 1)
 		qsort(list.items, list.n, sizeof(*list.items), annotation_cmp);
 	m->annotations = (struct ast_annotations){ list.items, list.n };
@@ -58,8 +57,8 @@ ref_text(struct arena *arena, const struct ast_list *ref)
 }
 
 enum err
-tool_modules_read(const struct rego_source *sources, size_t n,
-    struct tool_modules **ret, struct rego_errors *errors)
+tool_modules_read(const struct rego_source *sources, size_t n, struct tool_modules **ret,
+    struct rego_errors *errors)
 {
 	struct arena *arena = errors->arena;
 	struct tool_modules *m = arena_zalloc(arena, sizeof(*m));
@@ -71,12 +70,11 @@ tool_modules_read(const struct rego_source *sources, size_t n,
 	m->modules = arena_array(arena, n, sizeof(*m->modules));
 	m->packages = arena_array(arena, n, sizeof(*m->packages));
 	for (size_t i = 0; i < n; i++) {
-		if (parse_annotated(arena, sources[i].file, sources[i].text,
-		    sources[i].version, &m->modules[i], errors) != OK)
+		if (parse_annotated(arena, sources[i].file, sources[i].text, sources[i].version,
+			&m->modules[i], errors) != OK)
 			e = ERR_SYNTAX;
 		else
-			m->packages[i] = ref_text(arena,
-			    &m->modules[i]->package->list);
+			m->packages[i] = ref_text(arena, &m->modules[i]->package->list);
 	}
 	if (e != OK)
 		return e;
@@ -107,8 +105,7 @@ tool_annotations_json(const struct tool_modules *modules, struct buf *out)
 		const struct ast_annotation *a = modules->annotations.items[i];
 		struct ast_loc loc = target_location(a);
 
-		buf_add_c(out,
-		    i == 0 ? "[{\"annotations\":" : ",{\"annotations\":");
+		buf_add_c(out, i == 0 ? "[{\"annotations\":" : ",{\"annotations\":");
 		ast_dump_json_annotation(a, false, out);
 		buf_add_c(out, ",\"location\":");
 		ast_dump_json_location(&loc, false, out);
@@ -158,8 +155,7 @@ list_json(struct listing *l, struct str key, struct value v)
 
 /* Prints the list below its title and then empties it. */
 static void
-list_print(struct listing *l, const char *title, const char *separator,
-    struct buf *out)
+list_print(struct listing *l, const char *title, const char *separator, struct buf *out)
 {
 	size_t width = 0;
 
@@ -174,8 +170,8 @@ list_print(struct listing *l, const char *title, const char *separator,
 
 		buf_printf(out, " " STR_FMT, STR_ARG(key));
 		if (value.len > 0)
-			buf_printf(out, "%s%*s" STR_FMT, separator,
-			    (int)(width - key.len), "", STR_ARG(value));
+			buf_printf(out, "%s%*s" STR_FMT, separator, (int)(width - key.len), "",
+			    STR_ARG(value));
 		if (out->len - from >= TEXT_LINE_MAX) {
 			out->len = from + TEXT_LINE_MAX - 3;
 			buf_add_c(out, "...");
@@ -213,27 +209,22 @@ print_lists(struct listing *l, const struct ast_annotation *a, struct buf *out)
 	list_print(l, "Authors", "", out);
 	for (size_t i = 0; i < a->n_schemas; i++) {
 		const struct ast_schema *schema = &a->schemas[i];
-		struct str path = str_from_c(ref_text(l->arena,
-		    &schema->path->list));
+		struct str path = str_from_c(ref_text(l->arena, &schema->path->list));
 
 		if (schema->schema != NULL)
-			list_add(l, path, str_from_c(ref_text(l->arena,
-			    &schema->schema->list)));
+			list_add(l, path, str_from_c(ref_text(l->arena, &schema->schema->list)));
 		else
 			list_json(l, path, schema->definition);
 	}
 	list_print(l, "Schemas", ": ", out);
 	for (size_t i = 0; i < a->n_resources; i++)
-		list_add(l, one_line(l->arena, a->resources[i].ref),
-		    a->resources[i].description);
+		list_add(l, one_line(l->arena, a->resources[i].ref), a->resources[i].description);
 	list_print(l, "Related Resources", " ", out);
 	for (size_t i = 0; value_defined(a->labels) && i < a->labels.len; i++)
-		list_json(l, value_str(a->labels.pairs[i].key),
-		    a->labels.pairs[i].val);
+		list_json(l, value_str(a->labels.pairs[i].key), a->labels.pairs[i].val);
 	list_print(l, "Labels", ": ", out);
 	for (size_t i = 0; value_defined(a->custom) && i < a->custom.len; i++)
-		list_json(l, value_str(a->custom.pairs[i].key),
-		    a->custom.pairs[i].val);
+		list_json(l, value_str(a->custom.pairs[i].key), a->custom.pairs[i].val);
 	list_print(l, "Custom", ": ", out);
 }
 
@@ -259,15 +250,13 @@ short_path(struct arena *arena, const struct ast_list *path)
 }
 
 static void
-print_title(struct arena *arena, const struct ast_annotation *a,
-    struct buf *out)
+print_title(struct arena *arena, const struct ast_annotation *a, struct buf *out)
 {
 	struct str title = a->title;
 
 	while (title.len > 0 && strchr(" \t\n\r", title.p[0]) != NULL)
 		title.p++, title.len--;
-	while (title.len > 0 &&
-	    strchr(" \t\n\r", title.p[title.len - 1]) != NULL)
+	while (title.len > 0 && strchr(" \t\n\r", title.p[title.len - 1]) != NULL)
 		title.len--;
 	if (title.len == 0)
 		title = str_from_c(short_path(arena, &a->path));
@@ -291,15 +280,13 @@ tool_annotations_text(const struct tool_modules *modules, struct buf *out)
 
 		print_title(arena, a, out);
 		if (a->description.len > 0)
-			buf_printf(out, STR_FMT "\n\n",
-			    STR_ARG(a->description));
-		buf_printf(out, "Package:  %s\n",
-		    short_path(arena, &a->module->package->list));
+			buf_printf(out, STR_FMT "\n\n", STR_ARG(a->description));
+		buf_printf(out, "Package:  %s\n", short_path(arena, &a->module->package->list));
 		if (a->rule != NULL)
 			buf_printf(out, "Rule:     %s\n",
 			    ref_text(arena, &a->rule->head.ref->list));
-		buf_printf(out, "Location: %s:%u\nScope: " STR_FMT "\n",
-		    loc.file, loc.row, STR_ARG(a->scope_text));
+		buf_printf(out, "Location: %s:%u\nScope: " STR_FMT "\n", loc.file, loc.row,
+		    STR_ARG(a->scope_text));
 		if (a->entrypoint)
 			buf_add_c(out, "Entrypoint: true\n");
 		buf_add_byte(out, '\n');

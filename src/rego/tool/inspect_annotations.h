@@ -8,8 +8,8 @@ struct tool_modules;
 
 /* Parses the sources. The result is allocated in the arena of `errors` and
  * borrows the source texts. Returns ERR_SYNTAX and fills `errors` on failure. */
-MUST_CHECK enum err tool_modules_read(const struct rego_source *sources,
-    size_t n, struct tool_modules **ret, struct rego_errors *errors);
+MUST_CHECK enum err tool_modules_read(const struct rego_source *sources, size_t n,
+    struct tool_modules **ret, struct rego_errors *errors);
 /* Returns the package path of source `i`, such as "data.a.b". */
 const char *tool_modules_package(const struct tool_modules *modules, size_t i);
 

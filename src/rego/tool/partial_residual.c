@@ -19,15 +19,13 @@ static MUST_CHECK enum err
 parse_and_format(struct arena *arena, struct str text, struct buf *out,
     struct ast_module **ret_module, struct rego_errors *errors)
 {
-	const struct format_options options = { .oldest = REGO_V1,
-		.newest = REGO_V1 };
+	const struct format_options options = { .oldest = REGO_V1, .newest = REGO_V1 };
 	struct rego_errors internal_errors = { .arena = arena };
 	enum err e = parse_module(arena, "rest.rego", text, REGO_V1, ret_module, errors);
 
 	/* The formatter rejects builtins that exist only in Rego v0. Keep such
 	 * text unformatted. */
-	if (format_source(arena, "rest.rego", text, REGO_V1, &options, out,
-		&internal_errors) != OK)
+	if (format_source(arena, "rest.rego", text, REGO_V1, &options, out, &internal_errors) != OK)
 		buf_add_str(out, text);
 	if (e == OK)
 		ast_sort_module(arena, *ret_module);
@@ -66,8 +64,7 @@ read_query(struct arena *arena, struct str query, struct residual_parts *ret,
 
 	buf_printf(&text, BODY_BEGIN STR_FMT "}\n", STR_ARG(query));
 	if (query.len > 0)
-		e = parse_and_format(arena, buf_move(arena, &text),
-		    &formatted, &module, errors);
+		e = parse_and_format(arena, buf_move(arena, &text), &formatted, &module, errors);
 	if (e == OK && query.len > 0) {
 		part.text = unwrap(arena, buf_str(&formatted));
 		ast_dump_json_body(&module->rules[0]->body, &json);
@@ -101,32 +98,27 @@ read_module(struct arena *arena, struct str source, struct residual_parts *ret,
 }
 
 static MUST_CHECK enum err
-read_refs(struct arena *arena, const char *const *texts, size_t n,
-    const struct ast_list **ret, struct rego_errors *errors)
+read_refs(struct arena *arena, const char *const *texts, size_t n, const struct ast_list **ret,
+    struct rego_errors *errors)
 {
 	struct ast_list *refs = arena_array(arena, n, sizeof(*refs));
 
 	for (size_t i = 0; i < n; i++) {
 		struct ast_term *term;
-		enum err e = parse_term_text(arena, str_from_c(texts[i]), &term,
-		    errors);
+		enum err e = parse_term_text(arena, str_from_c(texts[i]), &term, errors);
 
 		if (e != OK)
 			return e;
 		refs[i] = (struct ast_list){ 0 };
 		if (term->kind == TERM_VAR)
-			refs[i] = (struct ast_list){
-				arena_memdup(arena, &term, sizeof(term)), 1
-			};
+			refs[i] = (struct ast_list){ arena_memdup(arena, &term, sizeof(term)), 1 };
 		else if (term->kind == TERM_REF)
 			refs[i] = term->list;
 		if (refs[i].n > 0 &&
-		    (ast_is_var(refs[i].items[0], "input") ||
-			ast_is_var(refs[i].items[0], "data")))
+		    (ast_is_var(refs[i].items[0], "input") || ast_is_var(refs[i].items[0], "data")))
 			continue;
 		rego_error_add(errors, REGO_PARSE, NULL,
-		    "%s is not a ref into input or data, such as input.user",
-		    texts[i]);
+		    "%s is not a ref into input or data, such as input.user", texts[i]);
 		return ERR_INVAL;
 	}
 	*ret = refs;
@@ -146,23 +138,18 @@ compile_residual(const struct partial_result *result, struct rego_errors *errors
 	enum err e = OK;
 
 	for (size_t i = 0; i < result->modules.n && e == OK; i++)
-		e = parse_module(arena,
-		    arena_printf(arena, "module%09zu.rego", i),
-		    buf_str(&result->modules.items[i].text), REGO_V1,
-		    &modules[i], errors);
+		e = parse_module(arena, arena_printf(arena, "module%09zu.rego", i),
+		    buf_str(&result->modules.items[i].text), REGO_V1, &modules[i], errors);
 	buf_add_c(&queries, "package rest\n");
 	for (size_t i = 0; i < result->queries.n; i++)
 		if (result->queries.items[i].len > 0)
 			buf_printf(&queries, "rest if {\n" STR_FMT "}\n",
 			    STR_ARG(result->queries.items[i]));
 	if (e == OK)
-		e = parse_module(arena, "queries.rego",
-		    buf_move(arena, &queries), REGO_V1, &modules[n - 1],
-		    errors);
+		e = parse_module(arena, "queries.rego", buf_move(arena, &queries), REGO_V1,
+		    &modules[n - 1], errors);
 	buf_fini(&queries);
-	return e == OK ?
-	    compile_modules(arena, modules, n, &options, &compiled, errors) :
-	    e;
+	return e == OK ? compile_modules(arena, modules, n, &options, &compiled, errors) : e;
 }
 
 /* Returns true if the residual passes the type checker. Constants have replaced
@@ -189,8 +176,8 @@ erase_type(struct arena *arena, struct ast_term *term)
 
 	if (term->kind != TERM_CALL && term_to_value(arena, term, &v) != OK)
 		return;
-	MUST(parse_term_text(arena, STR("object.get({\"\": 0}, \"\", null)"), &call,
-	    &errors) == OK);
+	MUST(parse_term_text(arena, STR("object.get({\"\": 0}, \"\", null)"), &call, &errors) ==
+	    OK);
 	*call->list.items[1]->object.pairs[0].val = *term;
 	*term = *call;
 }
@@ -238,10 +225,10 @@ erase_module_types(struct arena *arena, struct str text)
 	if (parse_module(arena, "rest.rego", text, REGO_V1, &module, &errors) != OK)
 		return NULL;
 	for (size_t i = 0; i < module->n_rules; i++)
-		for (struct ast_rule *rule = module->rules[i];
-		    rule != NULL && !rule->is_default; rule = rule->else_rule) {
-			struct ast_term **output = rule->head.contains ?
-			    &rule->head.key : &rule->head.value;
+		for (struct ast_rule *rule = module->rules[i]; rule != NULL && !rule->is_default;
+		     rule = rule->else_rule) {
+			struct ast_term **output = rule->head.contains ? &rule->head.key :
+									 &rule->head.value;
 
 			ast_walk_body(&visitor, &rule->body);
 			*output = ast_copy_term(arena, *output);
@@ -263,8 +250,7 @@ erase_residual_types(struct arena *arena, struct partial_result *result)
 		module = query->len == 0 ?
 		    NULL :
 		    erase_module_types(arena,
-			str_from_c(arena_printf(arena, BODY_BEGIN STR_FMT "}\n",
-			    STR_ARG(*query))));
+			str_from_c(arena_printf(arena, BODY_BEGIN STR_FMT "}\n", STR_ARG(*query))));
 		if (module == NULL)
 			continue;
 		partial_write_body(&module->rules[0]->body, "", &text);
@@ -282,23 +268,23 @@ erase_residual_types(struct arena *arena, struct partial_result *result)
 }
 
 static MUST_CHECK enum err
-read_residual(struct arena *arena, const struct partial_result *result,
-    struct tool_residual *ret, struct rego_errors *errors)
+read_residual(struct arena *arena, const struct partial_result *result, struct tool_residual *ret,
+    struct rego_errors *errors)
 {
 	enum err e = OK;
 
 	for (size_t i = 0; i < result->queries.n && e == OK; i++)
 		e = read_query(arena, result->queries.items[i], &ret->queries, errors);
 	for (size_t i = 0; i < result->modules.n && e == OK; i++)
-		e = read_module(arena, buf_str(&result->modules.items[i].text),
-		    &ret->modules, errors);
+		e = read_module(arena, buf_str(&result->modules.items[i].text), &ret->modules,
+		    errors);
 	return e;
 }
 
 enum err
-tool_partial_eval(const struct rego_query *query,
-    const struct tool_unknowns *options, const struct rego_eval *eval,
-    struct arena *arena, struct tool_residual *ret, struct rego_errors *errors)
+tool_partial_eval(const struct rego_query *query, const struct tool_unknowns *options,
+    const struct rego_eval *eval, struct arena *arena, struct tool_residual *ret,
+    struct rego_errors *errors)
 {
 	static const char *const input = "input";
 	struct partial_options partial = { .eval = *eval,
@@ -309,16 +295,14 @@ tool_partial_eval(const struct rego_query *query,
 		.enumerates = true };
 	struct rego_errors internal_errors = { .arena = arena };
 	struct partial_result result;
-	enum err e = read_refs(arena,
-	    options->refs != NULL ? options->refs : &input, partial.n_unknowns,
-	    &partial.unknowns, errors);
+	enum err e = read_refs(arena, options->refs != NULL ? options->refs : &input,
+	    partial.n_unknowns, &partial.unknowns, errors);
 
 	if (e == OK)
-		e = read_refs(arena, options->no_inline, options->n_no_inline,
-		    &partial.preserved, errors);
-	if (e == OK)
-		e = rego_query_partial_eval(query, &partial, arena, &result,
+		e = read_refs(arena, options->no_inline, options->n_no_inline, &partial.preserved,
 		    errors);
+	if (e == OK)
+		e = rego_query_partial_eval(query, &partial, arena, &result, errors);
 	if (e != OK)
 		return e;
 	*ret = (struct tool_residual){ 0 };
@@ -328,8 +312,8 @@ tool_partial_eval(const struct rego_query *query,
 	partial_result_fini(&result);
 	if (e == OK)
 		return OK;
-	rego_error_add(errors, REGO_EVAL_INTERNAL, NULL, "cannot write the "
-	    "residual query: %s", internal_errors.list.items[0].text);
+	rego_error_add(errors, REGO_EVAL_INTERNAL, NULL, "cannot write the residual query: %s",
+	    internal_errors.list.items[0].text);
 	return ERR_UNSUPPORTED;
 }
 
@@ -340,8 +324,7 @@ write_parts(const struct residual_parts *parts, const char *name, struct buf *ou
 {
 	if (parts->list.n == 0)
 		return;
-	buf_printf(out, "%s\"%s\":[", out->data[out->len - 1] == '{' ? "" : ",",
-	    name);
+	buf_printf(out, "%s\"%s\":[", out->data[out->len - 1] == '{' ? "" : ",", name);
 	for (size_t i = 0; i < parts->list.n; i++) {
 		buf_add_c(out, i > 0 ? "," : "");
 		buf_add_str(out, parts->list.items[i].json);
@@ -350,8 +333,7 @@ write_parts(const struct residual_parts *parts, const char *name, struct buf *ou
 }
 
 void
-tool_residual_json(const struct tool_residual *residual, const char *modules,
-    struct buf *out)
+tool_residual_json(const struct tool_residual *residual, const char *modules, struct buf *out)
 {
 	buf_add_byte(out, '{');
 	write_parts(&residual->queries, "queries", out);
@@ -378,8 +360,7 @@ add_rows(struct table *table, const char *kind, const struct residual_parts *par
 	struct table_column *columns = table->columns.items;
 
 	for (size_t i = 0; i < parts->list.n; i++) {
-		struct str name = str_from_c(arena_printf(table->arena,
-		    "%s %zu", kind, i + 1));
+		struct str name = str_from_c(arena_printf(table->arena, "%s %zu", kind, i + 1));
 		struct str rest = parts->list.items[i].text;
 
 		do {
@@ -391,9 +372,8 @@ add_rows(struct table *table, const char *kind, const struct residual_parts *par
 				tabs++;
 			table_cell_in(table, &columns[0], name);
 			table_cell_in(table, &columns[1],
-			    str_from_c(arena_printf(table->arena, "%*s%.*s",
-				(int)(4 * tabs), "", (int)(len - tabs),
-				len > 0 ? rest.p + tabs : "")));
+			    str_from_c(arena_printf(table->arena, "%*s%.*s", (int)(4 * tabs), "",
+				(int)(len - tabs), len > 0 ? rest.p + tabs : "")));
 			len += end >= 0;
 			rest = str_from(rest.p + len, rest.len - len);
 			name = (struct str){ 0 };
@@ -402,8 +382,7 @@ add_rows(struct table *table, const char *kind, const struct residual_parts *par
 }
 
 void
-tool_residual_table(const struct tool_residual *residual, struct arena *arena,
-    struct buf *out)
+tool_residual_table(const struct tool_residual *residual, struct arena *arena, struct buf *out)
 {
 	struct table table = { .arena = arena, .row_separators = true };
 

@@ -32,13 +32,12 @@ struct tool_unknowns {
  * data, ERR_UNSUPPORTED if the residual cannot be written as Rego, or an error
  * of rego_eval(). Fills `errors` in each case. */
 MUST_CHECK enum err tool_partial_eval(const struct rego_query *query,
-    const struct tool_unknowns *options, const struct rego_eval *eval,
-    struct arena *arena, struct tool_residual *ret, struct rego_errors *errors);
+    const struct tool_unknowns *options, const struct rego_eval *eval, struct arena *arena,
+    struct tool_residual *ret, struct rego_errors *errors);
 
 /* Appends {"queries": [...], "modules": [...]} as compact JSON, omitting empty
  * lists. `modules` is the key for the second list. */
-void tool_residual_json(const struct tool_residual *residual, const char *modules,
-    struct buf *out);
+void tool_residual_json(const struct tool_residual *residual, const char *modules, struct buf *out);
 /* Appends the residual as Rego source, under headings such as "# Query 1". */
 void tool_residual_source(const struct tool_residual *residual, struct buf *out);
 

@@ -18,9 +18,7 @@ inner_dirs(const char *path)
 	if (dirs.len > 0 && dirs.p[0] == '/')
 		dirs.p++, dirs.len--;
 	slash = str_find(dirs, STR("/"), 0);
-	return slash <= 0 ?
-	    dirs :
-	    str_from(dirs.p + slash + 1, dirs.len - (size_t)slash - 1);
+	return slash <= 0 ? dirs : str_from(dirs.p + slash + 1, dirs.len - (size_t)slash - 1);
 }
 
 static bool
@@ -55,8 +53,7 @@ longest_common(const struct str *dirs, size_t n)
 }
 
 void
-path_shorten(struct arena *arena, const char **paths, size_t n, size_t ideal,
-    size_t widest)
+path_shorten(struct arena *arena, const char **paths, size_t n, size_t ideal, size_t widest)
 {
 	struct str *dirs = arena_array(arena, n, sizeof(*dirs)), common;
 

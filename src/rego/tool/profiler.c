@@ -207,8 +207,8 @@ compare(const void *a, const void *b, void *arg)
 	int result = 0;
 
 	for (size_t i = 0; i < order->n && result == 0; i++)
-		result = sort_keys[order->keys[i]].compare(
-		    *(line_arg *const *)a, *(line_arg *const *)b);
+		result = sort_keys[order->keys[i]].compare(*(line_arg *const *)a,
+		    *(line_arg *const *)b);
 	return result;
 }
 
@@ -228,8 +228,8 @@ line_stats(const struct profile_line *line)
 
 /* Appends one line as JSON. `stats` is NULL after a single run. */
 static void
-add_json(const struct profile_line *line, const struct times_stats *stats,
-    struct arena *arena, struct buf *out)
+add_json(const struct profile_line *line, const struct times_stats *stats, struct arena *arena,
+    struct buf *out)
 {
 	if (stats != NULL) {
 		buf_add_c(out, "{\"total_time_ns_stats\":");
@@ -237,14 +237,13 @@ add_json(const struct profile_line *line, const struct times_stats *stats,
 	} else {
 		buf_printf(out, "{\"total_time_ns\":%lld", (long long)line->ns);
 	}
-	buf_printf(out, ",\"num_eval\":%llu,\"num_redo\":%llu,"
+	buf_printf(out,
+	    ",\"num_eval\":%llu,\"num_redo\":%llu,"
 	    "\"num_gen_expr\":%zu,\"location\":{\"file\":",
-	    (unsigned long long)line->n_eval,
-	    (unsigned long long)line->n_redo, line->indices.n);
-	value_to_json(value_string_c(line->loc->file != NULL ?
-	    line->loc->file : ""), JSON_HTML_ESCAPE, out);
-	buf_printf(out, ",\"row\":%u,\"col\":%u}}", line->loc->row,
-	    line->loc->col);
+	    (unsigned long long)line->n_eval, (unsigned long long)line->n_redo, line->indices.n);
+	value_to_json(value_string_c(line->loc->file != NULL ? line->loc->file : ""),
+	    JSON_HTML_ESCAPE, out);
+	buf_printf(out, ",\"row\":%u,\"col\":%u}}", line->loc->row, line->loc->col);
 }
 
 static void
@@ -274,17 +273,16 @@ add_cell(const struct profile_line *line, size_t column, struct buf *out)
 }
 
 static void
-add_table(struct arena *arena, struct profile_line *const *lines,
-    const struct times_stats *stats, size_t n, struct buf *out)
+add_table(struct arena *arena, struct profile_line *const *lines, const struct times_stats *stats,
+    size_t n, struct buf *out)
 {
-	static const char *const heads[] = { "Time", "Num Eval", "Num Redo",
-		"Num Gen Expr", "Location" };
+	static const char *const heads[] = { "Time", "Num Eval", "Num Redo", "Num Gen Expr",
+		"Location" };
 	struct table table = { .arena = arena };
 
 	if (stats != NULL)
 		times_columns(stats, n, true, &table);
-	for (size_t column = stats != NULL; column < ARRAY_LEN(heads);
-	    column++) {
+	for (size_t column = stats != NULL; column < ARRAY_LEN(heads); column++) {
 		table_column(&table, str_from_c(heads[column]));
 		for (size_t i = 0; i < n; i++) {
 			struct buf cell = { 0 };
@@ -297,12 +295,11 @@ add_table(struct arena *arena, struct profile_line *const *lines,
 }
 
 struct report_part
-profile_report(struct profile *profile, const char *const *keys, size_t n,
-    size_t limit)
+profile_report(struct profile *profile, const char *const *keys, size_t n, size_t limit)
 {
 	struct order order = build_order(keys, n);
-	struct profile_line **lines = arena_array(profile->arena,
-	    profile->lines.n, sizeof(struct profile_line *));
+	struct profile_line **lines = arena_array(profile->arena, profile->lines.n,
+	    sizeof(struct profile_line *));
 	struct times_stats *stats = NULL;
 	struct buf json = { 0 }, pretty = { 0 };
 	const struct map_entry *e;
@@ -312,21 +309,18 @@ profile_report(struct profile *profile, const char *const *keys, size_t n,
 	for (size_t i = 0; (e = map_next(&profile->lines, &i)) != NULL;)
 		lines[n_lines++] = e->data;
 	if (n_lines > 0)
-		qsort_r(lines, n_lines, sizeof(struct profile_line *), compare,
-		    &order);
+		qsort_r(lines, n_lines, sizeof(struct profile_line *), compare, &order);
 	if (limit > 0)
 		n_lines = MIN(n_lines, limit);
 	if (profile->aggregated)
-		stats = arena_array(profile->arena, n_lines,
-		    sizeof(*stats));
+		stats = arena_array(profile->arena, n_lines, sizeof(*stats));
 	buf_add_byte(&json, '[');
 	for (size_t i = 0; i < n_lines; i++) {
 		if (i > 0)
 			buf_add_byte(&json, ',');
 		if (stats != NULL)
 			stats[i] = line_stats(lines[i]);
-		add_json(lines[i], stats != NULL ? &stats[i] : NULL,
-		    profile->arena, &json);
+		add_json(lines[i], stats != NULL ? &stats[i] : NULL, profile->arena, &json);
 	}
 	buf_add_byte(&json, ']');
 	if (n_lines > 0)

@@ -32,5 +32,5 @@ void profile_add_run(struct profile *profile, const struct profile *run);
  * "aggregated_profile", with the distribution of the times and the counts of
  * the first run. Lists the first `limit` lines, or all if it is 0, sorted by
  * the `n` given keys and then by the default keys. */
-struct report_part profile_report(struct profile *profile,
-    const char *const *keys, size_t n, size_t limit);
+struct report_part profile_report(struct profile *profile, const char *const *keys, size_t n,
+    size_t limit);

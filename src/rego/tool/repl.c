@@ -82,8 +82,7 @@ enter_package(struct repl *repl, const char *path)
 	if (repl_find_package(repl, path) == NULL) {
 		if (repl->packages.n >= REPL_PACKAGES_MAX) {
 			buf_printf(&repl->output->out,
-			    "cannot create package: the limit is %d packages\n",
-			    REPL_PACKAGES_MAX);
+			    "cannot create package: the limit is %d packages\n", REPL_PACKAGES_MAX);
 			return;
 		}
 		avec_push(repl->arena, &repl->packages, package);
@@ -116,8 +115,7 @@ adjust_locations(struct rego_errors *errors)
 	for (size_t i = 0; i < errors->list.n; i++) {
 		struct ast_loc *loc = &errors->list.items[i].loc;
 
-		if (loc->file == NULL ||
-		    strncmp(loc->file, REPL_FILE, len) != 0)
+		if (loc->file == NULL || strncmp(loc->file, REPL_FILE, len) != 0)
 			continue;
 		loc->row -= MIN(loc->row, (unsigned)atoi(loc->file + len));
 		loc->file = NULL;
@@ -127,8 +125,7 @@ adjust_locations(struct rego_errors *errors)
 static bool
 is_traced(const struct repl *repl)
 {
-	return repl->explain != TRACE_OFF || repl->profile ||
-	    repl->traceback;
+	return repl->explain != TRACE_OFF || repl->profile || repl->traceback;
 }
 
 /* Records a compiler phase. Parsing and compiling the modules count as one lap. */
@@ -142,28 +139,28 @@ on_phase_done(void *ctx, enum rego_phase phase)
 }
 
 enum err
-repl_compile(struct repl *repl, struct value data,
-    struct rego_policy **ret, struct rego_errors *errors)
+repl_compile(struct repl *repl, struct value data, struct rego_policy **ret,
+    struct rego_errors *errors)
 {
 	const struct rego_watch watch = { on_phase_done, repl };
-	const struct rego_options options = { .print = true, .host = true,
-		.trace = is_traced(repl), .watch = &watch, .data = data,
+	const struct rego_options options = { .print = true,
+		.host = true,
+		.trace = is_traced(repl),
+		.watch = &watch,
+		.data = data,
 		.data_last = repl->load->has_bundle_data };
 	VEC(struct rego_source) sources = { 0 };
 	struct buf text = { 0 };
 	enum err e;
 
 	for (size_t i = 0; i < repl->load->sources.n; i++)
-		avec_push(repl->scratch, &sources,
-		    repl->load->sources.items[i]);
+		avec_push(repl->scratch, &sources, repl->load->sources.items[i]);
 	for (size_t i = 0; i < repl->packages.n; i++) {
 		const struct repl_package *p = &repl->packages.items[i];
-		const char *file = arena_printf(repl->scratch,
-		    REPL_FILE "%zu", p->imports.n + 1);
+		const char *file = arena_printf(repl->scratch, REPL_FILE "%zu", p->imports.n + 1);
 
 		for (size_t k = 0; k < p->rules.n; k++) {
-			struct rego_source source = { .file = file,
-				.version = repl->version };
+			struct rego_source source = { .file = file, .version = repl->version };
 
 			buf_clear(&text);
 			repl_write_header(p, &text);
@@ -184,16 +181,14 @@ enum err
 repl_check(struct repl *repl, struct rego_errors *errors)
 {
 	struct rego_policy *policy = NULL;
-	enum err e = repl_compile(repl, repl->load->data, &policy,
-	    errors);
+	enum err e = repl_compile(repl, repl->load->data, &policy, errors);
 
 	rego_policy_unref(policy);
 	return e;
 }
 
 enum err
-repl_reload(struct repl *repl, const struct load *load,
-    struct rego_errors *errors)
+repl_reload(struct repl *repl, const struct load *load, struct rego_errors *errors)
 {
 	const struct load *before = repl->load;
 	enum err e;
@@ -252,8 +247,7 @@ overlap(const struct ast_list *a, const struct ast_list *b)
 }
 
 enum err
-repl_unset(struct repl *repl, const struct ast_list *path,
-    bool *ret_found)
+repl_unset(struct repl *repl, const struct ast_list *path, bool *ret_found)
 {
 	struct repl_package *package = repl->current, before;
 	enum err e;
@@ -266,8 +260,7 @@ repl_unset(struct repl *repl, const struct ast_list *path,
 	package->rules.n = package->rules.cap = 0;
 	for (size_t i = 0; i < before.rules.n; i++)
 		if (!overlap(&before.rules.items[i].path, path))
-			avec_push(repl->arena, &package->rules,
-			    before.rules.items[i]);
+			avec_push(repl->arena, &package->rules, before.rules.items[i]);
 	if (package->rules.n == before.rules.n) {
 		package->rules = before.rules;
 		return OK;
@@ -284,27 +277,23 @@ repl_unset(struct repl *repl, const struct ast_list *path,
 
 /* Adds one rule, given as source text and in parsed form. */
 static void
-add_rule(struct repl *repl, struct str text,
-    const struct ast_rule *parsed)
+add_rule(struct repl *repl, struct str text, const struct ast_rule *parsed)
 {
 	struct repl_rule rule = { 0 };
 	struct buf ref = { 0 };
 	bool redefined = false;
 
 	if (repl->n_rules >= REPL_RULES_MAX) {
-		buf_printf(&repl->output->out, "cannot define rule: the "
-		    "limit is %d rules\n",
+		buf_printf(&repl->output->out, "cannot define rule: the limit is %d rules\n",
 		    REPL_RULES_MAX);
 		return;
 	}
-	if (parsed->head.assign &&
-	    repl_unset(repl, &parsed->head.ref->list, &redefined) != OK)
+	if (parsed->head.assign && repl_unset(repl, &parsed->head.ref->list, &redefined) != OK)
 		return;
 	if (repl->current == NULL)
 		enter_package(repl, current_path(repl));
 	print_term(parsed->head.ref, &ref);
-	rule.text = str_from(arena_strndup(repl->arena, text.p, text.len),
-	    text.len);
+	rule.text = str_from(arena_strndup(repl->arena, text.p, text.len), text.len);
 	rule.ref = arena_strdup(repl->arena, buf_cstr(&ref));
 	rule.path = parsed->head.ref->list;
 	buf_fini(&ref);
@@ -315,10 +304,9 @@ add_rule(struct repl *repl, struct str text,
 	}
 	repl->n_rules++;
 	if (!repl->json)
-		buf_printf(&repl->output->out, "Rule '%s' %s in package "
-		    "%s. Type 'show' to see rules.\n", rule.ref,
-		    redefined ? "re-defined" : "defined",
-		    repl->current->path);
+		buf_printf(&repl->output->out,
+		    "Rule '%s' %s in package %s. Type 'show' to see rules.\n", rule.ref,
+		    redefined ? "re-defined" : "defined", repl->current->path);
 }
 
 static void
@@ -333,8 +321,7 @@ add_import(struct repl *repl, const struct ast_import *import)
 	if (import->alias.len > 0)
 		buf_printf(&text, " as " STR_FMT, STR_ARG(import->alias));
 	for (size_t i = 0; i < repl->current->imports.n; i++)
-		known |= str_eq_c(buf_str(&text),
-		    repl->current->imports.items[i]);
+		known |= str_eq_c(buf_str(&text), repl->current->imports.items[i]);
 	if (!known)
 		avec_push(repl->arena, &repl->current->imports,
 		    arena_strdup(repl->arena, buf_cstr(&text)));
@@ -377,12 +364,10 @@ begins_with_word(struct str text, struct str word)
 }
 
 static MUST_CHECK enum err
-read_module(struct repl *repl, struct str text, struct statements *ret,
-    struct rego_errors *errors)
+read_module(struct repl *repl, struct str text, struct statements *ret, struct rego_errors *errors)
 {
 	struct repl_package none = { .path = "repl" };
-	const struct repl_package *package = repl->current == NULL ?
-	    &none : repl->current;
+	const struct repl_package *package = repl->current == NULL ? &none : repl->current;
 	struct buf whole = { 0 };
 	enum err e;
 
@@ -393,10 +378,10 @@ read_module(struct repl *repl, struct str text, struct statements *ret,
 	buf_add_str(&whole, text);
 	ret->text = copy_text(repl->arena, &whole);
 	buf_fini(&whole);
-	e = parse_module(repl->arena, arena_printf(repl->scratch,
-	    REPL_FILE "%zu", ret->has_package ? 0 :
-	    package->imports.n + 1), ret->text, repl->version,
-	    &ret->module, errors);
+	e = parse_module(repl->arena,
+	    arena_printf(repl->scratch, REPL_FILE "%zu",
+		ret->has_package ? 0 : package->imports.n + 1),
+	    ret->text, repl->version, &ret->module, errors);
 	adjust_locations(errors);
 	return e;
 }
@@ -414,26 +399,23 @@ is_further(const struct rego_errors *a, const struct rego_errors *b)
 /* Parses the text as a query, or else as a module. If both fail, reports the
  * errors of the parse that got further. */
 static MUST_CHECK enum err
-read_statements(struct repl *repl, struct str text,
-    struct statements *ret, struct rego_errors *errors)
+read_statements(struct repl *repl, struct str text, struct statements *ret,
+    struct rego_errors *errors)
 {
 	struct rego_errors query_errors = { .arena = errors->arena };
-	struct parser_options options = { .version = repl->version,
-		.one_statement = true };
+	struct parser_options options = { .version = repl->version, .one_statement = true };
 	enum err e;
 
 	*ret = (struct statements){ 0 };
 	if (is_blank(text))
 		return OK;
-	for (size_t i = 0; repl->current != NULL &&
-	    i < repl->current->imports.n; i++)
+	for (size_t i = 0; repl->current != NULL && i < repl->current->imports.n; i++)
 		options.not_keyword |= strcmp(repl->current->imports.items[i],
-		    "future.keywords.not") == 0;
+					   "future.keywords.not") == 0;
 	ret->kind = STATEMENT_QUERY;
-	if (!begins_with_word(text, STR("package")) &&
-	    !begins_with_word(text, STR("import")) &&
+	if (!begins_with_word(text, STR("package")) && !begins_with_word(text, STR("import")) &&
 	    parse_query_with_options(repl->scratch, "", text, &options, &ret->body,
-	    &query_errors) == OK)
+		&query_errors) == OK)
 		return OK;
 	ret->kind = STATEMENT_MODULE;
 	e = read_module(repl, text, ret, errors);
@@ -446,8 +428,8 @@ read_statements(struct repl *repl, struct str text,
 
 /* Evaluates data.repl.input, which provides the input document. */
 static MUST_CHECK enum err
-find_input(struct repl *repl, struct rego_policy *policy,
-    struct value *ret, struct rego_errors *errors)
+find_input(struct repl *repl, struct rego_policy *policy, struct value *ret,
+    struct rego_errors *errors)
 {
 	const struct rego_options options = { 0 };
 	const struct rego_eval eval = { .data = repl->load->data,
@@ -459,8 +441,7 @@ find_input(struct repl *repl, struct rego_policy *policy,
 
 	e = rego_prepare(policy, STR("data.repl.input"), &options, &query, errors);
 	if (e == OK)
-		e = rego_eval_value(query, &eval, repl->scratch, ret,
-		    errors);
+		e = rego_eval_value(query, &eval, repl->scratch, ret, errors);
 	rego_query_free(query);
 	return e;
 }
@@ -512,30 +493,27 @@ tracers_report(struct tracers *l, struct report *report)
 	struct arena *arena = repl->scratch;
 
 	if (repl->metrics)
-		report->parts[report->n_parts++] =
-		    stopwatch_report(&repl->watch, arena);
+		report->parts[report->n_parts++] = stopwatch_report(&repl->watch, arena);
 	if (repl->explain != TRACE_OFF)
 		trace_report(&l->log, repl->explain, false, report);
 	if (repl->profile)
-		report->parts[report->n_parts++] = profile_report(&l->profile,
-		    NULL, 0, 0);
+		report->parts[report->n_parts++] = profile_report(&l->profile, NULL, 0, 0);
 	profile_fini(&l->profile);
 	trace_log_fini(&l->log);
 }
 
 static void
-evaluate_query(struct repl *repl, struct rego_policy *policy,
-    struct value input, struct str text)
+evaluate_query(struct repl *repl, struct rego_policy *policy, struct value input, struct str text)
 {
 	const struct repl_package *package = repl->current;
 	VEC(const char *) imports = { 0 };
 	const struct rego_watch watch = { on_phase_done, repl };
-	struct rego_options options = { .print = true, .watch = &watch,
+	struct rego_options options = { .print = true,
+		.watch = &watch,
 		.trace = is_traced(repl),
 		.package = current_path(repl) };
 	struct rego_errors errors = { .arena = repl->scratch };
-	struct report report = { .errors = &errors,
-		.arena = repl->scratch, .limit = repl->limit };
+	struct report report = { .errors = &errors, .arena = repl->scratch, .limit = repl->limit };
 	struct rego_query *query = NULL;
 	struct tracers tracers = { .session = repl };
 	struct rego_errors collected = { .arena = repl->scratch };
@@ -553,8 +531,7 @@ evaluate_query(struct repl *repl, struct rego_policy *policy,
 		const char *path = package->imports.items[i];
 
 		if (strncmp(path, "future.", 7) == 0)
-			options.not_keyword |= strcmp(path + 7, "keywords.not") ==
-			    0;
+			options.not_keyword |= strcmp(path + 7, "keywords.not") == 0;
 		else if (strncmp(path, "rego.", 5) != 0)
 			avec_push(repl->scratch, &imports, path);
 	}
@@ -569,20 +546,18 @@ evaluate_query(struct repl *repl, struct rego_policy *policy,
 	tracers_init(&tracers);
 	if (is_traced(repl))
 		eval.trace = &sink;
-	IGNORE_RESULT(rego_eval(query, &eval, repl->scratch, &report.results,
-	    &errors));
+	IGNORE_RESULT(rego_eval(query, &eval, repl->scratch, &report.results, &errors));
 	if (collected.list.n > 0) { /* The first builtin error fails the query. */
 		errors.list.n = 0;
-		avec_push(repl->scratch, &errors.list,
-		    collected.list.items[0]);
+		avec_push(repl->scratch, &errors.list, collected.list.items[0]);
 		report.results = (struct rego_results){ 0 };
 	}
 	if (errors.list.n > 0 && !repl->traceback)
 		errors.list.items[0].n_stack = 0;
 	stopwatch_lap(&repl->watch, "rego_query_eval");
 	tracers_report(&tracers, &report);
-	report_write(&report, repl->json ? REPORT_JSON : REPORT_PRETTY,
-	    &repl->output->out, &repl->output->out);
+	report_write(&report, repl->json ? REPORT_JSON : REPORT_PRETTY, &repl->output->out,
+	    &repl->output->out);
 	rego_query_free(query);
 }
 
@@ -593,12 +568,11 @@ assignment_target(const struct ast_body *body, bool *ret_assign)
 	const struct ast_expr *expr = body->exprs[0];
 	const struct ast_term *op;
 
-	if (body->n != 1 || expr->kind != EXPR_CALL || expr->negated ||
-	    expr->n_with > 0 || expr->call.n != 3)
+	if (body->n != 1 || expr->kind != EXPR_CALL || expr->negated || expr->n_with > 0 ||
+	    expr->call.n != 3)
 		return NULL;
 	op = expr->call.items[0];
-	if (op->kind != TERM_REF || op->list.n != 1 ||
-	    op->list.items[0]->kind != TERM_VAR)
+	if (op->kind != TERM_REF || op->list.n != 1 || op->list.items[0]->kind != TERM_VAR)
 		return NULL;
 	*ret_assign = str_eq_c(op->list.items[0]->var, "assign");
 	if (!*ret_assign && !str_eq_c(op->list.items[0]->var, "eq"))
@@ -608,8 +582,7 @@ assignment_target(const struct ast_body *body, bool *ret_assign)
 
 /* Returns true if the term names an import or an existing rule. */
 static bool
-is_known(const struct repl *repl, const struct rego_policy *policy,
-    const struct ast_term *term)
+is_known(const struct repl *repl, const struct rego_policy *policy, const struct ast_term *term)
 {
 	struct buf path = { 0 };
 	bool known = false;
@@ -621,19 +594,19 @@ is_known(const struct repl *repl, const struct rego_policy *policy,
 		size_t len = strlen(rule);
 
 		known = strncmp(buf_cstr(&path), rule, len) == 0 &&
-		    (path.data[len] == '\0' || path.data[len] == '.' ||
-		    path.data[len] == '[');
+		    (path.data[len] == '\0' || path.data[len] == '.' || path.data[len] == '[');
 	}
 	buf_clear(&path);
 	print_term(term, &path);
-	for (size_t i = 0; repl->current != NULL && !known &&
-	    i < repl->current->imports.n; i++) {
+	for (size_t i = 0; repl->current != NULL && !known && i < repl->current->imports.n; i++) {
 		const char *import = repl->current->imports.items[i];
 		const char *as = strstr(import, " as ");
 		const char *dot = strrchr(import, '.');
 
-		known = str_eq_c(buf_str(&path), as != NULL ? as + 4 :
-		    dot != NULL ? dot + 1 : import);
+		known = str_eq_c(buf_str(&path),
+		    as != NULL	    ? as + 4 :
+			dot != NULL ? dot + 1 :
+				      import);
 	}
 	buf_fini(&path);
 	return known;
@@ -642,8 +615,8 @@ is_known(const struct repl *repl, const struct rego_policy *policy,
 /* Treats `x := 1`, and `x = 1` for a new x, as a rule definition. Returns false
  * if the statement is a query. */
 static bool
-try_define_rule(struct repl *repl, const struct rego_policy *policy,
-    struct str text, const struct ast_body *body)
+try_define_rule(struct repl *repl, const struct rego_policy *policy, struct str text,
+    const struct ast_body *body)
 {
 	struct rego_errors errors = { .arena = repl->scratch };
 	const struct ast_term *term;
@@ -653,10 +626,9 @@ try_define_rule(struct repl *repl, const struct rego_policy *policy,
 	term = assignment_target(body, &assign);
 	if (term == NULL || (!assign && is_known(repl, policy, term)))
 		return false;
-	if (term->kind == TERM_REF && term->list.n > 1 &&
-	    term->list.items[0]->kind == TERM_VAR &&
+	if (term->kind == TERM_REF && term->list.n > 1 && term->list.items[0]->kind == TERM_VAR &&
 	    (str_eq_c(term->list.items[0]->var, "data") ||
-	    str_eq_c(term->list.items[0]->var, "input")))
+		str_eq_c(term->list.items[0]->var, "input")))
 		return false;
 	if (read_module(repl, text, &rule, &errors) != OK) {
 		/* A function head cannot be a query, so report its parse error. */
@@ -690,8 +662,7 @@ static void
 run_module(struct repl *repl, const struct statements *s)
 {
 	const struct ast_module *module = s->module;
-	size_t n_known = s->has_package || repl->current == NULL ? 0 :
-	    repl->current->imports.n;
+	size_t n_known = s->has_package || repl->current == NULL ? 0 : repl->current->imports.n;
 
 	if (s->has_package) {
 		struct buf path = { 0 };
@@ -740,8 +711,7 @@ run_pending(struct repl *repl, bool complete)
 }
 
 void
-repl_handle_line(struct repl *repl, struct str line, bool complete,
-    struct repl_output *output)
+repl_handle_line(struct repl *repl, struct str line, bool complete, struct repl_output *output)
 {
 	bool first = repl->pending.len == 0;
 
@@ -750,8 +720,7 @@ repl_handle_line(struct repl *repl, struct str line, bool complete,
 	repl->watch = (struct stopwatch){ .arena = repl->scratch };
 	stopwatch_start(&repl->watch);
 	if (repl->pending.len + line.len > REPL_STATEMENT_MAX) {
-		buf_printf(&output->out, "statement is too long: the limit is "
-		    "%d bytes\n",
+		buf_printf(&output->out, "statement is too long: the limit is %d bytes\n",
 		    REPL_STATEMENT_MAX);
 		buf_clear(&repl->pending);
 	} else if (!first || !repl_run_command(repl, line)) {
@@ -772,8 +741,7 @@ repl_is_complete(struct repl *repl, struct str text)
 	struct statements s;
 
 	arena_reset(repl->scratch);
-	if (is_blank(text) || repl_is_command(text) ||
-	    text.p[text.len - 1] == '\n')
+	if (is_blank(text) || repl_is_command(text) || text.p[text.len - 1] == '\n')
 		return true;
 	return read_statements(repl, text, &s, &errors) == OK;
 }
@@ -799,8 +767,8 @@ add_candidate(struct candidates *c, const char *name)
 }
 
 size_t
-repl_complete(struct repl *repl, struct str prefix, bool begins_line,
-    struct arena *arena, const char **ret, size_t max)
+repl_complete(struct repl *repl, struct str prefix, bool begins_line, struct arena *arena,
+    const char **ret, size_t max)
 {
 	struct candidates c = { prefix, arena, ret, 0, max };
 	const struct repl_package *package = repl->current;

@@ -42,15 +42,14 @@ void repl_set_cancel(struct repl *repl, const atomic_bool *cancel);
 void repl_set_host(struct repl *repl, const struct rego_host *host);
 /* Replaces the loaded files with `load`, which is borrowed. Returns ERR_SYNTAX,
  * fills `errors` and keeps the old files if the result does not compile. */
-MUST_CHECK enum err repl_reload(struct repl *repl,
-    const struct load *load, struct rego_errors *errors);
+MUST_CHECK enum err repl_reload(struct repl *repl, const struct load *load,
+    struct rego_errors *errors);
 /* Compiles the loaded files and the REPL's rules. Returns ERR_SYNTAX and fills
  * `errors` on failure. */
-MUST_CHECK enum err repl_check(struct repl *repl,
-    struct rego_errors *errors);
+MUST_CHECK enum err repl_check(struct repl *repl, struct rego_errors *errors);
 
 /* Stores up to `max` sorted tab completions of `prefix` in `ret` and returns
  * their number. Candidates are rules, imports, builtins and, if `begins_line`
  * is set, commands. The strings are allocated in `arena`. */
-size_t repl_complete(struct repl *repl, struct str prefix,
-    bool begins_line, struct arena *arena, const char **ret, size_t max);
+size_t repl_complete(struct repl *repl, struct str prefix, bool begins_line, struct arena *arena,
+    const char **ret, size_t max);

@@ -33,8 +33,7 @@ show_rules(struct repl *repl)
 {
 	const struct repl_package *package = repl->current;
 	struct rego_errors errors = { .arena = repl->scratch };
-	const struct format_options options = { repl->version, repl->version,
-		false, false };
+	const struct format_options options = { repl->version, repl->version, false, false };
 	struct buf text = { 0 };
 
 	if (package == NULL) {
@@ -47,15 +46,14 @@ show_rules(struct repl *repl)
 		buf_add_str(&text, package->rules.items[i].text);
 		buf_add_byte(&text, '\n');
 	}
-	if (format_source(repl->scratch, "", buf_str(&text),
-	    repl->version, &options, &repl->output->out, &errors) != OK)
+	if (format_source(repl->scratch, "", buf_str(&text), repl->version, &options,
+		&repl->output->out, &errors) != OK)
 		repl_print_errors(repl, &errors);
 	buf_fini(&text);
 }
 
 /* Indexed by enum trace_mode. */
-static const char *const explain_modes[] = { "off", "notes", "fails", "full",
-	"debug" };
+static const char *const explain_modes[] = { "off", "notes", "fails", "full", "debug" };
 
 static const char *
 bool_text(bool value)
@@ -66,11 +64,12 @@ bool_text(bool value)
 static void
 show_debug(struct repl *repl)
 {
-	buf_printf(&repl->output->out, "{\n\t\"explain\": \"%s\","
+	buf_printf(&repl->output->out,
+	    "{\n\t\"explain\": \"%s\","
 	    "\n\t\"metrics\": %s,\n\t\"instrument\": false,"
 	    "\n\t\"profile\": %s,\n\t\"strict-builtin-errors\": %s,"
-	    "\n\t\"traceback\": %s\n}\n", explain_modes[repl->explain],
-	    bool_text(repl->metrics), bool_text(repl->profile),
+	    "\n\t\"traceback\": %s\n}\n",
+	    explain_modes[repl->explain], bool_text(repl->metrics), bool_text(repl->profile),
 	    bool_text(repl->strict_errors), bool_text(repl->traceback));
 }
 
@@ -82,8 +81,8 @@ run_show(struct repl *repl, const struct command_line *cmd)
 	} else if (str_eq_c(cmd->args[0], "debug")) {
 		show_debug(repl);
 	} else {
-		buf_printf(&repl->output->out,
-		    "unknown option '" STR_FMT "'\n", STR_ARG(cmd->args[0]));
+		buf_printf(&repl->output->out, "unknown option '" STR_FMT "'\n",
+		    STR_ARG(cmd->args[0]));
 	}
 }
 
@@ -94,16 +93,14 @@ run_dump(struct repl *repl, const struct command_line *cmd)
 	struct diag diag = { 0 };
 	struct buf text = { 0 };
 
-	value_to_json(value_defined(data) ? data : value_object_from(NULL, 0),
-	    JSON_HTML_ESCAPE, &text);
+	value_to_json(value_defined(data) ? data : value_object_from(NULL, 0), JSON_HTML_ESCAPE,
+	    &text);
 	buf_add_byte(&text, '\n');
 	if (cmd->n == 0)
 		buf_add_str(&repl->output->out, buf_str(&text));
-	else if (file_write(arena_strndup(repl->scratch,
-	    cmd->args[0].p, cmd->args[0].len), text.data, text.len,
-	    &diag) != OK)
-		buf_printf(&repl->output->out, STR_FMT ": %s\n",
-		    STR_ARG(cmd->args[0]), diag.text);
+	else if (file_write(arena_strndup(repl->scratch, cmd->args[0].p, cmd->args[0].len),
+		     text.data, text.len, &diag) != OK)
+		buf_printf(&repl->output->out, STR_FMT ": %s\n", STR_ARG(cmd->args[0]), diag.text);
 	buf_fini(&text);
 }
 
@@ -184,8 +181,7 @@ run_trace(struct repl *repl, const struct command_line *cmd)
 		toggle_explain(repl, (enum trace_mode)i);
 		return;
 	}
-	print_line(repl, "invalid explain mode, expected one of: off, full, "
-	    "notes, fails, debug");
+	print_line(repl, "invalid explain mode, expected one of: off, full, notes, fails, debug");
 }
 
 static void
@@ -199,14 +195,12 @@ run_limit(struct repl *repl, const struct command_line *cmd)
 		print_line(repl, "usage: pretty-limit <n>");
 		return;
 	}
-	text = arena_strndup(repl->scratch, cmd->args[0].p,
-	    cmd->args[0].len);
+	text = arena_strndup(repl->scratch, cmd->args[0].p, cmd->args[0].len);
 	errno = 0;
 	limit = strtoll(text, &end, 10);
 	if (*end != '\0' || end == text || errno != 0)
-		buf_printf(&repl->output->out, "strconv.ParseInt: parsing "
-		    "\"%s\": %s\n", text, errno != 0 ?
-		    "value out of range" : "invalid syntax");
+		buf_printf(&repl->output->out, "strconv.ParseInt: parsing \"%s\": %s\n", text,
+		    errno != 0 ? "value out of range" : "invalid syntax");
 	else
 		repl->limit = limit > 0 ? (size_t)limit : 0;
 }
@@ -217,14 +211,14 @@ run_target(struct repl *repl, const struct command_line *cmd)
 	struct str target = cmd->args[0];
 
 	if (cmd->n != 1)
-		buf_printf(&repl->output->out, "code bad arguments: target "
-		    "<mode>: expects exactly one argument, got %zu\n",
+		buf_printf(&repl->output->out,
+		    "code bad arguments: target <mode>: expects exactly one argument, got %zu\n",
 		    cmd->n);
 	else if (str_eq_c(target, "wasm"))
 		print_line(repl, "target wasm: not supported");
 	else if (!str_eq_c(target, "rego"))
-		buf_printf(&repl->output->out, "invalid target \"" STR_FMT
-		    "\":must be one of {rego,wasm}\n", STR_ARG(target));
+		buf_printf(&repl->output->out,
+		    "invalid target \"" STR_FMT "\":must be one of {rego,wasm}\n", STR_ARG(target));
 }
 
 static void
@@ -245,24 +239,20 @@ run_unset(struct repl *repl, const struct command_line *cmd)
 	bool found;
 
 	if (cmd->n != 1) {
-		print_line(repl, "code bad arguments: unset <ref>: expects "
-		    "exactly one argument");
+		print_line(repl, "code bad arguments: unset <ref>: expects exactly one argument");
 		return;
 	}
-	if (parse_term_text(repl->scratch, cmd->args[0], &term, &errors)
-	    != OK) {
-		print_line(repl, "code bad arguments: argument must identify a "
-		    "rule");
+	if (parse_term_text(repl->scratch, cmd->args[0], &term, &errors) != OK) {
+		print_line(repl, "code bad arguments: argument must identify a rule");
 		return;
 	}
 	if (term->kind == TERM_VAR)
 		path = (struct ast_list){ &term, 1 };
-	else if (term->kind == TERM_REF &&
-	    term->list.items[0]->kind == TERM_VAR)
+	else if (term->kind == TERM_REF && term->list.items[0]->kind == TERM_VAR)
 		path = term->list;
 	/* A ref into input or data always unsets the whole root document. */
-	if (path.n > 1 && (str_eq_c(path.items[0]->var, "input") ||
-	    str_eq_c(path.items[0]->var, "data")))
+	if (path.n > 1 &&
+	    (str_eq_c(path.items[0]->var, "input") || str_eq_c(path.items[0]->var, "data")))
 		path.n = 1;
 	for (size_t i = 1; i < path.n; i++)
 		if (path.items[i]->kind != TERM_SCALAR) {
@@ -270,8 +260,7 @@ run_unset(struct repl *repl, const struct command_line *cmd)
 			break;
 		}
 	if (path.n == 0)
-		print_line(repl, "code bad arguments: arguments must identify a "
-		    "rule");
+		print_line(repl, "code bad arguments: arguments must identify a rule");
 	else if (repl_unset(repl, &path, &found) == OK && !found)
 		print_line(repl, "warning: no matching rules in current module");
 }
@@ -286,16 +275,15 @@ run_unset_package(struct repl *repl, const struct command_line *cmd)
 	const char *current;
 
 	if (cmd->n != 1) {
-		print_line(repl, "code bad arguments: unset-package <var>: "
-		    "expects exactly one argument");
+		print_line(repl,
+		    "code bad arguments: unset-package <var>: expects exactly one argument");
 		return;
 	}
-	if (parse_module(repl->scratch, "", value_str(value_string_c(
-	    arena_printf(repl->scratch, "package " STR_FMT,
-	    STR_ARG(cmd->args[0])))), repl->version, &module, &errors)
-	    != OK) {
-		print_line(repl, "code bad arguments: argument must identify a "
-		    "package");
+	if (parse_module(repl->scratch, "",
+		value_str(value_string_c(arena_printf(repl->scratch, "package " STR_FMT,
+		    STR_ARG(cmd->args[0])))),
+		repl->version, &module, &errors) != OK) {
+		print_line(repl, "code bad arguments: argument must identify a package");
 		return;
 	}
 	print_term(module->package, &path);
@@ -306,14 +294,12 @@ run_unset_package(struct repl *repl, const struct command_line *cmd)
 		return;
 	}
 	/* Move the last package into the freed slot. */
-	current = repl->current == NULL || repl->current == package ?
-	    NULL : repl->current->path;
+	current = repl->current == NULL || repl->current == package ? NULL : repl->current->path;
 	last = &repl->packages.items[repl->packages.n - 1];
 	repl->n_rules -= package->rules.n;
 	*package = *last;
 	repl->packages.n--;
-	repl->current = current == NULL ? NULL :
-	    repl_find_package(repl, current);
+	repl->current = current == NULL ? NULL : repl_find_package(repl, current);
 }
 
 /* -- help ----------------------------------------------------------------- */
@@ -332,8 +318,7 @@ static void run_help(struct repl *repl, const struct command_line *cmd);
 static void
 run_unsupported(struct repl *repl, const struct command_line *cmd)
 {
-	buf_printf(&repl->output->out, STR_FMT ": not supported\n",
-	    STR_ARG(cmd->name));
+	buf_printf(&repl->output->out, STR_FMT ": not supported\n", STR_ARG(cmd->name));
 }
 
 static const struct repl_command commands[] = {
@@ -343,21 +328,15 @@ static const struct repl_command commands[] = {
 	{ "unset-package", "<var>", "remove a package", run_unset_package },
 	{ "json", "", "set output format to JSON", run_json },
 	{ "pretty", "", "set output format to pretty", run_pretty },
-	{ "strict-builtin-errors", "",
-	    "toggle treating builtin errors as fatal", run_strict },
-	{ "pretty-limit", "<n>", "truncate values in tables to n bytes",
-	    run_limit },
-	{ "trace", "[mode]",
-	    "toggle tracing (mode: full, off, notes, fails, "
-	    "debug)",
-	    run_trace },
+	{ "strict-builtin-errors", "", "toggle treating builtin errors as fatal", run_strict },
+	{ "pretty-limit", "<n>", "truncate values in tables to n bytes", run_limit },
+	{ "trace", "[mode]", "toggle tracing (mode: full, off, notes, fails, debug)", run_trace },
 	{ "notes", "", "toggle tracing of notes from trace()", run_notes },
 	{ "fails", "", "toggle tracing of failed expressions", run_fails },
 	{ "metrics", "", "toggle timing metrics", run_metrics },
 	{ "profile", "", "toggle the expression profiler", run_profile },
 	{ "traceback", "", "toggle stack traces for errors", run_traceback },
-	{ "dump", "[path]", "print the loaded data, or write it to a file",
-	    run_dump },
+	{ "dump", "[path]", "print the loaded data, or write it to a file", run_dump },
 	{ "help", "[topic]", "print this text", run_help },
 	{ "exit", "", "exit the shell (or ctrl+d)", run_exit },
 	/* Commands of OPA's shell that are recognized but not supported. */
@@ -370,8 +349,7 @@ static const struct repl_command commands[] = {
 static void
 add_help(struct buf *out, const char *name, const char *args, const char *help)
 {
-	buf_printf(out, "%*s%s%s : %s\n",
-	    (int)(24 - strlen(args) - (args[0] != '\0')), name,
+	buf_printf(out, "%*s%s%s : %s\n", (int)(24 - strlen(args) - (args[0] != '\0')), name,
 	    args[0] != '\0' ? " " : "", args, help);
 }
 
@@ -385,11 +363,11 @@ run_help(struct repl *repl, const struct command_line *cmd)
 		return;
 	}
 	if (cmd->n > 0) {
-		buf_printf(out, "unknown topic '" STR_FMT "'\n",
-		    STR_ARG(cmd->args[0]));
+		buf_printf(out, "unknown topic '" STR_FMT "'\n", STR_ARG(cmd->args[0]));
 		return;
 	}
-	buf_add_c(out, "\nExamples\n========\n\n"
+	buf_add_c(out,
+	    "\nExamples\n========\n\n"
 	    "> data         # show all documents\n"
 	    "> data[x] = _  # show all top level keys\n"
 	    "> x := 1       # define a rule\n\n"
@@ -399,8 +377,7 @@ run_help(struct repl *repl, const struct command_line *cmd)
 	add_help(out, "import", "<term>", "add import to active module");
 	for (size_t i = 0; i < ARRAY_LEN(commands); i++)
 		if (commands[i].help != NULL)
-			add_help(out, commands[i].name, commands[i].args,
-			    commands[i].help);
+			add_help(out, commands[i].name, commands[i].args, commands[i].help);
 	buf_add_c(out, "\nAdditional Topics\n=================\n\n");
 	add_help(out, "help input", "", "how to set the input document");
 	buf_add_byte(out, '\n');
@@ -420,8 +397,7 @@ split_line(struct str line)
 		while (i < line.len && strchr(" \t\r\n", line.p[i]) != NULL)
 			i++;
 		begin = i;
-		while (i < line.len &&
-		    (line.p[i] == '\0' || strchr(" \t\r\n", line.p[i]) == NULL))
+		while (i < line.len && (line.p[i] == '\0' || strchr(" \t\r\n", line.p[i]) == NULL))
 			i++;
 		if (i == begin)
 			break;
@@ -439,10 +415,8 @@ static const struct repl_command *
 find_command(const struct command_line *cmd)
 {
 	for (size_t i = 0; i < ARRAY_LEN(commands); i++)
-		if (commands[i].run != NULL &&
-		    strlen(commands[i].name) == cmd->name.len &&
-		    strncasecmp(commands[i].name, cmd->name.p,
-		    cmd->name.len) == 0)
+		if (commands[i].run != NULL && strlen(commands[i].name) == cmd->name.len &&
+		    strncasecmp(commands[i].name, cmd->name.p, cmd->name.len) == 0)
 			return &commands[i];
 	return NULL;
 }
@@ -458,8 +432,7 @@ repl_is_command(struct str line)
 const char *
 repl_command_name(size_t i)
 {
-	return i < ARRAY_LEN(commands) && commands[i].help != NULL ?
-	    commands[i].name : NULL;
+	return i < ARRAY_LEN(commands) && commands[i].help != NULL ? commands[i].name : NULL;
 }
 
 bool

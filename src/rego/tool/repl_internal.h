@@ -40,18 +40,16 @@ struct repl {
 
 /* Compiles the loaded files and all packages of the REPL. A rule whose path
  * conflicts with `data` is an error. */
-MUST_CHECK enum err repl_compile(struct repl *repl, struct value data,
-    struct rego_policy **ret, struct rego_errors *errors);
+MUST_CHECK enum err repl_compile(struct repl *repl, struct value data, struct rego_policy **ret,
+    struct rego_errors *errors);
 /* Appends the errors to the current output. */
 void repl_print_errors(struct repl *repl, const struct rego_errors *errors);
 /* Returns the package with this path, or NULL. */
-struct repl_package *repl_find_package(struct repl *repl,
-    const char *path);
+struct repl_package *repl_find_package(struct repl *repl, const char *path);
 /* Removes the current package's rules that overlap `path`, and sets
  * `*ret_found` if there were any. If the remaining rules do not compile, prints
  * the errors, changes nothing and returns ERR_SYNTAX. */
-MUST_CHECK enum err repl_unset(struct repl *repl,
-    const struct ast_list *path, bool *ret_found);
+MUST_CHECK enum err repl_unset(struct repl *repl, const struct ast_list *path, bool *ret_found);
 /* Appends the package declaration and its imports as Rego source. */
 void repl_write_header(const struct repl_package *package, struct buf *out);
 

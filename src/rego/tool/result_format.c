@@ -16,8 +16,7 @@ report_indent_within(struct str json, size_t max, struct buf *out)
 
 	for (size_t i = 0; i < json.len && out->len - begin <= max; i++) {
 		char c = json.p[i];
-		bool opens = c == '{' || c == '[', closes = c == '}' ||
-		    c == ']';
+		bool opens = c == '{' || c == '[', closes = c == '}' || c == ']';
 		bool empty = opens && i + 1 < json.len &&
 		    (json.p[i + 1] == '}' || json.p[i + 1] == ']');
 		bool line = opens || c == ',';
@@ -107,13 +106,11 @@ report_error_json(const struct rego_error *error, bool standalone, struct buf *o
 
 	buf_add_byte(out, '{');
 	if (coded && standalone)
-		buf_printf(out, "\"code\":\"%s\",",
-		    rego_code_text(error->code));
+		buf_printf(out, "\"code\":\"%s\",", rego_code_text(error->code));
 	buf_add_c(out, "\"message\":");
 	add_string(str_from_c(error->text), out);
 	if (coded && !standalone)
-		buf_printf(out, ",\"code\":\"%s\"",
-		    rego_code_text(error->code));
+		buf_printf(out, ",\"code\":\"%s\"", rego_code_text(error->code));
 	if (error->loc.row > 0 || error->loc.file != NULL)
 		add_location(&error->loc, out);
 	if (error->line.p != NULL) {
@@ -161,8 +158,7 @@ report_is_loading(const struct rego_errors *errors)
 {
 	const struct rego_error *first = errors->list.items;
 
-	return errors->list.n > 0 &&
-	    (first->code == REGO_OK || first->code == REGO_PARSE);
+	return errors->list.n > 0 && (first->code == REGO_OK || first->code == REGO_PARSE);
 }
 
 void
@@ -175,8 +171,7 @@ report_errors(const struct rego_errors *errors, bool loading, struct buf *out)
 	rego_errors_format(errors, &text);
 	list = buf_str(&text);
 	if (errors->list.n == 1) {
-		buf_printf(out,
-		    "1 error occurred%s: ", loading ? " during loading" : "");
+		buf_printf(out, "1 error occurred%s: ", loading ? " during loading" : "");
 	} else {
 		size_t skip = (size_t)str_find(list, STR(":\n"), 0);
 
@@ -192,8 +187,7 @@ report_errors(const struct rego_errors *errors, bool loading, struct buf *out)
 /* -- results -------------------------------------------------------------- */
 
 static void
-add_result_json(const struct rego_query *query,
-    const struct rego_result *result, struct buf *out)
+add_result_json(const struct rego_query *query, const struct rego_result *result, struct buf *out)
 {
 	buf_add_c(out, "{\"expressions\":[");
 	for (size_t i = 0; i < result->n_exprs; i++) {
@@ -203,8 +197,7 @@ add_result_json(const struct rego_query *query,
 		add_value(result->exprs[i], out);
 		buf_add_c(out, ",\"text\":");
 		add_string(loc.text, out);
-		buf_printf(out, ",\"location\":{\"row\":%u,\"col\":%u}}",
-		    loc.row, loc.col);
+		buf_printf(out, ",\"location\":{\"row\":%u,\"col\":%u}}", loc.row, loc.col);
 	}
 	buf_add_byte(out, ']');
 	if (result->bindings.len > 0) {
@@ -270,10 +263,10 @@ report_discard(const struct report *report, struct buf *out)
 		add_part_json(&report->parts[i], &json);
 	if (report->results.n > 0)
 		add_part_json(&(struct report_part){ .name = "result",
-			.json = STR("\"discarded\"") }, &json);
+				  .json = STR("\"discarded\"") },
+		    &json);
 	buf_add_byte(&json, '}');
-	if (value_from_json(report->arena, buf_str(&json),
-	    &json_limits_default, &v, NULL) == OK) {
+	if (value_from_json(report->arena, buf_str(&json), &json_limits_default, &v, NULL) == OK) {
 		buf_clear(&json);
 		value_to_json(v, JSON_HTML_ESCAPE, &json);
 	}
@@ -341,8 +334,7 @@ results_table(const struct report *report, struct buf *out)
 
 		table_column(&table, value_str(name));
 		for (size_t k = 0; k < results->n; k++)
-			table_json(&table,
-			    value_get(results->list[k].bindings, name));
+			table_json(&table, value_get(results->list[k].bindings, name));
 	}
 	table_print(&table, out);
 }
@@ -384,12 +376,11 @@ report_pretty(const struct report *report, struct buf *out, struct buf *err)
 }
 
 void
-report_write(const struct report *report, enum report_format format,
-    struct buf *out, struct buf *err)
+report_write(const struct report *report, enum report_format format, struct buf *out,
+    struct buf *err)
 {
 	const struct rego_results *results = &report->results;
-	bool plain = format == REPORT_RAW || format == REPORT_VALUES ||
-	    format == REPORT_BINDINGS;
+	bool plain = format == REPORT_RAW || format == REPORT_VALUES || format == REPORT_BINDINGS;
 
 	if (plain && report->errors->list.n > 0) {
 		report_errors(report->errors, false, err);
@@ -407,8 +398,8 @@ report_write(const struct report *report, enum report_format format,
 		break;
 	case REPORT_VALUES:
 		for (size_t i = 0; i < results->n; i++)
-			add_document(value_array(results->list[i].exprs,
-			    results->list[i].n_exprs), out);
+			add_document(value_array(results->list[i].exprs, results->list[i].n_exprs),
+			    out);
 		break;
 	case REPORT_BINDINGS:
 		for (size_t i = 0; i < results->n; i++)
@@ -421,12 +412,11 @@ report_write(const struct report *report, enum report_format format,
 }
 
 struct report_part
-report_part_new(struct arena *arena, const char *name, struct buf *json,
-    struct buf *pretty)
+report_part_new(struct arena *arena, const char *name, struct buf *json, struct buf *pretty)
 {
-	return (struct report_part){ .name = name,
-		.json = buf_move(arena, json),
-		.pretty = buf_move(arena, pretty) };
+	return (struct report_part){
+		.name = name, .json = buf_move(arena, json), .pretty = buf_move(arena, pretty)
+	};
 }
 
 /* -- durations ------------------------------------------------------------ */
@@ -438,16 +428,13 @@ report_duration(uint64_t ns, struct buf *out)
 		uint64_t ns;
 		int digits;
 		const char *name;
-	} units[] = { { 1000000000, 9, "s" }, { 1000000, 6, "ms" },
-		{ 1000, 3, "\302\265s" } };
+	} units[] = { { 1000000000, 9, "s" }, { 1000000, 6, "ms" }, { 1000, 3, "\302\265s" } };
 	size_t from;
 
 	if (ns >= 3600 * units[0].ns)
-		buf_printf(out, "%lluh",
-		    (unsigned long long)(ns / (3600 * units[0].ns)));
+		buf_printf(out, "%lluh", (unsigned long long)(ns / (3600 * units[0].ns)));
 	if (ns >= 60 * units[0].ns)
-		buf_printf(out, "%llum",
-		    (unsigned long long)(ns / (60 * units[0].ns) % 60));
+		buf_printf(out, "%llum", (unsigned long long)(ns / (60 * units[0].ns) % 60));
 	for (size_t i = 0; i < ARRAY_LEN(units); i++) {
 		uint64_t whole = ns / units[i].ns;
 
@@ -456,8 +443,8 @@ report_duration(uint64_t ns, struct buf *out)
 		from = out->len;
 		if (i == 0)
 			whole %= 60;
-		buf_printf(out, "%llu.%0*llu", (unsigned long long)whole,
-		    units[i].digits, (unsigned long long)(ns % units[i].ns));
+		buf_printf(out, "%llu.%0*llu", (unsigned long long)whole, units[i].digits,
+		    (unsigned long long)(ns % units[i].ns));
 		while (out->len > from && out->data[out->len - 1] == '0')
 			out->len--;
 		if (out->data[out->len - 1] == '.')

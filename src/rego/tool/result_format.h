@@ -35,23 +35,21 @@ struct report {
 };
 
 /* Creates a part from copies of both buffers in `arena`, and frees the buffers. */
-struct report_part report_part_new(struct arena *arena, const char *name,
-    struct buf *json, struct buf *pretty);
+struct report_part report_part_new(struct arena *arena, const char *name, struct buf *json,
+    struct buf *pretty);
 
 /* Writes the report in the given format. Errors go to `err` unless the format
  * is a JSON document that includes them. */
-void report_write(const struct report *report, enum report_format format,
-    struct buf *out, struct buf *err);
+void report_write(const struct report *report, enum report_format format, struct buf *out,
+    struct buf *err);
 /* Writes {"errors": [...]} and a newline. */
 void report_errors_json(const struct rego_errors *errors, struct buf *out);
 /* Writes "1 error occurred: ..." or "N errors occurred:" followed by one line
  * per error. `loading` adds "during loading". */
-void report_errors(const struct rego_errors *errors, bool loading,
-    struct buf *out);
+void report_errors(const struct rego_errors *errors, bool loading, struct buf *out);
 /* Writes one error as JSON. OPA orders the members differently for a standalone
  * error (`standalone`) than for an element of a list. */
-void report_error_json(const struct rego_error *error, bool standalone,
-    struct buf *out);
+void report_error_json(const struct rego_error *error, bool standalone, struct buf *out);
 /* Returns true if the errors arose while reading or parsing files. */
 bool report_is_loading(const struct rego_errors *errors);
 

@@ -61,7 +61,8 @@ read_file(struct reader *r, const char *path, bool is_input)
 	if (!is_input) {
 		r->dirs[r->depth] = schema_name(r->arena, path);
 		schema.path = value_array(arena_memdup(r->arena, r->dirs,
-		    (r->depth + 1) * sizeof(r->dirs[0])), r->depth + 1);
+					      (r->depth + 1) * sizeof(r->dirs[0])),
+		    r->depth + 1);
 	}
 	avec_push(r->arena, &r->out->list, schema);
 	return OK;
@@ -98,8 +99,8 @@ read_directory(struct reader *r, const char *path)
 	if (dir == NULL)
 		return fail_errno(r, "open", path);
 	while (e == OK && (entry = readdir(dir)) != NULL) {
-		if (strcmp(entry->d_name, ".") != 0 &&
-		    strcmp(entry->d_name, "..") != 0 && !file_is_volume_internal(entry->d_name))
+		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+		    !file_is_volume_internal(entry->d_name))
 			e = read_entry(r, path, entry->d_name);
 	}
 	IGNORE_RESULT(closedir(dir));
@@ -107,14 +108,12 @@ read_directory(struct reader *r, const char *path)
 }
 
 enum err
-schemas_read(struct arena *arena, const char *path, struct schemas *ret,
-    struct rego_errors *errors)
+schemas_read(struct arena *arena, const char *path, struct schemas *ret, struct rego_errors *errors)
 {
 	struct reader r = { .arena = arena, .errors = errors, .out = ret };
 	struct stat info;
 
 	if (stat(path, &info) != 0)
 		return fail_errno(&r, "stat", path);
-	return S_ISDIR(info.st_mode) ? read_directory(&r, path) :
-				       read_file(&r, path, true);
+	return S_ISDIR(info.st_mode) ? read_directory(&r, path) : read_file(&r, path, true);
 }

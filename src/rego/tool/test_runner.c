@@ -5,9 +5,8 @@
 #include "rego/compile/test_rules.h"
 
 enum err
-test_compile(const struct rego_source *sources, size_t n,
-    const struct rego_options *options, struct rego_policy **ret,
-    struct rego_errors *errors)
+test_compile(const struct rego_source *sources, size_t n, const struct rego_options *options,
+    struct rego_policy **ret, struct rego_errors *errors)
 {
 	struct rego_options with_cases = *options;
 	struct rego_errors first_errors = { .arena = errors->arena };
@@ -74,20 +73,17 @@ test_find(struct arena *arena, const struct rego_policy *policy)
 	struct map seen = { 0 };
 
 	for (size_t i = 0; i < rego_policy_n_rules(policy); i++) {
-		struct test_case test = { .rule = rego_policy_rule(policy, i),
-			.number = i };
+		struct test_case test = { .rule = rego_policy_rule(policy, i), .number = i };
 		struct str name, path;
 
 		strip_keys(arena, &test.rule);
 		name = last_part(test.rule.path);
 		path = str_from_c(test.rule.path);
-		if (!test_rules_is_test(name) ||
-		    map_put(&seen, path, arena) != NULL)
+		if (!test_rules_is_test(name) || map_put(&seen, path, arena) != NULL)
 			continue;
 		test.skip = test_rules_is_todo(name);
-		test.name = test.rule.name[0] == '[' ?
-		    arena_strndup(arena, name.p, name.len) :
-		    test.rule.name;
+		test.name = test.rule.name[0] == '[' ? arena_strndup(arena, name.p, name.len) :
+						       test.rule.name;
 		avec_push(arena, &tests, test);
 	}
 	map_fini(&seen);
@@ -106,7 +102,7 @@ test_count(struct value cases, bool pass)
 
 		/* TEST_CASES_DEPTH_MAX bounds the recursion. */
 		n += val.tag == VALUE_OBJECT ? test_count(val, pass) :
-		    (val.tag == VALUE_TRUE) == pass;
+					       (val.tag == VALUE_TRUE) == pass;
 	}
 	return n;
 }
@@ -159,8 +155,7 @@ all_cases(struct arena *arena, struct value passed, struct value paths)
 	if (cases.tag != VALUE_OBJECT)
 		cases = value_object_from(NULL, 0);
 	for (uint32_t i = 0; paths.tag == VALUE_SET && i < paths.len; i++)
-		cases = value_merge(arena, cases,
-		    failed_case(arena, paths.items[i]));
+		cases = value_merge(arena, cases, failed_case(arena, paths.items[i]));
 	return value_to_json_value(arena, cases);
 }
 
@@ -168,9 +163,8 @@ all_cases(struct arena *arena, struct value passed, struct value paths)
 
 /* Evaluates `path`, which is the test's rule or another document. */
 static enum err
-value_at(struct arena *arena, struct rego_policy *policy,
-    const struct test_case *test, const char *path, const struct rego_eval *eval,
-    struct value *ret, struct rego_errors *errors)
+value_at(struct arena *arena, struct rego_policy *policy, const struct test_case *test,
+    const char *path, const struct rego_eval *eval, struct value *ret, struct rego_errors *errors)
 {
 	bool is_rule = test->number < rego_policy_n_rules(policy) &&
 	    path == rego_policy_rule(policy, test->number).path;
@@ -189,25 +183,24 @@ value_at(struct arena *arena, struct rego_policy *policy,
 /* Returns the path of the generated rule data.pkg["cases#test_x"], or NULL if
  * there is none. */
 static const char *
-cases_path(struct arena *arena, struct rego_policy *policy,
-    const struct test_case *test)
+cases_path(struct arena *arena, struct rego_policy *policy, const struct test_case *test)
 {
 	struct str name = last_part(test->rule.path);
 	size_t len = (size_t)(name.p - test->rule.path);
 	const char *path;
 
-	while (len > 0 && (test->rule.path[len - 1] == '.' ||
-	    test->rule.path[len - 1] == '[' || test->rule.path[len - 1] == '"'))
+	while (len > 0 &&
+	    (test->rule.path[len - 1] == '.' || test->rule.path[len - 1] == '[' ||
+		test->rule.path[len - 1] == '"'))
 		len--;
-	path = arena_printf(arena, "%.*s[\"" CASES_PREFIX STR_FMT "\"]",
-	    (int)len, test->rule.path, STR_ARG(name));
+	path = arena_printf(arena, "%.*s[\"" CASES_PREFIX STR_FMT "\"]", (int)len, test->rule.path,
+	    STR_ARG(name));
 	return rego_policy_has_path(policy, path) ? path : NULL;
 }
 
 static enum err
-run_cases(struct arena *arena, struct rego_policy *policy,
-    const struct test_case *test, const struct rego_eval *eval,
-    struct value passed, struct test_result *result)
+run_cases(struct arena *arena, struct rego_policy *policy, const struct test_case *test,
+    const struct rego_eval *eval, struct value passed, struct test_result *result)
 {
 	const char *path = cases_path(arena, policy, test);
 	struct rego_eval silent = *eval;
@@ -215,29 +208,27 @@ run_cases(struct arena *arena, struct rego_policy *policy,
 	enum err e;
 
 	if (path == NULL) {
-		rego_error_add(&result->errors, REGO_OK, NULL, "cannot "
-		    "enumerate the cases of %s: bind its keys first, in "
-		    "expressions that do not depend on later ones", test->name);
+		rego_error_add(&result->errors, REGO_OK, NULL,
+		    "cannot enumerate the cases of %s: bind its keys first, in expressions that do "
+		    "not depend on later ones",
+		    test->name);
 		return ERR_EVAL;
 	}
 	silent.print = NULL;
 	silent.trace = NULL;
-	e = value_at(arena, policy, test, path, &silent, &paths,
-	    &result->errors);
+	e = value_at(arena, policy, test, path, &silent, &paths, &result->errors);
 	if (e == OK)
 		result->cases = all_cases(arena, passed, paths);
 	return e;
 }
 
 static enum test_outcome
-evaluate_test(struct arena *arena, struct rego_policy *policy,
-    const struct test_case *test, const struct rego_eval *eval,
-    struct test_result *result)
+evaluate_test(struct arena *arena, struct rego_policy *policy, const struct test_case *test,
+    const struct rego_eval *eval, struct test_result *result)
 {
 	struct value value;
 
-	if (value_at(arena, policy, test, test->rule.path, eval, &value,
-	    &result->errors) != OK)
+	if (value_at(arena, policy, test, test->rule.path, eval, &value, &result->errors) != OK)
 		return TEST_ERROR;
 	if (!test->rule.keyed)
 		return value.tag == VALUE_TRUE ? TEST_PASS : TEST_FAIL;
@@ -247,8 +238,8 @@ evaluate_test(struct arena *arena, struct rego_policy *policy,
 }
 
 struct test_result
-test_run(struct arena *arena, struct rego_policy *policy,
-    const struct test_case *test, const struct rego_eval *eval)
+test_run(struct arena *arena, struct rego_policy *policy, const struct test_case *test,
+    const struct rego_eval *eval)
 {
 	struct test_result result = { .errors = { .arena = arena } };
 	struct rego_errors builtin = { .arena = arena, .limit = SIZE_MAX };
@@ -278,7 +269,8 @@ test_run(struct arena *arena, struct rego_policy *policy,
 		result.cases = VALUE_UNDEF;
 		avec_push(arena, &result.errors.list, builtin.list.items[0]);
 	}
-	result.output = output.len == 0 ? STR("") :
+	result.output = output.len == 0 ?
+	    STR("") :
 	    str_from(arena_strndup(arena, output.data, output.len), output.len);
 	buf_fini(&output);
 	return result;
@@ -306,16 +298,13 @@ allow_bytes(void *owner, size_t bytes)
 	return bytes <= TEST_FILTER_BYTES_MAX;
 }
 
-static const struct regex_budget filter_budget = { .spend = allow_steps,
-	.room = allow_bytes };
+static const struct regex_budget filter_budget = { .spend = allow_steps, .room = allow_bytes };
 
 enum err
-test_filter_new(const char *pattern, struct test_filter **ret,
-    struct diag *diag)
+test_filter_new(const char *pattern, struct test_filter **ret, struct diag *diag)
 {
 	struct test_filter *filter = mem_alloc(sizeof(*filter));
-	enum err e = regex_compile(str_from_c(pattern), &filter_budget,
-	    &filter->regex, diag);
+	enum err e = regex_compile(str_from_c(pattern), &filter_budget, &filter->regex, diag);
 
 	if (e == OK)
 		*ret = filter;
@@ -338,6 +327,7 @@ test_filter_matches(const struct test_filter *filter, const char *path)
 {
 	bool found = false;
 
-	return regex_search(filter->regex, str_from_c(path), 0,
-	    &filter_budget, NULL, 0, &found) == OK && found;
+	return regex_search(filter->regex, str_from_c(path), 0, &filter_budget, NULL, 0, &found) ==
+	    OK &&
+	    found;
 }

@@ -38,21 +38,19 @@ struct test_result {
  * separate tests, and the cases of a parameterized test_x[note] can be
  * enumerated. */
 MUST_CHECK enum err test_compile(const struct rego_source *sources, size_t n,
-    const struct rego_options *options, struct rego_policy **ret,
-    struct rego_errors *errors);
+    const struct rego_options *options, struct rego_policy **ret, struct rego_errors *errors);
 
 /* Returns the policy's tests in module order, without duplicates. The list is
  * allocated in `arena` and borrows from the policy. */
-struct test_cases test_find(struct arena *arena,
-    const struct rego_policy *policy);
+struct test_cases test_find(struct arena *arena, const struct rego_policy *policy);
 
 /* A regular expression that selects tests by path (`--run`). */
 struct test_filter;
 
 /* Compiles a pattern in Go's syntax. Returns ERR_SYNTAX with Go's message if it
  * is invalid. */
-MUST_CHECK enum err test_filter_new(const char *pattern,
-    struct test_filter **ret, struct diag *diag);
+MUST_CHECK enum err test_filter_new(const char *pattern, struct test_filter **ret,
+    struct diag *diag);
 void test_filter_free(struct test_filter *filter); /* Accepts NULL. */
 /* Returns true if the pattern matches anywhere in `path`. */
 bool test_filter_matches(const struct test_filter *filter, const char *path);

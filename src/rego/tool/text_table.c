@@ -15,14 +15,10 @@ text_width(struct str s)
 
 		i += utf8_decode(s.p + i, s.len - i, &rune);
 		width += 1;
-		if ((rune >= 0x1100 && rune <= 0x115f) ||
-		    (rune >= 0x2e80 && rune <= 0xa4cf) ||
-		    (rune >= 0xac00 && rune <= 0xd7a3) ||
-		    (rune >= 0xf900 && rune <= 0xfaff) ||
-		    (rune >= 0xfe30 && rune <= 0xfe6f) ||
-		    (rune >= 0xff00 && rune <= 0xff60) ||
-		    (rune >= 0x1f300 && rune <= 0x1faff) ||
-		    (rune >= 0x20000 && rune <= 0x3fffd))
+		if ((rune >= 0x1100 && rune <= 0x115f) || (rune >= 0x2e80 && rune <= 0xa4cf) ||
+		    (rune >= 0xac00 && rune <= 0xd7a3) || (rune >= 0xf900 && rune <= 0xfaff) ||
+		    (rune >= 0xfe30 && rune <= 0xfe6f) || (rune >= 0xff00 && rune <= 0xff60) ||
+		    (rune >= 0x1f300 && rune <= 0x1faff) || (rune >= 0x20000 && rune <= 0x3fffd))
 			width++;
 	}
 	return width;
@@ -31,8 +27,7 @@ text_width(struct str s)
 void
 table_column(struct table *table, struct str head)
 {
-	struct table_column column = { .head = head,
-		.width = text_width(head) };
+	struct table_column column = { .head = head, .width = text_width(head) };
 
 	avec_push(table->arena, &table->columns, column);
 }
@@ -67,8 +62,8 @@ table_json(struct table *table, struct value value)
 }
 
 static void
-print_border(const struct table *table, const char *left, const char *middle,
-    const char *right, struct buf *out)
+print_border(const struct table *table, const char *left, const char *middle, const char *right,
+    struct buf *out)
 {
 	buf_add_c(out, left);
 	for (size_t i = 0; i < table->columns.n; i++) {
@@ -102,19 +97,17 @@ table_print(const struct table *table, struct buf *out)
 	heads = columns[0].head.p != NULL;
 	print_border(table, "┌", "┬", "┐", out);
 	for (size_t i = 0; i < n_columns && heads; i++)
-		print_cell(columns[i].head, (columns[i].width -
-		    text_width(columns[i].head)) / 2, columns[i].width, out);
+		print_cell(columns[i].head, (columns[i].width - text_width(columns[i].head)) / 2,
+		    columns[i].width, out);
 	if (heads) {
 		buf_add_c(out, "│\n");
 		print_border(table, "├", "┼", "┤", out);
 	}
 	for (size_t row = 0; row < columns[0].cells.n; row++) {
-		if (table->row_separators && row > 0 &&
-		    columns[0].cells.items[row].p != NULL)
+		if (table->row_separators && row > 0 && columns[0].cells.items[row].p != NULL)
 			print_border(table, "├", "┼", "┤", out);
 		for (size_t i = 0; i < n_columns; i++)
-			print_cell(columns[i].cells.items[row], 0,
-			    columns[i].width, out);
+			print_cell(columns[i].cells.items[row], 0, columns[i].width, out);
 		buf_add_c(out, "│\n");
 	}
 	print_border(table, "└", "┴", "┘", out);

@@ -25,8 +25,7 @@ void table_column(struct table *table, struct str head);
 /* Appends a cell to the last column. Borrows `cell`. */
 void table_cell(struct table *table, struct str cell);
 /* Appends a cell to the given column. Borrows `cell`. */
-void table_cell_in(struct table *table, struct table_column *column,
-    struct str cell);
+void table_cell_in(struct table *table, struct table_column *column, struct str cell);
 /* Appends a value as compact JSON to the last column. An undefined value is
  * shown as null. */
 void table_json(struct table *table, struct value value);

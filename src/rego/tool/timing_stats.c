@@ -96,8 +96,7 @@ add_number(double x, struct arena *arena, struct buf *out)
 }
 
 void
-times_json(const struct times_stats *stats, struct arena *arena,
-    struct buf *out)
+times_json(const struct times_stats *stats, struct arena *arena, struct buf *out)
 {
 	for (size_t i = 0; i < TIMES__STATISTICS; i++) {
 		buf_printf(out, "%s\"%s\":", i > 0 ? "," : "{", times_names[i]);
@@ -107,15 +106,13 @@ times_json(const struct times_stats *stats, struct arena *arena,
 }
 
 void
-times_columns(const struct times_stats *stats, size_t n, bool durations,
-    struct table *table)
+times_columns(const struct times_stats *stats, size_t n, bool durations, struct table *table)
 {
 	static const struct {
 		const char *head;
 		enum times_statistic figure;
-	} columns[] = { { "Min", TIMES_MIN }, { "Max", TIMES_MAX },
-		{ "Mean", TIMES_MEAN }, { "90%", TIMES_90 },
-		{ "99%", TIMES_99 } };
+	} columns[] = { { "Min", TIMES_MIN }, { "Max", TIMES_MAX }, { "Mean", TIMES_MEAN },
+		{ "90%", TIMES_90 }, { "99%", TIMES_99 } };
 
 	for (size_t column = 0; column < ARRAY_LEN(columns); column++) {
 		table_column(table, str_from_c(columns[column].head));

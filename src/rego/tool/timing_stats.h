@@ -42,9 +42,7 @@ void times_add(struct times *times, uint64_t ns);
 struct times_stats times_summarize(struct times *times);
 
 /* Appends the statistics as a JSON object. */
-void times_json(const struct times_stats *stats, struct arena *arena,
-    struct buf *out);
+void times_json(const struct times_stats *stats, struct arena *arena, struct buf *out);
 /* Adds the columns Min, Max, Mean, 90% and 99%, each with `n` rows. Values are
  * formatted as durations if `durations` is set, otherwise as nanoseconds. */
-void times_columns(const struct times_stats *stats, size_t n,
-    bool durations, struct table *table);
+void times_columns(const struct times_stats *stats, size_t n, bool durations, struct table *table);

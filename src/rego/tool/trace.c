@@ -69,9 +69,10 @@ has_rule_value(const struct trace_event *event, const struct ast_term *ref)
 {
 	const struct ast_expr *expr = event->expr;
 
-	return event->op != TRACE_EVAL && (expr == NULL ||
-	    ((expr->kind != EXPR_CALL || expr->call.items[0] != ref) &&
-		(event->op != TRACE_REDO || expr->n_with == 0)));
+	return event->op != TRACE_EVAL &&
+	    (expr == NULL ||
+		((expr->kind != EXPR_CALL || expr->call.items[0] != ref) &&
+		    (event->op != TRACE_REDO || expr->n_with == 0)));
 }
 
 static bool
@@ -92,8 +93,7 @@ collect_term(struct ast_visitor *visitor, struct ast_term *term)
 		return false;
 	/* Use the ref's constant prefix. */
 	rule.list.n = 1;
-	while (rule.list.n < term->list.n &&
-	    term->list.items[rule.list.n]->kind == TERM_SCALAR)
+	while (rule.list.n < term->list.n && term->list.items[rule.list.n]->kind == TERM_SCALAR)
 		rule.list.n++;
 	print_term(&rule, &path);
 	value = map_get(&m->log->values, buf_str(&path));
@@ -118,8 +118,7 @@ walk_head(struct ast_visitor *visitor, const struct ast_head *head)
 /* Collects the variables and rules that the event's node mentions. For a rule
  * only the head counts, once the rule has a value. */
 static void
-collect_mentioned(struct trace_log *log, const struct trace_event *event,
-    struct trace_item *item)
+collect_mentioned(struct trace_log *log, const struct trace_event *event, struct trace_item *item)
 {
 	struct mention mention = { log, event, item };
 	struct ast_visitor visitor = { .term = collect_term, .ctx = &mention };
@@ -143,18 +142,14 @@ add(struct trace_log *log, const struct trace_event *event)
 	if (log->sink.vars)
 		collect_mentioned(log, event, &item);
 	if (n > 0)
-		item.vars = arena_memdup(log->arena, event->vars,
-		    n * sizeof(*item.vars));
+		item.vars = arena_memdup(log->arena, event->vars, n * sizeof(*item.vars));
 	item.event.vars = item.vars;
-	item.event.text.p = arena_strndup(log->arena, event->text.p,
-	    event->text.len);
+	item.event.text.p = arena_strndup(log->arena, event->text.p, event->text.len);
 	/* The query's text and AST may be freed before the log. */
 	if (event->loc != NULL && is_in_query(event->loc)) {
-		struct ast_loc *loc = arena_memdup(log->arena, event->loc,
-		    sizeof(*loc));
+		struct ast_loc *loc = arena_memdup(log->arena, event->loc, sizeof(*loc));
 
-		loc->text.p = arena_strndup(log->arena, loc->text.p,
-		    loc->text.len);
+		loc->text.p = arena_strndup(log->arena, loc->text.p, loc->text.len);
 		loc->file = "";
 		item.event.loc = loc;
 		item.event.expr = NULL;
@@ -186,8 +181,7 @@ is_shown(const struct trace_items *items, size_t i, bool early)
 	if (!early || items->list.items[i].always_keep)
 		return true;
 	return i < TRACE_EARLY_MAX && event->node == TRACE_NODE_EXPR &&
-	    (event->op == TRACE_EXIT ||
-		(event->op == TRACE_REDO && !is_repeated(items, i)));
+	    (event->op == TRACE_EXIT || (event->op == TRACE_REDO && !is_repeated(items, i)));
 }
 
 /* Returns true if the event enters another rule for the calling query. That
@@ -207,8 +201,7 @@ static void
 flush_deferred(struct trace_log *log, bool early)
 {
 	while (log->deferred.n > 0) {
-		const struct trace_items *items =
-		    log->deferred.items[--log->deferred.n];
+		const struct trace_items *items = log->deferred.items[--log->deferred.n];
 		struct trace_items *to = vec_last(&log->open);
 		bool first = early;
 
@@ -309,8 +302,8 @@ struct entered {
 };
 
 static void
-add_path(const struct trace_log *log, const struct entered *entered,
-    const struct trace_item *item, struct trace_items *ret)
+add_path(const struct trace_log *log, const struct entered *entered, const struct trace_item *item,
+    struct trace_items *ret)
 {
 	VEC(const struct trace_item *) path = { 0 };
 	uint64_t query = item->event.query;
@@ -356,8 +349,7 @@ trace_log_select(const struct trace_log *log, enum trace_mode mode)
 			add_path(log, &entered, item, &ret);
 			memset(entered.by_query, 0, bytes);
 		}
-		if ((item->event.op == TRACE_ENTER ||
-			item->event.op == TRACE_REDO) &&
+		if ((item->event.op == TRACE_ENTER || item->event.op == TRACE_REDO) &&
 		    item->event.node != TRACE_NODE_EXPR)
 			entered.by_query[item->event.query] = item;
 	}
@@ -426,9 +418,8 @@ trace_last_fail(const struct trace_log *log, struct value key)
 			test = item->event.query;
 		if (value_defined(key) && item->event.query == test)
 			inside = is_in_case(item, key, &var);
-		if (inside && item->event.op == TRACE_FAIL &&
-		    item->event.query != 0 && item->event.expr != NULL &&
-		    item->event.expr->kind != EXPR_EVERY)
+		if (inside && item->event.op == TRACE_FAIL && item->event.query != 0 &&
+		    item->event.expr != NULL && item->event.expr->kind != EXPR_EVERY)
 			last = item;
 	}
 	return last;
@@ -440,8 +431,7 @@ enum { LOCATION_WIDTH = 64 }; /* paths are abbreviated if a location is wider */
 
 /* Maps each file path to the name shown in the location column. */
 static void
-name_files(struct arena *arena, const struct trace_items *items,
-    struct map *ret_names)
+name_files(struct arena *arena, const struct trace_items *items, struct map *ret_names)
 {
 	VEC(const char *) files = { 0 };
 	const char **names;
@@ -454,8 +444,7 @@ name_files(struct arena *arena, const struct trace_items *items,
 		if (loc == NULL)
 			continue;
 		file = str_from_c(is_in_query(loc) ? "query" : loc->file);
-		widest = MAX(widest,
-		    file.len + 1 + (size_t)snprintf(NULL, 0, "%u", loc->row));
+		widest = MAX(widest, file.len + 1 + (size_t)snprintf(NULL, 0, "%u", loc->row));
 		if (is_in_query(loc) || map_has(ret_names, file))
 			continue;
 		IGNORE_RESULT(map_put(ret_names, file, (void *)loc->file));
@@ -466,21 +455,19 @@ name_files(struct arena *arena, const struct trace_items *items,
 	names = arena_memdup(arena, files.items, files.n * sizeof(*names));
 	path_shorten(arena, names, files.n, LOCATION_WIDTH, widest);
 	for (size_t i = 0; i < files.n; i++)
-		IGNORE_RESULT(map_put(ret_names, str_from_c(files.items[i]),
-		    (void *)names[i]));
+		IGNORE_RESULT(map_put(ret_names, str_from_c(files.items[i]), (void *)names[i]));
 }
 
 static void
-add_location(const struct ast_loc *loc, const struct map *names,
-    struct buf *out)
+add_location(const struct ast_loc *loc, const struct map *names, struct buf *out)
 {
 	if (loc == NULL)
 		return;
 	if (is_in_query(loc))
 		buf_printf(out, "query:%u", loc->row);
 	else
-		buf_printf(out, "%s:%u", (const char *)map_get(names,
-		    str_from_c(loc->file)), loc->row);
+		buf_printf(out, "%s:%u", (const char *)map_get(names, str_from_c(loc->file)),
+		    loc->row);
 }
 
 /* Returns the nesting depth of the event's query, which is one more than its
@@ -514,8 +501,7 @@ add_event(const struct trace_event *event, unsigned depth, struct buf *out)
 static int
 compare_vars(const void *a, const void *b)
 {
-	return str_cmp(((const struct trace_var *)a)->name,
-	    ((const struct trace_var *)b)->name);
+	return str_cmp(((const struct trace_var *)a)->name, ((const struct trace_var *)b)->name);
 }
 
 static void
@@ -525,21 +511,18 @@ add_vars(const struct trace_item *item, struct buf *out)
 	struct buf text = { 0 };
 
 	if (n > 0)
-		qsort(item->shown.items, n, sizeof(*item->shown.items),
-		    compare_vars);
+		qsort(item->shown.items, n, sizeof(*item->shown.items), compare_vars);
 	buf_add_byte(out, '{');
 	for (size_t i = 0; i < n; i++) {
 		const struct trace_var *var = &item->shown.items[i];
 
 		buf_clear(&text);
 		value_to_rego(var->value, &text);
-		buf_printf(out, "%s" STR_FMT ": ", i > 0 ? ", " : "",
-		    STR_ARG(var->name));
+		buf_printf(out, "%s" STR_FMT ": ", i > 0 ? ", " : "", STR_ARG(var->name));
 		if (text.len <= TRACE_VALUE_MAX)
 			buf_add_str(out, buf_str(&text));
 		else
-			buf_printf(out, "%.*s...", TRACE_VALUE_MAX - 3,
-			    buf_cstr(&text));
+			buf_printf(out, "%.*s...", TRACE_VALUE_MAX - 3, buf_cstr(&text));
 	}
 	buf_add_byte(out, '}');
 	buf_fini(&text);
@@ -554,8 +537,7 @@ build_rows(struct arena *arena, const struct trace_items *items, bool vars)
 {
 	size_t n = items->list.n;
 	struct row *rows = arena_array(arena, n, sizeof(*rows));
-	unsigned *depths = arena_zalloc(arena,
-	    (count_queries(items) + 1) * sizeof(*depths));
+	unsigned *depths = arena_zalloc(arena, (count_queries(items) + 1) * sizeof(*depths));
 	struct buf text = { 0 };
 	struct map names = { 0 };
 
@@ -577,8 +559,7 @@ build_rows(struct arena *arena, const struct trace_items *items, bool vars)
 }
 
 void
-trace_print(const struct trace_items *items, bool vars, size_t indent,
-    struct buf *out)
+trace_print(const struct trace_items *items, bool vars, size_t indent, struct buf *out)
 {
 	struct arena *arena = arena_new();
 	struct row *rows = build_rows(arena, items, vars);
@@ -590,13 +571,11 @@ trace_print(const struct trace_items *items, bool vars, size_t indent,
 	for (size_t i = 0; i < n; i++) {
 		const struct str *cells = rows[i].cells;
 
-		buf_printf(out, "%*s" STR_FMT "%*s", (int)indent, "",
-		    STR_ARG(cells[0]),
+		buf_printf(out, "%*s" STR_FMT "%*s", (int)indent, "", STR_ARG(cells[0]),
 		    (int)(widths[0] - cells[0].len + 5 + indent), "");
 		buf_add_str(out, cells[1]);
 		if (vars) {
-			buf_printf(out, "%*s",
-			    (int)(widths[1] - cells[1].len + 5 + indent), "");
+			buf_printf(out, "%*s", (int)(widths[1] - cells[1].len + 5 + indent), "");
 			buf_add_str(out, cells[2]);
 		}
 		/* OPA's writer indents every cell and the end of the line. */
@@ -622,13 +601,15 @@ trace_json(const struct trace_items *items, struct buf *out)
 		    op_names[event->op]);
 		json_string(event->text, out);
 		buf_add_c(out, ",\"Location\":{\"file\":");
-		json_string(str_from_c(event->loc != NULL &&
-		    event->loc->file != NULL ? event->loc->file : ""), out);
-		buf_printf(out, ",\"row\":%u,\"col\":%u},\"QueryID\":%llu,"
+		json_string(str_from_c(event->loc != NULL && event->loc->file != NULL ?
+				    event->loc->file :
+				    ""),
+		    out);
+		buf_printf(out,
+		    ",\"row\":%u,\"col\":%u},\"QueryID\":%llu,"
 		    "\"ParentID\":%llu,\"Message\":",
 		    event->loc != NULL ? event->loc->row : 0,
-		    event->loc != NULL ? event->loc->col : 0,
-		    (unsigned long long)event->query,
+		    event->loc != NULL ? event->loc->col : 0, (unsigned long long)event->query,
 		    (unsigned long long)event->parent);
 		json_string(str_from_c(event->message), out);
 		buf_add_byte(out, '}');
@@ -655,8 +636,7 @@ add_text_node(const struct trace_event *event, struct buf *out)
 	struct ast_visitor visitor = { .term = name_wildcard };
 	struct ast_body body;
 
-	if (parse_query(errors.arena, NULL, event->text, REGO_V1, false, &body,
-	    &errors) != OK) {
+	if (parse_query(errors.arena, NULL, event->text, REGO_V1, false, &body, &errors) != OK) {
 		json_string(event->text, out);
 	} else {
 		ast_walk_body(&visitor, &body);
@@ -694,8 +674,7 @@ add_locals(const struct trace_item *item, size_t end, struct buf *out)
 
 		if (out->len + value_total_size(v) * sizeof(v) > end)
 			return false;
-		buf_printf(out, "%s{\"key\":{\"type\":\"var\",\"value\":",
-		    k > 0 ? "," : "");
+		buf_printf(out, "%s{\"key\":{\"type\":\"var\",\"value\":", k > 0 ? "," : "");
 		json_string(item->vars[k].raw, out);
 		buf_add_c(out, "},\"value\":");
 		ast_dump_json_value(v, out);
@@ -708,8 +687,9 @@ add_locals(const struct trace_item *item, size_t end, struct buf *out)
 void
 trace_rest_json(const struct trace_items *items, size_t max, struct buf *out)
 {
-	static const char *const types[] = { [TRACE_NODE_BODY] = "body",
-		[TRACE_NODE_RULE] = "rule", [TRACE_NODE_EXPR] = "expr" };
+	static const char *const types[] = {
+		[TRACE_NODE_BODY] = "body", [TRACE_NODE_RULE] = "rule", [TRACE_NODE_EXPR] = "expr"
+	};
 	/* The last Eval event of each query. An Index event shows that event's node. */
 	const struct trace_event **last_eval = mem_calloc(count_queries(items) + 1,
 	    sizeof(const struct trace_event *));
@@ -722,14 +702,13 @@ trace_rest_json(const struct trace_items *items, size_t max, struct buf *out)
 		const struct trace_event *last = last_eval[event->query];
 		size_t before = out->len;
 
-		buf_printf(out, "%s{\"op\":\"%c%s\",\"query_id\":%llu,"
+		buf_printf(out,
+		    "%s{\"op\":\"%c%s\",\"query_id\":%llu,"
 		    "\"parent_id\":%llu,\"type\":\"%s\",\"node\":",
-		    i > 0 ? "," : "", op_names[event->op][0] | 0x20,
-		    op_names[event->op] + 1, (unsigned long long)event->query,
-		    (unsigned long long)event->parent,
+		    i > 0 ? "," : "", op_names[event->op][0] | 0x20, op_names[event->op] + 1,
+		    (unsigned long long)event->query, (unsigned long long)event->parent,
 		    event->op == TRACE_NOTE ? "" : types[event->node]);
-		add_node(event->op == TRACE_INDEX && last != NULL ? last : event,
-		    out);
+		add_node(event->op == TRACE_INDEX && last != NULL ? last : event, out);
 		if (event->op == TRACE_EVAL)
 			last_eval[event->query] = event;
 		if (!add_locals(item, end, out)) {
@@ -747,8 +726,7 @@ trace_rest_json(const struct trace_items *items, size_t max, struct buf *out)
 }
 
 void
-trace_report(const struct trace_log *log, enum trace_mode mode, bool vars,
-    struct report *report)
+trace_report(const struct trace_log *log, enum trace_mode mode, bool vars, struct report *report)
 {
 	struct trace_items items = trace_log_select(log, mode);
 	struct report_part part;
@@ -766,14 +744,12 @@ trace_report(const struct trace_log *log, enum trace_mode mode, bool vars,
 /* -- stack traces -- */
 
 void
-trace_add_stacks(struct rego_policy *traced, struct str query,
-    const struct rego_options *options, const struct rego_eval *eval,
-    struct rego_errors *errors, struct rego_errors *builtin_errors)
+trace_add_stacks(struct rego_policy *traced, struct str query, const struct rego_options *options,
+    const struct rego_eval *eval, struct rego_errors *errors, struct rego_errors *builtin_errors)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors traced_errors = { .arena = errors->arena };
-	struct rego_errors builtin = { .arena = errors->arena,
-		.limit = SIZE_MAX };
+	struct rego_errors builtin = { .arena = errors->arena, .limit = SIZE_MAX };
 	struct rego_eval traced_eval = *eval;
 	struct rego_query *prepared = NULL;
 	struct rego_results results;
@@ -781,8 +757,7 @@ trace_add_stacks(struct rego_policy *traced, struct str query,
 	traced_eval.print = NULL;
 	traced_eval.builtin_errors = builtin_errors != NULL ? &builtin : NULL;
 	if (rego_prepare(traced, query, options, &prepared, &traced_errors) == OK)
-		IGNORE_RESULT(rego_eval(prepared, &traced_eval, arena, &results,
-		    &traced_errors));
+		IGNORE_RESULT(rego_eval(prepared, &traced_eval, arena, &results, &traced_errors));
 	rego_errors_copy_stacks(errors, &traced_errors);
 	if (builtin_errors != NULL)
 		rego_errors_copy_stacks(builtin_errors, &builtin);

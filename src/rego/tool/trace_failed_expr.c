@@ -41,8 +41,7 @@ lookup_var(const struct shown_vars *vars, struct str raw)
 
 /* Adds a variable to the list. The first defined value for a name is kept. */
 static void
-add_var(struct shown_vars *vars, const struct ast_term *term,
-    struct value value)
+add_var(struct shown_vars *vars, const struct ast_term *term, struct value value)
 {
 	const struct shown_var var = { term->loc->text, value, term->loc };
 
@@ -71,8 +70,8 @@ select_value(const struct shown_vars *vars, const struct ast_list *ref)
 	for (size_t i = 1; i < ref->n && value_defined(v); i++) {
 		const struct ast_term *part = ref->items[i];
 		struct value key = part->kind == TERM_SCALAR ? part->scalar :
-		    part->kind == TERM_VAR ? lookup_var(vars, part->var) :
-					     VALUE_UNDEF;
+		    part->kind == TERM_VAR		     ? lookup_var(vars, part->var) :
+							       VALUE_UNDEF;
 
 		v = value_defined(key) ? value_get(v, key) : VALUE_UNDEF;
 	}
@@ -108,8 +107,8 @@ collect_term(struct ast_visitor *visitor, struct ast_term *term)
 		return true;
 	}
 	if (term->kind == TERM_REF) {
-		v = str_eq_c(term->list.items[0]->var, "data") ?
-		    rule_value(vars, term) : select_value(vars, &term->list);
+		v = str_eq_c(term->list.items[0]->var, "data") ? rule_value(vars, term) :
+								 select_value(vars, &term->list);
 		if (value_defined(v))
 			add_var(vars, term, v);
 		return false;
@@ -160,8 +159,7 @@ static const struct ast_expr *
 source_expr(const struct ast_expr *expr, const struct ast_body *body)
 {
 	for (size_t i = 0; expr->generated && body != NULL && i < body->n; i++)
-		if (!body->exprs[i]->generated &&
-		    contains_expr(body->exprs[i], expr))
+		if (!body->exprs[i]->generated && contains_expr(body->exprs[i], expr))
 			return body->exprs[i];
 	return expr;
 }
@@ -181,8 +179,7 @@ by_position(const void *a, const void *b)
 static int
 by_title(const void *a, const void *b)
 {
-	return str_cmp(((const struct shown_var *)a)->title,
-	    ((const struct shown_var *)b)->title);
+	return str_cmp(((const struct shown_var *)a)->title, ((const struct shown_var *)b)->title);
 }
 
 /* -- printing ------------------------------------------------------------- */
@@ -192,8 +189,7 @@ by_title(const void *a, const void *b)
 static char
 column_byte(const struct ast_loc *loc, unsigned col)
 {
-	return col < loc->col ? loc->text.p[(ptrdiff_t)col -
-	    (ptrdiff_t)loc->col] : ' ';
+	return col < loc->col ? loc->text.p[(ptrdiff_t)col - (ptrdiff_t)loc->col] : ' ';
 }
 
 static void
@@ -272,8 +268,7 @@ add_vars(struct shown_vars *vars, struct buf *out)
 		qsort(vars->list, vars->n, sizeof(*vars->list), by_title);
 		buf_add_c(out, "\n\nWhere:\n");
 		for (size_t i = 0; i < vars->n; i++) {
-			buf_printf(out, "\n" STR_FMT ": ",
-			    STR_ARG(vars->list[i].title));
+			buf_printf(out, "\n" STR_FMT ": ", STR_ARG(vars->list[i].title));
 			add_value(vars->list[i].value, out);
 		}
 		return;
@@ -321,8 +316,7 @@ trace_print_fail(const struct trace_item *item, size_t indent, struct buf *out)
 		if (event->body->exprs[i] != event->expr &&
 		    contains_expr(whole, event->body->exprs[i]))
 			collect_expr(vars, event->body->exprs[i]);
-	buf_printf(out, "%*s%s:%u:\n", (int)indent + 2, "", event->loc->file,
-	    event->loc->row);
+	buf_printf(out, "%*s%s:%u:\n", (int)indent + 2, "", event->loc->file, event->loc->row);
 	pad(whole->loc, 1, whole->loc->col, &text);
 	buf_add_str(&text, whole->loc->text);
 	add_vars(vars, &text);

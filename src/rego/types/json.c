@@ -73,8 +73,7 @@ add_args(const struct type *t, bool named, bool with_result, struct buf *out)
 
 	with_result &= t->function.result.type != NULL;
 	for (size_t i = 0; i < n + with_result; i++) {
-		struct type_arg arg = i < n ? t->function.args[i] :
-					      t->function.result;
+		struct type_arg arg = i < n ? t->function.args[i] : t->function.result;
 
 		if (!named)
 			arg.name.len = 0;
@@ -106,8 +105,7 @@ add_function(const struct type *t, struct buf *out)
 void
 type_to_json(const struct type *t, struct buf *out)
 {
-	static const char *const names[] = { "null", "boolean", "number",
-		"string" };
+	static const char *const names[] = { "null", "boolean", "number", "string" };
 
 	if (t == NULL) {
 		buf_add_c(out, "null");
@@ -148,16 +146,14 @@ type_to_json(const struct type *t, struct buf *out)
 		break;
 	case TYPE_RECURSIVE:
 		buf_add_c(out, "\"name\":");
-		value_to_json(value_string(t->recursive.name), JSON_COMPACT,
-		    out);
+		value_to_json(value_string(t->recursive.name), JSON_COMPACT, out);
 		break;
 	}
 	buf_add_byte(out, '}');
 }
 
 void
-type_match_to_json(const struct type *left, const struct type *right,
-    struct buf *out)
+type_match_to_json(const struct type *left, const struct type *right, struct buf *out)
 {
 	buf_add_c(out, "{\"a\":");
 	type_to_json(left, out);
@@ -167,8 +163,8 @@ type_match_to_json(const struct type *left, const struct type *right,
 }
 
 void
-type_call_to_json(const struct type *const *have, size_t n,
-    const struct type *function, bool with_result, struct buf *out)
+type_call_to_json(const struct type *const *have, size_t n, const struct type *function,
+    bool with_result, struct buf *out)
 {
 	const struct type_list list = { have, n };
 
@@ -206,18 +202,15 @@ invalid_type(const struct json_reader *r, const char *reason)
 /* Decodes the type in field `name`. Leaves `*ret` unchanged if the field is
  * absent or null. */
 static MUST_CHECK enum err
-read_field(struct json_reader *r, struct value v, const char *name,
-    const struct type **ret)
+read_field(struct json_reader *r, struct value v, const char *name, const struct type **ret)
 {
 	const struct value *field = value_object_get_c(v, name);
 
-	return field == NULL || field->tag == VALUE_NULL ? OK :
-	    read_type(r, *field, ret);
+	return field == NULL || field->tag == VALUE_NULL ? OK : read_type(r, *field, ret);
 }
 
 static MUST_CHECK enum err
-read_list(struct json_reader *r, struct value v, const char *name,
-    struct type_list *ret)
+read_list(struct json_reader *r, struct value v, const char *name, struct type_list *ret)
 {
 	const struct value *field = value_object_get_c(v, name);
 	const struct type **items;
@@ -238,13 +231,11 @@ read_list(struct json_reader *r, struct value v, const char *name,
 static MUST_CHECK enum err
 read_props(struct json_reader *r, struct value list, struct type_prop **ret)
 {
-	struct type_prop *props = arena_array(r->arena, list.len,
-	    sizeof(*props));
+	struct type_prop *props = arena_array(r->arena, list.len, sizeof(*props));
 	enum err e = OK;
 
 	for (size_t i = 0; i < list.len && e == OK; i++) {
-		const struct value *key = value_object_get_c(list.items[i],
-		    "key");
+		const struct value *key = value_object_get_c(list.items[i], "key");
 
 		if (key == NULL)
 			return invalid_type(r, "a property has no key");
@@ -276,11 +267,10 @@ read_object(struct json_reader *r, struct value v, const struct type **ret)
 	if (e == OK && rest != NULL)
 		e = read_field(r, *rest, "value", &val);
 	if (e == OK && (key == NULL) != (val == NULL))
-		e = invalid_type(r,
-		    "\"dynamic\" needs both a key and a value type");
+		e = invalid_type(r, "\"dynamic\" needs both a key and a value type");
 	if (e == OK)
 		*ret = key == NULL ? type_object(r->arena, props, n) :
-		    type_object_open(r->arena, props, n, key, val);
+				     type_object_open(r->arena, props, n, key, val);
 	return e;
 }
 
@@ -317,14 +307,12 @@ read_union(struct json_reader *r, struct value v, const struct type **ret)
 
 	for (size_t i = 0; i < list.n && e == OK; i++)
 		all = type_or(r->arena, all, list.items[i]);
-	*ret = list.n == 0 ? &type_any :
-	    list.n == 1 ? type_union(r->arena, list.items, 1) : all;
+	*ret = list.n == 0 ? &type_any : list.n == 1 ? type_union(r->arena, list.items, 1) : all;
 	return e;
 }
 
 static MUST_CHECK enum err
-read_named(struct json_reader *r, struct str name, struct value v,
-    const struct type **ret)
+read_named(struct json_reader *r, struct str name, struct value v, const struct type **ret)
 {
 	static const struct {
 		const char *name;
@@ -370,8 +358,8 @@ read_type(struct json_reader *r, struct value v, const struct type **ret)
 	if (name == NULL || name->tag != VALUE_STRING)
 		return invalid_type(r, "missing \"type\" field");
 	if (r->depth == TYPE_DEPTH_MAX)
-		return err_set(r->diag, ERR_LIMIT, "type is nested more than "
-		    "%d levels deep", TYPE_DEPTH_MAX);
+		return err_set(r->diag, ERR_LIMIT, "type is nested more than %d levels deep",
+		    TYPE_DEPTH_MAX);
 	r->depth++;
 	e = read_named(r, value_str(*name), v, ret);
 	r->depth--;
@@ -379,8 +367,7 @@ read_type(struct json_reader *r, struct value v, const struct type **ret)
 }
 
 enum err
-type_from_json(struct arena *arena, struct value v, const struct type **ret,
-    struct diag *diag)
+type_from_json(struct arena *arena, struct value v, const struct type **ret, struct diag *diag)
 {
 	struct json_reader r = { .arena = arena, .diag = diag };
 

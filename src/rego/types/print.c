@@ -221,8 +221,7 @@ print(const struct type *t, int depth, struct buf *out)
 		print_function(t, depth, out);
 		break;
 	case TYPE_RECURSIVE:
-		buf_printf(out, "recursive(" STR_FMT ")",
-		    STR_ARG(t->recursive.name));
+		buf_printf(out, "recursive(" STR_FMT ")", STR_ARG(t->recursive.name));
 		break;
 	}
 }
@@ -272,12 +271,10 @@ print_both_short(const struct type *a, const struct type *b, const struct sides 
 	print_short(b, s->right);
 }
 
-static void diff(const struct type *a, const struct type *b, int depth,
-    const struct sides *s);
+static void diff(const struct type *a, const struct type *b, int depth, const struct sides *s);
 
 static void
-diff_arrays(const struct type *a, const struct type *b, int depth,
-    const struct sides *s)
+diff_arrays(const struct type *a, const struct type *b, int depth, const struct sides *s)
 {
 	if (a->array.list.n != b->array.list.n ||
 	    (a->array.rest == NULL) != (b->array.rest == NULL)) {
@@ -288,8 +285,7 @@ diff_arrays(const struct type *a, const struct type *b, int depth,
 	add_to_both(s, "array");
 	for (size_t i = 0; i < a->array.list.n; i++) {
 		add_to_both(s, i == 0 ? "<" : ", ");
-		diff(a->array.list.items[i], b->array.list.items[i], depth + 1,
-		    s);
+		diff(a->array.list.items[i], b->array.list.items[i], depth + 1, s);
 	}
 	if (a->array.list.n > 0)
 		add_to_both(s, ">");
@@ -310,8 +306,7 @@ prop_name(const struct type_prop *prop, struct series *s)
 
 /* Prints the properties that differ between two objects. */
 static void
-diff_props(const struct type *a, const struct type *b, int depth,
-    const struct sides *s)
+diff_props(const struct type *a, const struct type *b, int depth, const struct sides *s)
 {
 	struct series left = { s->left, "<", ">", 0 };
 	struct series right = { s->right, "<", ">", 0 };
@@ -365,8 +360,7 @@ print_open(const struct type *t, struct buf *out)
 }
 
 static void
-diff_objects(const struct type *a, const struct type *b, int depth,
-    const struct sides *s)
+diff_objects(const struct type *a, const struct type *b, int depth, const struct sides *s)
 {
 	add_to_both(s, "object");
 	diff_props(a, b, depth, s);
@@ -394,8 +388,7 @@ has_member(const struct type *t, const struct type *member)
 
 /* Prints the members of `a` that `b` lacks. Returns true if they share a member. */
 static bool
-print_exclusive_members(const struct type *a, const struct type *b,
-    struct series *s)
+print_exclusive_members(const struct type *a, const struct type *b, struct series *s)
 {
 	bool same = false;
 
@@ -430,15 +423,13 @@ diff_unions(const struct type *a, const struct type *b, const struct sides *s)
 }
 
 static void
-diff_functions(const struct type *a, const struct type *b, int depth,
-    const struct sides *s)
+diff_functions(const struct type *a, const struct type *b, int depth, const struct sides *s)
 {
 	add_to_both(s, "(");
 	for (size_t i = 0; i < a->function.n; i++) {
 		if (i > 0)
 			add_to_both(s, ", ");
-		diff(a->function.args[i].type, b->function.args[i].type,
-		    depth + 1, s);
+		diff(a->function.args[i].type, b->function.args[i].type, depth + 1, s);
 	}
 	add_to_both(s, ") => ");
 	diff(a->function.result.type, b->function.result.type, depth + 1, s);
@@ -446,11 +437,10 @@ diff_functions(const struct type *a, const struct type *b, int depth,
 
 /* Prints as much of both types as is needed to show the difference. */
 static void
-diff(const struct type *a, const struct type *b, int depth,
-    const struct sides *s)
+diff(const struct type *a, const struct type *b, int depth, const struct sides *s)
 {
-	if (depth >= DIFF_DEPTH_MAX || a == NULL || b == NULL ||
-	    a->kind != b->kind || type_cmp(a, b) == 0) {
+	if (depth >= DIFF_DEPTH_MAX || a == NULL || b == NULL || a->kind != b->kind ||
+	    type_cmp(a, b) == 0) {
 		print_both_short(a, b, s);
 	} else if (a->kind == TYPE_SET && a->of != NULL && b->of != NULL) {
 		add_to_both(s, "set[");
@@ -496,13 +486,11 @@ add_lines(struct buf *left, struct buf *right, struct buf *out)
 static bool
 too_wide(const struct buf *left, const struct buf *right)
 {
-	return width_from(left, 0) > WIDTH_MAX ||
-	    width_from(right, 0) > WIDTH_MAX;
+	return width_from(left, 0) > WIDTH_MAX || width_from(right, 0) > WIDTH_MAX;
 }
 
 void
-type_print_match(const struct type *left, const struct type *right,
-    struct buf *out)
+type_print_match(const struct type *left, const struct type *right, struct buf *out)
 {
 	struct buf a = { 0 }, b = { 0 };
 	const char *kind = shared_kind(left, right);
@@ -517,10 +505,12 @@ type_print_match(const struct type *left, const struct type *right,
 	}
 	add_lines(&a, &b, out);
 	if (kind != NULL)
-		buf_printf(out, "\nhint  : both sides are %s but their types "
+		buf_printf(out,
+		    "\nhint  : both sides are %s but their types "
 		    "differ, so they can never be equal (see "
 		    "https://www.openpolicyagent.org/docs/errors/"
-		    "rego-type-error/match-error)", kind);
+		    "rego-type-error/match-error)",
+		    kind);
 }
 
 static void
@@ -548,11 +538,9 @@ print_short_arg(const struct type_arg *arg, struct buf *out)
 /* Prints an actual and an expected operand type, in detail only if they do not
  * unify. */
 static void
-diff_operands(const struct type *have, const struct type_arg *want,
-    const struct sides *s)
+diff_operands(const struct type *have, const struct type_arg *want, const struct sides *s)
 {
-	if (have != NULL && want->type != NULL &&
-	    type_unifies(have, want->type)) {
+	if (have != NULL && want->type != NULL && type_unifies(have, want->type)) {
 		print_short(have, s->left);
 		print_short_arg(want, s->right);
 		return;
@@ -624,8 +612,8 @@ operands_in_short(const struct operands *o, const struct sides *s)
 }
 
 void
-type_print_call(const struct type *const *have, size_t n,
-    const struct type *function, bool with_result, struct buf *out)
+type_print_call(const struct type *const *have, size_t n, const struct type *function,
+    bool with_result, struct buf *out)
 {
 	struct buf a = { 0 }, b = { 0 };
 	struct sides sides = { &a, &b };

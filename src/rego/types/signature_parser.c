@@ -45,8 +45,8 @@ has_room(struct reader *r, size_t n)
 static bool
 is_name_byte(char c)
 {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-	    (c >= '0' && c <= '9') || (c != '\0' && strchr("_-. ", c) != NULL);
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+	    (c != '\0' && strchr("_-. ", c) != NULL);
 }
 
 /* Consumes and returns the name in "name: ". Consumes nothing if there is none. */
@@ -90,8 +90,9 @@ read_union(struct reader *r)
 	size_t n = read_list(r, items);
 
 	if (n <= 1)
-		return n == 0 ? &type_any : type_union(r->arena,
-		    arena_memdup(r->arena, items, sizeof(items[0])), 1);
+		return n == 0 ?
+		    &type_any :
+		    type_union(r->arena, arena_memdup(r->arena, items, sizeof(items[0])), 1);
 	for (size_t i = 0; i < n; i++)
 		all = type_or(r->arena, all, items[i]);
 	return all;
@@ -107,8 +108,7 @@ read_array(struct reader *r)
 		rest = read_type(r);
 		expect(r, "]");
 	}
-	return type_array(r->arena,
-	    arena_memdup(r->arena, items, n * sizeof(items[0])), n, rest);
+	return type_array(r->arena, arena_memdup(r->arena, items, n * sizeof(items[0])), n, rest);
 }
 
 static const struct type *
@@ -226,8 +226,7 @@ type_decl_is_valid(const char *decl, unsigned arity)
 {
 	struct arena *arena = arena_new();
 	const struct type *type = read_function(arena, decl);
-	bool fits = type != NULL && type->function.n == arity &&
-	    type->function.variadic == NULL &&
+	bool fits = type != NULL && type->function.n == arity && type->function.variadic == NULL &&
 	    type->function.result.type != NULL;
 
 	arena_free(arena);

@@ -3,7 +3,9 @@
 
 #include <stdlib.h>
 
+/* clang-format off */
 #define SCALAR(k) { .kind = k, .depth = 1, .size = 1 }
+/* clang-format on */
 const struct type type_null = SCALAR(TYPE_NULL);
 const struct type type_boolean = SCALAR(TYPE_BOOLEAN);
 const struct type type_number = SCALAR(TYPE_NUMBER);
@@ -46,8 +48,7 @@ bounded(const struct type *t)
 }
 
 const struct type *
-type_array(struct arena *arena, const struct type *const *items, size_t n,
-    const struct type *rest)
+type_array(struct arena *arena, const struct type *const *items, size_t n, const struct type *rest)
 {
 	struct type *t = type_new(arena, TYPE_ARRAY);
 
@@ -117,8 +118,8 @@ type_object(struct arena *arena, struct type_prop *props, size_t n)
 }
 
 const struct type *
-type_object_open(struct arena *arena, struct type_prop *props, size_t n,
-    const struct type *key, const struct type *val)
+type_object_open(struct arena *arena, struct type_prop *props, size_t n, const struct type *key,
+    const struct type *val)
 {
 	struct type *t = object_new(arena, props, n);
 
@@ -141,8 +142,7 @@ type_set(struct arena *arena, const struct type *of)
 }
 
 const struct type *
-type_function(struct arena *arena, const struct type_arg *args, size_t n,
-    struct type_arg result)
+type_function(struct arena *arena, const struct type_arg *args, size_t n, struct type_arg result)
 {
 	struct type *t = type_new(arena, TYPE_FUNCTION);
 
@@ -224,13 +224,10 @@ objects_cmp(const struct type *a, const struct type *b)
 		order = type_cmp(a->object.key, b->object.key);
 	if (order == 0)
 		order = type_cmp(a->object.val, b->object.val);
-	for (size_t i = 0; order == 0 && i < MIN(a->object.n, b->object.n);
-	    i++) {
-		order = value_cmp(a->object.props[i].key,
-		    b->object.props[i].key);
+	for (size_t i = 0; order == 0 && i < MIN(a->object.n, b->object.n); i++) {
+		order = value_cmp(a->object.props[i].key, b->object.props[i].key);
 		if (order == 0)
-			order = type_cmp(a->object.props[i].type,
-			    b->object.props[i].type);
+			order = type_cmp(a->object.props[i].type, b->object.props[i].type);
 	}
 	if (order != 0)
 		return order;
@@ -240,17 +237,13 @@ objects_cmp(const struct type *a, const struct type *b)
 static int
 functions_cmp(const struct type *a, const struct type *b)
 {
-	int order = (a->function.n > b->function.n) -
-	    (a->function.n < b->function.n);
+	int order = (a->function.n > b->function.n) - (a->function.n < b->function.n);
 
 	for (size_t i = 0; order == 0 && i < a->function.n; i++)
-		order = type_cmp(a->function.args[i].type,
-		    b->function.args[i].type);
+		order = type_cmp(a->function.args[i].type, b->function.args[i].type);
 	if (order == 0)
-		order = type_cmp(a->function.result.type,
-		    b->function.result.type);
-	return order != 0 ? order : type_cmp(a->function.variadic,
-	    b->function.variadic);
+		order = type_cmp(a->function.result.type, b->function.result.type);
+	return order != 0 ? order : type_cmp(a->function.variadic, b->function.variadic);
 }
 
 int
@@ -355,8 +348,7 @@ type_without_empty(struct arena *arena, const struct type *t)
 	case TYPE_ARRAY:
 		items = arena_array(arena, t->array.list.n, sizeof(*items));
 		for (size_t i = 0; i < t->array.list.n; i++)
-			items[i] = type_without_empty(arena,
-			    t->array.list.items[i]);
+			items[i] = type_without_empty(arena, t->array.list.items[i]);
 		return type_array(arena, items, t->array.list.n,
 		    type_without_empty(arena, t->array.rest));
 	case TYPE_OBJECT:
@@ -365,8 +357,7 @@ type_without_empty(struct arena *arena, const struct type *t)
 		return type_set(arena, type_without_empty(arena, t->of));
 	case TYPE_UNION:
 		for (size_t i = 0; i < t->members.n; i++)
-			all = type_or(arena, all,
-			    type_without_empty(arena, t->members.items[i]));
+			all = type_or(arena, all, type_without_empty(arena, t->members.items[i]));
 		return all;
 	default:
 		return t;
@@ -401,14 +392,11 @@ static const struct type *
 merge_unions(struct arena *arena, const struct type *a, const struct type *b)
 {
 	struct type_list x = union_members(&a), y = union_members(&b);
-	const struct type **merged = arena_array(arena, x.n + y.n,
-	    sizeof(*merged));
+	const struct type **merged = arena_array(arena, x.n + y.n, sizeof(*merged));
 	size_t n = 0, i = 0, k = 0;
 
 	while (i < x.n || k < y.n) {
-		int order = i == x.n ? 1 :
-		    k == y.n	     ? -1 :
-				       type_cmp(x.items[i], y.items[k]);
+		int order = i == x.n ? 1 : k == y.n ? -1 : type_cmp(x.items[i], y.items[k]);
 
 		merged[n++] = order <= 0 ? x.items[i] : y.items[k];
 		i += order <= 0;
@@ -446,11 +434,10 @@ join_functions(struct arena *arena, const struct type *a, const struct type *b)
 		return NULL;
 	args = arena_zalloc(arena, a->function.n * sizeof(*args));
 	for (size_t i = 0; i < a->function.n; i++)
-		args[i].type = type_or(arena, a->function.args[i].type,
-		    b->function.args[i].type);
+		args[i].type = type_or(arena, a->function.args[i].type, b->function.args[i].type);
 	return type_function(arena, args, a->function.n,
-	    (struct type_arg){ .type = type_or(arena, a->function.result.type,
-				   b->function.result.type) });
+	    (struct type_arg){
+		.type = type_or(arena, a->function.result.type, b->function.result.type) });
 }
 
 const struct type *
@@ -464,11 +451,9 @@ type_or(struct arena *arena, const struct type *a, const struct type *b)
 		return NULL;
 	if (type_is_any(a) || type_is_any(b))
 		return &type_any;
-	if (a->kind == TYPE_UNION && b->kind != TYPE_UNION &&
-	    list_has(&a->members, b))
+	if (a->kind == TYPE_UNION && b->kind != TYPE_UNION && list_has(&a->members, b))
 		return a;
-	if (b->kind == TYPE_UNION && a->kind != TYPE_UNION &&
-	    list_has(&b->members, a))
+	if (b->kind == TYPE_UNION && a->kind != TYPE_UNION && list_has(&b->members, a))
 		return b;
 	if (type_cmp(a, b) == 0)
 		return a;
@@ -491,16 +476,13 @@ copy_list(struct arena *arena, struct map *copies, struct type_list list)
 }
 
 static void
-copy_object(struct arena *arena, struct map *copies, const struct type *t,
-    struct type *copy)
+copy_object(struct arena *arena, struct map *copies, const struct type *t, struct type *copy)
 {
-	struct type_prop *props = arena_array(arena, t->object.n,
-	    sizeof(*props));
+	struct type_prop *props = arena_array(arena, t->object.n, sizeof(*props));
 
 	for (size_t i = 0; i < t->object.n; i++) {
 		props[i].key = value_copy(arena, t->object.props[i].key);
-		props[i].type = type_copy(arena, copies,
-		    t->object.props[i].type);
+		props[i].type = type_copy(arena, copies, t->object.props[i].type);
 	}
 	copy->object.props = props;
 	copy->object.key = type_copy(arena, copies, t->object.key);
@@ -510,23 +492,19 @@ copy_object(struct arena *arena, struct map *copies, const struct type *t,
 static struct type_arg
 copy_arg(struct arena *arena, struct map *copies, struct type_arg arg)
 {
-	return (struct type_arg){ str_copy(arena, arg.name),
-		type_copy(arena, copies, arg.type) };
+	return (struct type_arg){ str_copy(arena, arg.name), type_copy(arena, copies, arg.type) };
 }
 
 static void
-copy_function(struct arena *arena, struct map *copies, const struct type *t,
-    struct type *copy)
+copy_function(struct arena *arena, struct map *copies, const struct type *t, struct type *copy)
 {
-	struct type_arg *args = arena_array(arena, t->function.n,
-	    sizeof(*args));
+	struct type_arg *args = arena_array(arena, t->function.n, sizeof(*args));
 
 	for (size_t i = 0; i < t->function.n; i++)
 		args[i] = copy_arg(arena, copies, t->function.args[i]);
 	copy->function.args = args;
 	copy->function.result = copy_arg(arena, copies, t->function.result);
-	copy->function.variadic = type_copy(arena, copies,
-	    t->function.variadic);
+	copy->function.variadic = type_copy(arena, copies, t->function.variadic);
 }
 
 const struct type *
@@ -539,14 +517,13 @@ type_copy(struct arena *arena, struct map *copies, const struct type *t)
 	if (t == NULL || t->kind <= TYPE_STRING || t == &type_any)
 		return t;
 	shared = t->size > COPY_SHARED_FROM || t->kind == TYPE_RECURSIVE;
-	copy = shared ? map_get(copies, str_from((const char *)&t, sizeof(t))) :
-			NULL;
+	copy = shared ? map_get(copies, str_from((const char *)&t, sizeof(t))) : NULL;
 	if (copy != NULL)
 		return copy;
 	copy = arena_memdup(arena, t, sizeof(*t));
 	if (shared)
-		(void)map_put(copies, str_from(arena_memdup(arena, &t, sizeof(t)),
-		    sizeof(t)), copy);
+		(void)map_put(copies, str_from(arena_memdup(arena, &t, sizeof(t)), sizeof(t)),
+		    copy);
 	switch (t->kind) {
 	case TYPE_NULL:
 	case TYPE_BOOLEAN:
@@ -571,8 +548,7 @@ type_copy(struct arena *arena, struct map *copies, const struct type *t)
 		break;
 	case TYPE_RECURSIVE:
 		copy->recursive.name = str_copy(arena, t->recursive.name);
-		copy->recursive.type = type_copy(arena, copies,
-		    t->recursive.type);
+		copy->recursive.type = type_copy(arena, copies, t->recursive.type);
 		break;
 	}
 	return copy;

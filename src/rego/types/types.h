@@ -84,42 +84,36 @@ struct type {
 	};
 };
 
-extern const struct type type_null, type_boolean, type_number, type_string,
-    type_any;
+extern const struct type type_null, type_boolean, type_number, type_string, type_any;
 
 /* -- constructors -- */
 
 /* Returns an array type. Like all constructors here, it borrows the C array
  * that it is given. */
-const struct type *type_array(struct arena *arena,
-    const struct type *const *items, size_t n, const struct type *rest);
+const struct type *type_array(struct arena *arena, const struct type *const *items, size_t n,
+    const struct type *rest);
 /* Returns a closed object type. Sorts `props` in place; the last of duplicate
  * keys wins. */
-const struct type *type_object(struct arena *arena, struct type_prop *props,
-    size_t n);
+const struct type *type_object(struct arena *arena, struct type_prop *props, size_t n);
 /* Returns an object type like type_object(), with dynamic properties of type
  * `key`: `val`. */
-const struct type *type_object_open(struct arena *arena,
-    struct type_prop *props, size_t n, const struct type *key,
-    const struct type *val);
+const struct type *type_object_open(struct arena *arena, struct type_prop *props, size_t n,
+    const struct type *key, const struct type *val);
 
 /* Returns a set type. `of` is NULL for the empty set. */
 const struct type *type_set(struct arena *arena, const struct type *of);
 /* Returns the union of `members`, which must be sorted. */
-const struct type *type_union(struct arena *arena,
-    const struct type *const *members, size_t n);
+const struct type *type_union(struct arena *arena, const struct type *const *members, size_t n);
 
 /* Returns a function type. */
-const struct type *type_function(struct arena *arena,
-    const struct type_arg *args, size_t n, struct type_arg result);
+const struct type *type_function(struct arena *arena, const struct type_arg *args, size_t n,
+    struct type_arg result);
 /* Returns the smallest type that includes both; a NULL operand is ignored. Two
  * functions are joined argument by argument. Returns NULL if their arities
  * differ or only one operand is a function. */
-const struct type *type_or(struct arena *arena, const struct type *a,
-    const struct type *b);
+const struct type *type_or(struct arena *arena, const struct type *a, const struct type *b);
 /* Returns `t` with every empty collection type replaced by type_any. */
-const struct type *type_without_empty(struct arena *arena,
-    const struct type *t);
+const struct type *type_without_empty(struct arena *arena, const struct type *t);
 
 /* Returns the type of a value, or NULL if it is undefined. A set is typed as an
  * array. Uses `arena` only for collections. */
@@ -132,8 +126,7 @@ bool type_decl_is_valid(const char *decl, unsigned arity);
 
 /* Returns a deep copy in `arena`. `copies` memoizes large subtrees so that they
  * stay shared. The caller zeroes it first and frees it with map_fini(). */
-const struct type *type_copy(struct arena *arena, struct map *copies,
-    const struct type *t);
+const struct type *type_copy(struct arena *arena, struct map *copies, const struct type *t);
 
 /* -- queries -- */
 
@@ -157,8 +150,7 @@ bool type_is_empty(const struct type *t);
 bool type_unifies(const struct type *a, const struct type *b);
 /* Returns the type of t[key], or NULL if no such element can exist. `key` is a
  * JSON value. */
-const struct type *type_select(struct arena *arena, const struct type *t,
-    struct value key);
+const struct type *type_select(struct arena *arena, const struct type *t, struct value key);
 /* Returns the type of an array's element `i`, or NULL. */
 const struct type *type_element(const struct type *array, size_t i);
 /* Returns the type of the keys when iterating over `t`, or NULL if it has none. */
@@ -173,26 +165,24 @@ const struct type *type_values(struct arena *arena, const struct type *t);
 void type_print(const struct type *t, struct buf *out);
 /* Appends the "left  : ..." and "right : ..." lines of a match error, and a
  * hint if both are collections of one kind. */
-void type_print_match(const struct type *left, const struct type *right,
-    struct buf *out);
+void type_print_match(const struct type *left, const struct type *right, struct buf *out);
 /* Appends the "have: (...)" and "want: (...)" lines for a call of `function`.
  * Includes the result if `with_result` is set. */
-void type_print_call(const struct type *const *have, size_t n,
-    const struct type *function, bool with_result, struct buf *out);
+void type_print_call(const struct type *const *have, size_t n, const struct type *function,
+    bool with_result, struct buf *out);
 
 /* -- JSON in OPA's format -- */
 
 /* Decodes a type and ignores argument names. Returns ERR_SYNTAX if it is
  * invalid and ERR_LIMIT if it is nested too deeply. */
-MUST_CHECK enum err type_from_json(struct arena *arena, struct value v,
-    const struct type **ret, struct diag *diag);
+MUST_CHECK enum err type_from_json(struct arena *arena, struct value v, const struct type **ret,
+    struct diag *diag);
 /* Appends the type as JSON. */
 void type_to_json(const struct type *t, struct buf *out);
 /* Appends the JSON details of a match error. */
-void type_match_to_json(const struct type *left, const struct type *right,
-    struct buf *out);
+void type_match_to_json(const struct type *left, const struct type *right, struct buf *out);
 
 /* Appends the JSON details of an argument error. Arguments have names but not
  * OPA's descriptions. */
-void type_call_to_json(const struct type *const *have, size_t n,
-    const struct type *function, bool with_result, struct buf *out);
+void type_call_to_json(const struct type *const *have, size_t n, const struct type *function,
+    bool with_result, struct buf *out);

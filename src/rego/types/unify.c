@@ -22,8 +22,7 @@ contains(const struct type *a, const struct type *b)
 const struct type *
 type_element(const struct type *array, size_t i)
 {
-	return i < array->array.list.n ? array->array.list.items[i] :
-					 array->array.rest;
+	return i < array->array.list.n ? array->array.list.items[i] : array->array.rest;
 }
 
 /* Unification is symmetric, so each pair of elements is checked once. */
@@ -69,9 +68,7 @@ dynamic_value_type(const struct type *object, struct value key)
 	/* Only the type of a collection key would need an arena. */
 	if (!object->object.open || of_key == NULL || value_is_collection(key))
 		return type_is_any(of_key) ? object->object.val : NULL;
-	return contains(of_key, type_of_value(NULL, key)) ?
-	    object->object.val :
-	    NULL;
+	return contains(of_key, type_of_value(NULL, key)) ? object->object.val : NULL;
 }
 
 /* Returns true if the properties of `a` unify with `b`. With `others`, checks
@@ -125,8 +122,7 @@ unify_functions(const struct type *a, const struct type *b)
 	if (a->function.n != b->function.n)
 		return false;
 	for (size_t i = 0; i < a->function.n; i++) {
-		if (!type_unifies(a->function.args[i].type,
-			b->function.args[i].type))
+		if (!type_unifies(a->function.args[i].type, b->function.args[i].type))
 			return false;
 	}
 	return true;
@@ -162,8 +158,7 @@ type_unifies(const struct type *a, const struct type *b)
 	case TYPE_OBJECT:
 		return unify_objects(a, b);
 	case TYPE_SET: /* the empty set belongs to every set type */
-		return a->of == NULL || b->of == NULL ||
-		    type_unifies(a->of, b->of);
+		return a->of == NULL || b->of == NULL || type_unifies(a->of, b->of);
 	case TYPE_FUNCTION:
 		return unify_functions(a, b);
 	}
@@ -192,9 +187,7 @@ type_select(struct arena *arena, const struct type *t, struct value key)
 		return NULL;
 	switch (t->kind) {
 	case TYPE_ARRAY:
-		return key.tag == VALUE_INT && key.i >= 0 ?
-		    type_element(t, (size_t)key.i) :
-		    NULL;
+		return key.tag == VALUE_INT && key.i >= 0 ? type_element(t, (size_t)key.i) : NULL;
 	case TYPE_OBJECT:
 		found = prop_type(t, key);
 		if (found == NULL && t->object.open &&
@@ -207,9 +200,7 @@ type_select(struct arena *arena, const struct type *t, struct value key)
 		if (type_is_any(t))
 			return t;
 		for (size_t i = 0; i < t->members.n; i++)
-			found = type_or(arena,
-			    type_select(arena, t->members.items[i], key),
-			    found);
+			found = type_or(arena, type_select(arena, t->members.items[i], key), found);
 		return found;
 	case TYPE_NULL:
 	case TYPE_BOOLEAN:
@@ -235,18 +226,15 @@ type_keys(struct arena *arena, const struct type *t)
 		return &type_number;
 	case TYPE_OBJECT:
 		for (size_t i = 0; i < t->object.n; i++)
-			keys = type_or(arena, keys,
-			    type_of_value(arena, t->object.props[i].key));
-		return t->object.open ? type_or(arena, keys, t->object.key) :
-					keys;
+			keys = type_or(arena, keys, type_of_value(arena, t->object.props[i].key));
+		return t->object.open ? type_or(arena, keys, t->object.key) : keys;
 	case TYPE_SET:
 		return t->of;
 	case TYPE_UNION:
 		if (type_is_any(t))
 			return t;
 		for (size_t i = 0; i < t->members.n; i++)
-			keys = type_or(arena,
-			    type_keys(arena, t->members.items[i]), keys);
+			keys = type_or(arena, type_keys(arena, t->members.items[i]), keys);
 		return keys;
 	case TYPE_NULL:
 	case TYPE_BOOLEAN:
@@ -274,18 +262,15 @@ type_values(struct arena *arena, const struct type *t)
 		return type_or(arena, values, t->array.rest);
 	case TYPE_OBJECT:
 		for (size_t i = 0; i < t->object.n; i++)
-			values = type_or(arena, values,
-			    t->object.props[i].type);
-		return t->object.open ? type_or(arena, values, t->object.val) :
-					values;
+			values = type_or(arena, values, t->object.props[i].type);
+		return t->object.open ? type_or(arena, values, t->object.val) : values;
 	case TYPE_SET:
 		return t->of;
 	case TYPE_UNION:
 		if (type_is_any(t))
 			return t;
 		for (size_t i = 0; i < t->members.n; i++)
-			values = type_or(arena,
-			    type_values(arena, t->members.items[i]), values);
+			values = type_or(arena, type_values(arena, t->members.items[i]), values);
 		return values;
 	case TYPE_NULL:
 	case TYPE_BOOLEAN:

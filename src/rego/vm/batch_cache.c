@@ -57,8 +57,7 @@ scan_block(struct search *s, uint32_t func, const struct ir_block *block)
 			return;
 		case IR_CALL:
 			first = &s->first[stmt->func->id];
-			vec_push(&s->callers,
-			    ((struct caller){ func, *first }));
+			vec_push(&s->callers, ((struct caller){ func, *first }));
 			*first = (uint32_t)s->callers.n - 1;
 			break;
 		case IR_CALL_BUILTIN:
@@ -92,8 +91,7 @@ find_invariant_rules(struct rego_batch *batch, const struct ir_program *program)
 	}
 	for (uint32_t i = 0; i < program->n_funcs; i++)
 		if (!s.varying[i] && program->funcs[i]->n_args == 0)
-			batch->invariant[i / VM_MEMO_PAGE] |= UINT64_C(1)
-			    << i % VM_MEMO_PAGE;
+			batch->invariant[i / VM_MEMO_PAGE] |= UINT64_C(1) << i % VM_MEMO_PAGE;
 	vec_fini(&s.found);
 	vec_fini(&s.callers);
 	mem_free(s.varying);
@@ -165,8 +163,7 @@ batch_get_rule(const struct rego_batch *batch, uint32_t rule)
 void
 batch_exclude_rule(struct rego_batch *batch, uint32_t rule)
 {
-	batch->invariant[rule / VM_MEMO_PAGE] &= ~(UINT64_C(1)
-	    << rule % VM_MEMO_PAGE);
+	batch->invariant[rule / VM_MEMO_PAGE] &= ~(UINT64_C(1) << rule % VM_MEMO_PAGE);
 }
 
 struct memo_page **
@@ -183,15 +180,13 @@ batch_end(struct rego_batch *batch)
 {
 	for (size_t i = 0; i < batch->n_pages; i++) {
 		struct memo_page *page = batch->pages[i];
-		uint64_t more = page->known & batch->invariant[i] &
-		    ~batch->cached[i];
+		uint64_t more = page->known & batch->invariant[i] & ~batch->cached[i];
 
 		for (; more != 0; more &= more - 1) {
 			struct value *v = &page->values[__builtin_ctzll(more)];
 
 			/* Copying expands shared parts, so the value may be too large. */
-			if (!arena_room(batch->arena,
-				value_total_size(*v) * sizeof(*v)))
+			if (!arena_room(batch->arena, value_total_size(*v) * sizeof(*v)))
 				continue;
 			*v = value_copy(batch->arena, *v);
 			batch->cached[i] |= more & -more;

@@ -16,8 +16,7 @@ struct loop {
 _Static_assert(sizeof(struct loop) <= CODE_LOOP_LOCALS * sizeof(struct value),
     "the loop state must fit in its locals");
 
-_Static_assert(sizeof(struct index_lists) <=
-	CODE_LISTS_LOCALS * sizeof(struct value),
+_Static_assert(sizeof(struct index_lists) <= CODE_LISTS_LOCALS * sizeof(struct value),
     "the candidate lists must fit in their locals");
 
 /* The caller's saved state, stored below the callee's locals. */
@@ -43,8 +42,8 @@ is_equal(struct value a, struct value b)
 static bool
 find_extreme(struct value v, bool greatest, struct value *ret)
 {
-	if (!value_is_collection(v) || v.tag == VALUE_OBJECT || v.len == 0 ||
-	    v.len > CODE_FEW || !is_small_scalar(v.items[0]))
+	if (!value_is_collection(v) || v.tag == VALUE_OBJECT || v.len == 0 || v.len > CODE_FEW ||
+	    !is_small_scalar(v.items[0]))
 		return false;
 	*ret = v.items[0];
 	for (uint32_t i = 1; i < v.len; i++) {
@@ -57,8 +56,7 @@ find_extreme(struct value v, bool greatest, struct value *ret)
 }
 
 static inline bool
-find_extreme_of(const struct frame *frame, const struct code_instr *in,
-    struct value *ret)
+find_extreme_of(const struct frame *frame, const struct code_instr *in, struct value *ret)
 {
 	const ir_operand *args = in->stmt->args;
 	uint16_t n = in->stmt->n_args;
@@ -129,33 +127,29 @@ read_path(struct vm *vm, const struct frame *frame, const struct code_instr *in)
 
 /* Reads an input path through the inline caches. Returns NULL on a cache miss. */
 static ALWAYS_INLINE const struct value *
-find_input(const struct vm *vm, const struct code_instr *in,
-    const struct value *constants)
+find_input(const struct vm *vm, const struct code_instr *in, const struct value *constants)
 {
 	const ir_operand *key = in->stmt->args, *end = key + in->stmt->n_args;
 	const struct value *v = &vm->scope->input;
 	const uint8_t *place = &vm->key_cache[in->a];
 
 	for (; v != NULL && key < end; key++, place++)
-		v = constants[*key].tag == VALUE_STRING ?
-		    member_at(v, &constants[*key], *place) : NULL;
+		v = constants[*key].tag == VALUE_STRING ? member_at(v, &constants[*key], *place) :
+							  NULL;
 	return v;
 }
 
 static inline struct value
-read_document(struct vm *vm, const struct frame *frame,
-    const struct code_instr *in)
+read_document(struct vm *vm, const struct frame *frame, const struct code_instr *in)
 {
-	const struct value *known = in->n == CODE_NO_SLOT ?
-	    NULL :
-	    memo_get(vm->scope, (uint32_t)in->n);
+	const struct value *known = in->n == CODE_NO_SLOT ? NULL :
+							    memo_get(vm->scope, (uint32_t)in->n);
 
 	return known != NULL ? *known : read_path(vm, frame, in);
 }
 
 static struct value
-vm_document(struct vm *vm, const struct ir_func *func,
-    const struct code_instr *in)
+vm_document(struct vm *vm, const struct ir_func *func, const struct code_instr *in)
 {
 	const struct frame frame = { .constants = func->constants };
 
@@ -174,10 +168,10 @@ intersect_indexes(struct vm *vm, const struct ir_func *func, struct index_lists 
 	if (!multi_index_is_worthwhile(lists))
 		return;
 	for (uint32_t i = 0; i < index->n_secondary; i++)
-		values[i] = vm_document(vm, func, &(struct code_instr){
-		    .a = (int32_t)(CODE_KEY_CACHE_SIZE / 2 + i * IR_PATH_MAX),
-		    .n = CODE_NO_SLOT,
-		    .stmt = index->secondary[i].path });
+		values[i] = vm_document(vm, func,
+		    &(struct code_instr){ .a = (int32_t)(CODE_KEY_CACHE_SIZE / 2 + i * IR_PATH_MAX),
+			.n = CODE_NO_SLOT,
+			.stmt = index->secondary[i].path });
 	multi_index_intersect(index, values, lists);
 	vm->slice -= MIN(steps, vm->slice - 1); /* The next step checks the limits. */
 }
@@ -187,8 +181,7 @@ intersect_indexes(struct vm *vm, const struct ir_func *func, struct index_lists 
 static inline bool
 can_enter(const struct vm *vm, const struct ir_func *func)
 {
-	return func->code != NULL &&
-	    vm->scope->shadows == NULL &&
+	return func->code != NULL && vm->scope->shadows == NULL &&
 	    vm->depth + CODE_INLINE_DEPTH < vm->depth_limit &&
 	    func->code->inlined->n_locals + CODE_CALL_LOCALS <=
 	    (size_t)(vm->stack_end - vm->stack_at);
@@ -199,8 +192,8 @@ can_enter(const struct vm *vm, const struct ir_func *func)
 /* Starts a loop, which is over when `i` passes the last element. Returns false
  * to halt. */
 static bool
-begin_loop(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    struct value source, struct loop *loop)
+begin_loop(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt, struct value source,
+    struct loop *loop)
 {
 	loop->source = source;
 	loop->scan = (struct scan){ 0 };
@@ -220,8 +213,7 @@ begin_loop(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 
 /* Loads the current element. The key may be left out unless `with_key` is set. */
 static inline void
-set_element(struct value *key, struct value *val, const struct loop *loop,
-    bool with_key)
+set_element(struct value *key, struct value *val, const struct loop *loop, bool with_key)
 {
 	const struct value *source = &loop->source;
 	uint32_t i = loop->i;
@@ -266,9 +258,7 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 
 /* Dispatch loop */
 
-#define AT(x) \
-	((const struct value *)((const char *)((x) < 0 ? constants : locals) + \
-	    (x)))
+#define AT(x) ((const struct value *)((const char *)((x) < 0 ? constants : locals) + (x)))
 #define TO(x) ((struct value *)((char *)locals + (x)))
 #define CONSTANT(x) ((const struct value *)((const char *)constants + (x)))
 #define OPERAND(x) (ir_is_constant(x) ? &constants[x] : &locals[x])
@@ -290,8 +280,7 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 		NEXT; \
 	} while (0)
 /* Continues if the target is defined and passes a fused test. */
-#define DONE \
-	NEXT_IF(value_defined(*to) && (!in->test || to->tag != VALUE_FALSE))
+#define DONE NEXT_IF(value_defined(*to) && (!in->test || to->tag != VALUE_FALSE))
 /* Stores a boolean result, or fails on false if the test is fused. */
 #define SET_BOOL(holds) \
 	do { \
@@ -321,8 +310,7 @@ make_sorted(struct vm *vm, const struct ir_stmt *stmt, const struct value *local
 	do { \
 		FROM_SLOT; \
 		next = places[in->n]; \
-		if (next >= n_fields || \
-		    !is_key(&fields[next].key, CONSTANT(in->a), size)) \
+		if (next >= n_fields || !is_key(&fields[next].key, CONSTANT(in->a), size)) \
 			goto search_field; \
 		*TO(in->target) = fields[next].val; \
 		NEXT; \
@@ -347,8 +335,7 @@ vm_exec_bytecode(struct vm *vm, struct frame *frame, const struct code *code)
 	struct value *locals = frame->locals, *to;
 	const struct value *slots = vm->scope->slots;
 	const struct value_pair *fields = vm->scope->input.pairs;
-	const uint32_t n_fields =
-	    vm->scope->input.tag == VALUE_OBJECT ? vm->scope->input.len : 0;
+	const uint32_t n_fields = vm->scope->input.tag == VALUE_OBJECT ? vm->scope->input.len : 0;
 	uint8_t *places = vm->key_cache;
 	unsigned depth = 0; /* Calls entered within this loop. */
 	const struct ir_func *func;
@@ -426,8 +413,7 @@ do_SCAN:
 do_TURN:
 	CHECK(vm_steps(vm, in->count));
 	loop = (struct loop *)TO(in->n);
-	loop->i = loop->scan.entries != NULL ? join_next(&loop->scan) :
-					       loop->i + 1;
+	loop->i = loop->scan.entries != NULL ? join_next(&loop->scan) : loop->i + 1;
 	if (loop->i >= loop->source.len)
 		NEXT;
 	set_element(TO(in->target), TO(in->b), loop, in->mode);
@@ -436,8 +422,7 @@ do_TURN:
 do_CHOOSE:
 	index = frame->func->code->index;
 	a = in->mode ? AT(in->a) : &slots[in->count];
-	row = index_choose(index,
-	    in->mode || value_defined(*a) ? *a : read_document(vm, frame, in),
+	row = index_choose(index, in->mode || value_defined(*a) ? *a : read_document(vm, frame, in),
 	    (struct index_lists *)TO(in->b));
 	if (row != NULL) {
 		CHECK(vm_step(vm));
@@ -545,15 +530,13 @@ do_ARITH:
 	    checked_int_arith((enum value_arith)in->mode, a->i, b->i, &x))
 		value_store(TO(in->target), value_int(x));
 	else if (!is_small_number(*a) || !is_small_number(*b) ||
-	    value_arith(vm->arena, (enum value_arith)in->mode, *a, *b,
-		TO(in->target), NULL) != OK)
+	    value_arith(vm->arena, (enum value_arith)in->mode, *a, *b, TO(in->target), NULL) != OK)
 		goto do_BUILTIN;
 	NEXT;
 do_ROUND:
 	a = AT(in->a);
 	if (!is_small_number(*a) ||
-	    value_round(vm->arena, (enum value_rounding)in->mode, *a,
-		TO(in->target), NULL) != OK)
+	    value_round(vm->arena, (enum value_rounding)in->mode, *a, TO(in->target), NULL) != OK)
 		goto do_BUILTIN;
 	NEXT;
 do_EXTREME:
@@ -578,8 +561,7 @@ do_TYPE:
 do_GET:
 	a = AT(in->a);
 	b = AT(in->b);
-	if (a->tag != VALUE_OBJECT || b->tag != VALUE_STRING ||
-	    b->len >= VM_TEXT_FREE)
+	if (a->tag != VALUE_OBJECT || b->tag != VALUE_STRING || b->len >= VM_TEXT_FREE)
 		goto do_BUILTIN;
 	to = TO(in->target);
 	*to = member(a, b, &places[in->n]);
@@ -656,8 +638,7 @@ do_ASSIGN_ONCE:
 	*to = *AT(in->a);
 	NEXT;
 do_MAKE_ARRAY:
-	CHECK(make_sorted(vm, in->stmt, locals, constants, false,
-	    TO(in->target)));
+	CHECK(make_sorted(vm, in->stmt, locals, constants, false, TO(in->target)));
 	NEXT;
 do_MAKE_OBJECT:
 	CHECK(make_sorted(vm, in->stmt, locals, constants, true, TO(in->target)));
@@ -669,8 +650,7 @@ do_APPEND:
 	CHECK(build_append(vm, *TO(in->target), *AT(in->a)));
 	NEXT;
 do_INSERT:
-	CHECK(build_insert(vm, *TO(in->target), *AT(in->a), *AT(in->b),
-	    in->stmt->loc));
+	CHECK(build_insert(vm, *TO(in->target), *AT(in->a), *AT(in->b), in->stmt->loc));
 	NEXT;
 do_FINISH:
 	CHECK(build_finish(vm, *AT(in->a), in->stmt->loc, TO(in->target)));

@@ -45,14 +45,12 @@ grow_stack(struct vm *vm, uint32_t n)
 
 /* Frees the chunks added since the given stack state, and restores it. */
 static void
-shrink_stack(struct vm *vm, struct stack_chunk *chunks, struct value *at,
-    struct value *end)
+shrink_stack(struct vm *vm, struct stack_chunk *chunks, struct value *at, struct value *end)
 {
 	while (vm->chunks != chunks) {
 		struct stack_chunk *below = vm->chunks->below;
 
-		vm->chunk_bytes -= (size_t)(vm->chunks->end -
-				       vm->chunks->locals) *
+		vm->chunk_bytes -= (size_t)(vm->chunks->end - vm->chunks->locals) *
 		    sizeof(struct value);
 		mem_free(vm->chunks);
 		vm->chunks = below;
@@ -66,8 +64,7 @@ c_stack_used(const struct vm *vm)
 {
 	const char *here = (const char *)__builtin_frame_address(0);
 
-	return here < vm->c_stack ? (size_t)(vm->c_stack - here) :
-				    (size_t)(here - vm->c_stack);
+	return here < vm->c_stack ? (size_t)(vm->c_stack - here) : (size_t)(here - vm->c_stack);
 }
 
 static bool
@@ -75,8 +72,7 @@ check_depth(struct vm *vm, const struct ir_func *func)
 {
 	if (vm->depth <= vm->depth_limit && c_stack_used(vm) < VM_C_STACK_MAX)
 		return true;
-	return vm_fail_limit(vm, "evaluation stopped: %u calls deep at %s",
-	    vm->depth, func->name);
+	return vm_fail_limit(vm, "evaluation stopped: %u calls deep at %s", vm->depth, func->name);
 }
 
 void
@@ -106,14 +102,11 @@ enter_ir(struct vm *vm, struct frame *frame, const struct value *args)
 }
 
 bool
-vm_enter(struct vm *vm, const struct ir_func *func,
-    const struct value *args, struct value *ret)
+vm_enter(struct vm *vm, const struct ir_func *func, const struct value *args, struct value *ret)
 {
 	struct stack_chunk *chunks = vm->chunks;
 	struct value *at = vm->stack_at, *end = vm->stack_end;
-	const struct code *code = vm->use_bytecode && vm->scope->mocks == NULL ?
-	    func->code :
-	    NULL;
+	const struct code *code = vm->use_bytecode && vm->scope->mocks == NULL ? func->code : NULL;
 	struct frame frame = {
 		.constants = func->constants,
 		.func = func,
@@ -125,8 +118,7 @@ vm_enter(struct vm *vm, const struct ir_func *func,
 	if (code != NULL && vm_may_inline(vm))
 		code = code->inlined;
 	n_locals = code != NULL ? code->n_locals : func->n_locals;
-	if (!check_depth(vm, func) ||
-	    !vm_steps(vm, code != NULL ? code->steps : 1))
+	if (!check_depth(vm, func) || !vm_steps(vm, code != NULL ? code->steps : 1))
 		return false;
 	if (n_locals > (size_t)(end - at) && !grow_stack(vm, n_locals))
 		return false;
@@ -189,8 +181,7 @@ calls_slot(const struct call_memo *calls, const struct with_scope *scope,
 	uint64_t hash = func->id ^ ((uint64_t)(uintptr_t)scope << 7);
 
 	for (uint32_t i = 0; i < func->n_args; i++)
-		hash = (hash ^ (uint64_t)args[i].i ^ args[i].tag) *
-		    UINT64_C(0x9e3779b97f4a7c15);
+		hash = (hash ^ (uint64_t)args[i].i ^ args[i].tag) * UINT64_C(0x9e3779b97f4a7c15);
 	return (size_t)(hash >> 40) & (calls->n - 1);
 }
 
@@ -204,8 +195,7 @@ calls_entry(struct vm *vm, const struct ir_func *func, const struct value *args)
 	if (calls->stored >= calls->n && calls->n < CALLS_MAX) {
 		calls->n = calls->n == 0 ? CALLS_FIRST : calls->n * 4;
 		calls->stored = 0;
-		calls->entries = arena_array(vm->arena, calls->n,
-		    sizeof(*calls->entries));
+		calls->entries = arena_array(vm->arena, calls->n, sizeof(*calls->entries));
 		for (size_t i = 0; i < calls->n; i++)
 			calls->entries[i].func = NULL;
 	}
@@ -233,8 +223,8 @@ is_known(struct vm *vm, const struct ir_func *func)
 }
 
 bool
-vm_call_function(struct vm *vm, const struct ir_func *func,
-    const struct value *args, struct value *ret)
+vm_call_function(struct vm *vm, const struct ir_func *func, const struct value *args,
+    struct value *ret)
 {
 	struct call_entry *entry;
 
@@ -265,8 +255,7 @@ vm_call_function(struct vm *vm, const struct ir_func *func,
 }
 
 bool
-vm_rule_at_key(struct vm *vm, const struct ir_func *func, struct value key,
-    struct value *ret)
+vm_rule_at_key(struct vm *vm, const struct ir_func *func, struct value key, struct value *ret)
 {
 	struct value args[1 + IR_NAMES_MAX] = { key };
 
@@ -280,25 +269,21 @@ vm_rule_at_key(struct vm *vm, const struct ir_func *func, struct value key,
 static enum rego_code
 builtin_code(enum builtin_status status)
 {
-	return status == BUILTIN_TYPE_ERROR ? REGO_EVAL_TYPE :
-					      REGO_EVAL_BUILTIN;
+	return status == BUILTIN_TYPE_ERROR ? REGO_EVAL_TYPE : REGO_EVAL_BUILTIN;
 }
 
 static bool
-builtin_error(struct vm *vm, const struct builtin *builtin,
-    enum builtin_status status, const struct ast_loc *loc)
+builtin_error(struct vm *vm, const struct builtin *builtin, enum builtin_status status,
+    const struct ast_loc *loc)
 {
 	if (status == BUILTIN_HALT && vm->ctx.diag.code == ERR_LIMIT)
-		return vm_fail_limit(vm, "%s: %s", builtin->name,
-		    vm->ctx.diag.text);
-	return vm_fail(vm, builtin_code(status), loc, "%s: %s", builtin->name,
-	    vm->ctx.diag.text);
+		return vm_fail_limit(vm, "%s: %s", builtin->name, vm->ctx.diag.text);
+	return vm_fail(vm, builtin_code(status), loc, "%s: %s", builtin->name, vm->ctx.diag.text);
 }
 
 /* Charges fuel for long string and number operands, on behalf of all builtins. */
 static bool
-charge_long_operands(struct vm *vm, const struct builtin *builtin,
-    const struct value *args)
+charge_long_operands(struct vm *vm, const struct builtin *builtin, const struct value *args)
 {
 	uint64_t steps = 0;
 
@@ -309,8 +294,8 @@ charge_long_operands(struct vm *vm, const struct builtin *builtin,
 }
 
 bool
-vm_run_builtin(struct vm *vm, const struct builtin *builtin,
-    const struct value *args, const struct ast_loc *loc, struct value *ret)
+vm_run_builtin(struct vm *vm, const struct builtin *builtin, const struct value *args,
+    const struct ast_loc *loc, struct value *ret)
 {
 	bool nondet = (builtin->flags & BUILTIN_NONDET) != 0;
 	struct builtin_ctx *ctx = vm->ctx.arena != NULL ? &vm->ctx : vm_ctx(vm);
@@ -326,8 +311,7 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 	if (builtin->flags & BUILTIN_HOST)
 		ctx->data = with_scope_data(vm);
 	ctx->custom = builtin->custom;
-	status = builtin->fn == NULL ? BUILTIN_UNIMPLEMENTED :
-				       builtin->fn(ctx, args, ret);
+	status = builtin->fn == NULL ? BUILTIN_UNIMPLEMENTED : builtin->fn(ctx, args, ret);
 	/* A builtin that ran out of fuel need not report it. */
 	if (vm->failure != OK)
 		return false;
@@ -352,9 +336,8 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 		if (vm->eval->strict_errors)
 			return builtin_error(vm, builtin, status, loc);
 		if (vm->eval->builtin_errors != NULL) {
-			rego_error_add(vm->eval->builtin_errors,
-			    builtin_code(status), loc, "%s: %s", builtin->name,
-			    vm->ctx.diag.text);
+			rego_error_add(vm->eval->builtin_errors, builtin_code(status), loc,
+			    "%s: %s", builtin->name, vm->ctx.diag.text);
 			traceback_attach(vm, vm->eval->builtin_errors);
 		}
 		*ret = VALUE_UNDEF;
@@ -362,8 +345,8 @@ vm_run_builtin(struct vm *vm, const struct builtin *builtin,
 	case BUILTIN_HALT:
 		return builtin_error(vm, builtin, status, loc);
 	case BUILTIN_UNIMPLEMENTED:
-		return vm_fail(vm, REGO_EVAL_INTERNAL, loc,
-		    "unsupported built-in: %s", builtin->name);
+		return vm_fail(vm, REGO_EVAL_INTERNAL, loc, "unsupported built-in: %s",
+		    builtin->name);
 	}
 	return true;
 }
@@ -393,8 +376,8 @@ call_mock(struct vm *vm, const struct mock *mock, const struct value *args,
 }
 
 static inline bool
-call_with(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
-    struct value *args, struct value *ret)
+call_with(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt, struct value *args,
+    struct value *ret)
 {
 	const struct mock *mock;
 
@@ -409,8 +392,8 @@ call_with(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
 }
 
 static __attribute__((noinline)) bool
-call_with_many(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt, struct value *ret)
+call_with_many(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
+    struct value *ret)
 {
 	struct value args[IR_ARGS_MAX];
 
@@ -420,8 +403,7 @@ call_with_many(struct vm *vm, const struct frame *frame,
 
 /* Calls nest deeply, so the common case keeps its C stack frame small. */
 bool
-vm_call(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
-    struct value *ret)
+vm_call(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt, struct value *ret)
 {
 	struct value args[CALLS_ARGS_MAX];
 
@@ -431,8 +413,8 @@ vm_call(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
 }
 
 bool
-vm_call_builtin(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt, struct value *ret)
+vm_call_builtin(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
+    struct value *ret)
 {
 	struct value args[BUILTIN_ARGS_MAX];
 	const struct mock *mock;

@@ -78,16 +78,14 @@ build_begin(struct vm *vm, enum ir_op op, struct value *ret)
 		builder->kind = BUILD_TREE;
 		break;
 	}
-	*ret = (struct value){ .tag = VM_BUILDER_TAG,
-		.text = (const char *)builder };
+	*ret = (struct value){ .tag = VM_BUILDER_TAG, .text = (const char *)builder };
 	return true;
 }
 
 static bool
 conflict(struct vm *vm, const struct ast_loc *loc)
 {
-	return vm_fail(vm, REGO_EVAL_CONFLICT, loc,
-	    "object keys must be unique");
+	return vm_fail(vm, REGO_EVAL_CONFLICT, loc, "object keys must be unique");
 }
 
 static int
@@ -139,8 +137,7 @@ compact_tree(struct builder *builder)
 		if (n == 0 || entry_cmp_content(&entries[n - 1], &entries[i]) != 0)
 			entries[n++] = entries[i];
 		else
-			entries[n - 1].last = MAX(entries[n - 1].last,
-			    entries[i].last);
+			entries[n - 1].last = MAX(entries[n - 1].last, entries[i].last);
 	}
 	builder->n = n;
 }
@@ -157,8 +154,7 @@ compact(struct vm *vm, struct builder *builder, const struct ast_loc *loc)
 		builder->n = value_set_from(builder->items, builder->n).len;
 		break;
 	case BUILD_OBJECT:
-		if (value_object_from_strict(builder->pairs, builder->n,
-			&sorted) != OK)
+		if (value_object_from_strict(builder->pairs, builder->n, &sorted) != OK)
 			return conflict(vm, loc);
 		builder->n = sorted.len;
 		break;
@@ -201,8 +197,7 @@ seen_slot(const struct seen_keys *seen, struct value key)
 {
 	uint32_t at = (uint32_t)value_hash(key) & (seen->cap - 1);
 
-	while (value_defined(seen->slots[at].key) &&
-	    !value_eq(seen->slots[at].key, key))
+	while (value_defined(seen->slots[at].key) && !value_eq(seen->slots[at].key, key))
 		at = (at + 1) & (seen->cap - 1);
 	return &seen->slots[at];
 }
@@ -215,8 +210,7 @@ seen_grow(struct vm *vm, struct seen_keys *seen)
 	if (old.n < old.cap / 2)
 		return true;
 	seen->cap = old.cap == 0 ? BUILD_FIRST : old.cap * 2;
-	if (seen->cap < old.cap ||
-	    !vm_reserve(vm, seen->cap * sizeof(*seen->slots)))
+	if (seen->cap < old.cap || !vm_reserve(vm, seen->cap * sizeof(*seen->slots)))
 		return false;
 	seen->slots = arena_zalloc(vm->arena, seen->cap * sizeof(*seen->slots));
 	for (uint32_t i = 0; i < old.cap; i++)
@@ -228,8 +222,8 @@ seen_grow(struct vm *vm, struct seen_keys *seen)
 /* Reports a conflicting value for a key immediately when tracing. Otherwise the
  * conflict is found while sorting. */
 static bool
-check_unique(struct vm *vm, struct seen_keys *seen, struct value key,
-    struct value v, const struct ast_loc *loc)
+check_unique(struct vm *vm, struct seen_keys *seen, struct value key, struct value v,
+    const struct ast_loc *loc)
 {
 	struct value_pair *slot;
 
@@ -251,8 +245,7 @@ static bool
 check_set_member(struct vm *vm, const struct seen_keys *seen, struct value key,
     const struct ast_loc *loc)
 {
-	struct value v = seen->cap == 0 ? VALUE_UNDEF :
-	    seen_slot(seen, key)->val;
+	struct value v = seen->cap == 0 ? VALUE_UNDEF : seen_slot(seen, key)->val;
 
 	return !value_defined(v) || v.tag == VALUE_SET || conflict(vm, loc);
 }
@@ -274,30 +267,26 @@ build_insert(struct vm *vm, struct value at, struct value key, struct value v,
 {
 	struct builder *builder = get_builder(at);
 
-	if (!reserve(vm, builder, loc) ||
-	    !check_unique(vm, &builder->seen, key, v, loc))
+	if (!reserve(vm, builder, loc) || !check_unique(vm, &builder->seen, key, v, loc))
 		return false;
 	builder->pairs[builder->n++] = (struct value_pair){ key, v };
 	return true;
 }
 
 bool
-build_insert_path(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt)
+build_insert_path(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 {
 	struct builder *builder = get_builder(frame->locals[stmt->target]);
 	struct value *path, key;
 
-	if (!reserve(vm, builder, stmt->loc) ||
-	    !vm_reserve(vm, stmt->n_args * sizeof(*path)))
+	if (!reserve(vm, builder, stmt->loc) || !vm_reserve(vm, stmt->n_args * sizeof(*path)))
 		return false;
 	path = arena_array(vm->arena, stmt->n_args, sizeof(*path));
 	for (unsigned i = 0; i < stmt->n_args; i++)
 		path[i] = frame_get(frame, stmt->args[i]);
 	key = value_array(path, stmt->n_args);
 	if (stmt->op == IR_INSERT_PATH ?
-		!check_unique(vm, &builder->seen, key, frame_get(frame, stmt->a),
-		    stmt->loc) :
+		!check_unique(vm, &builder->seen, key, frame_get(frame, stmt->a), stmt->loc) :
 		!check_set_member(vm, &builder->seen, key, stmt->loc))
 		return false;
 	builder->entries[builder->n++] = (struct entry){
@@ -312,8 +301,8 @@ build_insert_path(struct vm *vm, const struct frame *frame,
 	return true;
 }
 
-static bool tree_object(struct vm *vm, struct entry *entries, uint32_t n,
-    uint32_t depth, struct value *ret);
+static bool tree_object(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
+    struct value *ret);
 
 static bool
 entries_agree(const struct entry *a, const struct entry *b)
@@ -354,16 +343,15 @@ event_cmp(const void *a, const void *b)
 /* Returns the insertions at one path in order, or NULL to halt. `ret_items`
  * receives room for all members of the set. */
 static struct event *
-sorted_insertions(struct vm *vm, const struct entry *entries, uint32_t n,
-    uint32_t *ret_n, struct value **ret_items)
+sorted_insertions(struct vm *vm, const struct entry *entries, uint32_t n, uint32_t *ret_n,
+    struct value **ret_items)
 {
 	struct event *events;
 	size_t n_items = 0;
 
 	for (uint32_t i = 0; i < n; i++)
 		n_items += entries[i].member ? 1 : entries[i].v.len;
-	if (!vm_reserve(vm, 2 * n * sizeof(*events) +
-	    2 * n_items * sizeof(**ret_items)))
+	if (!vm_reserve(vm, 2 * n * sizeof(*events) + 2 * n_items * sizeof(**ret_items)))
 		return NULL;
 	events = arena_array(vm->arena, 2 * (size_t)n, sizeof(*events));
 	*ret_items = arena_array(vm->arena, n_items, sizeof(**ret_items));
@@ -373,8 +361,7 @@ sorted_insertions(struct vm *vm, const struct entry *entries, uint32_t n,
 
 		events[(*ret_n)++] = (struct event){ entry->order, entry };
 		if (!entry->member && entry->last != entry->order)
-			events[(*ret_n)++] = (struct event){ entry->last,
-				entry };
+			events[(*ret_n)++] = (struct event){ entry->last, entry };
 	}
 	qsort(events, *ret_n, sizeof(*events), event_cmp);
 	return events;
@@ -383,13 +370,11 @@ sorted_insertions(struct vm *vm, const struct entry *entries, uint32_t n,
 /* Merges a set value with members that other rules add. The first set is
  * copied, and a later set must equal the merged result so far. */
 static bool
-tree_extended_set(struct vm *vm, const struct entry *entries, uint32_t n,
-    struct value *ret)
+tree_extended_set(struct vm *vm, const struct entry *entries, uint32_t n, struct value *ret)
 {
 	struct value *items;
 	uint32_t n_events, n_items = 0;
-	const struct event *events = sorted_insertions(vm, entries, n, &n_events,
-	    &items);
+	const struct event *events = sorted_insertions(vm, entries, n, &n_events, &items);
 
 	if (events == NULL)
 		return false;
@@ -418,8 +403,7 @@ tree_extended_set(struct vm *vm, const struct entry *entries, uint32_t n,
 
 /* Computes the value of entries that all end at the same path. */
 static bool
-tree_leaf(struct vm *vm, const struct entry *entries, uint32_t n,
-    struct value *ret)
+tree_leaf(struct vm *vm, const struct entry *entries, uint32_t n, struct value *ret)
 {
 	const struct entry *other;
 	struct value *items;
@@ -447,8 +431,7 @@ tree_leaf(struct vm *vm, const struct entry *entries, uint32_t n,
  * end there sort first. A value may repeat the object that longer paths built
  * before it, but anything else is a conflict. */
 static bool
-tree_value(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
-    struct value *ret)
+tree_value(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth, struct value *ret)
 {
 	struct value leaf;
 	uint64_t first = UINT64_MAX;
@@ -473,8 +456,7 @@ tree_value(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
 
 /* The longest rule path bounds the recursion. */
 static bool
-tree_object(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
-    struct value *ret)
+tree_object(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth, struct value *ret)
 {
 	struct value_pair *pairs;
 	uint32_t n_pairs = 0, end;
@@ -489,8 +471,7 @@ tree_object(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
 		end = i + 1;
 		while (end < n && value_eq(entries[end].path[depth], pair->key))
 			end++;
-		if (!tree_value(vm, entries + i, end - i, depth + 1,
-			&pair->val))
+		if (!tree_value(vm, entries + i, end - i, depth + 1, &pair->val))
 			return false;
 	}
 	*ret = value_object_from(pairs, n_pairs);
@@ -498,8 +479,7 @@ tree_object(struct vm *vm, struct entry *entries, uint32_t n, uint32_t depth,
 }
 
 bool
-build_finish(struct vm *vm, struct value at, const struct ast_loc *loc,
-    struct value *ret)
+build_finish(struct vm *vm, struct value at, const struct ast_loc *loc, struct value *ret)
 {
 	struct builder *builder = get_builder(at);
 
@@ -511,15 +491,13 @@ build_finish(struct vm *vm, struct value at, const struct ast_loc *loc,
 		*ret = value_set_from(builder->items, builder->n);
 		return vm_check_value(vm, *ret);
 	case BUILD_OBJECT:
-		if (value_object_from_strict(builder->pairs, builder->n, ret) !=
-		    OK)
+		if (value_object_from_strict(builder->pairs, builder->n, ret) != OK)
 			return conflict(vm, loc);
 		return vm_check_value(vm, *ret);
 	case BUILD_TREE:
 		compact_tree(builder);
 		if (builder->n > 0)
-			return tree_value(vm, builder->entries, builder->n, 0,
-			    ret);
+			return tree_value(vm, builder->entries, builder->n, 0, ret);
 		*ret = value_object_from(NULL, 0);
 		return true;
 	}
@@ -527,8 +505,8 @@ build_finish(struct vm *vm, struct value at, const struct ast_loc *loc,
 }
 
 bool
-build_literal(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt, struct value *ret)
+build_literal(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
+    struct value *ret)
 {
 	struct value *items = build_alloc_items(vm, stmt->n_args);
 
@@ -541,17 +519,14 @@ build_literal(struct vm *vm, const struct frame *frame,
 	else if (stmt->op == IR_MAKE_SET)
 		*ret = value_set_from(items, stmt->n_args);
 	else
-		*ret = value_object_from((struct value_pair *)items,
-		    stmt->n_args / 2);
+		*ret = value_object_from((struct value_pair *)items, stmt->n_args / 2);
 	return vm_check_value(vm, *ret);
 }
 
 bool
-build_nested(struct vm *vm, bool object, const struct value *items,
-    uint32_t n, struct value *ret)
+build_nested(struct vm *vm, bool object, const struct value *items, uint32_t n, struct value *ret)
 {
-	*ret = object ?
-	    value_object_sorted((const struct value_pair *)items, n / 2) :
-	    value_array(items, n);
+	*ret = object ? value_object_sorted((const struct value_pair *)items, n / 2) :
+			value_array(items, n);
 	return vm_check_value(vm, *ret);
 }

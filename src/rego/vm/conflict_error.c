@@ -22,8 +22,7 @@ struct conflicts {
 };
 
 void
-conflicts_add(struct conflicts *conflicts, const struct ast_loc *loc,
-    struct value v)
+conflicts_add(struct conflicts *conflicts, const struct ast_loc *loc, struct value v)
 {
 	static const struct ast_loc nowhere;
 
@@ -62,8 +61,7 @@ sort(struct conflicts *conflicts)
 	struct conflict_value *items = conflicts->items;
 
 	for (size_t i = 1; i < conflicts->n; i++)
-		for (size_t j = i;
-		    j > 0 && loc_cmp(items[j - 1].loc, items[j].loc) > 0; j--) {
+		for (size_t j = i; j > 0 && loc_cmp(items[j - 1].loc, items[j].loc) > 0; j--) {
 			struct conflict_value swap = items[j];
 
 			items[j] = items[j - 1];

@@ -41,8 +41,7 @@ doc_base_get(struct value base, struct value key)
 	if (value_defined(found))
 		return found;
 	if (base.tag == VALUE_OBJECT && value_is_number(key))
-		return value_get(base,
-		    value_string(value_number_text(key, scratch)));
+		return value_get(base, value_string(value_number_text(key, scratch)));
 	if (base.tag == VALUE_ARRAY && key.tag == VALUE_STRING &&
 	    parse_array_index(value_str(key), &index))
 		return value_get(base, value_int(index));
@@ -66,11 +65,9 @@ doc_at(struct vm *vm, int32_t node)
 	if (nodes[node].parent < 0)
 		at.base = vm->scope->data;
 	else /* The longest rule path bounds the recursion. */
-		at.base = doc_base_dot(vm, doc_at(vm, nodes[node].parent).base,
-		    nodes[node].key);
+		at.base = doc_base_dot(vm, doc_at(vm, nodes[node].parent).base, nodes[node].key);
 	/* At the root, replacement is checked per child. */
-	at.node = node != 0 && vm->scope->shadows != NULL &&
-		with_scope_overrides(vm, node) ?
+	at.node = node != 0 && vm->scope->shadows != NULL && with_scope_overrides(vm, node) ?
 	    IR_NODE_NONE :
 	    node;
 	return at;
@@ -97,8 +94,7 @@ doc_force(struct vm *vm, struct cursor *at)
 
 /* Looks up a key in a rule's value. For a partial rule, only that key is evaluated. */
 static bool
-rule_dot(struct vm *vm, const struct ir_func *func, struct value key,
-    struct cursor *ret)
+rule_dot(struct vm *vm, const struct ir_func *func, struct value key, struct cursor *ret)
 {
 	struct value v = VALUE_UNDEF;
 
@@ -129,8 +125,7 @@ doc_dot(struct vm *vm, struct cursor at, struct value key, struct cursor *ret)
 	}
 	if (at.node >= 0)
 		next.node = ir_node_child(vm->program, at.node, key);
-	if (next.node >= 0 && vm->scope->shadows != NULL &&
-	    with_scope_overrides(vm, next.node))
+	if (next.node >= 0 && vm->scope->shadows != NULL && with_scope_overrides(vm, next.node))
 		next.node = IR_NODE_NONE;
 	if (rule_at(vm, next) == NULL)
 		next.base = doc_base_dot(vm, at.base, key);
@@ -188,8 +183,7 @@ doc_visible(struct vm *vm, struct cursor at)
 	for (uint32_t i = 0; i < base.len; i++) {
 		struct value key = base.pairs[i].key;
 
-		if (key.tag != VALUE_STRING ||
-		    !str_eq_c(value_str(key), "system"))
+		if (key.tag != VALUE_STRING || !str_eq_c(value_str(key), "system"))
 			pairs[n++] = base.pairs[i];
 	}
 	return value_object_from(pairs, n);
@@ -209,8 +203,6 @@ doc_extent(struct vm *vm, struct cursor at, struct value *ret)
 	if (!rules_extent(vm, at.node, &rules))
 		return false;
 	at.base = doc_visible(vm, at);
-	*ret = value_defined(at.base) ?
-	    value_merge(vm->arena, at.base, rules) :
-	    rules;
+	*ret = value_defined(at.base) ? value_merge(vm->arena, at.base, rules) : rules;
 	return true;
 }

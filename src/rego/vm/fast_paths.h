@@ -11,8 +11,7 @@ is_small_scalar(struct value v)
 	return v.tag < VALUE_ARRAY && v.len < VM_TEXT_FREE;
 }
 
-_Static_assert((int)VM_TEXT_FREE == PACKED_SMALL &&
-	VALUE_FLAT_MAX == PACKED_SMALL - 1,
+_Static_assert((int)VM_TEXT_FREE == PACKED_SMALL && VALUE_FLAT_MAX == PACKED_SMALL - 1,
     "the fast paths must use the limits of the VM");
 
 /* Compares like value_cmp(), with a fast path for integers. */
@@ -79,8 +78,7 @@ static inline bool
 has_affix(const struct value *v, const struct value *affix, bool last)
 {
 	return affix->len <= v->len &&
-	    text_eq(v->text + (last ? v->len - affix->len : 0), affix->text,
-		affix->len);
+	    text_eq(v->text + (last ? v->len - affix->len : 0), affix->text, affix->len);
 }
 
 /* Returns true if the value's tag is in `mode`, a range from CODE_TYPES(). */

@@ -80,8 +80,7 @@ find_slot(const struct joins *joins, const struct join_index *wanted)
 		while (slot->join == join && same < join->n_fixed &&
 		    value_is_identical(slot->fixed[same], wanted->fixed[same]))
 			same++;
-		if (slot->join == join && same == join->n_fixed &&
-		    slot->scope == wanted->scope)
+		if (slot->join == join && same == join->n_fixed && slot->scope == wanted->scope)
 			return slot;
 	}
 }
@@ -99,8 +98,7 @@ joins_new(struct arena *arena)
 static struct joins *
 joins_for(struct vm *vm, const struct ir_join *join)
 {
-	if (vm->eval->batch != NULL && join->persistent &&
-	    vm->scope->shadows == NULL)
+	if (vm->eval->batch != NULL && join->persistent && vm->scope->shadows == NULL)
 		return batch_joins(vm->eval->batch);
 	if (vm->joins == NULL)
 		vm->joins = joins_new(vm->arena);
@@ -120,8 +118,7 @@ grow(struct joins *joins)
 		return;
 	}
 	joins->cap = old.cap == 0 ? JOINS_FIRST : old.cap * 4;
-	joins->slots = arena_zalloc(joins->arena,
-	    joins->cap * sizeof(*joins->slots));
+	joins->slots = arena_zalloc(joins->arena, joins->cap * sizeof(*joins->slots));
 	for (uint32_t i = 0; i < old.cap; i++) {
 		if (old.slots[i].join == NULL)
 			continue;
@@ -154,17 +151,14 @@ find_index(const struct vm *vm, struct joins *joins, const struct frame *frame,
 
 /* Returns the precomputed index of a scan, or NULL. */
 static struct join_index *
-find_precomputed(const struct vm *vm, struct value source,
-    const struct ir_join *join)
+find_precomputed(const struct vm *vm, struct value source, const struct ir_join *join)
 {
-	const struct rego_batch *batch = join->persistent &&
-		vm->eval->precomputed != NULL ?
+	const struct rego_batch *batch = join->persistent && vm->eval->precomputed != NULL ?
 	    precomputed_batch(vm) :
 	    NULL;
 	struct join_index *slot = batch == NULL || batch_joins(batch)->n == 0 ?
 	    NULL :
-	    find_slot(batch_joins(batch),
-		&(struct join_index){ join, { source } });
+	    find_slot(batch_joins(batch), &(struct join_index){ join, { source } });
 
 	return slot != NULL && slot->entries != NULL ? slot : NULL;
 }
@@ -173,8 +167,8 @@ find_precomputed(const struct vm *vm, struct value source,
 
 /* Hashes the keys, charging fuel for long ones as builtins do. */
 static bool
-hash_keys(struct vm *vm, const struct frame *frame, const ir_operand *keys,
-    uint32_t n, uint64_t *ret)
+hash_keys(struct vm *vm, const struct frame *frame, const ir_operand *keys, uint32_t n,
+    uint64_t *ret)
 {
 	uint64_t hash = n, steps = 0;
 
@@ -202,8 +196,7 @@ join_keys(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 		return true;
 	if (notes->entries.n == notes->entries.cap &&
 	    (notes->entries.n > UINT32_MAX / 4 ||
-		!arena_room(notes->arena,
-		    8 * sizeof(entry) * notes->entries.n))) {
+		!arena_room(notes->arena, 8 * sizeof(entry) * notes->entries.n))) {
 		notes->failed = true;
 		return true;
 	}
@@ -225,8 +218,7 @@ sort_into_buckets(struct join_index *index, struct join_build *notes)
 		mask = 2 * mask + 1;
 	lists = arena_zalloc(notes->arena, (mask + 1) * sizeof(*lists));
 	ends = mem_calloc(mask + 1, sizeof(*ends));
-	unsorted = memcpy(mem_alloc(n * sizeof(*unsorted)), entries,
-	    n * sizeof(*unsorted));
+	unsorted = memcpy(mem_alloc(n * sizeof(*unsorted)), entries, n * sizeof(*unsorted));
 	for (uint32_t i = 1; i < n; i++)
 		ends[unsorted[i].hash & mask]++;
 	for (uint32_t i = 0, end = 1; i <= mask; i++)
@@ -246,8 +238,8 @@ sort_into_buckets(struct join_index *index, struct join_build *notes)
 }
 
 static bool
-build_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    struct value source, struct arena *arena, struct join_index *index)
+build_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt, struct value source,
+    struct arena *arena, struct join_index *index)
 {
 	struct join_build notes = { .arena = arena }, *outer = vm->join_build;
 	int status = 0;
@@ -255,8 +247,7 @@ build_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 	avec_push(arena, &notes.entries, ((struct join_entry){ 0 }));
 	vm->join_build = &notes;
 	vm->ctx.print = NULL; /* The first scan has already printed. */
-	for (uint32_t i = 0; i < source.len && status != VM_HALT && !notes.failed;
-	     i++) {
+	for (uint32_t i = 0; i < source.len && status != VM_HALT && !notes.failed; i++) {
 		notes.element = i;
 		scan_element(frame, stmt, source, i);
 		status = vm_exec(vm, frame, index->join->keys);
@@ -272,24 +263,22 @@ build_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 }
 
 bool
-join_prepare(struct vm *vm, const struct ir_func *func,
-    const struct ir_stmt *scan)
+join_prepare(struct vm *vm, const struct ir_func *func, const struct ir_stmt *scan)
 {
 	struct joins *joins = joins_for(vm, scan->join);
-	struct frame frame = { .func = func, .constants = func->constants,
-		.locals = arena_zalloc(vm->arena,
-		    func->n_locals * sizeof(struct value)) };
+	struct frame frame = { .func = func,
+		.constants = func->constants,
+		.locals = arena_zalloc(vm->arena, func->n_locals * sizeof(struct value)) };
 	const struct value *source = &frame.locals[scan->a];
 	struct join_index *index;
 
-	if (vm_exec_one(vm, &frame, scan - 1) != VM_NEXT ||
-	    !value_is_collection(*source) || source->len < VM_JOIN_MIN)
+	if (vm_exec_one(vm, &frame, scan - 1) != VM_NEXT || !value_is_collection(*source) ||
+	    source->len < VM_JOIN_MIN)
 		return vm->failure == OK;
 	/* The first lookup only creates the slot. */
 	IGNORE_RESULT(find_index(vm, joins, &frame, scan->join));
 	index = find_index(vm, joins, &frame, scan->join);
-	return index == NULL ||
-	    build_index(vm, &frame, scan, *source, joins->arena, index);
+	return index == NULL || build_index(vm, &frame, scan, *source, joins->arena, index);
 }
 
 /* Probe phase */
@@ -298,8 +287,8 @@ join_prepare(struct vm *vm, const struct ir_func *func,
  * element matches. Clears `*ret_known` if a builtin raised an error, so the
  * full scan must reproduce it. */
 static bool
-run_common(struct vm *vm, struct frame *frame, const struct ir_join *join,
-    bool *ret_known, bool *ret_holds)
+run_common(struct vm *vm, struct frame *frame, const struct ir_join *join, bool *ret_known,
+    bool *ret_holds)
 {
 	struct join_build notes = { 0 }, *outer = vm->join_build;
 	int status;
@@ -341,16 +330,15 @@ prefetch_candidates(const struct scan *scan, struct value source)
  * indexes, which moves this one, and may overwrite the loop-invariant locals.
  * Returns NULL to halt. */
 static struct join_index *
-build_and_store_index(struct vm *vm, struct frame *frame,
-    const struct ir_stmt *stmt, struct value source, struct join_index *index)
+build_and_store_index(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
+    struct value source, struct join_index *index)
 {
 	struct joins *joins = joins_for(vm, stmt->join);
 	struct join_index built = *index;
 	bool known, holds;
 
 	if (!build_index(vm, frame, stmt, source, joins->arena, &built) ||
-	    (built.join->wide &&
-		!run_common(vm, frame, built.join, &known, &holds)))
+	    (built.join->wide && !run_common(vm, frame, built.join, &known, &holds)))
 		return NULL;
 	grow(joins);
 	index = find_slot(joins, &built);
@@ -360,8 +348,8 @@ build_and_store_index(struct vm *vm, struct frame *frame,
 }
 
 bool
-join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    struct value source, struct scan *scan)
+join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt, struct value source,
+    struct scan *scan)
 {
 	static const struct join_entry end = { 0 };
 	const struct ir_join *join = stmt->join;
@@ -370,8 +358,7 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 
 	/* In these scopes, documents or builtins do not depend on their
 	 * operands alone. */
-	if (vm->scope->merges != NULL ||
-	    (join->calls && vm->scope->mocks != NULL))
+	if (vm->scope->merges != NULL || (join->calls && vm->scope->mocks != NULL))
 		return true;
 	if (!run_common(vm, frame, join, &known, &holds))
 		return false;
@@ -401,8 +388,7 @@ join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 }
 
 bool
-join_source(struct vm *vm, const struct ir_stmt *call, const struct value *args,
-    struct value *ret)
+join_source(struct vm *vm, const struct ir_stmt *call, const struct value *args, struct value *ret)
 {
 	size_t size = call->n_args * sizeof(*args);
 	struct source *source;

@@ -3,8 +3,7 @@
 #include "rego/vm/internal.h"
 
 static int
-exec_timed(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    enum rego_op op)
+exec_timed(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt, enum rego_op op)
 {
 	struct rego_meter *meter = vm->eval->meter;
 	int64_t since = meter->now_ns();

@@ -166,8 +166,7 @@ struct frame {
 static inline struct value
 frame_get(const struct frame *frame, ir_operand operand)
 {
-	return ir_is_constant(operand) ? frame->constants[~operand] :
-					 frame->locals[operand];
+	return ir_is_constant(operand) ? frame->constants[~operand] : frame->locals[operand];
 }
 
 /* Stores a value with one 16-byte write. Two halves would stall store
@@ -216,9 +215,7 @@ text_eq(const char *a, const char *b, uint32_t n)
 		memcpy(&last_w, b + n - sizeof(w), sizeof(w));
 		return ((v ^ w) | (last_v ^ last_w)) == 0;
 	}
-	return n == 0 ||
-	    ((a[0] ^ b[0]) | (a[n / 2] ^ b[n / 2]) | (a[n - 1] ^ b[n - 1])) ==
-	    0;
+	return n == 0 || ((a[0] ^ b[0]) | (a[n / 2] ^ b[n / 2]) | (a[n - 1] ^ b[n - 1])) == 0;
 }
 
 /* Returns true if `v` equals the string `text`. The first word holds the tag
@@ -244,8 +241,7 @@ has_key(const struct value_pair *pair, const struct value *key)
 static inline bool
 is_small_number(struct value v)
 {
-	return v.tag == VALUE_INT ||
-	    (v.tag == VALUE_NUM && v.len <= VM_DIGITS_FREE);
+	return v.tag == VALUE_INT || (v.tag == VALUE_NUM && v.len <= VM_DIGITS_FREE);
 }
 
 /* Looks up a key like value_get(), and updates the inline cache `place`. */
@@ -256,8 +252,9 @@ struct value member_search(struct value v, struct value key, uint8_t *place);
 static inline const struct value *
 member_at(const struct value *v, const struct value *key, uint32_t place)
 {
-	return v->tag == VALUE_OBJECT && place < v->len &&
-	    is_string_eq(&v->pairs[place].key, key) ? &v->pairs[place].val : NULL;
+	return v->tag == VALUE_OBJECT && place < v->len && is_string_eq(&v->pairs[place].key, key) ?
+	    &v->pairs[place].val :
+	    NULL;
 }
 
 /* Looks up a key like value_get(). The inline cache `place` holds the key's
@@ -265,8 +262,7 @@ member_at(const struct value *v, const struct value *key, uint32_t place)
 static inline struct value
 member(const struct value *v, const struct value *key, uint8_t *place)
 {
-	const struct value *found = key->tag == VALUE_STRING ?
-	    member_at(v, key, *place) : NULL;
+	const struct value *found = key->tag == VALUE_STRING ? member_at(v, key, *place) : NULL;
 
 	return found != NULL ? *found : member_search(*v, *key, place);
 }
@@ -284,13 +280,12 @@ vm_fuel_limit(const struct rego_eval *eval)
 static inline bool
 vm_is_cancelled(const struct rego_eval *eval)
 {
-	return eval->cancel != NULL &&
-	    atomic_load_explicit(eval->cancel, memory_order_relaxed);
+	return eval->cancel != NULL && atomic_load_explicit(eval->cancel, memory_order_relaxed);
 }
 
 /* Records an evaluation error and returns false. */
-bool vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc,
-    const char *fmt, ...) PRINTF_LIKE(4, 5);
+bool vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc, const char *fmt, ...)
+    PRINTF_LIKE(4, 5);
 /* Records an ERR_LIMIT error and returns false. */
 bool vm_fail_limit(struct vm *vm, const char *fmt, ...) PRINTF_LIKE(2, 3);
 /* Checks fuel, memory and cancellation, and starts a new slice. */
@@ -306,9 +301,9 @@ bool vm_check_result(struct vm *vm, struct value v);
 bool vm_charge_compare(struct vm *vm, struct value a, struct value b);
 
 /* Runs `job` in a new evaluation instead of a query. Fails like vm_run(). */
-MUST_CHECK enum err vm_run_job(const struct ir_program *program,
-    const struct rego_eval *eval, struct arena *arena, struct rego_errors *errors,
-    bool (*job)(struct vm *vm, void *arg), void *arg);
+MUST_CHECK enum err vm_run_job(const struct ir_program *program, const struct rego_eval *eval,
+    struct arena *arena, struct rego_errors *errors, bool (*job)(struct vm *vm, void *arg),
+    void *arg);
 
 /* Initializes and returns the builtin context. Many evaluations call no
  * builtin, so until then only `spend` and `print` are set, and `arena` is NULL. */
@@ -351,12 +346,10 @@ int vm_exec(struct vm *vm, struct frame *frame, const struct ir_block *block);
 /* Runs one statement. Returns VM_NEXT, or the status with which its block ends. */
 int vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt);
 /* Runs IR_RESULT: adds a result row. */
-bool vm_add_row(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt);
+bool vm_add_row(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt);
 
 /* Loads element `i` of `source` into the locals of a scan. */
-void scan_element(struct frame *frame, const struct ir_stmt *stmt,
-    struct value source, uint32_t i);
+void scan_element(struct frame *frame, const struct ir_stmt *stmt, struct value source, uint32_t i);
 
 /* hash_join.c */
 
@@ -364,21 +357,19 @@ void scan_element(struct frame *frame, const struct ir_stmt *stmt,
 struct joins *joins_new(struct arena *arena);
 /* Starts a scan that has a join plan, building its index on second use. Leaves
  * `scan->entries` NULL if every element must be visited. */
-bool join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    struct value source, struct scan *scan);
+bool join_begin(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt, struct value source,
+    struct scan *scan);
 /* Calls a builtin whose result a join scans. Recent results are reused, so that
  * their index stays valid. */
 bool join_source(struct vm *vm, const struct ir_stmt *call, const struct value *args,
     struct value *ret);
 /* Builds the index of a persistent join in the batch cache. The statement
  * before `scan` must read the collection. */
-bool join_prepare(struct vm *vm, const struct ir_func *func,
-    const struct ir_stmt *scan);
+bool join_prepare(struct vm *vm, const struct ir_func *func, const struct ir_stmt *scan);
 /* Returns the index of the next candidate element, or UINT32_MAX. */
 uint32_t join_next(struct scan *scan);
 /* Runs IR_KEYS: adds the current element to the index being built. */
-bool join_keys(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt);
+bool join_keys(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt);
 /* Returns true if a builtin error occurred while preparing a join. It is then
  * ignored, because the scan repeats without an index. */
 bool join_suppress_error(struct vm *vm);
@@ -391,11 +382,10 @@ int vm_trace(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt);
 void trace_value(struct vm *vm, const struct ir_func *func, struct value value);
 /* Evaluates a traced rule as part of an enclosing document. A function leaves
  * `*ret` unchanged. */
-bool trace_rule_in_extent(struct vm *vm, const struct ir_func *func,
-    struct value *ret);
+bool trace_rule_in_extent(struct vm *vm, const struct ir_func *func, struct value *ret);
 /* Calls a traced function, memoizing equal arguments as OPA does. */
-bool trace_call(struct vm *vm, const struct ir_func *func,
-    const struct value *args, struct value *ret);
+bool trace_call(struct vm *vm, const struct ir_func *func, const struct value *args,
+    struct value *ret);
 /* Selects the candidate rules of a traced function and emits the Index event. */
 void trace_index(struct vm *vm, struct frame *frame, const struct value *args);
 /* Ends the deferred events of a function that produced a result. */
@@ -412,37 +402,36 @@ void traceback_attach(const struct vm *vm, struct rego_errors *errors);
 /* Clears a frame's locals and copies in `args`. NULL keeps the current arguments. */
 void frame_reset(struct frame *frame, const struct value *args);
 /* Runs a function in a new frame. `*ret` may be undefined. */
-bool vm_enter(struct vm *vm, const struct ir_func *func,
-    const struct value *args, struct value *ret);
+bool vm_enter(struct vm *vm, const struct ir_func *func, const struct value *args,
+    struct value *ret);
 /* Evaluates a rule without arguments, with memoization. `*ret` may be undefined. */
 bool vm_rule(struct vm *vm, const struct ir_func *func, struct value *ret);
 /* Evaluates a partial rule for one key. The result contains that key if it is
  * defined, and may contain others. */
-bool vm_rule_at_key(struct vm *vm, const struct ir_func *func, struct value key,
-    struct value *ret);
+bool vm_rule_at_key(struct vm *vm, const struct ir_func *func, struct value key, struct value *ret);
 /* Calls a function with memoization, ignoring mocks. `*ret` may be undefined. */
-bool vm_call_function(struct vm *vm, const struct ir_func *func,
-    const struct value *args, struct value *ret);
+bool vm_call_function(struct vm *vm, const struct ir_func *func, const struct value *args,
+    struct value *ret);
 
 /* Calls a builtin, ignoring mocks. `*ret` is undefined after a non-fatal error. */
-bool vm_run_builtin(struct vm *vm, const struct builtin *builtin,
-    const struct value *args, const struct ast_loc *loc, struct value *ret);
+bool vm_run_builtin(struct vm *vm, const struct builtin *builtin, const struct value *args,
+    const struct ast_loc *loc, struct value *ret);
 /* Runs IR_CALL, honoring mocks. `*ret` may be undefined. */
-bool vm_call(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt, struct value *ret);
+bool vm_call(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
+    struct value *ret);
 
 /* Runs IR_CALL_BUILTIN, honoring mocks. `*ret` may be undefined. */
-bool vm_call_builtin(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt, struct value *ret);
+bool vm_call_builtin(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
+    struct value *ret);
 
 /* nondet_cache.c */
 
 /* Looks up a non-deterministic call in the caller's cache. Returns false on a miss. */
-bool nondet_find(struct vm *vm, const struct builtin *builtin,
-    const struct value *args, struct value *ret);
+bool nondet_find(struct vm *vm, const struct builtin *builtin, const struct value *args,
+    struct value *ret);
 /* Records the result of a non-deterministic call if the caller requested that. */
-void nondet_record(struct vm *vm, const struct builtin *builtin,
-    const struct value *args, struct value result);
+void nondet_record(struct vm *vm, const struct builtin *builtin, const struct value *args,
+    struct value result);
 /* Stores the recorded results in `*eval->nondet_used`. */
 void nondet_export(struct vm *vm);
 
@@ -452,8 +441,7 @@ void nondet_export(struct vm *vm);
 void conflicts_list(struct vm *vm, struct frame *frame);
 
 /* Records a result during that rerun. */
-void conflicts_add(struct conflicts *conflicts, const struct ast_loc *loc,
-    struct value v);
+void conflicts_add(struct conflicts *conflicts, const struct ast_loc *loc, struct value v);
 
 /* with_scope.c */
 
@@ -475,16 +463,15 @@ struct value with_scope_unmerge(const struct vm *vm, struct value v);
 bool with_scope_overrides(const struct vm *vm, int32_t node);
 
 /* Returns the newest mock of a function or a builtin, or NULL. */
-const struct mock *with_scope_find_mock(const struct with_scope *scope,
-    const struct ir_func *func, const struct builtin *builtin);
+const struct mock *with_scope_find_mock(const struct with_scope *scope, const struct ir_func *func,
+    const struct builtin *builtin);
 /* Returns the memoized value in a slot, or NULL. A rule's slot is its ID, and
  * path slots follow. */
 static inline const struct value *
 memo_get(const struct with_scope *scope, uint32_t slot)
 {
-	const struct memo_page *page = scope->memo == NULL ?
-	    NULL :
-	    scope->memo[slot / VM_MEMO_PAGE];
+	const struct memo_page *page = scope->memo == NULL ? NULL :
+							     scope->memo[slot / VM_MEMO_PAGE];
 
 	return page != NULL && (page->known >> slot % VM_MEMO_PAGE & 1) != 0 ?
 	    &page->values[slot % VM_MEMO_PAGE] :
@@ -498,9 +485,7 @@ static inline void
 memo_put(struct vm *vm, uint32_t slot, struct value v)
 {
 	const struct with_scope *scope = vm->scope;
-	struct memo_page *page = scope->memo == NULL ?
-	    NULL :
-	    scope->memo[slot / VM_MEMO_PAGE];
+	struct memo_page *page = scope->memo == NULL ? NULL : scope->memo[slot / VM_MEMO_PAGE];
 
 	if (page == NULL)
 		page = memo_page_get(vm, slot);
@@ -538,8 +523,7 @@ static inline const struct value *
 vm_cached_rule(const struct vm *vm, const struct ir_func *rule)
 {
 	const struct value *known = memo_get(vm->scope, rule->id);
-	const struct rego_batch *precomputed = known == NULL &&
-		vm->eval->precomputed != NULL ?
+	const struct rego_batch *precomputed = known == NULL && vm->eval->precomputed != NULL ?
 	    precomputed_batch(vm) :
 	    NULL;
 
@@ -549,8 +533,7 @@ vm_cached_rule(const struct vm *vm, const struct ir_func *rule)
 /* instrumentation.c */
 
 /* Runs one statement like vm_exec_one(), and reports it to the meter. */
-int meter_exec_one(struct vm *vm, struct frame *frame,
-    const struct ir_stmt *stmt);
+int meter_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt);
 
 /* data_document.c */
 
@@ -565,8 +548,7 @@ struct cursor {
  * matches its text as an object key, and a numeric string indexes an array. */
 struct value doc_base_get(struct value base, struct value key);
 /* Looks up a key like doc_base_get(), honoring the current scope's replacements. */
-struct value doc_base_dot(const struct vm *vm, struct value base,
-    struct value key);
+struct value doc_base_dot(const struct vm *vm, struct value base, struct value key);
 
 /* Returns a cursor on a rule tree node. */
 struct cursor doc_at(struct vm *vm, int32_t node);
@@ -574,8 +556,7 @@ struct cursor doc_at(struct vm *vm, int32_t node);
 bool doc_force(struct vm *vm, struct cursor *at);
 /* Moves a cursor to a member. If it does not exist, cursor_is_nothing() holds
  * for `*ret`. */
-bool doc_dot(struct vm *vm, struct cursor at, struct value key,
-    struct cursor *ret);
+bool doc_dot(struct vm *vm, struct cursor at, struct value key, struct cursor *ret);
 /* Returns the cursor's base document without data.system, which iteration skips. */
 struct value doc_visible(struct vm *vm, struct cursor at);
 /* Evaluates the full extent under a cursor: the base document merged with the
@@ -598,18 +579,17 @@ bool build_begin(struct vm *vm, enum ir_op op, struct value *ret);
 bool build_append(struct vm *vm, struct value builder, struct value v);
 
 /* Adds a pair to an object builder. A conflict is reported at `loc`. */
-bool build_insert(struct vm *vm, struct value builder, struct value key,
-    struct value v, const struct ast_loc *loc);
+bool build_insert(struct vm *vm, struct value builder, struct value key, struct value v,
+    const struct ast_loc *loc);
 /* Runs IR_INSERT_PATH or IR_INSERT_SET. */
-bool build_insert_path(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt);
+bool build_insert_path(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt);
 
 /* Converts a builder to a value. A conflict is reported at `loc`. */
-bool build_finish(struct vm *vm, struct value builder,
-    const struct ast_loc *loc, struct value *ret);
+bool build_finish(struct vm *vm, struct value builder, const struct ast_loc *loc,
+    struct value *ret);
 /* Runs IR_MAKE_ARRAY, IR_MAKE_SET or IR_MAKE_OBJECT. */
-bool build_literal(struct vm *vm, const struct frame *frame,
-    const struct ir_stmt *stmt, struct value *ret);
+bool build_literal(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt,
+    struct value *ret);
 /* Allocates `n` values. Returns NULL to halt. */
 static inline struct value *
 build_alloc_items(struct vm *vm, uint32_t n)
@@ -617,8 +597,7 @@ build_alloc_items(struct vm *vm, uint32_t n)
 	size_t size = n * sizeof(struct value);
 	struct value *items = arena_try_alloc(vm->arena, size);
 
-	return items != NULL || !vm_reserve(vm, size) ? items :
-						     arena_alloc(vm->arena, size);
+	return items != NULL || !vm_reserve(vm, size) ? items : arena_alloc(vm->arena, size);
 }
 
 /* Returns the size that an item adds to a flat collection beyond one unit. A
@@ -631,17 +610,18 @@ build_item_size(const struct value *item)
 
 /* Creates an array of `n` items, or an object from alternating sorted, distinct
  * keys and values. Borrows `items`. */
-bool build_nested(struct vm *vm, bool object, const struct value *items,
-    uint32_t n, struct value *ret);
+bool build_nested(struct vm *vm, bool object, const struct value *items, uint32_t n,
+    struct value *ret);
 /* Creates a collection like build_nested(), with a fast path for flat ones.
  * `total_size` is `n` plus build_item_size() of each item. */
 static inline bool
-build_sorted(struct vm *vm, bool object, const struct value *items, uint32_t n,
-    uint64_t total_size, struct value *ret)
+build_sorted(struct vm *vm, bool object, const struct value *items, uint32_t n, uint64_t total_size,
+    struct value *ret)
 {
 	if (total_size >= VALUE_FLAT_MAX)
 		return build_nested(vm, object, items, n, ret);
-	value_store(ret, value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items,
-	    n >> object, (unsigned)total_size));
+	value_store(ret,
+	    value_flat(object ? VALUE_OBJECT : VALUE_ARRAY, items, n >> object,
+		(unsigned)total_size));
 	return true;
 }

@@ -8,15 +8,13 @@
 #define CHECK_ITERATION(status) \
 	do { \
 		if ((status) != 0) \
-			return (status) > 0 && (status) < VM_RETURN ? (status)-1 : \
-								(status); \
+			return (status) > 0 && (status) < VM_RETURN ? (status)-1 : (status); \
 		if (!vm_step(vm)) \
 			return VM_HALT; \
 	} while (0)
 
 void
-scan_element(struct frame *frame, const struct ir_stmt *stmt,
-    struct value source, uint32_t i)
+scan_element(struct frame *frame, const struct ir_stmt *stmt, struct value source, uint32_t i)
 {
 	struct value *key = &frame->locals[stmt->target];
 	struct value *member = &frame->locals[stmt->b];
@@ -91,8 +89,8 @@ base_key(struct value base, uint32_t i)
 
 /* Runs the block of a document scan for one key. */
 static int
-exec_doc_key(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    struct cursor at, struct value key)
+exec_doc_key(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt, struct cursor at,
+    struct value key)
 {
 	struct cursor below;
 
@@ -186,8 +184,7 @@ vm_add_row(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 	if (vm->rows == NULL)
 		return keep_value(vm, frame, stmt);
 	if (!vm_reserve(vm,
-		stmt->n_args * sizeof(*values) +
-		    vm->rows->list.n * sizeof(struct vm_row)))
+		stmt->n_args * sizeof(*values) + vm->rows->list.n * sizeof(struct vm_row)))
 		return false;
 	values = arena_array(vm->arena, stmt->n_args, sizeof(*values));
 	for (unsigned i = 0; i < stmt->n_args; i++) {
@@ -195,14 +192,12 @@ vm_add_row(struct vm *vm, const struct frame *frame, const struct ir_stmt *stmt)
 		if (!vm_check_result(vm, values[i]))
 			return false;
 	}
-	avec_push(vm->arena, &vm->rows->list,
-	    ((struct vm_row){ values, stmt->n_args }));
+	avec_push(vm->arena, &vm->rows->list, ((struct vm_row){ values, stmt->n_args }));
 	return true;
 }
 
 static bool
-assign_once(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
-    struct value v)
+assign_once(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt, struct value v)
 {
 	struct value *target = &frame->locals[stmt->target];
 
@@ -239,8 +234,7 @@ assign_once(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt,
 #define PROPAGATE_STATUS(status) \
 	do { \
 		if ((status) != 0) \
-			return (status) > 0 && (status) < VM_RETURN ? (status)-1 : \
-								(status); \
+			return (status) > 0 && (status) < VM_RETURN ? (status)-1 : (status); \
 	} while (0)
 
 int /* tidy: dispatch loop */
@@ -332,8 +326,7 @@ vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 		set_cursor(frame, stmt->target, doc_at(vm, stmt->node));
 		break;
 	case IR_DOC_DOT:
-		CHECK(doc_dot(vm, get_cursor(frame, stmt->a), GET(stmt->b),
-		    &at));
+		CHECK(doc_dot(vm, get_cursor(frame, stmt->a), GET(stmt->b), &at));
 		if (cursor_is_nothing(at))
 			FAIL;
 		set_cursor(frame, stmt->target, at);
@@ -352,8 +345,7 @@ vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 			FAIL;
 		break;
 	case IR_IS_NAME:
-		if (GET(stmt->a).tag != VALUE_NULL &&
-		    !value_eq(GET(stmt->a), GET(stmt->b)))
+		if (GET(stmt->a).tag != VALUE_NULL && !value_eq(GET(stmt->a), GET(stmt->b)))
 			FAIL;
 		break;
 	case IR_NOT_FALSE:
@@ -399,23 +391,21 @@ vm_exec_one(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	case IR_BEGIN_SET:
 	case IR_BEGIN_OBJECT:
 	case IR_BEGIN_TREE:
-		CHECK(build_begin(vm, (enum ir_op)stmt->op,
-		    &locals[stmt->target]));
+		CHECK(build_begin(vm, (enum ir_op)stmt->op, &locals[stmt->target]));
 		break;
 	case IR_APPEND:
 		CHECK(build_append(vm, locals[stmt->target], GET(stmt->a)));
 		break;
 	case IR_INSERT:
-		CHECK(build_insert(vm, locals[stmt->target], GET(stmt->a),
-		    GET(stmt->b), stmt->loc));
+		CHECK(build_insert(vm, locals[stmt->target], GET(stmt->a), GET(stmt->b),
+		    stmt->loc));
 		break;
 	case IR_INSERT_PATH:
 	case IR_INSERT_SET:
 		CHECK(build_insert_path(vm, frame, stmt));
 		break;
 	case IR_FINISH:
-		CHECK(build_finish(vm, GET(stmt->a), stmt->loc,
-		    &locals[stmt->target]));
+		CHECK(build_finish(vm, GET(stmt->a), stmt->loc, &locals[stmt->target]));
 		break;
 	}
 	return VM_NEXT;
@@ -428,9 +418,8 @@ vm_exec(struct vm *vm, struct frame *frame, const struct ir_block *block)
 		int status;
 
 		CHECK(vm_step(vm));
-		status = vm->eval->meter == NULL ?
-		    vm_exec_one(vm, frame, &block->stmts[i]) :
-		    meter_exec_one(vm, frame, &block->stmts[i]);
+		status = vm->eval->meter == NULL ? vm_exec_one(vm, frame, &block->stmts[i]) :
+						   meter_exec_one(vm, frame, &block->stmts[i]);
 		if (status != VM_NEXT)
 			return status;
 	}

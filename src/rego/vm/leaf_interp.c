@@ -44,8 +44,7 @@ next_if_small(const struct leaf_instr *in, enum err e, struct value v)
  * Returns their size as build_item_size() counts it, or more if one is
  * undefined. */
 static ALWAYS_INLINE uint64_t
-gather(const struct leaf_run *r, const struct leaf_instr *in, bool object,
-    struct value *items)
+gather(const struct leaf_run *r, const struct leaf_instr *in, bool object, struct value *items)
 {
 	const struct leaf_operand *arg = in->args, *end = arg + in->n_args;
 	const struct value *key = in->keys;
@@ -66,24 +65,21 @@ static const struct leaf_instr *
 build_slow_path(struct leaf_run *r, const struct leaf_instr *in)
 {
 	bool object = in->op == LEAF_OBJECT;
-	struct value *items = arena_array(r->arena, (size_t)in->n_args << object,
-	    sizeof(*items));
+	struct value *items = arena_array(r->arena, (size_t)in->n_args << object, sizeof(*items));
 	struct value v;
 
 	gather(r, in, object, items);
 	v = object ? value_object_sorted((const void *)items, in->n_args) :
 		     value_array(items, in->n_args);
 	*get_target(r, in) = v;
-	return value_total_size(v) <= LEAF_VALUE_SIZE_MAX &&
-		value_depth(v) <= VM_NESTED_MAX ?
+	return value_total_size(v) <= LEAF_VALUE_SIZE_MAX && value_depth(v) <= VM_NESTED_MAX ?
 	    in + 1 :
 	    &bail_out;
 }
 
 /* Runs an instruction whose operands are defined. */
 static const struct leaf_instr *
-compute(struct leaf_run *r, const struct leaf_instr *in, struct value a,
-    struct value b)
+compute(struct leaf_run *r, const struct leaf_instr *in, struct value a, struct value b)
 {
 	struct value *to = get_target(r, in);
 	enum err e;
@@ -134,8 +130,7 @@ slow_path(struct leaf_run *r, const struct leaf_instr *in)
 		const struct value *v = get(r, reads[i]);
 
 		if (!value_defined(*v))
-			return value_is_missing(*v) ? next_if(r, in, false) :
-						      &bail_out;
+			return value_is_missing(*v) ? next_if(r, in, false) : &bail_out;
 	}
 	if (reads != pair)
 		return compute(r, in, VALUE_UNDEF, VALUE_UNDEF);
@@ -145,8 +140,8 @@ slow_path(struct leaf_run *r, const struct leaf_instr *in)
 /* Instructions */
 
 #define INSTRUCTION(name) \
-	static ALWAYS_INLINE const struct leaf_instr *run_##name( \
-	    struct leaf_run *r, const struct leaf_instr *in)
+	static ALWAYS_INLINE const struct leaf_instr *run_##name(struct leaf_run *r, \
+	    const struct leaf_instr *in)
 
 INSTRUCTION(jump)
 {
@@ -173,8 +168,7 @@ INSTRUCTION(holds)
 {
 	const struct value *a = get(r, in->a);
 
-	return value_defined(*a) ? next_if(r, in, a->tag != VALUE_FALSE) :
-				   slow_path(r, in);
+	return value_defined(*a) ? next_if(r, in, a->tag != VALUE_FALSE) : slow_path(r, in);
 }
 
 INSTRUCTION(above)
@@ -221,8 +215,7 @@ INSTRUCTION(other_text)
 {
 	const struct value *a = get(r, in->a);
 
-	return value_defined(*a) ? next_if(r, in, !is_string_eq(a, in->keys)) :
-				   slow_path(r, in);
+	return value_defined(*a) ? next_if(r, in, !is_string_eq(a, in->keys)) : slow_path(r, in);
 }
 
 INSTRUCTION(member)
@@ -247,8 +240,7 @@ INSTRUCTION(type)
 {
 	const struct value *a = get(r, in->a);
 
-	return value_defined(*a) ? next_if(r, in, is_of_type(a, in->mode)) :
-				   slow_path(r, in);
+	return value_defined(*a) ? next_if(r, in, is_of_type(a, in->mode)) : slow_path(r, in);
 }
 
 INSTRUCTION(arith)
@@ -284,15 +276,13 @@ INSTRUCTION(either)
 
 	if (a->tag != VALUE_INT || b->tag != VALUE_INT)
 		return slow_path(r, in);
-	value_store(get_target(r, in),
-	    value_int(int_min_max(in->mode, a->i, b->i)));
+	value_store(get_target(r, in), value_int(int_min_max(in->mode, a->i, b->i)));
 	return in + 1;
 }
 
 /* Multiplies the operands from `from` to `to` - 1. */
 static ALWAYS_INLINE double
-product(const struct leaf_run *r, const struct leaf_instr *in, size_t from,
-    size_t to)
+product(const struct leaf_run *r, const struct leaf_instr *in, size_t from, size_t to)
 {
 	double x = 1;
 
@@ -306,8 +296,8 @@ INSTRUCTION(near_round)
 {
 	int64_t x;
 
-	if (!approx_round(in->mode, product(r, in, 0, in->n_above) /
-	    product(r, in, in->n_above, in->n_args), &x))
+	if (!approx_round(in->mode,
+		product(r, in, 0, in->n_above) / product(r, in, in->n_above, in->n_args), &x))
 		return next_if(r, in, false);
 	value_store(get_target(r, in), value_int(x));
 	return in + 1;
@@ -353,8 +343,7 @@ INSTRUCTION(object)
 /* Entry points */
 
 bool
-leaf_run_from(struct leaf_run *r, const struct leaf_instr *in,
-    struct value *ret)
+leaf_run_from(struct leaf_run *r, const struct leaf_instr *in, struct value *ret)
 {
 	static const void *const labels[] = {
 #define X(NAME, name, reads, text) [LEAF_##NAME] = &&do_##name,
@@ -365,8 +354,7 @@ leaf_run_from(struct leaf_run *r, const struct leaf_instr *in,
 
 	goto *labels[in->op];
 #define X(NAME, name, reads, text) \
-	do_##name: \
-	in = run_##name(r, in); \
+	do_##name : in = run_##name(r, in); \
 	goto *labels[in->op];
 #define ENDS(NAME, name, reads, text)
 #include "rego/bytecode/leaf_opcode.def"
@@ -389,12 +377,11 @@ do_give_up:
 }
 
 bool
-leaf_run_without_slots(const struct leaf *leaf, struct value input,
-    struct arena *arena, struct value *ret)
+leaf_run_without_slots(const struct leaf *leaf, struct value input, struct arena *arena,
+    struct value *ret)
 {
 	const struct ir_input *paths = leaf->program->inputs.items;
-	uint8_t *key_cache = arena_hints(arena, ARENA_HINTS_EVAL) +
-	    CODE_KEY_CACHE_SIZE - PATHS_MAX;
+	uint8_t *key_cache = arena_hints(arena, ARENA_HINTS_EVAL) + CODE_KEY_CACHE_SIZE - PATHS_MAX;
 	struct value slots[VALUE_SLOTS];
 
 	if (leaf->n_slots > PATHS_MAX)
@@ -404,8 +391,7 @@ leaf_run_without_slots(const struct leaf *leaf, struct value input,
 		size_t slot = leaf->slots[i];
 		const struct ir_input *path = &paths[slot - 1];
 
-		slots[slot] = member(&slots[path->parent], &path->key,
-		    &key_cache[i]);
+		slots[slot] = member(&slots[path->parent], &path->key, &key_cache[i]);
 		if (!value_defined(slots[slot]))
 			slots[slot] = VALUE_MISSING;
 	}

@@ -19,17 +19,15 @@ struct leaf_run {
 };
 
 /* Runs a leaf rule from instruction `in`. Returns false if it bails out. */
-bool leaf_run_from(struct leaf_run *r, const struct leaf_instr *in,
-    struct value *ret);
+bool leaf_run_from(struct leaf_run *r, const struct leaf_instr *in, struct value *ret);
 
 /* Fills the input slots from `input` and runs a leaf rule. Returns false if it
  * bails out. */
-bool leaf_run_without_slots(const struct leaf *leaf, struct value input,
-    struct arena *arena, struct value *ret);
+bool leaf_run_without_slots(const struct leaf *leaf, struct value input, struct arena *arena,
+    struct value *ret);
 
 static ALWAYS_INLINE bool
-leaf_run(const struct leaf *leaf, const struct value *slots,
-    struct arena *arena, struct value *ret)
+leaf_run(const struct leaf *leaf, const struct value *slots, struct arena *arena, struct value *ret)
 {
 	struct leaf_run r;
 
@@ -55,13 +53,12 @@ leaf_is_allowed(const struct rego_eval *eval, const struct arena *arena)
 /* Evaluates a leaf rule with the result of vm_run_value(). Returns false if the
  * caller must use that function instead. */
 static ALWAYS_INLINE bool
-leaf_eval(const struct leaf *leaf, const struct rego_eval *eval,
-    struct arena *arena, struct value *ret)
+leaf_eval(const struct leaf *leaf, const struct rego_eval *eval, struct arena *arena,
+    struct value *ret)
 {
 	if (!leaf_is_allowed(eval, arena) ||
-	    !(LIKELY(eval->slots != NULL) ?
-		    leaf_run(leaf, eval->slots, arena, ret) :
-		    leaf_run_without_slots(leaf, eval->input, arena, ret)))
+	    !(LIKELY(eval->slots != NULL) ? leaf_run(leaf, eval->slots, arena, ret) :
+					    leaf_run_without_slots(leaf, eval->input, arena, ret)))
 		return false;
 	if (eval->fuel_used != NULL) /* Charge one slice, as the VM would. */
 		*eval->fuel_used += MIN(vm_fuel_limit(eval), (uint64_t)VM_SLICE);

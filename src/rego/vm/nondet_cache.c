@@ -26,8 +26,8 @@ operands(struct vm *vm, const struct builtin *builtin, const struct value *args)
 }
 
 bool
-nondet_find(struct vm *vm, const struct builtin *builtin,
-    const struct value *args, struct value *ret)
+nondet_find(struct vm *vm, const struct builtin *builtin, const struct value *args,
+    struct value *ret)
 {
 	const struct value *known;
 
@@ -44,8 +44,8 @@ nondet_find(struct vm *vm, const struct builtin *builtin,
 }
 
 void
-nondet_record(struct vm *vm, const struct builtin *builtin,
-    const struct value *args, struct value result)
+nondet_record(struct vm *vm, const struct builtin *builtin, const struct value *args,
+    struct value result)
 {
 	struct nondet_result *one;
 	struct nondet *record = vm->nondet;
@@ -61,8 +61,7 @@ nondet_record(struct vm *vm, const struct builtin *builtin,
 		vm->nondet = record;
 	}
 	one = arena_alloc(vm->arena, sizeof(*one));
-	*one = (struct nondet_result){ record->last,
-		{ operands(vm, builtin, args), result } };
+	*one = (struct nondet_result){ record->last, { operands(vm, builtin, args), result } };
 	record->last = one;
 	record->n++;
 }
@@ -70,12 +69,10 @@ nondet_record(struct vm *vm, const struct builtin *builtin,
 static struct value
 results_to_object(struct vm *vm, const struct nondet *record)
 {
-	struct value_pair *pairs = arena_array(vm->arena, record->n,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(vm->arena, record->n, sizeof(*pairs));
 	size_t n = 0;
 
-	for (const struct nondet_result *at = record->last; at != NULL;
-	    at = at->before)
+	for (const struct nondet_result *at = record->last; at != NULL; at = at->before)
 		pairs[n++] = at->pair;
 	return value_object_from(pairs, n);
 }
@@ -86,16 +83,12 @@ nondet_export(struct vm *vm)
 	struct value_pair *names;
 	size_t n = 0;
 
-	for (const struct nondet *record = vm->nondet; record != NULL;
-	     record = record->next)
+	for (const struct nondet *record = vm->nondet; record != NULL; record = record->next)
 		n++;
 	names = arena_array(vm->arena, n, sizeof(*names));
 	n = 0;
-	for (const struct nondet *record = vm->nondet; record != NULL;
-	     record = record->next)
-		names[n++] = (struct value_pair){
-			value_string_c(record->builtin->name),
-			results_to_object(vm, record)
-		};
+	for (const struct nondet *record = vm->nondet; record != NULL; record = record->next)
+		names[n++] = (struct value_pair){ value_string_c(record->builtin->name),
+			results_to_object(vm, record) };
 	*vm->eval->nondet_used = value_object_from(names, n);
 }

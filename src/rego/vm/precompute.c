@@ -47,8 +47,7 @@ attempt(struct precomputer *m, const struct ir_stmt *scan)
 		return;
 	m->scan = scan;
 	m->eval.limits.fuel = MIN(PRECOMPUTE_FUEL - m->used, PRECOMPUTE_FUEL / 2);
-	IGNORE_RESULT(vm_run_job(m->program, &m->eval, m->scratch, &errors, compute,
-	    m));
+	IGNORE_RESULT(vm_run_job(m->program, &m->eval, m->scratch, &errors, compute, m));
 	arena_reset(m->scratch);
 }
 
@@ -59,8 +58,7 @@ index_scans(struct precomputer *m, const struct ir_block *block)
 	for (uint32_t i = 0; i < block->n; i++) {
 		const struct ir_stmt *stmt = &block->stmts[i];
 
-		if (stmt->op == IR_SCAN && stmt->join != NULL &&
-		    stmt->join->persistent)
+		if (stmt->op == IR_SCAN && stmt->join != NULL && stmt->join->persistent)
 			attempt(m, stmt);
 		if (stmt->block != NULL)
 			index_scans(m, stmt->block);
@@ -76,8 +74,10 @@ precomputed_new(const struct ir_program *program, struct value data)
 	struct precomputer m = { .program = program, .scratch = arena_new() };
 
 	*precomputed = (struct rego_precomputed){ batch, data };
-	m.eval = (struct rego_eval){ .data = data, .batch = batch,
-		.limits.memory = 2 * (size_t)PRECOMPUTE_BYTES, .fuel_used = &m.used };
+	m.eval = (struct rego_eval){ .data = data,
+		.batch = batch,
+		.limits.memory = 2 * (size_t)PRECOMPUTE_BYTES,
+		.fuel_used = &m.used };
 	for (uint32_t i = 0; i < program->n_funcs; i++) {
 		const struct code *code = program->funcs[i]->code;
 

@@ -48,15 +48,14 @@ emit_mark_event(struct vm *vm, const struct frame *frame, enum trace_op op,
 	bool with_vars = vm->eval->trace != NULL && vm->eval->trace->vars;
 
 	event.message = message;
-	if (stmt->mark->kind == IR_MARK_EXPR ||
-	    stmt->mark->kind == IR_MARK_NEXT)
+	if (stmt->mark->kind == IR_MARK_EXPR || stmt->mark->kind == IR_MARK_NEXT)
 		event.node = TRACE_NODE_EXPR;
 	for (unsigned i = 0; with_vars && i < stmt->n_args; i++) {
 		struct value v = frame_get(frame, stmt->args[i]);
 
 		if (value_defined(v) && v.tag != VM_BUILDER_TAG)
-			vars[event.n_vars++] = (struct trace_var){
-				stmt->mark->vars[i], stmt->mark->raw[i], v };
+			vars[event.n_vars++] = (struct trace_var){ stmt->mark->vars[i],
+				stmt->mark->raw[i], v };
 	}
 	event.vars = vars;
 	emit_event(vm, event);
@@ -85,8 +84,8 @@ no_early_exit(const struct vm *vm)
 /* Reads an indexed document. Returns false for an argument if the function is
  * not being called. */
 static bool
-index_value(struct vm *vm, const struct ir_index_ref *ref,
-    const struct value *args, struct value *ret)
+index_value(struct vm *vm, const struct ir_index_ref *ref, const struct value *args,
+    struct value *ret)
 {
 	struct value v;
 
@@ -97,8 +96,7 @@ index_value(struct vm *vm, const struct ir_index_ref *ref,
 	}
 	v = ref->data ? vm->scope->data : vm->scope->input;
 	for (uint32_t i = 0; i < ref->n && value_defined(v); i++)
-		v = ref->data ? doc_base_dot(vm, v, ref->path[i]) :
-				value_get(v, ref->path[i]);
+		v = ref->data ? doc_base_dot(vm, v, ref->path[i]) : value_get(v, ref->path[i]);
 	*ret = v;
 	return true;
 }
@@ -107,8 +105,7 @@ static bool
 has_prefix_or_suffix(struct value text, struct value affix, bool prefix)
 {
 	return text.tag == VALUE_STRING &&
-	    (prefix ? str_starts_with : str_ends_with)(value_str(text),
-		value_str(affix));
+	    (prefix ? str_starts_with : str_ends_with)(value_str(text), value_str(affix));
 }
 
 /* Matches a value against a pattern, in which undefined and collection elements
@@ -121,8 +118,7 @@ matches_pattern(struct value v, struct value pattern)
 	if (v.tag != VALUE_ARRAY || v.len != pattern.len)
 		return false;
 	for (uint32_t i = 0; i < v.len; i++)
-		if (value_defined(pattern.items[i]) &&
-		    !value_is_collection(pattern.items[i]) &&
+		if (value_defined(pattern.items[i]) && !value_is_collection(pattern.items[i]) &&
 		    !value_eq(v.items[i], pattern.items[i]))
 			return false;
 	return true;
@@ -137,10 +133,9 @@ matches_glob(struct value v, const struct ir_index_condition *condition)
 
 	if (v.tag != VALUE_STRING)
 		return matches_pattern(v, pattern);
-	for (size_t at = 0; index_next_part(value_str(v), condition->text, &at,
-	    &part); i++)
-		if (i == pattern.len || (value_defined(pattern.items[i]) &&
-			!str_eq(value_str(pattern.items[i]), part)))
+	for (size_t at = 0; index_next_part(value_str(v), condition->text, &at, &part); i++)
+		if (i == pattern.len ||
+		    (value_defined(pattern.items[i]) && !str_eq(value_str(pattern.items[i]), part)))
 			return false;
 	return i == pattern.len;
 }
@@ -164,10 +159,8 @@ condition_holds(const struct ir_index_condition *condition, struct value v)
 	}
 	found = condition->test != IR_INDEX_MEMBER &&
 	    has_prefix_or_suffix(v, condition->value, prefix);
-	for (uint32_t i = 0; value_is_collection(v) && !found && i < v.len;
-	     i++) {
-		struct value item = v.tag == VALUE_OBJECT ? v.pairs[i].val :
-							    v.items[i];
+	for (uint32_t i = 0; value_is_collection(v) && !found && i < v.len; i++) {
+		struct value item = v.tag == VALUE_OBJECT ? v.pairs[i].val : v.items[i];
 
 		found = condition->test == IR_INDEX_MEMBER ?
 		    value_eq(item, condition->value) :
@@ -179,8 +172,7 @@ condition_holds(const struct ir_index_condition *condition, struct value v)
 /* Returns true if the rule is a candidate. The conditions on one document are
  * alternatives. */
 static bool
-index_holds(struct vm *vm, const struct ir_index_rule *rule,
-    const struct value *args)
+index_holds(struct vm *vm, const struct ir_index_rule *rule, const struct value *args)
 {
 	for (uint32_t i = 0; i < rule->n_conditions; i++) {
 		const struct ir_index_condition *c = &rule->conditions[i];
@@ -206,8 +198,8 @@ is_test(const struct vm *vm, const struct ir_func *func)
 {
 	const struct ast_expr *expr = vm->expr != NULL ? vm->expr->expr : NULL;
 
-	return func->kind == IR_FUNCTION && expr != NULL &&
-	    expr->kind == EXPR_CALL && expr->call.n == func->n_args + 1;
+	return func->kind == IR_FUNCTION && expr != NULL && expr->kind == EXPR_CALL &&
+	    expr->call.n == func->n_args + 1;
 }
 
 void
@@ -217,8 +209,10 @@ trace_index(struct vm *vm, struct frame *frame, const struct value *args)
 	struct value common = VALUE_UNDEF;
 	uint32_t n_groups = 0, group = UINT32_MAX;
 	struct trace_event event = { .op = TRACE_INDEX,
-		.node = TRACE_NODE_EXPR, .query = vm->query,
-		.parent = vm->query_parent, .loc = vm->expr_loc };
+		.node = TRACE_NODE_EXPR,
+		.query = vm->query,
+		.parent = vm->query_parent,
+		.loc = vm->expr_loc };
 	bool *matched;
 
 	if (index == NULL)
@@ -240,18 +234,18 @@ trace_index(struct vm *vm, struct frame *frame, const struct value *args)
 	}
 	frame->matched = matched;
 	event.text = str_from_c(frame->func->name);
-	event.message = arena_printf(vm->arena, "(matched %u rule%s%s)",
-	    n_groups, n_groups == 1 ? "" : "s",
-	    frame->early || (n_groups == 0 && !no_early_exit(vm)) ?
-	    ", early exit" : "");
+	event.message = arena_printf(vm->arena, "(matched %u rule%s%s)", n_groups,
+	    n_groups == 1 ? "" : "s",
+	    frame->early || (n_groups == 0 && !no_early_exit(vm)) ? ", early exit" : "");
 	emit_event(vm, event);
 }
 
 void
 trace_value(struct vm *vm, const struct ir_func *func, struct value value)
 {
-	emit_event(vm, (struct trace_event){ .op = TRACE_VALUE, .message = "",
-		.text = str_from_c(func->name), .value = value });
+	emit_event(vm,
+	    (struct trace_event){
+		.op = TRACE_VALUE, .message = "", .text = str_from_c(func->name), .value = value });
 }
 
 void
@@ -301,8 +295,7 @@ traced_equal(const struct traced_call *call, const struct value *args)
 }
 
 bool
-trace_call(struct vm *vm, const struct ir_func *func, const struct value *args,
-    struct value *ret)
+trace_call(struct vm *vm, const struct ir_func *func, const struct value *args, struct value *ret)
 {
 	struct traced_call **slot, *call;
 	uint64_t hash = func->id;
@@ -316,8 +309,8 @@ trace_call(struct vm *vm, const struct ir_func *func, const struct value *args,
 	for (call = *slot; call != NULL; call = call->next) {
 		if (!vm_step(vm))
 			return false;
-		if (call->hash != hash || call->func != func ||
-		    call->scope != vm->scope || !traced_equal(call, args))
+		if (call->hash != hash || call->func != func || call->scope != vm->scope ||
+		    !traced_equal(call, args))
 			continue;
 		trace_index(vm, &(struct frame){ .func = func }, args);
 		*ret = call->result;
@@ -327,8 +320,7 @@ trace_call(struct vm *vm, const struct ir_func *func, const struct value *args,
 		return false;
 	if (!value_defined(*ret))
 		return true;
-	call = arena_alloc(vm->arena,
-	    sizeof(*call) + func->n_args * sizeof(call->args[0]));
+	call = arena_alloc(vm->arena, sizeof(*call) + func->n_args * sizeof(call->args[0]));
 	*call = (struct traced_call){ *slot, func, vm->scope, hash, *ret };
 	for (uint32_t i = 0; i < func->n_args; i++)
 		call->args[i] = args[i];
@@ -344,13 +336,11 @@ trace_enter(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	const struct ir_mark *mark = stmt->mark;
 	uint64_t query = vm->query, parent = vm->query_parent;
 	const struct ast_loc *loc = vm->expr_loc;
-	struct traced_query own = { .up = vm->traced, .frame = frame,
-		.rule = mark->ast_rule };
+	struct traced_query own = { .up = vm->traced, .frame = frame, .rule = mark->ast_rule };
 	int status;
 
 	if (mark->node == TRACE_NODE_RULE && frame->matched != NULL &&
-	    mark->rule != (uint32_t)IR_INDEX_NONE &&
-	    !frame->matched[mark->rule])
+	    mark->rule != (uint32_t)IR_INDEX_NONE && !frame->matched[mark->rule])
 		return 0;
 	vm->query_parent = query;
 	vm->query = own.number = vm->n_queries++;
@@ -380,8 +370,9 @@ trace_expr(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	vm->traced->at = before;
 	if (status == VM_HALT)
 		return status;
-	emit_marker(vm, status == VM_RETURN || (status != 0 && vm->traced->early) ?
-		TRACE_RELEASE_EARLY : TRACE_RELEASE);
+	emit_marker(vm,
+	    status == VM_RETURN || (status != 0 && vm->traced->early) ? TRACE_RELEASE_EARLY :
+									TRACE_RELEASE);
 	if (!own.passed)
 		emit_mark_event(vm, frame, TRACE_FAIL, stmt, "");
 	vm->expr = outer;
@@ -435,9 +426,11 @@ trace_exit(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 	if (status == VM_HALT)
 		return status;
 	if (mark->is_result && !frame->held) {
-		emit_event(vm, (struct trace_event){ .op = TRACE_HOLD,
+		emit_event(vm,
+		    (struct trace_event){ .op = TRACE_HOLD,
 			.parent = vm->query_parent,
-			.text = mark->text, .message = "",
+			.text = mark->text,
+			.message = "",
 			.value = frame_get(frame, stmt->a) });
 		frame->held = true;
 	}
@@ -451,8 +444,7 @@ trace_exit(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 }
 
 static void
-load_every_element(struct frame *frame, const struct ir_stmt *stmt,
-    struct value domain, uint32_t i)
+load_every_element(struct frame *frame, const struct ir_stmt *stmt, struct value domain, uint32_t i)
 {
 	struct value *locals = frame->locals;
 
@@ -461,8 +453,7 @@ load_every_element(struct frame *frame, const struct ir_stmt *stmt,
 		locals[stmt->b] = domain.pairs[i].val;
 	} else {
 		locals[stmt->b] = domain.items[i];
-		locals[stmt->target] = domain.tag == VALUE_ARRAY ?
-		    value_int(i) : domain.items[i];
+		locals[stmt->target] = domain.tag == VALUE_ARRAY ? value_int(i) : domain.items[i];
 	}
 }
 
@@ -471,8 +462,7 @@ trace_every_stmt(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 {
 	struct value domain = frame_get(frame, stmt->a);
 	uint64_t query = vm->query, parent = vm->query_parent;
-	struct traced_query own = { .up = vm->traced, .frame = frame,
-		.at = &stmt->mark->domain };
+	struct traced_query own = { .up = vm->traced, .frame = frame, .at = &stmt->mark->domain };
 	struct trace_event event;
 	bool all = true;
 	int status = 1;
@@ -543,8 +533,8 @@ vm_trace(struct vm *vm, struct frame *frame, const struct ir_stmt *stmt)
 		text = frame_get(frame, stmt->a);
 		event = new_event(vm, TRACE_NOTE, stmt->mark);
 		if (text.tag == VALUE_STRING)
-			event.message = arena_strndup(vm->arena,
-			    value_str(text).p, value_str(text).len);
+			event.message = arena_strndup(vm->arena, value_str(text).p,
+			    value_str(text).len);
 		emit_event(vm, event);
 		break;
 	}

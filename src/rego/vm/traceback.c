@@ -26,8 +26,7 @@ one_line(struct arena *arena, struct str text)
 			continue;
 		}
 		if (n + space >= STACK_TEXT_MAX) {
-			buf_add_c(&out,
-			    space && n < STACK_TEXT_MAX ? " ..." : "...");
+			buf_add_c(&out, space && n < STACK_TEXT_MAX ? " ..." : "...");
 			break;
 		}
 		if (space)
@@ -56,18 +55,16 @@ is_known_early(const struct ast_rule *rule, struct arena *arena)
 
 /* Appends the value of a variable. Returns false if it has none or is too long. */
 static bool
-add_span(const struct vm *vm, const struct traced_query *query,
-    const struct ir_span *span, struct buf *out)
+add_span(const struct vm *vm, const struct traced_query *query, const struct ir_span *span,
+    struct buf *out)
 {
 	struct value v;
 	size_t before = out->len;
 
 	if (!span->is_output)
 		v = frame_get(query->frame, span->operand);
-	else if (vm->conflict != NULL &&
-	    vm->conflict->func->kind == IR_FUNCTION &&
-	    vm->traced->up == query &&
-	    is_known_early(vm->traced->rule, vm->arena))
+	else if (vm->conflict != NULL && vm->conflict->func->kind == IR_FUNCTION &&
+	    vm->traced->up == query && is_known_early(vm->traced->rule, vm->arena))
 		v = vm->conflicting;
 	else
 		return false;
@@ -83,8 +80,7 @@ add_span(const struct vm *vm, const struct traced_query *query,
 }
 
 static struct str
-format_expr(const struct vm *vm, const struct traced_query *query,
-    struct arena *arena)
+format_expr(const struct vm *vm, const struct traced_query *query, struct arena *arena)
 {
 	const struct ir_source_map *at = query->at;
 	struct str text = at->loc->text, line;
@@ -130,8 +126,7 @@ traceback_attach(const struct vm *vm, struct rego_errors *errors)
 		if (query->at == NULL || query->at->loc->file == NULL)
 			continue;
 		frames->loc = *query->at->loc;
-		frames->loc.file = arena_strdup(errors->arena,
-		    query->at->loc->file);
+		frames->loc.file = arena_strdup(errors->arena, query->at->loc->file);
 		frames->loc.text = (struct str){ 0 };
 		frames->text = format_expr(vm, query, errors->arena);
 	}

@@ -9,8 +9,7 @@
 #include "rego/vm/internal.h"
 
 bool
-vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc,
-    const char *fmt, ...)
+vm_fail(struct vm *vm, enum rego_code code, const struct ast_loc *loc, const char *fmt, ...)
 {
 	va_list ap;
 	char *text;
@@ -50,15 +49,13 @@ fail_fuel(struct vm *vm)
 static size_t
 memory_limit(const struct rego_eval *eval)
 {
-	return eval->limits.memory != 0 ? eval->limits.memory :
-					  REGO_MEMORY_DEFAULT;
+	return eval->limits.memory != 0 ? eval->limits.memory : REGO_MEMORY_DEFAULT;
 }
 
 static bool
 fail_memory(struct vm *vm)
 {
-	return vm_fail_limit(vm,
-	    "evaluation stopped: more than %zu bytes of memory",
+	return vm_fail_limit(vm, "evaluation stopped: more than %zu bytes of memory",
 	    memory_limit(vm->eval));
 }
 
@@ -118,14 +115,14 @@ vm_check_value(struct vm *vm, struct value v)
 	if (v.tag < VALUE_ARRAY)
 		return true;
 	if (value_depth(v) > VM_NESTED_MAX)
-		return vm_fail_limit(vm, "evaluation stopped: a value nested "
-		    "more than %d deep", VM_NESTED_MAX);
+		return vm_fail_limit(vm, "evaluation stopped: a value nested more than %d deep",
+		    VM_NESTED_MAX);
 	total_size = value_total_size(v);
 	if (total_size <= VM_SIZE_UNMETERED)
 		return true;
 	if (total_size > vm->total_size_limit)
-		return vm_fail_limit(vm, "evaluation stopped: a value has more "
-		    "than %llu elements in total",
+		return vm_fail_limit(vm,
+		    "evaluation stopped: a value has more than %llu elements in total",
 		    (unsigned long long)vm->total_size_limit);
 	return v.tag == VALUE_ARRAY ||
 	    spend(&vm->ctx, total_size / VM_SIZE_UNMETERED); /* Sorting compared the elements. */
@@ -136,16 +133,15 @@ vm_check_result(struct vm *vm, struct value v)
 {
 	uint64_t max_size = vm->total_size_limit / VM_SHARED_MAX;
 
-	return (value_is_flat(v) && max_size > VALUE_FLAT_MAX) ||
-	    value_total_size(v) <= max_size || fail_memory(vm);
+	return (value_is_flat(v) && max_size > VALUE_FLAT_MAX) || value_total_size(v) <= max_size ||
+	    fail_memory(vm);
 }
 
 bool
 vm_charge_compare(struct vm *vm, struct value a, struct value b)
 {
 	return a.tag != b.tag || a.tag < VALUE_ARRAY || a.items == b.items ||
-	    spend(&vm->ctx,
-		MIN(value_total_size(a), value_total_size(b)) / VM_SIZE_UNMETERED);
+	    spend(&vm->ctx, MIN(value_total_size(a), value_total_size(b)) / VM_SIZE_UNMETERED);
 }
 
 /* Sets the fields individually, because zeroing the whole diag would cost as
@@ -177,19 +173,18 @@ zero(struct vm *vm)
 {
 	enum { SIZE = offsetof(struct vm, program), CHUNK = 64 };
 
-	_Static_assert(SIZE > 2 * CHUNK && SIZE <= 3 * CHUNK, "the zeroed "
-	    "fields must span three chunks");
+	_Static_assert(SIZE > 2 * CHUNK && SIZE <= 3 * CHUNK,
+	    "the zeroed fields must span three chunks");
 	memset(vm, 0, CHUNK);
 	memset((char *)vm + CHUNK, 0, CHUNK);
 	memset((char *)vm + 2 * CHUNK, 0, SIZE - 2 * CHUNK);
 }
 
 static ALWAYS_INLINE void
-vm_init(struct vm *vm, const struct ir_program *program,
-    const struct rego_eval *eval, struct arena *arena)
+vm_init(struct vm *vm, const struct ir_program *program, const struct rego_eval *eval,
+    struct arena *arena)
 {
-	const struct value *data = value_defined(eval->data) ? &eval->data :
-							       &program->empty;
+	const struct value *data = value_defined(eval->data) ? &eval->data : &program->empty;
 	size_t memory = memory_limit(eval);
 
 	zero(vm);
@@ -200,8 +195,7 @@ vm_init(struct vm *vm, const struct ir_program *program,
 	vm->slice = 1;
 	vm->use_bytecode = !eval->plain;
 	vm->may_reevaluate = eval->builtin_errors == NULL;
-	vm->depth_limit = eval->limits.depth != 0 ? eval->limits.depth :
-						    REGO_DEPTH_DEFAULT;
+	vm->depth_limit = eval->limits.depth != 0 ? eval->limits.depth : REGO_DEPTH_DEFAULT;
 	arena_set_budget(arena, memory);
 	vm->total_size_limit = memory / sizeof(struct value) * VM_SHARED_MAX;
 	vm->ctx.arena = NULL;
@@ -272,8 +266,7 @@ enter_first(struct vm *vm, const struct ir_func *rule)
 static ALWAYS_INLINE enum err
 run(struct vm *vm, const struct ir_func *query)
 {
-	const struct ir_func *rule = vm->rows == NULL && vm->use_bytecode &&
-		query->code != NULL ?
+	const struct ir_func *rule = vm->rows == NULL && vm->use_bytecode && query->code != NULL ?
 	    query->code->rule :
 	    NULL;
 	struct value first[VM_STACK_FIRST];
@@ -287,23 +280,21 @@ run(struct vm *vm, const struct ir_func *query)
 		vm->expr_loc = NULL;
 		vm->traced_calls = NULL;
 		IGNORE_RESULT(!vm_enter(vm, query, NULL, &ignored));
-	} else if (vm->eval->precomputed != NULL &&
-	    (known = vm_cached_rule(vm, rule)) != NULL) {
+	} else if (vm->eval->precomputed != NULL && (known = vm_cached_rule(vm, rule)) != NULL) {
 		vm->value = *known;
 		IGNORE_RESULT(!vm_check_result(vm, vm->value));
 	} else if (vm->may_reevaluate && vm->depth_limit > CODE_INLINE_DEPTH &&
-		rule->code->inlined->n_locals <= VM_STACK_FIRST ?
-	    enter_first(vm, rule) :
-	    vm_enter(vm, rule, NULL, &vm->value)) {
+		    rule->code->inlined->n_locals <= VM_STACK_FIRST ?
+		enter_first(vm, rule) :
+		vm_enter(vm, rule, NULL, &vm->value)) {
 		IGNORE_RESULT(!vm_check_result(vm, vm->value));
 	}
 	return vm_end(vm);
 }
 
 enum err
-vm_run(const struct ir_program *program, const struct ir_func *query,
-    const struct rego_eval *eval, struct arena *arena, struct vm_rows *ret,
-    struct rego_errors *errors)
+vm_run(const struct ir_program *program, const struct ir_func *query, const struct rego_eval *eval,
+    struct arena *arena, struct vm_rows *ret, struct rego_errors *errors)
 {
 	struct vm_rows rows = { 0 };
 	struct vm vm;
@@ -332,9 +323,8 @@ vm_run_value(const struct ir_program *program, const struct ir_func *query,
 }
 
 enum err
-vm_run_job(const struct ir_program *program, const struct rego_eval *eval,
-    struct arena *arena, struct rego_errors *errors,
-    bool (*job)(struct vm *vm, void *arg), void *arg)
+vm_run_job(const struct ir_program *program, const struct rego_eval *eval, struct arena *arena,
+    struct rego_errors *errors, bool (*job)(struct vm *vm, void *arg), void *arg)
 {
 	struct value first[VM_STACK_FIRST];
 	struct vm vm;

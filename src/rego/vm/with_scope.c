@@ -25,8 +25,7 @@ with_scope_new(struct vm *vm, struct with_scope *parent)
 /* Returns `v` with the value at a path replaced. Non-objects along the path
  * become objects. The parser bounds the path's length. */
 static struct value
-patch(struct vm *vm, struct value v, const struct value *path, uint32_t n,
-    struct value by)
+patch(struct vm *vm, struct value v, const struct value *path, uint32_t n, struct value by)
 {
 	const struct value *child = NULL;
 
@@ -35,8 +34,7 @@ patch(struct vm *vm, struct value v, const struct value *path, uint32_t n,
 	if (v.tag == VALUE_OBJECT)
 		child = value_object_get(v, path[0]);
 	return value_object_with(vm->arena, v, path[0],
-	    patch(vm, child != NULL ? *child : VALUE_UNDEF, path + 1, n - 1,
-		by));
+	    patch(vm, child != NULL ? *child : VALUE_UNDEF, path + 1, n - 1, by));
 }
 
 static struct value
@@ -54,8 +52,7 @@ with_scope_data(struct vm *vm)
 	struct value data = vm->stored;
 
 	for (; shadow != NULL; shadow = shadow->next)
-		data = patch(vm, data, shadow->target->path,
-		    shadow->target->n_path,
+		data = patch(vm, data, shadow->target->path, shadow->target->n_path,
 		    follow(vm->scope->replaced, shadow->target));
 	return data;
 }
@@ -68,8 +65,7 @@ merge_data(struct vm *vm, struct with_scope *scope)
 {
 	scope->data = value_merge(vm->arena, scope->replaced, vm->stored);
 	scope->merges = NULL;
-	for (const struct shadow *shadow = scope->shadows; shadow != NULL;
-	    shadow = shadow->next) {
+	for (const struct shadow *shadow = scope->shadows; shadow != NULL; shadow = shadow->next) {
 		struct value by = follow(scope->replaced, shadow->target);
 		struct value merged = follow(scope->data, shadow->target);
 		struct merge *merge;
@@ -90,21 +86,20 @@ merge_data(struct vm *vm, struct with_scope *scope)
 }
 
 static void
-replace_data(struct vm *vm, struct with_scope *scope,
-    const struct ir_with_target *target, struct value by)
+replace_data(struct vm *vm, struct with_scope *scope, const struct ir_with_target *target,
+    struct value by)
 {
 	struct shadow *shadow = arena_alloc(vm->arena, sizeof(*shadow));
 
-	scope->replaced = patch(vm, scope->replaced, target->path,
-	    target->n_path, by);
+	scope->replaced = patch(vm, scope->replaced, target->path, target->n_path, by);
 	shadow->next = scope->shadows;
 	shadow->target = target;
 	scope->shadows = shadow;
 }
 
 static void
-replace_call(struct vm *vm, struct with_scope *scope,
-    const struct ir_with_target *target, struct value by)
+replace_call(struct vm *vm, struct with_scope *scope, const struct ir_with_target *target,
+    struct value by)
 {
 	struct mock *mock = arena_alloc(vm->arena, sizeof(*mock));
 
@@ -128,8 +123,7 @@ with_scope_enter(struct vm *vm, const struct frame *frame, const struct ir_with 
 			by = frame_get(frame, target->value);
 		switch (target->kind) {
 		case IR_WITH_INPUT:
-			scope->input = patch(vm, scope->input, target->path,
-			    target->n_path, by);
+			scope->input = patch(vm, scope->input, target->path, target->n_path, by);
 			scope->slots = vm_no_slots;
 			break;
 		case IR_WITH_DATA:
@@ -179,8 +173,7 @@ with_scope_overrides(const struct vm *vm, int32_t node)
 	for (; shadow != NULL; shadow = shadow->next) {
 		int32_t from = shadow->target->node;
 
-		if (from >= 0 && node >= from &&
-		    node < vm->program->nodes[from].end)
+		if (from >= 0 && node >= from && node < vm->program->nodes[from].end)
 			return true;
 	}
 	return false;
@@ -190,10 +183,8 @@ const struct mock *
 with_scope_find_mock(const struct with_scope *scope, const struct ir_func *func,
     const struct builtin *builtin)
 {
-	for (const struct mock *mock = scope->mocks; mock != NULL;
-	    mock = mock->next)
-		if (mock->target->func == func &&
-		    mock->target->builtin == builtin)
+	for (const struct mock *mock = scope->mocks; mock != NULL; mock = mock->next)
+		if (mock->target->func == func && mock->target->builtin == builtin)
 			return mock;
 	return NULL;
 }

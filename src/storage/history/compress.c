@@ -15,11 +15,9 @@ compress_frame(struct str bytes, struct str prefix, int level, struct buf *out)
 	size_t capacity = ZSTD_compressBound(bytes.len), n;
 
 	MUST(ctx != NULL);
-	MUST(!ZSTD_isError(ZSTD_CCtx_setParameter(ctx, ZSTD_c_compressionLevel,
-	    level)));
+	MUST(!ZSTD_isError(ZSTD_CCtx_setParameter(ctx, ZSTD_c_compressionLevel, level)));
 	MUST(!ZSTD_isError(ZSTD_CCtx_refPrefix(ctx, prefix.p, prefix.len)));
-	MUST(!ZSTD_isError(ZSTD_CCtx_setParameter(ctx, ZSTD_c_checksumFlag,
-	    1)));
+	MUST(!ZSTD_isError(ZSTD_CCtx_setParameter(ctx, ZSTD_c_checksumFlag, 1)));
 	buf_reserve(out, capacity);
 	n = ZSTD_compress2(ctx, out->data + out->len, capacity, bytes.p, bytes.len);
 	MUST(!ZSTD_isError(n));
@@ -62,19 +60,15 @@ history_decompress_batch(struct str compressed, struct buf *out)
 }
 
 enum err
-history_decompress(struct str compressed, size_t size, struct buf *out,
-    struct diag *diag)
+history_decompress(struct str compressed, size_t size, struct buf *out, struct diag *diag)
 {
 	size_t n;
 
 	buf_reserve(out, size + 1);
-	n = ZSTD_decompress(out->data + out->len, size, compressed.p,
-	    compressed.len);
+	n = ZSTD_decompress(out->data + out->len, size, compressed.p, compressed.len);
 	if (ZSTD_isError(n) || n != size)
-		return err_set(diag, ERR_CORRUPT,
-		    "cannot decompress history data: %s",
-		    ZSTD_isError(n) ? ZSTD_getErrorName(n) : "the data is too "
-		    "short");
+		return err_set(diag, ERR_CORRUPT, "cannot decompress history data: %s",
+		    ZSTD_isError(n) ? ZSTD_getErrorName(n) : "the data is too short");
 	out->len += n;
 	return OK;
 }

@@ -30,11 +30,9 @@ history_path(const struct history *history, uint64_t number, bool compressed,
 }
 
 void
-history_blob_path(const struct history *history, const char *digest,
-    char path[HISTORY_PATH_MAX])
+history_blob_path(const struct history *history, const char *digest, char path[HISTORY_PATH_MAX])
 {
-	IGNORE_RESULT(snprintf(path, HISTORY_PATH_MAX, "%s/named/%s", history->dir,
-	    digest));
+	IGNORE_RESULT(snprintf(path, HISTORY_PATH_MAX, "%s/named/%s", history->dir, digest));
 }
 
 static void
@@ -107,8 +105,7 @@ open_segment(struct history *history, uint64_t number, bool compressed)
 	enum err e;
 
 	history_path(history, number, compressed, path);
-	e = compressed ? open_compressed(path, segment, &diag) :
-		     open_log(path, segment, &diag);
+	e = compressed ? open_compressed(path, segment, &diag) : open_log(path, segment, &diag);
 	if (e == OK && segment->first.number == number) {
 		vec_push(&history->segments, segment);
 		return;
@@ -124,8 +121,7 @@ by_first(const void *a, const void *b)
 	const struct history_segment *x = *(struct history_segment *const *)a;
 	const struct history_segment *y = *(struct history_segment *const *)b;
 
-	return (x->first.number > y->first.number) -
-	    (x->first.number < y->first.number);
+	return (x->first.number > y->first.number) - (x->first.number < y->first.number);
 }
 
 static bool
@@ -176,10 +172,8 @@ blob_register(struct history *history, const char *digest, uint64_t bytes)
 
 	if (blob == NULL) {
 		blob = mem_zalloc(sizeof(*blob));
-		IGNORE_RESULT(snprintf(blob->digest, sizeof(blob->digest), "%s",
-		    digest));
-		IGNORE_RESULT(map_put(&history->blobs, str_from_c(blob->digest),
-			    blob));
+		IGNORE_RESULT(snprintf(blob->digest, sizeof(blob->digest), "%s", digest));
+		IGNORE_RESULT(map_put(&history->blobs, str_from_c(blob->digest), blob));
 	}
 	blob->bytes = bytes;
 	blob->fresh = true;
@@ -199,8 +193,7 @@ open_blobs(struct history *history)
 		unsigned char digest[SHA256_SIZE];
 
 		history_blob_path(history, entry->d_name, path);
-		if (hex_decode(str_from_c(entry->d_name), digest,
-			sizeof(digest)) == OK &&
+		if (hex_decode(str_from_c(entry->d_name), digest, sizeof(digest)) == OK &&
 		    stat(path, &st) == 0)
 			blob_register(history, entry->d_name, (uint64_t)st.st_size);
 	}
@@ -209,8 +202,8 @@ open_blobs(struct history *history)
 }
 
 enum err
-history_open(const char *dir, const struct history_options *options,
-    struct history **ret, struct diag *diag)
+history_open(const char *dir, const struct history_options *options, struct history **ret,
+    struct diag *diag)
 {
 	struct history *history = mem_zalloc(sizeof(*history));
 	char path[HISTORY_PATH_MAX];
@@ -271,11 +264,10 @@ static bool
 is_duplicate(const struct history_record *last, const struct history_record *record)
 {
 	if (last->number == 0 || record->timeline != last->timeline ||
-	    record->revision > last->revision ||
-	    record->time_ns > last->time_ns)
+	    record->revision > last->revision || record->time_ns > last->time_ns)
 		return false;
-	return record->time_ns < last->time_ns ||
-	    record->revision < last->revision || record->position <= last->position;
+	return record->time_ns < last->time_ns || record->revision < last->revision ||
+	    record->position <= last->position;
 }
 
 static void
@@ -320,29 +312,25 @@ history_last(const struct history *history)
 static struct history_segment *
 active_segment(const struct history *history)
 {
-	struct history_segment *last = history->segments.n == 0 ?
-	    NULL :
-	    vec_last(&history->segments);
+	struct history_segment *last = history->segments.n == 0 ? NULL :
+								  vec_last(&history->segments);
 
-	return last != NULL && !last->compressed &&
-		last->record_bytes < SEGMENT_ROTATE_BYTES &&
-		history->last.time_ns - last->first.time_ns <
-		    SEGMENT_ROTATE_S * NS_PER_S ?
+	return last != NULL && !last->compressed && last->record_bytes < SEGMENT_ROTATE_BYTES &&
+		history->last.time_ns - last->first.time_ns < SEGMENT_ROTATE_S * NS_PER_S ?
 	    last :
 	    NULL;
 }
 
 static enum err
-write_batch(struct history *history, struct history_segment *segment,
-    struct str batch, struct diag *diag)
+write_batch(struct history *history, struct history_segment *segment, struct str batch,
+    struct diag *diag)
 {
 	char path[HISTORY_PATH_MAX];
 	enum err e = OK;
 
 	history_path(history, segment->first.number, false, path);
 	if (history->fd < 0)
-		history->fd = open(path,
-		    O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+		history->fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
 	if (history->fd < 0)
 		return err_errno(diag, path);
 	e = file_write_all(history->fd, batch.p, batch.len, diag);
@@ -421,8 +409,7 @@ history_find_missing_blob(struct history *history, char ret[SHA256_HEX_SIZE])
 	     !found && i-- > 0 && !history->segments.items[i]->compressed;) {
 		const struct map *names = &history->segments.items[i]->blobs;
 
-		for (size_t k = 0;
-		     !found && (e = map_next(names, &k)) != NULL;) {
+		for (size_t k = 0; !found && (e = map_next(names, &k)) != NULL;) {
 			found = !map_has(&history->blobs, e->key);
 			if (found)
 				IGNORE_RESULT(snprintf(ret, SHA256_HEX_SIZE, STR_FMT,
@@ -449,8 +436,7 @@ history_has_blob(struct history *history, const char *digest)
 }
 
 enum err
-history_put_blob(struct history *history, const char *digest, struct str bytes,
-    struct diag *diag)
+history_put_blob(struct history *history, const char *digest, struct str bytes, struct diag *diag)
 {
 	char path[HISTORY_PATH_MAX];
 	struct buf file = { 0 };
@@ -474,8 +460,7 @@ history_put_blob(struct history *history, const char *digest, struct str bytes,
 }
 
 enum err
-history_get_blob(struct history *history, struct str digest, struct buf *ret,
-    struct diag *diag)
+history_get_blob(struct history *history, struct str digest, struct buf *ret, struct diag *diag)
 {
 	unsigned char bytes[SHA256_SIZE];
 	char name[SHA256_HEX_SIZE], path[HISTORY_PATH_MAX];
@@ -495,9 +480,8 @@ history_get_blob(struct history *history, struct str digest, struct buf *ret,
 	if (e == OK && (reader.bad || size > HISTORY_BLOB_MAX))
 		e = err_set(diag, ERR_CORRUPT, "%s is damaged", path);
 	if (e == OK)
-		e = history_decompress(str_from(reader.p,
-					   (size_t)(reader.end - reader.p)),
-		    size, ret, diag);
+		e = history_decompress(str_from(reader.p, (size_t)(reader.end - reader.p)), size,
+		    ret, diag);
 	buf_fini(&file);
 	return e;
 }

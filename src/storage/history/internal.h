@@ -13,8 +13,7 @@ enum {
 	BATCH_PREFIX_BYTES = 32 << 10, /* earlier records that serve as a dictionary */
 	SEGMENT_ROTATE_BYTES = 8 << 20, /* bytes of records at which a segment is rotated */
 	SEGMENT_ROTATE_S = 6 * 3600, /* age at which a segment is rotated */
-	SEGMENT_BYTES_MAX = SEGMENT_ROTATE_BYTES +
-	    2 * (BATCH_BYTES + HISTORY_BODY_MAX),
+	SEGMENT_BYTES_MAX = SEGMENT_ROTATE_BYTES + 2 * (BATCH_BYTES + HISTORY_BODY_MAX),
 	SEGMENT_BLOBS_MAX = 4096, /* blob references tracked per segment */
 	FRAME_BYTES = 512 << 10, /* uncompressed bytes per zstd frame */
 	HISTORY_PATH_MAX = 4200,
@@ -81,8 +80,7 @@ struct loaded_segment {
 void loaded_fini(struct loaded_segment *loaded);
 
 /* Adds a record to the segment's summary. */
-void segment_add_record(struct history_segment *segment,
-    const struct history_record *record);
+void segment_add_record(struct history_segment *segment, const struct history_record *record);
 /* Merges the summary `more`, which covers later records, into `segment`, and
  * empties it. */
 void segment_merge(struct history_segment *segment, struct history_segment *more);
@@ -93,16 +91,15 @@ void segment_fini(struct history_segment *segment);
 /* Parses the valid batches of a log segment and returns their length. */
 size_t segment_scan(struct str file, struct loaded_segment *ret);
 /* Builds a compressed segment file. Sorts the loaded records by key. */
-void segment_compress(const struct history_segment *segment,
-    struct loaded_segment *loaded, struct buf *ret_file);
+void segment_compress(const struct history_segment *segment, struct loaded_segment *loaded,
+    struct buf *ret_file);
 /* Reads the summary of a compressed segment. Returns ERR_CORRUPT on failure. */
-MUST_CHECK enum err segment_read_summary(struct str file,
-    struct history_segment *ret, struct diag *diag);
+MUST_CHECK enum err segment_read_summary(struct str file, struct history_segment *ret,
+    struct diag *diag);
 /* Decompresses the frames that may match `query` and sorts their records by
  * number. Returns ERR_CORRUPT on failure. */
-MUST_CHECK enum err segment_decompress(struct str file,
-    const struct history_query *query, struct loaded_segment *ret,
-    struct diag *diag);
+MUST_CHECK enum err segment_decompress(struct str file, const struct history_query *query,
+    struct loaded_segment *ret, struct diag *diag);
 
 /* History (history.c) */
 

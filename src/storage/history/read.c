@@ -16,14 +16,12 @@ struct history_reader {
 static bool
 may_match(const struct history_segment *segment, const struct history_query *query)
 {
-	if (segment->last.time_ns < query->from_ns ||
-	    segment->first.time_ns >= query->to_ns ||
+	if (segment->last.time_ns < query->from_ns || segment->first.time_ns >= query->to_ns ||
 	    (query->kinds != 0 && (segment->kinds & query->kinds) == 0) ||
 	    (query->blob.len != 0 && !map_has(&segment->blobs, query->blob)))
 		return false;
-	return query->newest_first ?
-	    query->after == 0 || segment->first.number < query->after :
-	    segment->last.number > query->after;
+	return query->newest_first ? query->after == 0 || segment->first.number < query->after :
+				     segment->last.number > query->after;
 }
 
 static struct str
@@ -49,8 +47,7 @@ history_read(struct history *history, const struct history_query *query)
 	n = history->segments.n;
 	for (size_t i = 0; i < n; i++) {
 		const struct history_segment *segment =
-		    history->segments
-			.items[query->newest_first ? n - 1 - i : i];
+		    history->segments.items[query->newest_first ? n - 1 - i : i];
 
 		if (may_match(segment, &reader->query))
 			vec_push(&reader->segments, segment->first.number);
@@ -92,12 +89,11 @@ load(struct history_reader *reader, uint64_t number)
 		if (file_read(path, SEGMENT_BYTES_MAX, &file, &diag) != OK)
 			continue;
 		if (!compressed) {
-			IGNORE_RESULT(segment_scan(buf_str(&file),
-			    &reader->loaded));
+			IGNORE_RESULT(segment_scan(buf_str(&file), &reader->loaded));
 			break;
 		}
-		if (segment_decompress(buf_str(&file), &reader->query,
-			&reader->loaded, &diag) != OK)
+		if (segment_decompress(buf_str(&file), &reader->query, &reader->loaded, &diag) !=
+		    OK)
 			loaded_fini(&reader->loaded);
 		break;
 	}
@@ -112,9 +108,8 @@ matches(const struct history_query *query, const struct history_record *record)
 	if (record->time_ns < query->from_ns || record->time_ns >= query->to_ns ||
 	    (query->kinds != 0 && (query->kinds >> record->kind & 1) == 0))
 		return false;
-	if (query->newest_first ?
-		query->after != 0 && record->number >= query->after :
-		record->number <= query->after)
+	if (query->newest_first ? query->after != 0 && record->number >= query->after :
+				  record->number <= query->after)
 		return false;
 	if (query->blob.len != 0 && !str_eq(record->blobs[0], query->blob) &&
 	    !str_eq(record->blobs[1], query->blob))
@@ -133,8 +128,8 @@ history_next(struct history_reader *reader, struct history_record *ret)
 		while (reader->n_read < n) {
 			size_t i = reader->n_read++;
 
-			*ret = reader->loaded.records.items
-				   [reader->query.newest_first ? n - 1 - i : i];
+			*ret = reader->loaded.records
+				   .items[reader->query.newest_first ? n - 1 - i : i];
 			if (matches(&reader->query, ret))
 				return true;
 		}

@@ -134,8 +134,7 @@ bool
 history_batch_decode(struct str *bytes, struct buf *out)
 {
 	struct history_decoder rest = decoder_from_bytes(*bytes);
-	struct str magic = decoder_bytes(&rest, sizeof(batch_magic)), sum,
-		   records;
+	struct str magic = decoder_bytes(&rest, sizeof(batch_magic)), sum, records;
 	size_t size = decoder_u32(&rest);
 	unsigned char digest[SHA256_SIZE];
 

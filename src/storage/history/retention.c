@@ -94,8 +94,7 @@ last_reference(const struct history *history, struct str digest)
 {
 	size_t i = history->segments.n;
 
-	while (i > 0 &&
-	    !map_has(&history->segments.items[i - 1]->blobs, digest))
+	while (i > 0 && !map_has(&history->segments.items[i - 1]->blobs, digest))
 		i--;
 	return i;
 }
@@ -138,12 +137,9 @@ gc_blobs(struct history *history, uint64_t max_bytes)
 		struct history_blob *oldest = NULL;
 		size_t least = 0;
 
-		for (size_t i = 0;
-		     (e = map_next(&history->blobs, &i)) != NULL;) {
+		for (size_t i = 0; (e = map_next(&history->blobs, &i)) != NULL;) {
 			struct history_blob *blob = e->data;
-			size_t by = blob->bytes == 0 ?
-			    0 :
-			    last_reference(history, e->key);
+			size_t by = blob->bytes == 0 ? 0 : last_reference(history, e->key);
 
 			if (by == 0 || (oldest != NULL && by >= least))
 				continue;

@@ -53,8 +53,7 @@ add_blob_ref(struct history_segment *segment, struct str name)
 }
 
 void
-segment_add_record(struct history_segment *segment,
-    const struct history_record *record)
+segment_add_record(struct history_segment *segment, const struct history_record *record)
 {
 	if (segment->records++ == 0)
 		segment->first = record_id(record);
@@ -116,8 +115,7 @@ by_key(const void *a, const void *b)
 	const struct history_record *x = a, *y = b;
 	int order = str_cmp(x->key, y->key);
 
-	return order != 0 ? order :
-			    (x->number > y->number) - (x->number < y->number);
+	return order != 0 ? order : (x->number > y->number) - (x->number < y->number);
 }
 
 static int
@@ -153,8 +151,7 @@ read_record_id(struct history_decoder *reader)
 /* Compresses one frame of records starting at `i`, and returns the index of the
  * next record. */
 static size_t
-put_frame(const struct loaded_segment *loaded, size_t i, struct buf *index,
-    struct buf *frames)
+put_frame(const struct loaded_segment *loaded, size_t i, struct buf *index, struct buf *frames)
 {
 	struct str first = loaded->records.items[i].key;
 	size_t begin = frames->len;
@@ -171,16 +168,15 @@ put_frame(const struct loaded_segment *loaded, size_t i, struct buf *index,
 }
 
 void
-segment_compress(const struct history_segment *segment,
-    struct loaded_segment *loaded, struct buf *ret_file)
+segment_compress(const struct history_segment *segment, struct loaded_segment *loaded,
+    struct buf *ret_file)
 {
 	struct buf index = { 0 }, list = { 0 }, frames = { 0 };
 	unsigned char digest[SHA256_SIZE];
 	struct map_entry *e;
 	uint32_t n = 0;
 
-	qsort(loaded->records.items, loaded->records.n,
-	    sizeof(*loaded->records.items), by_key);
+	qsort(loaded->records.items, loaded->records.n, sizeof(*loaded->records.items), by_key);
 	for (size_t i = 0; i < loaded->records.n; n++)
 		i = put_frame(loaded, i, &list, &frames);
 	buf_add_u64(&index, segment->records);
@@ -213,8 +209,8 @@ damaged(struct diag *diag)
 
 /* Verifies the file's header, and returns readers for its index and frames. */
 static enum err
-read_index(struct str file, struct history_decoder *ret_index,
-    struct history_decoder *ret_frames, struct diag *diag)
+read_index(struct str file, struct history_decoder *ret_index, struct history_decoder *ret_frames,
+    struct diag *diag)
 {
 	struct history_decoder all = decoder_from_bytes(file);
 	struct str magic = decoder_bytes(&all, sizeof(pack_magic)), sum, index;
@@ -235,11 +231,9 @@ read_index(struct str file, struct history_decoder *ret_index,
 
 /* Reads the summary at the start of the index. */
 static enum err
-read_summary(struct history_decoder *index, struct history_segment *ret,
-    struct diag *diag)
+read_summary(struct history_decoder *index, struct history_segment *ret, struct diag *diag)
 {
-	struct history_segment segment = { .compressed = true,
-		.records = decoder_u64(index) };
+	struct history_segment segment = { .compressed = true, .records = decoder_u64(index) };
 	uint32_t n;
 
 	segment.kinds = decoder_u32(index);
@@ -256,8 +250,7 @@ read_summary(struct history_decoder *index, struct history_segment *ret,
 }
 
 enum err
-segment_read_summary(struct str file, struct history_segment *ret,
-    struct diag *diag)
+segment_read_summary(struct str file, struct history_segment *ret, struct diag *diag)
 {
 	struct history_decoder index, frames;
 	enum err e = read_index(file, &index, &frames, diag);
@@ -271,8 +264,7 @@ struct frame {
 };
 
 static bool
-read_frame(struct history_decoder *index, struct history_decoder *frames,
-    struct frame *ret)
+read_frame(struct history_decoder *index, struct history_decoder *frames, struct frame *ret)
 {
 	size_t packed = decoder_u32(index);
 
@@ -328,8 +320,8 @@ decompress_frames(struct history_decoder *index, struct history_decoder *frames,
 }
 
 enum err
-segment_decompress(struct str file, const struct history_query *query,
-    struct loaded_segment *ret, struct diag *diag)
+segment_decompress(struct str file, const struct history_query *query, struct loaded_segment *ret,
+    struct diag *diag)
 {
 	struct history_decoder index, frames;
 	struct history_segment segment;
@@ -350,7 +342,6 @@ segment_decompress(struct str file, const struct history_query *query,
 		vec_push(&ret->records, record);
 	}
 	if (e == OK && ret->records.n != 0)
-		qsort(ret->records.items, ret->records.n,
-		    sizeof(*ret->records.items), by_number);
+		qsort(ret->records.items, ret->records.n, sizeof(*ret->records.items), by_number);
 	return e;
 }

@@ -26,16 +26,14 @@ stamp_decode(struct str bytes, struct store_stamp *ret_stamp, struct diag *diag)
 	const unsigned char *p = (const unsigned char *)bytes.p;
 
 	if (bytes.len < 4)
-		return err_set(diag, ERR_CORRUPT,
-		    "the database has no valid metadata record");
+		return err_set(diag, ERR_CORRUPT, "the database has no valid metadata record");
 	if (bytes_get_u32(p) != STORE_SCHEMA)
 		return err_set(diag, ERR_VERSION,
 		    "the state has format %u, but this version supports %d",
 		    (unsigned)bytes_get_u32(p), STORE_SCHEMA);
 	if (bytes.len != STAMP_SIZE)
-		return err_set(diag, ERR_CORRUPT,
-		    "the state's stamp has %zu bytes, expected %d", bytes.len,
-		    STAMP_SIZE);
+		return err_set(diag, ERR_CORRUPT, "the state's stamp has %zu bytes, expected %d",
+		    bytes.len, STAMP_SIZE);
 	ret_stamp->index = bytes_get_u64(p + 4);
 	ret_stamp->term = bytes_get_u64(p + 12);
 	ret_stamp->bytes = bytes_get_u64(p + 20);
@@ -45,8 +43,8 @@ stamp_decode(struct str bytes, struct store_stamp *ret_stamp, struct diag *diag)
 }
 
 enum err
-stamp_write(MDB_txn *txn, const struct store_env *env,
-    const struct store_stamp *stamp, struct diag *diag)
+stamp_write(MDB_txn *txn, const struct store_env *env, const struct store_stamp *stamp,
+    struct diag *diag)
 {
 	struct buf bytes = { 0 };
 	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
@@ -60,8 +58,8 @@ stamp_write(MDB_txn *txn, const struct store_env *env,
 }
 
 static void
-row_digest(enum store_table table, struct str key, struct str value,
-    struct buf *scratch, unsigned char out[SHA256_SIZE])
+row_digest(enum store_table table, struct str key, struct str value, struct buf *scratch,
+    unsigned char out[SHA256_SIZE])
 {
 	buf_clear(scratch);
 	buf_add_byte(scratch, (char)table);
@@ -87,8 +85,8 @@ store_row_size(size_t key_len, size_t value_len)
 }
 
 void
-stamp_add(struct store_stamp *stamp, enum store_table table, struct str key,
-    struct str value, struct buf *scratch)
+stamp_add(struct store_stamp *stamp, enum store_table table, struct str key, struct str value,
+    struct buf *scratch)
 {
 	unsigned char digest[SHA256_SIZE];
 	unsigned carry = 0;
@@ -104,8 +102,7 @@ stamp_add(struct store_stamp *stamp, enum store_table table, struct str key,
 }
 
 static void
-hash_subtract(unsigned char hash[SHA256_SIZE],
-    const unsigned char part[SHA256_SIZE])
+hash_subtract(unsigned char hash[SHA256_SIZE], const unsigned char part[SHA256_SIZE])
 {
 	unsigned borrow = 0;
 
@@ -125,8 +122,8 @@ store_state_hash(const struct store_txn *txn, unsigned char out[SHA256_SIZE])
 }
 
 void
-stamp_remove(struct store_stamp *stamp, enum store_table table, struct str key,
-    struct str value, struct buf *scratch)
+stamp_remove(struct store_stamp *stamp, enum store_table table, struct str key, struct str value,
+    struct buf *scratch)
 {
 	unsigned char digest[SHA256_SIZE];
 

@@ -41,8 +41,7 @@ seek_first(struct store_cursor *cursor, const struct store_key *from, bool backw
 	else if (start == NULL && cursor->prefix.len > 0)
 		start = &cursor->prefix;
 	if (start == NULL)
-		return mdb_cursor_get(cursor->cursor, &k, &v,
-		    backward ? MDB_LAST : MDB_FIRST);
+		return mdb_cursor_get(cursor->cursor, &k, &v, backward ? MDB_LAST : MDB_FIRST);
 	k = (MDB_val){ start->len, (void *)(uintptr_t)start->bytes };
 	rc = stored_row_check_position(mdb_cursor_txn(cursor->cursor), &cursor->store->env,
 	    cursor->table, &k);
@@ -57,15 +56,14 @@ seek_first(struct store_cursor *cursor, const struct store_key *from, bool backw
 }
 
 enum err
-store_cursor_open(struct store_txn *txn, enum store_table table,
-    const struct store_key *prefix, const struct store_key *from, bool backward,
-    struct store_cursor **ret_cursor, struct diag *diag)
+store_cursor_open(struct store_txn *txn, enum store_table table, const struct store_key *prefix,
+    const struct store_key *from, bool backward, struct store_cursor **ret_cursor,
+    struct diag *diag)
 {
 	struct store_cursor *cursor;
 	int rc;
 
-	if ((prefix != NULL && prefix->bad) ||
-	    (from != NULL && (from->bad || from->len == 0)))
+	if ((prefix != NULL && prefix->bad) || (from != NULL && (from->bad || from->len == 0)))
 		return err_set(diag, ERR_LIMIT, "a key of table %s is too long",
 		    store_table_name(table));
 	cursor = mem_zalloc(sizeof(*cursor));
@@ -74,8 +72,7 @@ store_cursor_open(struct store_txn *txn, enum store_table table,
 	if (prefix != NULL)
 		cursor->prefix = *prefix;
 	cursor->step = backward ? MDB_PREV : MDB_NEXT;
-	rc = mdb_cursor_open(txn->txn, txn->store->env.tables[table],
-	    &cursor->cursor);
+	rc = mdb_cursor_open(txn->txn, txn->store->env.tables[table], &cursor->cursor);
 	if (rc == 0) {
 		rc = seek_first(cursor, from, backward);
 		cursor->started = rc == 0;
@@ -90,8 +87,8 @@ store_cursor_open(struct store_txn *txn, enum store_table table,
 }
 
 enum err
-store_cursor_next(struct store_cursor *cursor, struct str *ret_key,
-    struct str *ret_value, struct diag *diag)
+store_cursor_next(struct store_cursor *cursor, struct str *ret_key, struct str *ret_value,
+    struct diag *diag)
 {
 	MDB_val k, v;
 	int rc = MDB_NOTFOUND;
@@ -102,8 +99,9 @@ store_cursor_next(struct store_cursor *cursor, struct str *ret_key,
 	cursor->started = false;
 	if (rc == 0)
 		rc = stored_row_verify(cursor->table, &k, &v);
-	if (rc == 0 && (k.mv_size < cursor->prefix.len ||
-	    memcmp(k.mv_data, cursor->prefix.bytes, cursor->prefix.len) != 0))
+	if (rc == 0 &&
+	    (k.mv_size < cursor->prefix.len ||
+		memcmp(k.mv_data, cursor->prefix.bytes, cursor->prefix.len) != 0))
 		rc = MDB_NOTFOUND;
 	if (rc == MDB_NOTFOUND) {
 		cursor->ended = true;

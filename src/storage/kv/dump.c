@@ -35,14 +35,11 @@ store_verify(struct store_txn *txn, struct diag *diag)
 		struct store_cursor *cursor;
 		struct str key, value;
 
-		e = store_cursor_open(txn, (enum store_table)i, NULL, NULL,
-		    false, &cursor, diag);
+		e = store_cursor_open(txn, (enum store_table)i, NULL, NULL, false, &cursor, diag);
 		if (e != OK)
 			break;
-		while ((e = store_cursor_next(cursor, &key, &value, diag)) ==
-		    OK)
-			stamp_add(&found, (enum store_table)i, key, value,
-			    &scratch);
+		while ((e = store_cursor_next(cursor, &key, &value, diag)) == OK)
+			stamp_add(&found, (enum store_table)i, key, value, &scratch);
 		store_cursor_close(cursor);
 		if (e == ERR_NOTFOUND)
 			e = OK;
@@ -53,10 +50,9 @@ store_verify(struct store_txn *txn, struct diag *diag)
 	if (found.rows != stamp->rows || found.bytes != stamp->bytes ||
 	    memcmp(found.hash, stamp->hash, SHA256_SIZE) != 0)
 		return err_set(diag, ERR_CORRUPT,
-		    "the rows of the state (%llu) do not match their stamp "
-		    "(%llu rows) at index %llu",
-		    (unsigned long long)found.rows,
-		    (unsigned long long)stamp->rows,
+		    "the rows of the state (%llu) do not match their stamp (%llu rows) at index "
+		    "%llu",
+		    (unsigned long long)found.rows, (unsigned long long)stamp->rows,
 		    (unsigned long long)stamp->index);
 	if (diag != NULL)
 		*diag = (struct diag){ 0 };
@@ -66,8 +62,7 @@ store_verify(struct store_txn *txn, struct diag *diag)
 /* Dump */
 
 static enum err
-dump_table(struct store_txn *txn, enum store_table table, struct buf *out,
-    struct diag *diag)
+dump_table(struct store_txn *txn, enum store_table table, struct buf *out, struct diag *diag)
 {
 	const char *name = store_table_name(table);
 	struct store_cursor *cursor;
@@ -118,15 +113,12 @@ store_dump(struct store_txn *txn, struct buf *out, struct diag *diag)
 }
 
 enum err
-store_dump_stamp(struct str dump, struct store_stamp *ret_stamp,
-    struct diag *diag)
+store_dump_stamp(struct str dump, struct store_stamp *ret_stamp, struct diag *diag)
 {
-	if (dump.len < DUMP_HEADER + SHA256_SIZE ||
-	    !str_starts_with(dump, DUMP_MAGIC))
-		return err_set(diag, ERR_CORRUPT,
-		    "not a state dump: invalid header in %zu bytes", dump.len);
-	return stamp_decode(str_from(dump.p + DUMP_MAGIC.len, STAMP_SIZE),
-	    ret_stamp, diag);
+	if (dump.len < DUMP_HEADER + SHA256_SIZE || !str_starts_with(dump, DUMP_MAGIC))
+		return err_set(diag, ERR_CORRUPT, "not a state dump: invalid header in %zu bytes",
+		    dump.len);
+	return stamp_decode(str_from(dump.p + DUMP_MAGIC.len, STAMP_SIZE), ret_stamp, diag);
 }
 
 /* Restore */
@@ -147,12 +139,11 @@ loader_init(struct loader *loader, struct str dump, struct diag *diag)
 	uint32_t n = bytes_get_u32(head + DUMP_HEADER - 4);
 
 	if (n != DUMP_TABLES)
-		return err_set(diag, ERR_VERSION, "a dump has %u tables, but "
-		    "this version supports %d: another version wrote it",
+		return err_set(diag, ERR_VERSION,
+		    "a dump has %u tables, but this version supports %d: another version wrote it",
 		    (unsigned)n, DUMP_TABLES);
 	*loader = (struct loader){
-		.rest = str_from(dump.p + DUMP_HEADER,
-		    dump.len - DUMP_HEADER - SHA256_SIZE),
+		.rest = str_from(dump.p + DUMP_HEADER, dump.len - DUMP_HEADER - SHA256_SIZE),
 	};
 	return OK;
 }
@@ -160,8 +151,7 @@ loader_init(struct loader *loader, struct str dump, struct diag *diag)
 static enum err
 truncated_error(struct diag *diag)
 {
-	return err_set(diag, ERR_CORRUPT,
-	    "the state dump is truncated inside a table");
+	return err_set(diag, ERR_CORRUPT, "the state dump is truncated inside a table");
 }
 
 static bool
@@ -188,10 +178,8 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 	if (!consume(&loader->rest, (size_t)(p[0] << 8 | p[1]), &key) ||
 	    !consume(&loader->rest, bytes_get_u32(p + 2), &value))
 		return truncated_error(diag);
-	if (key.len == 0 || key.len > STORE_KEY_MAX ||
-	    value.len > STORE_VALUE_MAX)
-		return err_set(diag, ERR_CORRUPT,
-		    "the state dump has an oversized row in table %s",
+	if (key.len == 0 || key.len > STORE_KEY_MAX || value.len > STORE_VALUE_MAX)
+		return err_set(diag, ERR_CORRUPT, "the state dump has an oversized row in table %s",
 		    store_table_name(table));
 	stamp_add(&loader->stamp, table, key, value, &loader->scratch);
 	if (loader->txn == NULL)
@@ -200,8 +188,7 @@ load_row(struct loader *loader, enum store_table table, struct diag *diag)
 	v = (MDB_val){ value.len, (void *)(uintptr_t)value.p };
 	rc = stored_row_put(loader->txn, loader->env, table, k, v, MDB_APPEND);
 	if (rc == MDB_KEYEXIST)
-		return err_set(diag, ERR_CORRUPT,
-		    "the state dump has unsorted rows in table %s",
+		return err_set(diag, ERR_CORRUPT, "the state dump has unsorted rows in table %s",
 		    store_table_name(table));
 	return rc == 0 ? OK : store_failed(diag, "restore", rc);
 }
@@ -219,8 +206,8 @@ load_table(struct loader *loader, enum store_table table, struct diag *diag)
 		return truncated_error(diag);
 	if (!str_eq_c(name, store_table_name(table)))
 		return err_set(diag, ERR_VERSION,
-		    "the state dump has table \"" STR_FMT "\" instead of \"%s\"",
-		    STR_ARG(name), store_table_name(table));
+		    "the state dump has table \"" STR_FMT "\" instead of \"%s\"", STR_ARG(name),
+		    store_table_name(table));
 	rows = bytes_get_u64((const unsigned char *)count.p);
 	for (uint64_t i = 0; e == OK && i < rows; i++)
 		e = load_row(loader, table, diag);
@@ -228,8 +215,7 @@ load_table(struct loader *loader, enum store_table table, struct diag *diag)
 }
 
 static enum err
-load_rows(struct loader *loader, const struct store_stamp *stamp,
-    struct diag *diag)
+load_rows(struct loader *loader, const struct store_stamp *stamp, struct diag *diag)
 {
 	enum err e = OK;
 
@@ -251,8 +237,8 @@ load_rows(struct loader *loader, const struct store_stamp *stamp,
 
 /* Loads the dump into a new LMDB environment beside the current one and syncs it. */
 static enum err
-build_new_env(struct store *store, struct loader *loader,
-    const struct store_stamp *stamp, struct diag *diag)
+build_new_env(struct store *store, struct loader *loader, const struct store_stamp *stamp,
+    struct diag *diag)
 {
 	struct store_options options = store->options;
 	struct store_env env = { 0 };
@@ -339,8 +325,7 @@ store_restore(struct store *store, struct str dump, struct diag *diag)
 		return e;
 	sha256_bytes(dump.p, dump.len - SHA256_SIZE, digest);
 	if (memcmp(digest, dump.p + dump.len - SHA256_SIZE, SHA256_SIZE) != 0)
-		return err_set(diag, ERR_CORRUPT,
-		    "the state dump does not match its digest");
+		return err_set(diag, ERR_CORRUPT, "the state dump does not match its digest");
 	e = loader_init(&loader, dump, diag);
 	if (e != OK)
 		return e;

@@ -52,8 +52,7 @@ freelist_defragment(struct store_txn *txn, struct diag *diag)
 	store->pages.n_commits = 0;
 	mdb_env_info(store->env.env, &info);
 	mdb_env_stat(store->env.env, &stat);
-	run = run_next(&store->pages, info.me_last_pgno + 1,
-	    store->map_bytes / stat.ms_psize);
+	run = run_next(&store->pages, info.me_last_pgno + 1, store->map_bytes / stat.ms_psize);
 	if (run == 0)
 		return OK;
 	value.mv_size = (size_t)run * stat.ms_psize - PAGE_HEAD;

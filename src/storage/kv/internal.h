@@ -67,9 +67,8 @@ enum err store_read_failed(const struct store *store, enum store_table table, in
     struct diag *diag);
 
 /* Opens the environment at `path` and creates any missing tables. */
-MUST_CHECK enum err env_open(const char *path,
-    const struct store_options *options, struct store_env *ret_env,
-    struct diag *diag);
+MUST_CHECK enum err env_open(const char *path, const struct store_options *options,
+    struct store_env *ret_env, struct diag *diag);
 
 /* Extends the file of a map that has grown. */
 void store_extend_file(struct store *store);
@@ -83,12 +82,11 @@ void views_pause(struct store *store);
 /* Allows new views again. */
 void views_resume(struct store *store);
 
-
 /* Appends the encoded stamp to `out`. */
 void stamp_encode(const struct store_stamp *stamp, struct buf *out);
 /* Decodes a stamp. Returns ERR_VERSION or ERR_CORRUPT. */
-MUST_CHECK enum err stamp_decode(struct str bytes,
-    struct store_stamp *ret_stamp, struct diag *diag);
+MUST_CHECK enum err stamp_decode(struct str bytes, struct store_stamp *ret_stamp,
+    struct diag *diag);
 /* Stores the stamp in the table `meta`. */
 MUST_CHECK enum err stamp_write(MDB_txn *txn, const struct store_env *env,
     const struct store_stamp *stamp, struct diag *diag);
@@ -97,23 +95,23 @@ MUST_CHECK enum err stamp_write(MDB_txn *txn, const struct store_env *env,
 MUST_CHECK enum err freelist_defragment(struct store_txn *txn, struct diag *diag);
 
 /* Adds a row to the stamp's hash, row count and size. */
-void stamp_add(struct store_stamp *stamp, enum store_table table,
-    struct str key, struct str value, struct buf *scratch);
+void stamp_add(struct store_stamp *stamp, enum store_table table, struct str key, struct str value,
+    struct buf *scratch);
 
 /* Subtracts a row from the stamp's hash, row count and size. */
-void stamp_remove(struct store_stamp *stamp, enum store_table table,
-    struct str key, struct str value, struct buf *scratch);
+void stamp_remove(struct store_stamp *stamp, enum store_table table, struct str key,
+    struct str value, struct buf *scratch);
 
 /* stored_row.c. These functions return LMDB result codes, with MDB_CORRUPTED for a
  * damaged row. */
 
 /* Writes a row with its checksum. `flags` are those of mdb_put(). */
-int stored_row_put(MDB_txn *txn, const struct store_env *env, enum store_table table,
-    MDB_val key, MDB_val value, unsigned flags);
+int stored_row_put(MDB_txn *txn, const struct store_env *env, enum store_table table, MDB_val key,
+    MDB_val value, unsigned flags);
 
 /* Gets a verified value without its checksum, or verifies that there is none. */
-int stored_row_get(MDB_txn *txn, const struct store_env *env, enum store_table table,
-    MDB_val key, MDB_val *ret_value);
+int stored_row_get(MDB_txn *txn, const struct store_env *env, enum store_table table, MDB_val key,
+    MDB_val *ret_value);
 
 /* Verifies a row that a cursor returned, and removes the checksum from `value`. */
 int stored_row_verify(enum store_table table, const MDB_val *key, MDB_val *value);

@@ -43,11 +43,10 @@ store_table_name(enum store_table table)
 enum err
 store_failed(struct diag *diag, const char *action, int rc)
 {
-	bool damaged = rc == MDB_INVALID || rc == MDB_CORRUPTED ||
-	    rc == MDB_PAGE_NOTFOUND;
+	bool damaged = rc == MDB_INVALID || rc == MDB_CORRUPTED || rc == MDB_PAGE_NOTFOUND;
 
-	return err_set(diag, damaged ? ERR_CORRUPT : ERR_IO,
-	    "store: cannot %s: %s", action, mdb_strerror(rc));
+	return err_set(diag, damaged ? ERR_CORRUPT : ERR_IO, "store: cannot %s: %s", action,
+	    mdb_strerror(rc));
 }
 
 enum err
@@ -114,8 +113,7 @@ env_tables(struct store_env *env, struct diag *diag)
 	if (rc != 0)
 		return store_failed(diag, "begin", rc);
 	for (int i = 0; rc == 0 && i < STORE__COUNT; i++)
-		rc = mdb_dbi_open(txn, table_names[i], MDB_CREATE,
-		    &env->tables[i]);
+		rc = mdb_dbi_open(txn, table_names[i], MDB_CREATE, &env->tables[i]);
 	e = rc == 0 ? env_stamp(txn, env, diag) : OK;
 	if (rc == 0 && e == OK)
 		rc = sum_table(txn, env, STORE_DEDUP, &env->dedup.committed);
@@ -145,15 +143,14 @@ env_allocate(MDB_env *env, uint64_t map_bytes, struct diag *diag)
 	if (rc == 0 && fsync(fd) != 0)
 		rc = errno;
 	if (rc != 0)
-		return err_set(diag, ERR_IO,
-		    "store: cannot allocate %llu bytes for the map: %s",
+		return err_set(diag, ERR_IO, "store: cannot allocate %llu bytes for the map: %s",
 		    (unsigned long long)map_bytes, strerror(rc));
 	return OK;
 }
 
 enum err
-env_open(const char *path, const struct store_options *options,
-    struct store_env *ret_env, struct diag *diag)
+env_open(const char *path, const struct store_options *options, struct store_env *ret_env,
+    struct diag *diag)
 {
 	/* Readahead fills the page cache with large folios, which the kernel marks
 	 * dirty as a whole when one of their pages is written. LMDB 0.9 ignores
@@ -171,8 +168,8 @@ env_open(const char *path, const struct store_options *options,
 		return store_failed(diag, "begin", rc);
 	rc = mdb_env_set_maxdbs(env.env, STORE__COUNT);
 	if (rc == 0)
-		rc = mdb_env_set_mapsize(env.env, MAX(options->map_bytes,
-		    options->growable ? ADDRESS_SPACE : 0));
+		rc = mdb_env_set_mapsize(env.env,
+		    MAX(options->map_bytes, options->growable ? ADDRESS_SPACE : 0));
 	if (rc == 0)
 		rc = mdb_env_open(env.env, path, flags, 0600);
 	if (rc != 0)
@@ -220,26 +217,23 @@ acquire_lock(struct store *store, struct diag *diag)
 	if (store->lock_fd < 0)
 		e = err_errno(diag, path);
 	else if (flock(store->lock_fd, LOCK_EX | LOCK_NB) != 0)
-		e = err_set(diag, ERR_EXISTS, "%s is in use by another process",
-		    store->dir);
+		e = err_set(diag, ERR_EXISTS, "%s is in use by another process", store->dir);
 	mem_free(path);
 	return e;
 }
 
 enum err
-store_open(const char *dir, const struct store_options *options,
-    struct store **ret_store, struct diag *diag)
+store_open(const char *dir, const struct store_options *options, struct store **ret_store,
+    struct diag *diag)
 {
 	struct store *store = mem_zalloc(sizeof(*store));
 	MDB_envinfo info;
 	enum err e;
 
-	store->options = options == NULL ? (struct store_options){ 0 } :
-	    *options;
+	store->options = options == NULL ? (struct store_options){ 0 } : *options;
 	if (store->options.map_bytes == 0)
 		store->options.map_bytes = STORE_MAP_DEFAULT;
-	store->options.map_bytes = MAX(store->options.map_bytes,
-	    (uint64_t)STORE_MAP_MIN);
+	store->options.map_bytes = MAX(store->options.map_bytes, (uint64_t)STORE_MAP_MIN);
 	store->lock_fd = -1;
 	store->dir = mem_strdup(dir);
 	store->db = path_join(dir, "db");
@@ -319,8 +313,8 @@ txn_begin_lmdb(struct store_txn *txn)
 	pthread_mutex_lock(&store->mutex);
 	rc = mdb_txn_begin(store->env.env, NULL, MDB_RDONLY, &txn->txn);
 	if (rc == 0)
-		txn->dedup = mdb_txn_id(txn->txn) == sums->pending_id ?
-		    sums->pending : sums->committed;
+		txn->dedup = mdb_txn_id(txn->txn) == sums->pending_id ? sums->pending :
+									sums->committed;
 	pthread_mutex_unlock(&store->mutex);
 	return rc;
 }
@@ -348,8 +342,7 @@ txn_commit_lmdb(struct store_txn *txn)
 }
 
 static enum err
-txn_begin(struct store *store, bool write, struct store_txn **ret_txn,
-    struct diag *diag)
+txn_begin(struct store *store, bool write, struct store_txn **ret_txn, struct diag *diag)
 {
 	MDB_val key = { 5, (void *)(uintptr_t) "stamp" }, value;
 	struct store_txn *txn = mem_zalloc(sizeof(*txn));
@@ -367,8 +360,7 @@ txn_begin(struct store *store, bool write, struct store_txn **ret_txn,
 	if (rc != 0)
 		e = store_read_failed(store, STORE_META, rc, diag);
 	else
-		e = stamp_decode(str_from(value.mv_data, value.mv_size),
-		    &txn->stamp, diag);
+		e = stamp_decode(str_from(value.mv_data, value.mv_size), &txn->stamp, diag);
 	if (e != OK) {
 		mdb_txn_abort(txn->txn);
 		mem_free(txn);
@@ -418,8 +410,7 @@ store_begin(struct store *store, struct store_txn **ret_txn, struct diag *diag)
 	views_pause(store);
 	e = txn_begin(store, true, ret_txn, diag);
 	if (e == OK)
-		e = store_commit(*ret_txn, (*ret_txn)->stamp.index,
-		    (*ret_txn)->stamp.term, diag);
+		e = store_commit(*ret_txn, (*ret_txn)->stamp.index, (*ret_txn)->stamp.term, diag);
 	views_resume(store);
 	return e == OK ? txn_begin(store, true, ret_txn, diag) : e;
 }
@@ -432,8 +423,7 @@ txn_free(struct store_txn *txn)
 }
 
 enum err
-store_commit(struct store_txn *txn, uint64_t index, uint64_t term,
-    struct diag *diag)
+store_commit(struct store_txn *txn, uint64_t index, uint64_t term, struct diag *diag)
 {
 	enum err e;
 	int rc;
@@ -488,8 +478,8 @@ store_view(struct store *store, struct store_txn **ret_view, struct diag *diag)
 	pthread_mutex_unlock(&store->mutex);
 	if (full) {
 		limit_reached(LIMIT_ID_VIEWS);
-		return err_set(diag, ERR_BUSY,
-		    "store: more than %d concurrent views", STORE_VIEWS_MAX);
+		return err_set(diag, ERR_BUSY, "store: more than %d concurrent views",
+		    STORE_VIEWS_MAX);
 	}
 	e = txn_begin(store, false, ret_view, diag);
 	if (e != OK)
@@ -527,7 +517,8 @@ store_file_bytes(const struct store *store)
 	struct stat st;
 
 	return mdb_env_get_fd(store->env.env, &fd) == 0 && fstat(fd, &st) == 0 ?
-	    (uint64_t)st.st_size : 0;
+	    (uint64_t)st.st_size :
+	    0;
 }
 
 /* On a tight disk, the Raft log needs the space more than unused pages do. */
@@ -576,8 +567,8 @@ static enum err
 bad_key(enum store_table table, struct diag *diag)
 {
 	return err_set(diag, ERR_LIMIT,
-	    "a key of table %s is longer than %d bytes or contains a NUL",
-	    table_names[table], STORE_KEY_MAX);
+	    "a key of table %s is longer than %d bytes or contains a NUL", table_names[table],
+	    STORE_KEY_MAX);
 }
 
 static MDB_val
@@ -593,8 +584,7 @@ key_str(const struct store_key *key)
 }
 
 static void
-account_add(struct store_txn *txn, enum store_table table, struct str key,
-    struct str value)
+account_add(struct store_txn *txn, enum store_table table, struct str key, struct str value)
 {
 	stamp_add(&txn->stamp, table, key, value, &txn->scratch);
 	if (table == STORE_DEDUP)
@@ -602,8 +592,7 @@ account_add(struct store_txn *txn, enum store_table table, struct str key,
 }
 
 static void
-account_remove(struct store_txn *txn, enum store_table table, struct str key,
-    struct str value)
+account_remove(struct store_txn *txn, enum store_table table, struct str key, struct str value)
 {
 	stamp_remove(&txn->stamp, table, key, value, &txn->scratch);
 	if (table == STORE_DEDUP)
@@ -611,8 +600,8 @@ account_remove(struct store_txn *txn, enum store_table table, struct str key,
 }
 
 enum err
-store_get(struct store_txn *txn, enum store_table table,
-    const struct store_key *key, struct str *ret_value, struct diag *diag)
+store_get(struct store_txn *txn, enum store_table table, const struct store_key *key,
+    struct str *ret_value, struct diag *diag)
 {
 	MDB_val k = key_val(key), v;
 	int rc;
@@ -621,8 +610,7 @@ store_get(struct store_txn *txn, enum store_table table,
 		return bad_key(table, diag);
 	rc = stored_row_get(txn->txn, &txn->store->env, table, k, &v);
 	if (rc == MDB_NOTFOUND)
-		return err_set(diag, ERR_NOTFOUND, "no such row in table %s",
-		    table_names[table]);
+		return err_set(diag, ERR_NOTFOUND, "no such row in table %s", table_names[table]);
 	if (rc != 0)
 		return store_read_failed(txn->store, table, rc, diag);
 	*ret_value = str_from(v.mv_data, v.mv_size);
@@ -630,8 +618,8 @@ store_get(struct store_txn *txn, enum store_table table,
 }
 
 enum err
-store_put(struct store_txn *txn, enum store_table table,
-    const struct store_key *key, struct str value, struct diag *diag)
+store_put(struct store_txn *txn, enum store_table table, const struct store_key *key,
+    struct str value, struct diag *diag)
 {
 	MDB_val k = key_val(key), v = { value.len, (void *)(uintptr_t)value.p };
 	struct str old;
@@ -640,8 +628,7 @@ store_put(struct store_txn *txn, enum store_table table,
 
 	assert(txn->write && table != STORE_META);
 	if (value.len > STORE_VALUE_MAX)
-		return err_set(diag, ERR_LIMIT,
-		    "a row of table %s has %zu bytes; the limit is %d",
+		return err_set(diag, ERR_LIMIT, "a row of table %s has %zu bytes; the limit is %d",
 		    table_names[table], value.len, STORE_VALUE_MAX);
 	e = store_get(txn, table, key, &old, NULL);
 	if (e == OK)
@@ -658,8 +645,8 @@ store_put(struct store_txn *txn, enum store_table table,
 }
 
 enum err
-store_delete(struct store_txn *txn, enum store_table table,
-    const struct store_key *key, struct diag *diag)
+store_delete(struct store_txn *txn, enum store_table table, const struct store_key *key,
+    struct diag *diag)
 {
 	MDB_val k = key_val(key);
 	struct str old;
@@ -676,8 +663,7 @@ store_delete(struct store_txn *txn, enum store_table table,
 }
 
 enum err
-store_count(struct store_txn *txn, enum store_table table, uint64_t *ret_rows,
-    struct diag *diag)
+store_count(struct store_txn *txn, enum store_table table, uint64_t *ret_rows, struct diag *diag)
 {
 	MDB_stat stat;
 	int rc;

@@ -18,13 +18,12 @@ checksum(enum store_table table, const MDB_val *key, const MDB_val *value)
 	uLong crc = crc32_z((uLong)table, key->mv_data, key->mv_size);
 
 	/* A null pointer would reset the sum. */
-	return (uint32_t)(value->mv_size == 0 ? crc :
-	    crc32_z(crc, value->mv_data, value->mv_size));
+	return (uint32_t)(value->mv_size == 0 ? crc : crc32_z(crc, value->mv_data, value->mv_size));
 }
 
 int
-stored_row_put(MDB_txn *txn, const struct store_env *env, enum store_table table,
-    MDB_val key, MDB_val value, unsigned flags)
+stored_row_put(MDB_txn *txn, const struct store_env *env, enum store_table table, MDB_val key,
+    MDB_val value, unsigned flags)
 {
 	uint32_t crc = checksum(table, &key, &value);
 	MDB_val room = { value.mv_size + CHECKSUM_SIZE, NULL };
@@ -48,21 +47,23 @@ stored_row_verify(enum store_table table, const MDB_val *key, MDB_val *value)
 		return MDB_CORRUPTED;
 	value->mv_size -= CHECKSUM_SIZE;
 	return bytes_get_u32((const unsigned char *)value->mv_data + value->mv_size) ==
-	    checksum(table, key, value) ? 0 : MDB_CORRUPTED;
+		checksum(table, key, value) ?
+	    0 :
+	    MDB_CORRUPTED;
 }
 
 /* Moves the cursor, and checks that a row there is intact and on the given side of `key`. */
 static int
-check_neighbor(MDB_cursor *cursor, enum store_table table, MDB_cursor_op op,
-    const MDB_val *key, bool below)
+check_neighbor(MDB_cursor *cursor, enum store_table table, MDB_cursor_op op, const MDB_val *key,
+    bool below)
 {
 	MDB_val k = *key, v;
 	int rc = mdb_cursor_get(cursor, &k, &v, op);
 
 	if (rc == 0)
 		rc = stored_row_verify(table, &k, &v);
-	if (rc == 0 && (mdb_cmp(mdb_cursor_txn(cursor), mdb_cursor_dbi(cursor), &k, key) < 0) !=
-	    below)
+	if (rc == 0 &&
+	    (mdb_cmp(mdb_cursor_txn(cursor), mdb_cursor_dbi(cursor), &k, key) < 0) != below)
 		rc = MDB_CORRUPTED;
 	return rc;
 }
@@ -85,8 +86,8 @@ stored_row_check_position(MDB_txn *txn, const struct store_env *env, enum store_
 }
 
 int
-stored_row_get(MDB_txn *txn, const struct store_env *env, enum store_table table,
-    MDB_val key, MDB_val *ret_value)
+stored_row_get(MDB_txn *txn, const struct store_env *env, enum store_table table, MDB_val key,
+    MDB_val *ret_value)
 {
 	int rc = mdb_get(txn, env->tables[table], &key, ret_value);
 

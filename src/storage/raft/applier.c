@@ -61,14 +61,12 @@ struct applier_view {
 };
 
 static void
-fail(struct applier *applier, const char *action, uint64_t index,
-    const struct diag *diag)
+fail(struct applier *applier, const char *action, uint64_t index, const struct diag *diag)
 {
 	char message[DIAG_TEXT_MAX + 128], text[DIAG_TEXT_MAX];
 
 	diag_format(diag, text, sizeof(text));
-	snprintf(message, sizeof(message), "%s %" PRIu64 " failed: %s", action,
-	    index, text);
+	snprintf(message, sizeof(message), "%s %" PRIu64 " failed: %s", action, index, text);
 	applier->ops->die(message, applier->owner);
 }
 
@@ -81,25 +79,22 @@ job_run(struct applier *applier, struct job *job)
 
 	switch (job->kind) {
 	case JOB_ENTRY:
-		e = applier->ops->apply(job->index, job->term, job->bytes,
-		    job->len, &job->results, &diag, applier->owner);
+		e = applier->ops->apply(job->index, job->term, job->bytes, job->len, &job->results,
+		    &diag, applier->owner);
 		if (e != OK)
 			fail(applier, "applying entry", job->index, &diag);
 		break;
 	case JOB_RESTORE:
-		e = applier->ops->restore(job->bytes + job->offset, job->len,
-		    &diag, applier->owner);
+		e = applier->ops->restore(job->bytes + job->offset, job->len, &diag,
+		    applier->owner);
 		if (e != OK)
-			fail(applier, "restoring the snapshot of entry",
-			    job->index, &diag);
+			fail(applier, "restoring the snapshot of entry", job->index, &diag);
 		break;
 	case JOB_VIEW:
 		pthread_mutex_lock(&job->view->lock);
-		e = applier->ops->snapshot_open(&job->view->view, &diag,
-		    applier->owner);
+		e = applier->ops->snapshot_open(&job->view->view, &diag, applier->owner);
 		if (e != OK)
-			fail(applier, "opening a view at job", applier->n_done,
-			    &diag);
+			fail(applier, "opening a view at job", applier->n_done, &diag);
 		job->view->is_open = true;
 		pthread_cond_signal(&job->view->opened);
 		pthread_mutex_unlock(&job->view->lock);
@@ -122,8 +117,7 @@ job_done(void *data)
 	case JOB_ENTRY:
 		applier->backlog -= job->len;
 		mem_free(job->bytes);
-		applier->events.on_applied(job->index, job->term, job->results,
-		    applier->data);
+		applier->events.on_applied(job->index, job->term, job->results, applier->data);
 		break;
 	case JOB_RESTORE:
 		raft_free(job->bytes);
@@ -184,8 +178,7 @@ next_ns(const struct applier *applier, const struct idle_state *idle)
 	if (applier->n_entries > 0)
 		return idle->applied_ns + LAZY_COMMIT_NS;
 	if (idle->needs_sync)
-		return idle->applied_ns +
-		    (idle->idle_reported ? SYNC_DELAY_NS : IDLE_NS);
+		return idle->applied_ns + (idle->idle_reported ? SYNC_DELAY_NS : IDLE_NS);
 	return INT64_MAX;
 }
 
@@ -196,14 +189,12 @@ job_wait(struct applier *applier, const struct idle_state *idle)
 	int64_t deadline;
 
 	while ((deadline = next_ns(applier, idle)) > clock_mono_ns()) {
-		struct timespec until = { deadline / NS_PER_S,
-			deadline % NS_PER_S };
+		struct timespec until = { deadline / NS_PER_S, deadline % NS_PER_S };
 
 		if (deadline == INT64_MAX)
 			pthread_cond_wait(&applier->wake, &applier->lock);
 		else
-			pthread_cond_timedwait(&applier->wake, &applier->lock,
-			    &until);
+			pthread_cond_timedwait(&applier->wake, &applier->lock, &until);
 	}
 	return applier->first != NULL;
 }
@@ -217,8 +208,7 @@ job_dequeue(struct applier *applier)
 	if (applier->first == NULL)
 		applier->last = &applier->first;
 	job->next = NULL;
-	*(job->kind == JOB_ENTRY ? &applier->n_entries :
-	    &applier->n_urgent) -= 1;
+	*(job->kind == JOB_ENTRY ? &applier->n_entries : &applier->n_urgent) -= 1;
 	return job;
 }
 
@@ -273,8 +263,9 @@ entries_run(struct applier *applier, struct job *job, struct idle_state *idle)
 	}
 	if (applier->ops->commit(&diag, applier->owner) != OK)
 		fail(applier, "committing entry", last->index, &diag);
-	*idle = (struct idle_state){ .needs_sync = true, .index = last->index,
-		.applied_ns = clock_mono_ns() };
+	*idle = (struct idle_state){
+		.needs_sync = true, .index = last->index, .applied_ns = clock_mono_ns()
+	};
 }
 
 static void *
@@ -323,8 +314,7 @@ job_queue(struct job *job)
 	pthread_mutex_lock(&applier->lock);
 	*applier->last = job;
 	applier->last = &job->next;
-	*(job->kind == JOB_ENTRY ? &applier->n_entries :
-	    &applier->n_urgent) += 1;
+	*(job->kind == JOB_ENTRY ? &applier->n_entries : &applier->n_urgent) += 1;
 	pthread_cond_signal(&applier->wake);
 	pthread_mutex_unlock(&applier->lock);
 }
@@ -366,8 +356,7 @@ applier_new(uv_loop_t *loop, const struct cluster_ops *ops, void *owner,
 }
 
 void
-applier_entry(struct applier *applier, uint64_t index, uint64_t term,
-    const void *bytes, size_t len)
+applier_entry(struct applier *applier, uint64_t index, uint64_t term, const void *bytes, size_t len)
 {
 	struct job *job = job_new(applier, JOB_ENTRY);
 
@@ -381,8 +370,7 @@ applier_entry(struct applier *applier, uint64_t index, uint64_t term,
 }
 
 void
-applier_restore(struct applier *applier, uint64_t index, void *bytes,
-    size_t offset, size_t len)
+applier_restore(struct applier *applier, uint64_t index, void *bytes, size_t offset, size_t len)
 {
 	struct job *job = job_new(applier, JOB_RESTORE);
 
@@ -428,8 +416,7 @@ applier_dump(struct applier_view *view, struct buf *bytes, struct diag *diag)
 		pthread_cond_wait(&view->opened, &view->lock);
 	pthread_mutex_unlock(&view->lock);
 	view->dumped = true;
-	return applier->ops->snapshot_dump(view->view, bytes, diag,
-	    applier->owner);
+	return applier->ops->snapshot_dump(view->view, bytes, diag, applier->owner);
 }
 
 void

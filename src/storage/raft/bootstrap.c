@@ -25,53 +25,48 @@ peer_cmp(const void *a, const void *b)
 }
 
 static enum err
-check_peers(uint64_t id, const struct cluster_peer peers[], size_t n_peers,
-    struct diag *diag)
+check_peers(uint64_t id, const struct cluster_peer peers[], size_t n_peers, struct diag *diag)
 {
 	struct net_address address;
 	bool found = false;
 	enum err e;
 
 	if (n_peers == 0 || n_peers > CLUSTER_MEMBERS_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "a cluster has 1 to %d members, not %zu",
+		return err_set(diag, ERR_INVAL, "a cluster has 1 to %d members, not %zu",
 		    CLUSTER_MEMBERS_MAX, n_peers);
 	for (size_t i = 0; i < n_peers; i++) {
 		e = net_address_parse_remote(peers[i].address, &address, diag);
 		if (e != OK)
 			return e;
 		if (peers[i].id == 0)
-			return err_set(diag, ERR_INVAL,
-			    "a member id must be above 0");
+			return err_set(diag, ERR_INVAL, "a member id must be above 0");
 		if (i != 0 && peers[i].id == peers[i - 1].id)
-			return err_set(diag, ERR_INVAL,
-			    "member %" PRIu64 " is listed twice", peers[i].id);
+			return err_set(diag, ERR_INVAL, "member %" PRIu64 " is listed twice",
+			    peers[i].id);
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(peers[i].address, peers[k].address) == 0)
-				return err_set(diag, ERR_INVAL,
-				    "two members have the address %s",
+				return err_set(diag, ERR_INVAL, "two members have the address %s",
 				    peers[i].address);
 		found = found || peers[i].id == id;
 	}
 	if (!found)
-		return err_set(diag, ERR_INVAL, "member %" PRIu64
-		    " is not among the members of the cluster", id);
+		return err_set(diag, ERR_INVAL,
+		    "member %" PRIu64 " is not among the members of the cluster", id);
 	return OK;
 }
 
 /* Derives the cluster id from the name and members, so that all members compute
  * the same one. */
 static void
-make_cluster_id(const char *name, const struct cluster_peer peers[],
-    size_t n_peers, unsigned char out[CLUSTER_ID_SIZE])
+make_cluster_id(const char *name, const struct cluster_peer peers[], size_t n_peers,
+    unsigned char out[CLUSTER_ID_SIZE])
 {
 	unsigned char hash[SHA256_SIZE];
 	struct buf buf = { 0 };
 
 	buf_printf(&buf, "regent cluster %s\n", name);
 	for (size_t i = 0; i < n_peers; i++)
-		buf_printf(&buf, "%" PRIu64 " %s\n", peers[i].id,
-		    peers[i].address);
+		buf_printf(&buf, "%" PRIu64 " %s\n", peers[i].id, peers[i].address);
 	sha256_bytes(buf.data, buf.len, hash);
 	memcpy(out, hash, CLUSTER_ID_SIZE);
 	buf_fini(&buf);
@@ -80,8 +75,7 @@ make_cluster_id(const char *name, const struct cluster_peer peers[],
 static enum err
 raft_failed(const char *context, int status, const char *detail, struct diag *diag)
 {
-	return err_set(diag, ERR_IO, "%s: %s: %s", context, raft_strerror(status),
-	    detail);
+	return err_set(diag, ERR_IO, "%s: %s: %s", context, raft_strerror(status), detail);
 }
 
 static void
@@ -92,8 +86,8 @@ on_closed(struct raft *raft)
 
 /* Writes the initial configuration and term into an empty directory. */
 static enum err
-bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[],
-    size_t n_peers, struct diag *diag)
+bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[], size_t n_peers,
+    struct diag *diag)
 {
 	static const struct vote first = { .term = 1 };
 	struct raft_fsm fsm = { .version = 1 };
@@ -118,8 +112,7 @@ bootstrap(const char *dir, uint64_t id, const struct cluster_peer peers[],
 		return raft_failed(dir, status, disk.io.errmsg, diag);
 	raft_configuration_init(&conf);
 	for (size_t i = 0; status == 0 && i < n_peers; i++)
-		status = raft_configuration_add(&conf, peers[i].id,
-		    peers[i].address, RAFT_VOTER);
+		status = raft_configuration_add(&conf, peers[i].id, peers[i].address, RAFT_VOTER);
 	if (status == 0)
 		status = raft_bootstrap(&raft, &conf);
 	if (status != 0)
@@ -140,10 +133,8 @@ cluster_is_initialized(const char *dir)
 
 /* Creates a new log and a new incarnation in `phase`. */
 static enum err
-create_member(const char *dir, uint64_t id,
-    const unsigned char cluster_id[CLUSTER_ID_SIZE],
-    const struct cluster_peer peers[], size_t n_peers, enum member_phase phase,
-    struct diag *diag)
+create_member(const char *dir, uint64_t id, const unsigned char cluster_id[CLUSTER_ID_SIZE],
+    const struct cluster_peer peers[], size_t n_peers, enum member_phase phase, struct diag *diag)
 {
 	struct member member;
 	char raft_dir[600];
@@ -167,15 +158,13 @@ create_member(const char *dir, uint64_t id,
 
 /* Validates the members and sorts them by id. */
 static enum err
-sort_peers(uint64_t id, const char *name, const struct cluster_peer peers[],
-    size_t n_peers, struct cluster_peer sorted[CLUSTER_MEMBERS_MAX],
-    struct diag *diag)
+sort_peers(uint64_t id, const char *name, const struct cluster_peer peers[], size_t n_peers,
+    struct cluster_peer sorted[CLUSTER_MEMBERS_MAX], struct diag *diag)
 {
 	if (strlen(name) > CLUSTER_NAME_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "a cluster's name has at most %d bytes", CLUSTER_NAME_MAX);
-	memcpy(sorted, peers,
-	    MIN(n_peers, CLUSTER_MEMBERS_MAX) * sizeof(sorted[0]));
+		return err_set(diag, ERR_INVAL, "a cluster's name has at most %d bytes",
+		    CLUSTER_NAME_MAX);
+	memcpy(sorted, peers, MIN(n_peers, CLUSTER_MEMBERS_MAX) * sizeof(sorted[0]));
 	if (n_peers <= CLUSTER_MEMBERS_MAX)
 		qsort(sorted, n_peers, sizeof(sorted[0]), peer_cmp);
 	return check_peers(id, sorted, n_peers, diag);
@@ -191,22 +180,20 @@ cluster_check_peers(uint64_t id, const char *name, const struct cluster_peer pee
 }
 
 enum err
-cluster_init(const char *dir, uint64_t id, const char *name,
-    const struct cluster_peer peers[], size_t n_peers, struct diag *diag)
+cluster_init(const char *dir, uint64_t id, const char *name, const struct cluster_peer peers[],
+    size_t n_peers, struct diag *diag)
 {
 	struct cluster_peer sorted[CLUSTER_MEMBERS_MAX];
 	unsigned char cluster_id[CLUSTER_ID_SIZE];
 	enum err e;
 
 	if (cluster_is_initialized(dir))
-		return err_set(diag, ERR_EXISTS, "%s is already initialized",
-		    dir);
+		return err_set(diag, ERR_EXISTS, "%s is already initialized", dir);
 	e = sort_peers(id, name, peers, n_peers, sorted, diag);
 	if (e != OK)
 		return e;
 	make_cluster_id(name, sorted, n_peers, cluster_id);
-	return create_member(dir, id, cluster_id, sorted, n_peers, MEMBER_HEALTHY,
-	    diag);
+	return create_member(dir, id, cluster_id, sorted, n_peers, MEMBER_HEALTHY, diag);
 }
 
 /* Rejoining */
@@ -242,9 +229,8 @@ move_to_backup(const char *dir, const char *name, struct diag *diag)
 }
 
 enum err
-cluster_rejoin(const char *dir, uint64_t id, const char *name,
-    const struct cluster_peer peers[], size_t n_peers, const char *state,
-    struct diag *diag)
+cluster_rejoin(const char *dir, uint64_t id, const char *name, const struct cluster_peer peers[],
+    size_t n_peers, const char *state, struct diag *diag)
 {
 	struct cluster_peer sorted[CLUSTER_MEMBERS_MAX];
 	unsigned char cluster_id[CLUSTER_ID_SIZE];
@@ -265,11 +251,11 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name,
 
 	/* A truncated path would name another directory. */
 	if (e == OK && strlen(dir) > DIR_BYTES_MAX)
-		e = err_set(diag, ERR_LIMIT, "%s: at most %d bytes are allowed",
-		    dir, DIR_BYTES_MAX);
+		e = err_set(diag, ERR_LIMIT, "%s: at most %d bytes are allowed", dir,
+		    DIR_BYTES_MAX);
 	if (e == OK && n_peers == 1)
-		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the only "
-		    "one: it has no peers to resynchronize from",
+		e = err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64 " is the only one: it has no peers to resynchronize from",
 		    id);
 	if (e != OK)
 		return e;
@@ -292,8 +278,7 @@ cluster_rejoin(const char *dir, uint64_t id, const char *name,
 	for (size_t i = 0; e == OK && i < ARRAY_LEN(names); i++)
 		e = move_to_backup(dir, names[i], diag);
 	if (e == OK)
-		e = create_member(dir, id, cluster_id, sorted, n_peers,
-		    MEMBER_REJOINING, diag);
+		e = create_member(dir, id, cluster_id, sorted, n_peers, MEMBER_REJOINING, diag);
 	if (e == OK && unlink(marker) != 0)
 		e = err_errno(diag, marker);
 	member_fini(&member);
@@ -313,8 +298,7 @@ cluster_must_rejoin(const char *dir)
 
 	return exists(dir, REJOIN_MARKER) ||
 	    (member_load(&member, dir, NULL) == OK &&
-		(member.phase == MEMBER_LOST ||
-		    member.phase == MEMBER_LOST_AGAIN));
+		(member.phase == MEMBER_LOST || member.phase == MEMBER_LOST_AGAIN));
 }
 
 enum err
@@ -329,11 +313,12 @@ cluster_force_recovery(const char *dir, struct diag *diag)
 	if (e != OK)
 		return e;
 	if (member.phase != MEMBER_HEALTHY)
-		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is "
-		    "resynchronizing and has an incomplete log", member.id);
+		e = err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64 " is resynchronizing and has an incomplete log", member.id);
 	else if (member_load_group(dir, known) == 1)
-		e = err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the only "
-		    "one: there is no quorum loss to recover from", member.id);
+		e = err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64 " is the only one: there is no quorum loss to recover from",
+		    member.id);
 	if (e == OK) {
 		member_mark_sole_survivor(&member);
 		e = member_save(&member, diag);
@@ -379,14 +364,14 @@ cluster_join(const char *dir, uint64_t id, const char *state, struct diag *diag)
 	enum err e = OK;
 
 	if (strlen(dir) > DIR_BYTES_MAX)
-		return err_set(diag, ERR_LIMIT, "%s: at most %d bytes are "
-		    "allowed", dir, DIR_BYTES_MAX);
+		return err_set(diag, ERR_LIMIT, "%s: at most %d bytes are allowed", dir,
+		    DIR_BYTES_MAX);
 	if (!cluster_is_initialized(dir))
 		return create_joining_member(dir, id, diag);
 	e = member_load(&member, dir, diag);
 	if (e == OK && member.phase != MEMBER_REMOVED)
-		e = err_set(diag, ERR_EXISTS, "%s belongs to member %" PRIu64
-		    ", which is in a cluster", dir, member.id);
+		e = err_set(diag, ERR_EXISTS,
+		    "%s belongs to member %" PRIu64 ", which is in a cluster", dir, member.id);
 	if (e == OK)
 		e = member_lock(&member, diag);
 	snprintf(backup_dir, sizeof(backup_dir), "%s/before", dir);

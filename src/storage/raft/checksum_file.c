@@ -52,7 +52,6 @@ checksum_file_verify(struct buf *lines)
 	lines->len -= LAST;
 	last = lines->data + lines->len;
 	sha256_hex(lines->data, lines->len, sum);
-	return memcmp(last, "sum ", 4) == 0 &&
-	    memcmp(last + 4, sum, SHA256_HEX_SIZE - 1) == 0 &&
+	return memcmp(last, "sum ", 4) == 0 && memcmp(last + 4, sum, SHA256_HEX_SIZE - 1) == 0 &&
 	    last[LAST - 1] == '\n';
 }

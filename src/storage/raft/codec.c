@@ -62,8 +62,7 @@ get(struct cursor *cursor, size_t len)
 #define get_u64(cursor) get(cursor, 8)
 
 static void
-put_append_entries(const struct raft_append_entries *append, size_t max,
-    struct buf *buf)
+put_append_entries(const struct raft_append_entries *append, size_t max, struct buf *buf)
 {
 	size_t size = 4 * 8 + 4;
 	unsigned n;
@@ -84,8 +83,7 @@ put_append_entries(const struct raft_append_entries *append, size_t max,
 		buf_add_u32(buf, (uint32_t)append->entries[i].buf.len);
 	}
 	for (unsigned i = 0; i < n; i++)
-		buf_add(buf, append->entries[i].buf.base,
-		    append->entries[i].buf.len);
+		buf_add(buf, append->entries[i].buf.base, append->entries[i].buf.len);
 }
 
 static void
@@ -109,8 +107,7 @@ get_append_entries(struct cursor *cursor, struct raft_append_entries *append)
 	data = (struct cursor){ cursor->p + append->n_entries * ENTRY_HEADER,
 		cursor->left - append->n_entries * ENTRY_HEADER, false };
 	batch = raft_malloc(MAX(data.left, 1));
-	append->entries = raft_calloc(append->n_entries,
-	    sizeof(*append->entries));
+	append->entries = raft_calloc(append->n_entries, sizeof(*append->entries));
 	memcpy(batch, data.p, data.left);
 	for (unsigned i = 0; i < append->n_entries; i++) {
 		struct raft_entry *entry = &append->entries[i];
@@ -131,8 +128,7 @@ get_append_entries(struct cursor *cursor, struct raft_append_entries *append)
 }
 
 static void
-put_install_snapshot(const struct raft_install_snapshot *install,
-    struct buf *buf)
+put_install_snapshot(const struct raft_install_snapshot *install, struct buf *buf)
 {
 	buf_add_u64(buf, install->term);
 	buf_add_u64(buf, install->last_index);
@@ -159,8 +155,7 @@ get_server(struct cursor *cursor, struct raft_configuration *conf)
 	const unsigned char *p = consume(cursor, len);
 	char address[CODEC_ADDRESS_MAX];
 
-	if (cursor->bad || len == 0 || len >= sizeof(address) ||
-	    memchr(p, 0, len) != NULL) {
+	if (cursor->bad || len == 0 || len >= sizeof(address) || memchr(p, 0, len) != NULL) {
 		cursor->bad = true;
 		return;
 	}
@@ -171,8 +166,7 @@ get_server(struct cursor *cursor, struct raft_configuration *conf)
 }
 
 static void
-get_install_snapshot(struct cursor *cursor, struct buf *data,
-    struct raft_install_snapshot *install)
+get_install_snapshot(struct cursor *cursor, struct buf *data, struct raft_install_snapshot *install)
 {
 	unsigned n;
 
@@ -184,8 +178,7 @@ get_install_snapshot(struct cursor *cursor, struct buf *data,
 	raft_configuration_init(&install->conf);
 	n = get_u16(cursor);
 	if (n == 0 || n > CODEC_SERVERS_MAX || install->data.len == 0 ||
-	    install->data.len != data->len || install->last_index == 0 ||
-	    install->last_term == 0)
+	    install->data.len != data->len || install->last_index == 0 || install->last_term == 0)
 		cursor->bad = true;
 	for (unsigned i = 0; !cursor->bad && i < n; i++)
 		get_server(cursor, &install->conf);
@@ -194,11 +187,9 @@ get_install_snapshot(struct cursor *cursor, struct buf *data,
 void
 codec_write(const struct raft_message *message, size_t max, struct buf *buf)
 {
-	const struct raft_append_entries_result *result =
-	    &message->append_entries_result;
+	const struct raft_append_entries_result *result = &message->append_entries_result;
 	const struct raft_request_vote *vote = &message->request_vote;
-	const struct raft_request_vote_result *voted =
-	    &message->request_vote_result;
+	const struct raft_request_vote_result *voted = &message->request_vote_result;
 	const struct raft_timeout_now *now = &message->timeout_now;
 
 	put_u8(buf, message->type);
@@ -222,8 +213,7 @@ codec_write(const struct raft_message *message, size_t max, struct buf *buf)
 	case RAFT_REQUEST_VOTE_RESULT:
 		buf_add_u64(buf, voted->term);
 		put_u8(buf, voted->vote_granted);
-		put_u8(buf, libraft_is_pre_vote(voted) ? RESULT_OF_PRE_VOTE :
-		    RESULT_OF_VOTE);
+		put_u8(buf, libraft_is_pre_vote(voted) ? RESULT_OF_PRE_VOTE : RESULT_OF_VOTE);
 		break;
 	case RAFT_INSTALL_SNAPSHOT:
 		put_install_snapshot(&message->install_snapshot, buf);
@@ -242,8 +232,7 @@ codec_write(const struct raft_message *message, size_t max, struct buf *buf)
 static void
 get_fixed_length(struct cursor *cursor, struct raft_message *message)
 {
-	struct raft_append_entries_result *result =
-	    &message->append_entries_result;
+	struct raft_append_entries_result *result = &message->append_entries_result;
 	struct raft_request_vote *vote = &message->request_vote;
 	struct raft_request_vote_result *voted = &message->request_vote_result;
 	struct raft_timeout_now *now = &message->timeout_now;
@@ -299,8 +288,7 @@ codec_read(const unsigned char *bytes, size_t len, struct buf *data,
 	if (cursor.bad || cursor.left != 0) {
 		codec_free(&message);
 		return err_set(diag, ERR_INVAL,
-		    "a raft message of type %u and %zu bytes is malformed",
-		    message.type, len);
+		    "a raft message of type %u and %zu bytes is malformed", message.type, len);
 	}
 	if (message.type == RAFT_INSTALL_SNAPSHOT) {
 		/* The buffer can be handed over because libraft uses our allocator
@@ -330,11 +318,9 @@ append_entries_bounds(const struct raft_append_entries *append)
 static struct message_bounds
 get_bounds(const struct raft_message *message)
 {
-	const struct raft_append_entries_result *result =
-	    &message->append_entries_result;
+	const struct raft_append_entries_result *result = &message->append_entries_result;
 	const struct raft_request_vote *vote = &message->request_vote;
-	const struct raft_install_snapshot *install =
-	    &message->install_snapshot;
+	const struct raft_install_snapshot *install = &message->install_snapshot;
 	const struct raft_timeout_now *now = &message->timeout_now;
 
 	switch (message->type) {
@@ -347,9 +333,7 @@ get_bounds(const struct raft_message *message)
 		return (struct message_bounds){ vote->term, vote->last_log_term,
 			vote->last_log_index };
 	case RAFT_REQUEST_VOTE_RESULT:
-		return (struct message_bounds){
-			message->request_vote_result.term, 0, 0
-		};
+		return (struct message_bounds){ message->request_vote_result.term, 0, 0 };
 	case RAFT_INSTALL_SNAPSHOT:
 		return (struct message_bounds){ install->term, install->last_term,
 			MAX(install->last_index, install->conf_index) };
@@ -364,10 +348,8 @@ codec_is_plausible(const struct raft_message *message, uint64_t term)
 {
 	struct message_bounds bounds = get_bounds(message);
 
-	return (bounds.term <= term ||
-		   bounds.term - term <= CODEC_TERMS_AHEAD_MAX) &&
-	    bounds.log_term <= bounds.term &&
-	    bounds.index >> CODEC_INDEX_BITS == 0;
+	return (bounds.term <= term || bounds.term - term <= CODEC_TERMS_AHEAD_MAX) &&
+	    bounds.log_term <= bounds.term && bounds.index >> CODEC_INDEX_BITS == 0;
 }
 
 void

@@ -16,15 +16,14 @@ enum {
 /* Appends the encoded message. AppendEntries is truncated to the entries that
  * fit in `max` bytes, but keeps at least one. InstallSnapshot omits the
  * snapshot data, which is streamed separately. */
-void codec_write(const struct raft_message *message, size_t max,
-    struct buf *buf);
+void codec_write(const struct raft_message *message, size_t max, struct buf *buf);
 
 /* Decodes a message into memory from raft_malloc(), to be released by
  * codec_free() or libraft. For InstallSnapshot, takes ownership of the snapshot
  * in `data` on success. Returns ERR_INVAL if the message is malformed or has
  * entries that libraft could not store. */
-MUST_CHECK enum err codec_read(const unsigned char *bytes, size_t len,
-    struct buf *data, struct raft_message *ret_message, struct diag *diag);
+MUST_CHECK enum err codec_read(const unsigned char *bytes, size_t len, struct buf *data,
+    struct raft_message *ret_message, struct diag *diag);
 /* Returns true if the message's terms and indexes are plausible for a member in
  * `term`. Terms are persistent and only increase, so accepting one near the
  * maximum would prevent all future elections. */

@@ -33,20 +33,18 @@ commit_notify_on_send(struct commit_notifier *notifier, const struct raft *raft,
 		return;
 	follower = get_follower(notifier, raft, message->server_id);
 	if (follower != NULL)
-		follower->notified = MAX(follower->notified,
-		    message->append_entries.leader_commit);
+		follower->notified = MAX(follower->notified, message->append_entries.leader_commit);
 }
 
 void
 commit_notify_on_receive(struct commit_notifier *notifier, const struct raft *raft,
     const struct raft_message *message)
 {
-	const struct raft_append_entries_result *result =
-	    &message->append_entries_result;
+	const struct raft_append_entries_result *result = &message->append_entries_result;
 	struct follower_progress *follower;
 
-	if (message->type != RAFT_APPEND_ENTRIES_RESULT ||
-	    result->rejected != 0 || result->term != raft->current_term)
+	if (message->type != RAFT_APPEND_ENTRIES_RESULT || result->rejected != 0 ||
+	    result->term != raft->current_term)
 		return;
 	follower = get_follower(notifier, raft, message->server_id);
 	if (follower != NULL)
@@ -61,8 +59,7 @@ on_sent(struct raft_io_send *req, int status)
 }
 
 static void
-send_commit_index(const struct raft *raft, const struct raft_server *server,
-    struct raft_io *io)
+send_commit_index(const struct raft *raft, const struct raft_server *server, struct raft_io *io)
 {
 	const struct raft_message message = {
 		.type = RAFT_APPEND_ENTRIES,
@@ -83,18 +80,16 @@ send_commit_index(const struct raft *raft, const struct raft_server *server,
 }
 
 void
-commit_notify_flush(struct commit_notifier *notifier, const struct raft *raft,
-    struct raft_io *io)
+commit_notify_flush(struct commit_notifier *notifier, const struct raft *raft, struct raft_io *io)
 {
 	const struct raft_configuration *conf = &raft->configuration;
 
-	if (raft->state != RAFT_LEADER ||
-	    shim_term_at(raft, raft->commit_index) == 0)
+	if (raft->state != RAFT_LEADER || shim_term_at(raft, raft->commit_index) == 0)
 		return;
 	for (unsigned i = 0; i < conf->n; i++) {
-		struct follower_progress *follower = conf->servers[i].id ==
-		    raft->id ? NULL : get_follower(notifier, raft,
-		    conf->servers[i].id);
+		struct follower_progress *follower = conf->servers[i].id == raft->id ?
+		    NULL :
+		    get_follower(notifier, raft, conf->servers[i].id);
 
 		if (follower == NULL || follower->notified >= raft->commit_index ||
 		    follower->stored < raft->commit_index)

@@ -19,11 +19,11 @@ struct commit_notifier {
 };
 
 /* Records a message that libraft sends. */
-void commit_notify_on_send(struct commit_notifier *notifier,
-    const struct raft *raft, const struct raft_message *message);
+void commit_notify_on_send(struct commit_notifier *notifier, const struct raft *raft,
+    const struct raft_message *message);
 /* Records a follower's AppendEntries result. */
-void commit_notify_on_receive(struct commit_notifier *notifier,
-    const struct raft *raft, const struct raft_message *message);
+void commit_notify_on_receive(struct commit_notifier *notifier, const struct raft *raft,
+    const struct raft_message *message);
 /* Sends pending notifications through `io`. Must not be called from within libraft. */
 void commit_notify_flush(struct commit_notifier *notifier, const struct raft *raft,
     struct raft_io *io);

@@ -64,8 +64,7 @@ conf_decode(const void *bytes, size_t len, struct raft_configuration *ret)
 		const char *address = get_text(&cursor);
 		int role = (int)get(&cursor, 1);
 
-		cursor.bad |= raft_configuration_add(&conf, id, address,
-		    role) != 0;
+		cursor.bad |= raft_configuration_add(&conf, id, address, role) != 0;
 	}
 	if (cursor.bad) {
 		raft_configuration_close(&conf);
@@ -86,8 +85,7 @@ conf_save_snapshot(struct conf *conf, const struct raft_snapshot *snapshot)
 {
 	struct raft_buffer bytes;
 
-	if (snapshot == NULL ||
-	    raft_configuration_encode(&snapshot->configuration, &bytes) != 0)
+	if (snapshot == NULL || raft_configuration_encode(&snapshot->configuration, &bytes) != 0)
 		return;
 	buf_clear(&conf->snapshot);
 	buf_add(&conf->snapshot, bytes.base, bytes.len);

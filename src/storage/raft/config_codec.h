@@ -20,8 +20,8 @@ void conf_save_snapshot(struct conf *conf, const struct raft_snapshot *snapshot)
 raft_index conf_newest_below(const struct raft *raft, raft_index end);
 /* Replaces `configuration` with the latest one before `end`, from the log or
  * the snapshot, and returns its index. Returns 0 if there is none. */
-raft_index conf_load(const struct conf *conf, const struct raft *raft,
-    raft_index end, struct raft_configuration *configuration);
+raft_index conf_load(const struct conf *conf, const struct raft *raft, raft_index end,
+    struct raft_configuration *configuration);
 /* Decodes a configuration entry, which the caller closes. Returns false if it
  * is malformed. */
 bool conf_decode(const void *bytes, size_t len, struct raft_configuration *ret);

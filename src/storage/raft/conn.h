@@ -28,16 +28,15 @@ enum {
 	REDIAL_MAX_MS = 2000,
 	REDIAL_REFUSED_MS = 5000,
 	/* Fixed part of a hello message. The sender's address follows. */
-	PEER_HELLO_SIZE = CLUSTER_ID_SIZE + 8 + 8 + 2 * MEMBER_RANDOM_SIZE + 8 + 8 +
-	    1 + MEMBER_RECENT_RUNS * MEMBER_RUN_PREFIX_SIZE + 8,
+	PEER_HELLO_SIZE = CLUSTER_ID_SIZE + 8 + 8 + 2 * MEMBER_RANDOM_SIZE + 8 + 8 + 1 +
+	    MEMBER_RECENT_RUNS * MEMBER_RUN_PREFIX_SIZE + 8,
 	PEER_STATUS_SIZE = 2 + 6 * 8,
 };
 
 /* Frame flags. In KIND_REFUSED, FLAG_LOST orders the receiver to resynchronize,
  * and FLAG_REMOVED reports that it is not in the configuration whose index
  * follows. */
-enum { FLAG_MORE = 1, FLAG_FIRST = 2, FLAG_FAILED = 4, FLAG_LOST = 8,
-	FLAG_REMOVED = 16 };
+enum { FLAG_MORE = 1, FLAG_FIRST = 2, FLAG_FAILED = 4, FLAG_LOST = 8, FLAG_REMOVED = 16 };
 /* Flags in the second byte of a status message. */
 enum { PEER_STATUS_REJOINING = 1, PEER_STATUS_SOLE_SURVIVOR = 2 };
 /* The bits above the flags hold the supported entry format. */
@@ -47,10 +46,12 @@ enum frame_kind {
 	KIND_HELLO = 1, /* the dialer's hello */
 	KIND_WELCOME, /* the listener's hello */
 	KIND_REFUSED, /* reason for the refusal */
-	KIND_PING, KIND_PONG, /* status */
+	KIND_PING,
+	KIND_PONG, /* status */
 	KIND_RAFT,
 	KIND_SNAPSHOT, /* the message (FLAG_FIRST), then the data */
-	KIND_REQUEST, KIND_RESPONSE, /* request id and payload */
+	KIND_REQUEST,
+	KIND_RESPONSE, /* request id and payload */
 	KIND__COUNT,
 };
 
@@ -133,17 +134,14 @@ struct peers {
 };
 
 /* Formats a log message and passes it to the owner. */
-void peers_log(struct peers *peers, enum log_level level, const char *fmt,
-    ...) PRINTF_LIKE(3, 4);
+void peers_log(struct peers *peers, enum log_level level, const char *fmt, ...) PRINTF_LIKE(3, 4);
 /* Returns the peer with this id, or NULL. */
 struct peer *peers_get(const struct peers *peers, uint64_t id);
 
 /* Encodes the fixed part of this member's hello to member `to`. */
-void peer_hello_encode(const struct peers *peers, uint64_t to,
-    unsigned char out[PEER_HELLO_SIZE]);
+void peer_hello_encode(const struct peers *peers, uint64_t to, unsigned char out[PEER_HELLO_SIZE]);
 /* Decodes a hello. Returns false if it is malformed. */
-bool peer_hello_decode(const unsigned char *in, size_t len,
-    struct member_hello *hello);
+bool peer_hello_decode(const unsigned char *in, size_t len, struct member_hello *hello);
 /* Appends the member list, which a peer needs to resynchronize. */
 void member_list_encode(const struct peers *peers, struct buf *out);
 /* Decodes a member list. Returns the bytes consumed, or 0 if it is malformed. */
@@ -151,15 +149,15 @@ size_t member_list_decode(const unsigned char *bytes, size_t len,
     struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n);
 
 /* Sends one frame: the header, `head`, and `body`. */
-MUST_CHECK enum err conn_send(struct conn *conn, enum frame_kind kind,
-    unsigned flags, struct str head, struct str body);
+MUST_CHECK enum err conn_send(struct conn *conn, enum frame_kind kind, unsigned flags,
+    struct str head, struct str body);
 /* Handles a frame of a kind that may be fragmented. */
 void conn_handle_fragment(struct conn *conn, enum frame_kind kind, unsigned flags,
     const unsigned char *bytes, size_t len);
 
 /* Handles a frame of a snapshot transfer. */
-void conn_handle_snapshot(struct conn *conn, unsigned flags,
-    const unsigned char *bytes, size_t len);
+void conn_handle_snapshot(struct conn *conn, unsigned flags, const unsigned char *bytes,
+    size_t len);
 /* Continues a snapshot transfer while the send queue has room. */
 void conn_pump(struct conn *conn);
 /* Ends the current snapshot transfer, if any, with `status`. */

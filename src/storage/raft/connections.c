@@ -68,9 +68,11 @@ peers_parse_address(const struct pki *pki, uint64_t id, const char *address,
 	enum err e = net_address_parse_remote(address, &where, diag);
 
 	if (e == OK && !net_address_is_local(&where) && pki == NULL)
-		e = err_set(diag, ERR_DENIED, "member %" PRIu64 " is at %s, "
-		    "another machine: allowed only with credentials (--pki-dir "
-		    "FOLDER, see regent auth cert issue)", id, address);
+		e = err_set(diag, ERR_DENIED,
+		    "member %" PRIu64
+		    " is at %s, another machine: allowed only with credentials (--pki-dir FOLDER, "
+		    "see regent auth cert issue)",
+		    id, address);
 	if (e == OK)
 		*ret_where = where;
 	return e;
@@ -81,8 +83,7 @@ static void
 set_alt_address(struct peer *peer, const char *address)
 {
 	if (strcmp(peer->address.address, address) != 0)
-		snprintf(peer->alt_address, sizeof(peer->alt_address), "%s",
-		    address);
+		snprintf(peer->alt_address, sizeof(peer->alt_address), "%s", address);
 }
 
 static void
@@ -90,8 +91,9 @@ swap_address(const struct peers *peers, struct peer *peer)
 {
 	char previous[NET_ADDRESS_TEXT_MAX];
 
-	if (peer->alt_address[0] == 0 || peers_parse_address(peers->pki, peer->address.id,
-		peer->alt_address, &peer->parsed, NULL) != OK)
+	if (peer->alt_address[0] == 0 ||
+	    peers_parse_address(peers->pki, peer->address.id, peer->alt_address, &peer->parsed,
+		NULL) != OK)
 		return;
 	memcpy(previous, peer->address.address, sizeof(previous));
 	memcpy(peer->address.address, peer->alt_address, sizeof(previous));
@@ -129,8 +131,8 @@ record_refusal(struct peers *peers, struct peer *peer, const char *text)
 			return;
 		snprintf(peer->refused, sizeof(peer->refused), "%s", text);
 	}
-	peers_log(peers, LOG_WARN, "peer connection refused: member=%" PRIu64
-	    " error=%s", peer != NULL ? peer->address.id : 0, text);
+	peers_log(peers, LOG_WARN, "peer connection refused: member=%" PRIu64 " error=%s",
+	    peer != NULL ? peer->address.id : 0, text);
 }
 
 /* Refuses the peer. The reason is preceded by the cluster id and member list
@@ -142,16 +144,14 @@ refuse(struct conn *conn, struct peer *peer, unsigned flags, const char *text)
 	unsigned char index[8];
 
 	if (flags == FLAG_LOST) {
-		buf_add(&prefix, conn->peers->member->cluster_id,
-		    CLUSTER_ID_SIZE);
+		buf_add(&prefix, conn->peers->member->cluster_id, CLUSTER_ID_SIZE);
 		member_list_encode(conn->peers, &prefix);
 	} else if (flags == FLAG_REMOVED) {
 		bytes_put_u64(index, conf_index(conn->peers));
 		buf_add(&prefix, index, sizeof(index));
 	}
 	record_refusal(conn->peers, peer, text);
-	IGNORE_RESULT(conn_send(conn, KIND_REFUSED, flags, buf_str(&prefix),
-	    str_from_c(text)));
+	IGNORE_RESULT(conn_send(conn, KIND_REFUSED, flags, buf_str(&prefix), str_from_c(text)));
 	buf_fini(&prefix);
 	net_stream_finish(conn->stream);
 }
@@ -163,8 +163,7 @@ check_identity(const struct conn *conn, uint64_t id, struct diag *diag)
 	const struct pki_identity *identity = net_stream_identity(conn->stream);
 	char uri[PKI_URI_MAX];
 
-	if (identity == NULL ||
-	    (identity->kind == PKI_MEMBER && identity->member == id))
+	if (identity == NULL || (identity->kind == PKI_MEMBER && identity->member == id))
 		return OK;
 	pki_identity_write(identity, uri);
 	return err_set(diag, ERR_REFUSED, "at %s is %s, not member %" PRIu64,
@@ -185,8 +184,8 @@ conn_ready(struct conn *conn)
 	peer->dial_wait_ms = REDIAL_MIN_MS;
 	peer->ping_at_ms = 0;
 	peer->refused[0] = peer->error[0] = 0;
-	peers_log(peers, LOG_INFO, "connected to peer: member=%" PRIu64
-	    " address=%s", peer->address.id, peer->address.address);
+	peers_log(peers, LOG_INFO, "connected to peer: member=%" PRIu64 " address=%s",
+	    peer->address.id, peer->address.address);
 }
 
 /* Returns true if the peer has a ready connection other than `conn`. */
@@ -197,8 +196,8 @@ is_connected(const struct peer *peer, const struct conn *conn)
 	    (peer->out != NULL && peer->out != conn && peer->out->ready);
 }
 
-static enum err add_peer(struct peers *peers,
-    const struct cluster_peer *address, struct diag *diag);
+static enum err add_peer(struct peers *peers, const struct cluster_peer *address,
+    struct diag *diag);
 
 /* Handles a hello from an unknown id. A sender with a newer configuration may
  * have joined since, and may even be the leader, so it is accepted. Any other
@@ -213,20 +212,19 @@ handle_unknown_peer(struct conn *conn, const struct member_hello *hello)
 	memcpy(address.address, hello->address, sizeof(address.address));
 	if (hello->conf_index > conf_index(conn->peers) &&
 	    (member_is_joining(member) ||
-		memcmp(member->cluster_id, hello->cluster_id,
-		    CLUSTER_ID_SIZE) == 0)) {
+		memcmp(member->cluster_id, hello->cluster_id, CLUSTER_ID_SIZE) == 0)) {
 		if (add_peer(conn->peers, &address, &diag) == OK)
 			return peers_get(conn->peers, hello->from);
 		refuse(conn, NULL, 0, diag.text);
 		return NULL;
 	}
 	if (hello->conf_index != 0)
-		IGNORE_RESULT(err_set(&diag, ERR_REFUSED, "member %" PRIu64
-		    " is not in the cluster, or was removed", hello->from));
+		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
+		    "member %" PRIu64 " is not in the cluster, or was removed", hello->from));
 	else
-		IGNORE_RESULT(err_set(&diag, ERR_REFUSED, "member %" PRIu64
-		    " is not in the cluster yet: regent cluster member add %" PRIu64
-		    " %s adds it",
+		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
+		    "member %" PRIu64
+		    " is not in the cluster yet: regent cluster member add %" PRIu64 " %s adds it",
 		    hello->from, hello->from, hello->address));
 	refuse(conn, NULL, FLAG_REMOVED, diag.text);
 	return NULL;
@@ -245,8 +243,7 @@ identify_peer(struct conn *conn, const struct member_hello *hello)
 		if (conn->peer == NULL || conn->peer == peer)
 			return peer;
 		IGNORE_RESULT(err_set(&diag, ERR_REFUSED,
-		    "member %" PRIu64 " is not the member that was dialed",
-		    hello->from));
+		    "member %" PRIu64 " is not the member that was dialed", hello->from));
 	}
 	refuse(conn, conn->peer, 0, diag.text);
 	return NULL;
@@ -271,8 +268,7 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 	if (peer == NULL)
 		return;
 	hello.newer = hello.conf_index > conf_index(peers);
-	e = member_check(peers->member, &hello, is_connected(peer, conn),
-	    &changed, &diag);
+	e = member_check(peers->member, &hello, is_connected(peer, conn), &changed, &diag);
 	if (hello.rejoining)
 		peer->resync_reason[0] = 0;
 	if (e == OK && peer->resync_reason[0] != 0)
@@ -282,14 +278,12 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 		 * peer disconnects and does not resynchronize needlessly. */
 		if (e == ERR_CONFLICT && conn->inbound)
 			hello_send(conn, KIND_WELCOME, hello.from);
-		refuse(conn, peer, e == ERR_STALE || e == ERR_CONFLICT ?
-			FLAG_LOST : 0, diag.text);
+		refuse(conn, peer, e == ERR_STALE || e == ERR_CONFLICT ? FLAG_LOST : 0, diag.text);
 		return;
 	}
 	/* Persist the peer's identity before accepting it. */
 	if (changed && member_save(peers->member, &diag) != OK) {
-		peers_log(peers, LOG_ERROR,
-		    "cannot save the peer's identity: error=%s", diag.text);
+		peers_log(peers, LOG_ERROR, "cannot save the peer's identity: error=%s", diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}
@@ -308,8 +302,7 @@ handle_hello(struct conn *conn, const unsigned char *bytes, size_t len)
 
 /* Handles an order to resynchronize. */
 static void
-handle_resync_order(struct peers *peers,
-    const unsigned char cluster_id[CLUSTER_ID_SIZE],
+handle_resync_order(struct peers *peers, const unsigned char cluster_id[CLUSTER_ID_SIZE],
     const struct cluster_peer group[], size_t n, const char *text)
 {
 	struct member *member = peers->member;
@@ -317,8 +310,7 @@ handle_resync_order(struct peers *peers,
 
 	memcpy(member->cluster_id, cluster_id, CLUSTER_ID_SIZE);
 	if (member_save_group(member->dir, group, n, &diag) != OK)
-		peers_log(peers, LOG_ERROR,
-		    "cannot save the member list: error=%s", diag.text);
+		peers_log(peers, LOG_ERROR, "cannot save the member list: error=%s", diag.text);
 	peers->events.on_lost(text, peers->data);
 }
 
@@ -335,8 +327,7 @@ knows_config(const struct peers *peers, uint64_t index)
 
 /* Handles a refusal by the peer. */
 static void
-handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes,
-    size_t len)
+handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes, size_t len)
 {
 	struct cluster_peer group[CLUSTER_MEMBERS_MAX];
 	struct peers *peers = conn->peers;
@@ -346,8 +337,8 @@ handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes,
 	size_t n, skipped = 0;
 
 	if (flags == FLAG_LOST && len > CLUSTER_ID_SIZE)
-		skipped = member_list_decode(bytes + CLUSTER_ID_SIZE,
-		    len - CLUSTER_ID_SIZE, group, &n);
+		skipped = member_list_decode(bytes + CLUSTER_ID_SIZE, len - CLUSTER_ID_SIZE, group,
+		    &n);
 	if (skipped != 0)
 		skipped += CLUSTER_ID_SIZE;
 	else if (flags == FLAG_REMOVED && len >= sizeof(uint64_t))
@@ -355,8 +346,7 @@ handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes,
 	bytes += skipped;
 	len -= skipped;
 	/* The text is untrusted, so restrict it to printable characters. */
-	snprintf(text, sizeof(text), "member %" PRIu64 " refused the "
-	    "connection: %.*s", id,
+	snprintf(text, sizeof(text), "member %" PRIu64 " refused the connection: %.*s", id,
 	    (int)MIN(len, 512), (const char *)bytes);
 	for (char *p = text; *p != 0; p++)
 		if ((unsigned char)*p < ' ' || (unsigned char)*p > '~')
@@ -367,8 +357,7 @@ handle_refusal(struct conn *conn, unsigned flags, const unsigned char *bytes,
 		return;
 	if (flags == FLAG_LOST)
 		handle_resync_order(peers, prefix, group, n, text);
-	else if (conf_index(peers) != 0 &&
-	    !knows_config(peers, bytes_get_u64(prefix)))
+	else if (conf_index(peers) != 0 && !knows_config(peers, bytes_get_u64(prefix)))
 		peers->events.on_removed(text, peers->data);
 }
 
@@ -403,8 +392,7 @@ record_first_status(struct peer *peer, const struct peer_status *status)
 {
 	struct rejoin_peer *first = &peer->first_status;
 
-	if (first->received && first->healthy &&
-	    (first->sole_survivor || !status->sole_survivor))
+	if (first->received && first->healthy && (first->sole_survivor || !status->sole_survivor))
 		return;
 	*first = (struct rejoin_peer){ .id = peer->address.id,
 		.received = true,
@@ -421,14 +409,12 @@ estimate_clock_offset(struct peer *peer, enum frame_kind kind, int64_t clock_ns)
 {
 	int64_t rtt_ns = clock_mono_ns() - peer->pinged_ns;
 
-	peer->status.has_clock = kind == KIND_PONG &&
-	    rtt_ns < PEER_CLOCK_MS * NS_PER_MS;
+	peer->status.has_clock = kind == KIND_PONG && rtt_ns < PEER_CLOCK_MS * NS_PER_MS;
 	peer->status.clock_ns = clock_ns + rtt_ns / 2 - clock_system_ns();
 }
 
 static void
-handle_status(struct conn *conn, enum frame_kind kind, const unsigned char *bytes,
-    size_t len)
+handle_status(struct conn *conn, enum frame_kind kind, const unsigned char *bytes, size_t len)
 {
 	struct peer_status *status = &conn->peer->status;
 	struct peers *peers = conn->peers;
@@ -466,23 +452,22 @@ is_expected(const struct conn *conn, unsigned kind)
 	if (!conn->ready)
 		return kind == (conn->inbound ? KIND_HELLO : KIND_WELCOME);
 	if (conn->inbound)
-		return kind == KIND_PING || kind == KIND_RAFT ||
-		    kind == KIND_SNAPSHOT || kind == KIND_REQUEST;
+		return kind == KIND_PING || kind == KIND_RAFT || kind == KIND_SNAPSHOT ||
+		    kind == KIND_REQUEST;
 	return kind == KIND_PONG || kind == KIND_RESPONSE;
 }
 
 static void
-on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
-    void *data)
+on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len, void *data)
 {
 	struct conn *conn = data;
 	unsigned kind, flags;
 	char text[128];
 
 	if (len < PEER_HEADER || bytes[0] != PEER_VERSION) {
-		snprintf(text, sizeof(text), "a peer uses version %u of the "
-		    "protocol, this is version %d", len == 0 ? 0 : bytes[0],
-		    PEER_VERSION);
+		snprintf(text, sizeof(text),
+		    "a peer uses version %u of the protocol, this is version %d",
+		    len == 0 ? 0 : bytes[0], PEER_VERSION);
 		refuse(conn, conn->peer, 0, text);
 		return;
 	}
@@ -514,8 +499,7 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 	case KIND_RAFT:
 	case KIND_REQUEST:
 	case KIND_RESPONSE:
-		conn_handle_fragment(conn, (enum frame_kind)kind, flags, bytes,
-		    len);
+		conn_handle_fragment(conn, (enum frame_kind)kind, flags, bytes, len);
 		break;
 	case KIND__COUNT:
 		break;
@@ -545,8 +529,7 @@ conn_free(struct conn *conn)
 	while (*at != conn)
 		at = &(*at)->next;
 	*at = conn->next;
-	for (struct cluster_reply *reply = conn->replies; reply != NULL;
-	     reply = reply->next)
+	for (struct cluster_reply *reply = conn->replies; reply != NULL; reply = reply->next)
 		reply->conn = NULL;
 	for (unsigned i = 0; i < KIND__COUNT; i++)
 		buf_fini(&conn->parts[i]);
@@ -572,27 +555,25 @@ on_outbound_closed(struct conn *conn, enum err reason, const struct diag *diag)
 	peer_expire(peer, UINT64_MAX);
 	if (conn->ready) {
 		peer->reconnected = true;
-		peers_log(peers, LOG_INFO, "lost connection to peer: member=%" PRIu64
-		    " error=%s", peer->address.id,
-		    reason == OK ? "closed" : diag->text);
+		peers_log(peers, LOG_INFO, "lost connection to peer: member=%" PRIu64 " error=%s",
+		    peer->address.id, reason == OK ? "closed" : diag->text);
 	} else {
 		if (reason == ERR_DENIED)
 			record_refusal(peers, peer, diag->text);
 		if (reason == ERR_NOTFOUND && now >= peer->dns_log_at_ms) {
-			peers_log(peers, LOG_WARN, "cannot resolve peer: member=%" PRIu64
-			    " error=%s", peer->address.id, diag->text);
+			peers_log(peers, LOG_WARN,
+			    "cannot resolve peer: member=%" PRIu64 " error=%s", peer->address.id,
+			    diag->text);
 			peer->dns_log_at_ms = now + REJECT_LOG_INTERVAL_MS;
 		}
 		swap_address(peers, peer);
 	}
-	peer->dial_at_ms = now +
-	    (peer->refused[0] != 0 ? REDIAL_REFUSED_MS : peer->dial_wait_ms);
+	peer->dial_at_ms = now + (peer->refused[0] != 0 ? REDIAL_REFUSED_MS : peer->dial_wait_ms);
 	peer->dial_wait_ms = MIN(2 * peer->dial_wait_ms, REDIAL_MAX_MS);
 }
 
 static void
-on_close(struct net_stream *stream, enum err reason, const struct diag *diag,
-    void *data)
+on_close(struct net_stream *stream, enum err reason, const struct diag *diag, void *data)
 {
 	struct conn *conn = data;
 	struct peer *peer = conn->peer;
@@ -656,8 +637,8 @@ on_rejected(const struct diag *diag, void *data)
 	peers->n_rejected++;
 	if (now < peers->reject_log_at_ms)
 		return;
-	peers_log(peers, LOG_WARN, "rejected a peer connection: total=%" PRIu64
-	    " error=%s", peers->n_rejected, diag->text);
+	peers_log(peers, LOG_WARN, "rejected a peer connection: total=%" PRIu64 " error=%s",
+	    peers->n_rejected, diag->text);
 	peers->reject_log_at_ms = now + REJECT_LOG_INTERVAL_MS;
 }
 
@@ -676,8 +657,8 @@ dial(struct peers *peers, struct peer *peer)
 	struct diag diag = { 0 };
 
 	peer->out = conn;
-	if (net_connect(peers->loop, &peer->parsed, &config, &dial_ops, conn,
-		&conn->stream, &diag) != OK) {
+	if (net_connect(peers->loop, &peer->parsed, &config, &dial_ops, conn, &conn->stream,
+		&diag) != OK) {
 		on_outbound_closed(conn, ERR_IO, &diag);
 		conn_free(conn);
 	}
@@ -693,8 +674,8 @@ recheck(struct peers *peers)
 
 		if (!conn->ready || net_stream_recheck(conn->stream, &diag) == OK)
 			continue;
-		peers_log(peers, LOG_WARN, "peer must reconnect: member=%" PRIu64
-		    " error=%s", conn->peer->address.id, diag.text);
+		peers_log(peers, LOG_WARN, "peer must reconnect: member=%" PRIu64 " error=%s",
+		    conn->peer->address.id, diag.text);
 		net_stream_close(conn->stream);
 	}
 }
@@ -738,8 +719,7 @@ on_poll(void *data)
 
 		if (peer->out == NULL && now >= peer->dial_at_ms)
 			dial(peers, peer);
-		if (peer->out != NULL && peer->out->ready &&
-		    now >= peer->ping_at_ms) {
+		if (peer->out != NULL && peer->out->ready && now >= peer->ping_at_ms) {
 			peer->ping_at_ms = now + PING_MS;
 			peer->pinged_ns = clock_mono_ns();
 			status_send(peer->out, KIND_PING);
@@ -749,19 +729,16 @@ on_poll(void *data)
 }
 
 static enum err
-add_peer(struct peers *peers, const struct cluster_peer *address,
-    struct diag *diag)
+add_peer(struct peers *peers, const struct cluster_peer *address, struct diag *diag)
 {
 	struct net_address where;
 	struct peer *peer;
-	enum err e = peers_parse_address(peers->pki, address->id, address->address, &where,
-	    diag);
+	enum err e = peers_parse_address(peers->pki, address->id, address->address, &where, diag);
 
 	if (e != OK)
 		return e;
 	if (peers->n == CLUSTER_MEMBERS_MAX - 1)
-		return err_set(diag, ERR_LIMIT, "more than %d members",
-		    CLUSTER_MEMBERS_MAX);
+		return err_set(diag, ERR_LIMIT, "more than %d members", CLUSTER_MEMBERS_MAX);
 	peer = mem_zalloc(sizeof(*peer));
 	peer->address = *address;
 	peer->parsed = where;
@@ -780,8 +757,8 @@ drop_peer(struct peers *peers, size_t i)
 	peers->peers[i] = peers->peers[--peers->n];
 	peer->next = peers->removed;
 	peers->removed = peer;
-	snprintf(text, sizeof(text), "member %" PRIu64 " was removed from the "
-	    "cluster", peer->address.id);
+	snprintf(text, sizeof(text), "member %" PRIu64 " was removed from the cluster",
+	    peer->address.id);
 	for (struct conn *conn = peers->conns; conn != NULL; conn = conn->next) {
 		if (conn->peer != peer)
 			continue;
@@ -793,8 +770,8 @@ drop_peer(struct peers *peers, size_t i)
 }
 
 void
-peers_set(struct peers *peers, const struct cluster_peer members[], size_t n,
-    uint64_t conf_index, bool settled)
+peers_set(struct peers *peers, const struct cluster_peer members[], size_t n, uint64_t conf_index,
+    bool settled)
 {
 	struct diag diag = { 0 };
 	size_t k;
@@ -813,8 +790,8 @@ peers_set(struct peers *peers, const struct cluster_peer members[], size_t n,
 		if (peer != NULL)
 			set_alt_address(peer, members[i].address);
 		else if (add_peer(peers, &members[i], &diag) != OK)
-			peers_log(peers, LOG_ERROR, "cannot add peer: member=%" PRIu64
-			    " error=%s", members[i].id, diag.text);
+			peers_log(peers, LOG_ERROR, "cannot add peer: member=%" PRIu64 " error=%s",
+			    members[i].id, diag.text);
 	}
 }
 
@@ -834,11 +811,9 @@ free_all(struct peers *peers)
 }
 
 enum err
-peers_new(uv_loop_t *loop, struct member *member,
-    const struct net_address *listen, struct pki *pki,
-    const struct cluster_peer addresses[], size_t n_addresses,
-    const struct peers_events *events, void *data, struct peers **ret_peers,
-    struct diag *diag)
+peers_new(uv_loop_t *loop, struct member *member, const struct net_address *listen, struct pki *pki,
+    const struct cluster_peer addresses[], size_t n_addresses, const struct peers_events *events,
+    void *data, struct peers **ret_peers, struct diag *diag)
 {
 	struct net_listener_config config = {
 		.unauthenticated_max = fd_budget_share(FD_PEER_LISTENER, PEER_UNAUTHENTICATED_MAX),
@@ -856,8 +831,7 @@ peers_new(uv_loop_t *loop, struct member *member,
 	for (size_t i = 0; e == OK && i < n_addresses; i++)
 		e = add_peer(peers, &addresses[i], diag);
 	if (e == OK)
-		e = net_listen(loop, listen, &config, &accept_ops, peers,
-		    &peers->listener, diag);
+		e = net_listen(loop, listen, &config, &accept_ops, peers, &peers->listener, diag);
 	if (e != OK) {
 		free_all(peers);
 		return e;
@@ -892,8 +866,7 @@ peers_close(struct peers *peers)
 }
 
 size_t
-peers_first_statuses(const struct peers *peers,
-    struct rejoin_peer others[CLUSTER_MEMBERS_MAX])
+peers_first_statuses(const struct peers *peers, struct rejoin_peer others[CLUSTER_MEMBERS_MAX])
 {
 	for (size_t i = 0; i < peers->n; i++)
 		others[i] = peers->peers[i]->first_status;
@@ -915,8 +888,7 @@ peers_require_resync(struct peers *peers, uint64_t id, const char *reason)
 }
 
 void
-peers_status(const struct peers *peers, struct cluster_member members[],
-    size_t *ret_n)
+peers_status(const struct peers *peers, struct cluster_member members[], size_t *ret_n)
 {
 	uint64_t now = uv_now(peers->loop);
 
@@ -926,8 +898,7 @@ peers_status(const struct peers *peers, struct cluster_member members[],
 
 		*member = (struct cluster_member){
 			.id = peer->address.id,
-			.connected = peer->out != NULL && peer->out->ready &&
-			    peer->in != NULL,
+			.connected = peer->out != NULL && peer->out->ready && peer->in != NULL,
 			.role = peer->status.role,
 			.term = peer->status.term,
 			.applied_index = peer->status.applied_index,
@@ -935,12 +906,10 @@ peers_status(const struct peers *peers, struct cluster_member members[],
 			.rejoining = peer->status.rejoining,
 			.format = peer->status.format,
 			.has_status = peer->first_status.received,
-			.contact_ms = peer->contact_ms == 0 ?
-			    -1 :
-			    (int64_t)(now - peer->contact_ms),
+			.contact_ms = peer->contact_ms == 0 ? -1 :
+							      (int64_t)(now - peer->contact_ms),
 		};
-		memcpy(member->address, peer->address.address,
-		    sizeof(member->address));
+		memcpy(member->address, peer->address.address, sizeof(member->address));
 		memcpy(member->refused, peer->refused, sizeof(member->refused));
 		memcpy(member->error, peer->error, sizeof(member->error));
 	}

@@ -34,12 +34,11 @@ struct peer_status {
 struct peers_events {
 	/* Delivers a Raft message. The callee owns its memory. */
 	void (*on_message)(struct raft_message *message, void *data);
-	void (*on_request)(uint64_t from, const unsigned char *bytes,
-	    size_t len, struct cluster_reply *reply, void *data);
+	void (*on_request)(uint64_t from, const unsigned char *bytes, size_t len,
+	    struct cluster_reply *reply, void *data);
 	void (*on_log)(enum log_level level, const char *text, void *data);
 	void (*get_status)(struct peer_status *ret_status, void *data);
-	void (*on_status)(uint64_t from, const struct peer_status *status,
-	    void *data);
+	void (*on_status)(uint64_t from, const struct peer_status *status, void *data);
 	/* A peer detected that this member lost data and must resynchronize. */
 	void (*on_lost)(const char *reason, void *data);
 	/* A peer reported that this member was removed. */
@@ -49,16 +48,15 @@ struct peers_events {
 /* Starts listening and dialing the peers in `addresses`. Borrows `member` and
  * `pki`. If `pki` is NULL, all members must be on this host. */
 MUST_CHECK enum err peers_new(uv_loop_t *loop, struct member *member,
-    const struct net_address *listen, struct pki *pki,
-    const struct cluster_peer addresses[], size_t n_addresses,
-    const struct peers_events *events, void *data, struct peers **ret_peers,
+    const struct net_address *listen, struct pki *pki, const struct cluster_peer addresses[],
+    size_t n_addresses, const struct peers_events *events, void *data, struct peers **ret_peers,
     struct diag *diag);
 /* Updates the peers to the configuration at `conf_index`. If `settled`
  * (committed), disconnects removed members unless they know a newer
  * configuration. A peer that is unreachable at its address is also tried at the
  * one that it advertised. */
-void peers_set(struct peers *peers, const struct cluster_peer members[],
-    size_t n, uint64_t conf_index, bool settled);
+void peers_set(struct peers *peers, const struct cluster_peer members[], size_t n,
+    uint64_t conf_index, bool settled);
 /* Returns true if `id` is a current peer. */
 bool peers_has(const struct peers *peers, uint64_t id);
 /* Closes the listener and all connections. It is idempotent, and status queries
@@ -70,15 +68,14 @@ void peers_free(struct peers *peers);
 
 /* Implements raft_io.send. The callback runs later, from peers_run_callbacks().
  * Returns RAFT_NOCONNECTION if the peer is disconnected or its queue is full. */
-int peers_send(struct peers *peers, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb);
+int peers_send(struct peers *peers, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb);
 /* Runs the callbacks of completed sends. Must not be called from within libraft. */
 void peers_run_callbacks(struct peers *peers);
 
 /* Sends a request to a peer, as described for cluster_request(). */
-MUST_CHECK enum err peers_request(struct peers *peers, uint64_t to,
-    const void *bytes, size_t len, unsigned timeout_ms, cluster_response_fn *done,
-    void *data);
+MUST_CHECK enum err peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
+    unsigned timeout_ms, cluster_response_fn *done, void *data);
 /* Gets the first status that each peer sent to this process, and returns their
  * number. */
 size_t peers_first_statuses(const struct peers *peers,
@@ -86,9 +83,8 @@ size_t peers_first_statuses(const struct peers *peers,
 /* Refuses a peer whose state has diverged until it resynchronizes. */
 void peers_require_resync(struct peers *peers, uint64_t id, const char *reason);
 /* Gets the status of all peers, excluding this member. */
-void peers_status(const struct peers *peers, struct cluster_member members[],
-    size_t *ret_n);
+void peers_status(const struct peers *peers, struct cluster_member members[], size_t *ret_n);
 
 /* Parses the address of peer `id`. Returns ERR_DENIED for a remote one without `pki`. */
-MUST_CHECK enum err peers_parse_address(const struct pki *pki, uint64_t id,
-    const char *address, struct net_address *ret_where, struct diag *diag);
+MUST_CHECK enum err peers_parse_address(const struct pki *pki, uint64_t id, const char *address,
+    struct net_address *ret_where, struct diag *diag);

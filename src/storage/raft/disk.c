@@ -9,8 +9,7 @@
 #include "storage/raft/truncate.h"
 
 static int
-transport_init(struct raft_uv_transport *transport, raft_id id,
-    const char *address)
+transport_init(struct raft_uv_transport *transport, raft_id id, const char *address)
 {
 	UNUSED(transport);
 	UNUSED(id);
@@ -27,9 +26,8 @@ transport_listen(struct raft_uv_transport *transport, raft_uv_accept_cb cb)
 }
 
 static int
-transport_connect(struct raft_uv_transport *transport,
-    struct raft_uv_connect *req, raft_id id, const char *address,
-    raft_uv_connect_cb cb)
+transport_connect(struct raft_uv_transport *transport, struct raft_uv_connect *req, raft_id id,
+    const char *address, raft_uv_connect_cb cb)
 {
 	UNUSED(transport);
 	UNUSED(req);
@@ -40,8 +38,7 @@ transport_connect(struct raft_uv_transport *transport,
 }
 
 static void
-transport_close(struct raft_uv_transport *transport,
-    raft_uv_transport_close_cb cb)
+transport_close(struct raft_uv_transport *transport, raft_uv_transport_close_cb cb)
 {
 	cb(transport);
 }
@@ -53,8 +50,8 @@ to_raft_status(struct disk *disk, enum err e, const struct diag *diag)
 {
 	if (e == OK)
 		return 0;
-	snprintf(disk->io.errmsg, sizeof(disk->io.errmsg), "%.*s",
-	    (int)sizeof(disk->io.errmsg) - 1, diag->text);
+	snprintf(disk->io.errmsg, sizeof(disk->io.errmsg), "%.*s", (int)sizeof(disk->io.errmsg) - 1,
+	    diag->text);
 	return RAFT_IOERR;
 }
 
@@ -80,8 +77,7 @@ static int
 set_vote(struct raft_io *io, raft_id server_id)
 {
 	struct disk *disk = CONTAINER_OF(io, struct disk, io);
-	int status = write_vote(disk,
-	    &(struct vote){ disk->vote.term, server_id });
+	int status = write_vote(disk, &(struct vote){ disk->vote.term, server_id });
 
 	return status != 0 ? status : disk->set_vote(io, server_id);
 }
@@ -107,15 +103,14 @@ on_first_append(struct raft_io_append *req, int status)
 
 	/* Another truncation may have started in the meantime. */
 	if (status == 0 && disk->n_truncations == first->truncation)
-		status = to_raft_status(disk, truncation_end(disk->dir, &diag),
-		    &diag);
+		status = to_raft_status(disk, truncation_end(disk->dir, &diag), &diag);
 	raft_free(first);
 	cb(core_req, status);
 }
 
 static int
-append(struct raft_io *io, struct raft_io_append *req,
-    const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
+append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
+    unsigned n, raft_io_append_cb cb)
 {
 	struct disk *disk = CONTAINER_OF(io, struct disk, io);
 	struct first_append *first;
@@ -124,10 +119,9 @@ append(struct raft_io *io, struct raft_io_append *req,
 	if (disk->truncated_at == 0)
 		return disk->append(io, req, entries, n, cb);
 	first = raft_malloc(sizeof(*first));
-	*first = (struct first_append){ .disk = disk,
-		.truncation = disk->n_truncations,
-		.core_req = req,
-		.cb = cb };
+	*first = (struct first_append){
+		.disk = disk, .truncation = disk->n_truncations, .core_req = req, .cb = cb
+	};
 	status = disk->append(io, &first->req, entries, n, on_first_append);
 	if (status == 0)
 		disk->truncated_at = 0;
@@ -144,11 +138,9 @@ truncate_log(struct raft_io *io, raft_index index)
 	int status;
 
 	disk->n_truncations++;
-	disk->truncated_at = disk->truncated_at == 0 ?
-	    index :
-	    MIN(disk->truncated_at, index);
-	status = to_raft_status(disk,
-	    truncation_begin(disk->dir, disk->truncated_at, &diag), &diag);
+	disk->truncated_at = disk->truncated_at == 0 ? index : MIN(disk->truncated_at, index);
+	status = to_raft_status(disk, truncation_begin(disk->dir, disk->truncated_at, &diag),
+	    &diag);
 	return status != 0 ? status : disk->truncate(io, index);
 }
 
@@ -179,8 +171,7 @@ job_done(uv_work_t *work, int status)
 }
 
 int
-disk_async_work(struct raft_io *io, struct raft_io_async_work *req,
-    raft_io_async_work_cb cb)
+disk_async_work(struct raft_io *io, struct raft_io_async_work *req, raft_io_async_work_cb cb)
 {
 	struct disk *disk = CONTAINER_OF(io, struct disk, io);
 	struct async_job *job = mem_alloc(sizeof(*job));
@@ -193,8 +184,8 @@ disk_async_work(struct raft_io *io, struct raft_io_async_work *req,
 }
 
 enum err
-disk_init(struct disk *disk, uv_loop_t *loop, const char *dir,
-    const struct vote *vote, struct diag *diag)
+disk_init(struct disk *disk, uv_loop_t *loop, const char *dir, const struct vote *vote,
+    struct diag *diag)
 {
 	int status;
 
@@ -205,8 +196,8 @@ disk_init(struct disk *disk, uv_loop_t *loop, const char *dir,
 	disk->transport.close = transport_close;
 	status = disk_version_init(disk, loop, dir);
 	if (status != 0)
-		return err_set(diag, ERR_IO, "%s: %s: %s", dir,
-		    raft_strerror(status), disk->io.errmsg);
+		return err_set(diag, ERR_IO, "%s: %s: %s", dir, raft_strerror(status),
+		    disk->io.errmsg);
 	disk->loop = loop;
 	disk->dir = dir;
 	disk->vote = *vote;

@@ -27,17 +27,15 @@ struct disk {
 	int (*set_vote)(struct raft_io *io, raft_id server_id);
 	int (*truncate)(struct raft_io *io, raft_index index);
 	int (*append)(struct raft_io *io, struct raft_io_append *req,
-	    const struct raft_entry entries[], unsigned n,
-	    raft_io_append_cb cb);
-	int (*snapshot_put)(struct raft_io *io, unsigned trailing,
-	    struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
-	    raft_io_snapshot_put_cb cb);
+	    const struct raft_entry entries[], unsigned n, raft_io_append_cb cb);
+	int (*snapshot_put)(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
+	    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
 };
 
 /* Initializes the backend. `disk` and `dir` must stay at their addresses.
  * `vote` comes from vote_open(). */
-MUST_CHECK enum err disk_init(struct disk *disk, uv_loop_t *loop,
-    const char *dir, const struct vote *vote, struct diag *diag);
+MUST_CHECK enum err disk_init(struct disk *disk, uv_loop_t *loop, const char *dir,
+    const struct vote *vote, struct diag *diag);
 /* Closes the backend. Call it only after raft_close(). */
 void disk_fini(struct disk *disk);
 /* Runs a job in libuv's pool. `io` belongs to a struct disk. */

@@ -17,8 +17,7 @@ enum { ENVELOPE_SIZE = 32 };
 static const char envelope_magic[8] = "RGSNAP\0\1";
 
 static int
-on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
-    void **result)
+on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf, void **result)
 {
 	struct fsm *fsm = raft_fsm->data;
 	/* libraft increments last_applied after this call. */
@@ -33,8 +32,7 @@ on_apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buf,
 	if (index <= fsm->applied)
 		return 0; /* replayed at startup */
 	fsm->queued = index;
-	applier_entry(fsm->applier, index, shim_term_at(fsm->raft, index),
-	    buf->base, buf->len);
+	applier_entry(fsm->applier, index, shim_term_at(fsm->raft, index), buf->base, buf->len);
 	return 0;
 }
 
@@ -57,8 +55,7 @@ trailing_entries(const struct fsm *fsm)
 }
 
 static int
-on_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
-    unsigned *n_bufs)
+on_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
 	struct fsm *fsm = raft_fsm->data;
 
@@ -78,8 +75,7 @@ on_snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
 
 /* Serializes the snapshot on a libuv worker thread. */
 static int
-on_snapshot_async(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
-    unsigned *n_bufs)
+on_snapshot_async(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
 	struct fsm *fsm = raft_fsm->data;
 	char header[ENVELOPE_SIZE] = { 0 };
@@ -88,8 +84,7 @@ on_snapshot_async(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
 	unsigned char *p;
 
 	buf_add(&bytes, header, sizeof(header));
-	if (applier_dump(fsm->view, &bytes, &diag) != OK ||
-	    bytes.len > CLUSTER_SNAPSHOT_MAX) {
+	if (applier_dump(fsm->view, &bytes, &diag) != OK || bytes.len > CLUSTER_SNAPSHOT_MAX) {
 		buf_fini(&bytes);
 		return RAFT_IOERR; /* libraft skips this snapshot */
 	}
@@ -106,8 +101,7 @@ on_snapshot_async(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
 }
 
 static int
-on_finalize(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[],
-    unsigned *n_bufs)
+on_finalize(struct raft_fsm *raft_fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
 	struct fsm *fsm = raft_fsm->data;
 
@@ -128,11 +122,10 @@ on_restore(struct raft_fsm *raft_fsm, struct raft_buffer *buf)
 	char message[128];
 	uint64_t index;
 
-	if (buf->len < ENVELOPE_SIZE ||
-	    memcmp(p, envelope_magic, sizeof(envelope_magic)) != 0 ||
+	if (buf->len < ENVELOPE_SIZE || memcmp(p, envelope_magic, sizeof(envelope_magic)) != 0 ||
 	    bytes_get_u64(p + 24) != buf->len - ENVELOPE_SIZE) {
-		snprintf(message, sizeof(message), "snapshot of %zu bytes has an "
-		    "unknown format", buf->len);
+		snprintf(message, sizeof(message), "snapshot of %zu bytes has an unknown format",
+		    buf->len);
 		fsm->ops->die(message, fsm->owner);
 		return RAFT_CORRUPT;
 	}
@@ -143,8 +136,7 @@ on_restore(struct raft_fsm *raft_fsm, struct raft_buffer *buf)
 		return 0;
 	}
 	fsm->queued = index;
-	applier_restore(fsm->applier, index, buf->base, ENVELOPE_SIZE,
-	    buf->len - ENVELOPE_SIZE);
+	applier_restore(fsm->applier, index, buf->base, ENVELOPE_SIZE, buf->len - ENVELOPE_SIZE);
 	return 0;
 }
 

@@ -4,8 +4,7 @@
 #include "storage/raft/conn.h"
 
 void
-peer_hello_encode(const struct peers *peers, uint64_t to,
-    unsigned char out[PEER_HELLO_SIZE])
+peer_hello_encode(const struct peers *peers, uint64_t to, unsigned char out[PEER_HELLO_SIZE])
 {
 	const struct member *member = peers->member;
 	struct peer_status status;
@@ -44,8 +43,7 @@ peer_hello_decode(const unsigned char *in, size_t len, struct member_hello *hell
 {
 	const unsigned char *p = in;
 
-	if (len < PEER_HELLO_SIZE ||
-	    len - PEER_HELLO_SIZE >= sizeof(hello->address))
+	if (len < PEER_HELLO_SIZE || len - PEER_HELLO_SIZE >= sizeof(hello->address))
 		return false;
 	memcpy(hello->address, in + PEER_HELLO_SIZE, len - PEER_HELLO_SIZE);
 	hello->address[len - PEER_HELLO_SIZE] = 0;
@@ -77,8 +75,7 @@ member_list_encode(const struct peers *peers, struct buf *out)
 	buf_add_byte(out, (char)(peers->n + 1));
 	bytes_put_u64(id, peers->member->id);
 	buf_add(out, id, sizeof(id));
-	buf_add(out, peers->member->address,
-	    strlen(peers->member->address) + 1);
+	buf_add(out, peers->member->address, strlen(peers->member->address) + 1);
 	for (size_t i = 0; i < peers->n; i++) {
 		const struct cluster_peer *peer = &peers->peers[i]->address;
 
@@ -98,9 +95,8 @@ member_list_decode(const unsigned char *bytes, size_t len,
 		return 0;
 	for (size_t i = 0; i < n; i++) {
 		const unsigned char *end = len - at <= 8 ? NULL :
-		    memchr(bytes + at + 8, 0, len - at - 8);
-		size_t size = end == NULL ? 0 :
-		    (size_t)(end - (bytes + at + 8)) + 1;
+							   memchr(bytes + at + 8, 0, len - at - 8);
+		size_t size = end == NULL ? 0 : (size_t)(end - (bytes + at + 8)) + 1;
 
 		if (size == 0 || size > sizeof(out[i].address))
 			return 0;

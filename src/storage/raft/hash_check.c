@@ -68,8 +68,7 @@ hash_check_get(const struct hash_check *check, uint64_t id)
 }
 
 struct hash_check_peer *
-hash_check_report(struct hash_check *check, uint64_t id, uint64_t index,
-    uint64_t digest)
+hash_check_report(struct hash_check *check, uint64_t id, uint64_t index, uint64_t digest)
 {
 	struct hash_check_peer *peer = NULL;
 
@@ -95,8 +94,7 @@ hash_check_report(struct hash_check *check, uint64_t id, uint64_t index,
 }
 
 void
-hash_check_mark_diverged(const struct hash_check *check,
-    struct hash_check_peer *peer)
+hash_check_mark_diverged(const struct hash_check *check, struct hash_check_peer *peer)
 {
 	if (peer->differs_at == 0)
 		peer->differs_at = check->complete;
@@ -142,5 +140,7 @@ hash_check_clock_offset_ns(const struct hash_check *check)
 	qsort(clocks, n, sizeof(clocks[0]), clock_cmp);
 	median = clocks[(n - 1) / 2];
 	return median > -CLOCK_SKEW_TOLERANCE_MS * NS_PER_MS &&
-	    median < CLOCK_SKEW_TOLERANCE_MS * NS_PER_MS ? 0 : median;
+		median < CLOCK_SKEW_TOLERANCE_MS * NS_PER_MS ?
+	    0 :
+	    median;
 }

@@ -26,7 +26,9 @@ struct hash_check_peer {
 struct hash_check {
 	/* Ring buffer of the digests after recent commands. Barriers and no-ops
 	 * in between do not change the digest. */
-	struct { uint64_t index, digest; } entries[HASH_CHECK_ENTRIES];
+	struct {
+		uint64_t index, digest;
+	} entries[HASH_CHECK_ENTRIES];
 	size_t n_entries; /* total ever recorded */
 	uint64_t complete; /* all entries up to this index are applied */
 	struct hash_check_peer peers[CLUSTER_MEMBERS_MAX];
@@ -41,17 +43,15 @@ void hash_check_restored(struct hash_check *check, uint64_t index, uint64_t dige
 /* Returns this member's digest at `index`, or 0 if it is unknown. */
 uint64_t hash_check_digest(const struct hash_check *check, uint64_t index);
 /* Records a peer's digest, compares it if possible, and returns the peer's record. */
-struct hash_check_peer *hash_check_report(struct hash_check *check, uint64_t id,
-    uint64_t index, uint64_t digest);
+struct hash_check_peer *hash_check_report(struct hash_check *check, uint64_t id, uint64_t index,
+    uint64_t digest);
 /* Marks a peer as diverged because it applied entries that this leader's log
  * never had. */
-void hash_check_mark_diverged(const struct hash_check *check,
-    struct hash_check_peer *peer);
+void hash_check_mark_diverged(const struct hash_check *check, struct hash_check_peer *peer);
 /* Removes a peer's record. */
 void hash_check_remove(struct hash_check *check, uint64_t id);
 /* Returns a peer's record, or NULL. */
-const struct hash_check_peer *hash_check_get(const struct hash_check *check,
-    uint64_t id);
+const struct hash_check_peer *hash_check_get(const struct hash_check *check, uint64_t id);
 /* Returns true if a majority of `n_members` matches this member at or after the
  * index where `wrong` diverged. */
 bool hash_check_is_majority(const struct hash_check *check, size_t n_members,

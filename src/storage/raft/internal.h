@@ -132,12 +132,12 @@ void cluster_die(const char *reason, void *data);
 void cluster_require_resync(const char *reason, void *data);
 
 /* Formats a log message and passes it to the owner. */
-void cluster_log(const struct cluster *cluster, enum log_level level,
-    const char *fmt, ...) PRINTF_LIKE(3, 4);
+void cluster_log(const struct cluster *cluster, enum log_level level, const char *fmt, ...)
+    PRINTF_LIKE(3, 4);
 
 /* Gets a member's configured address, or `fallback` if it has none. */
-void cluster_find_address(const struct cluster *cluster, uint64_t id,
-    const char *fallback, char out[NET_ADDRESS_TEXT_MAX]);
+void cluster_find_address(const struct cluster *cluster, uint64_t id, const char *fallback,
+    char out[NET_ADDRESS_TEXT_MAX]);
 
 /* membership.c */
 
@@ -150,8 +150,7 @@ void membership_poll(struct cluster *cluster);
 void membership_force_sole_voter(struct cluster *cluster);
 /* Fills in each member's suffrage and removes peers that are not in the
  * configuration. */
-void membership_status(const struct cluster *cluster,
-    struct cluster_status *status);
+void membership_status(const struct cluster *cluster, struct cluster_status *status);
 /* Implements peers_events.on_removed. */
 void membership_on_removed(const char *reason, void *data);
 
@@ -162,8 +161,8 @@ void reads_end(struct read *read, enum err e);
 /* Starts a ReadIndex round for the waiting reads. Leader only. */
 void read_index_start(struct cluster *cluster);
 /* Responds to a ReadIndex request. Returns false if the request is for the owner. */
-bool read_index_respond(struct cluster *cluster, const unsigned char *bytes,
-    size_t len, struct cluster_reply *reply);
+bool read_index_respond(struct cluster *cluster, const unsigned char *bytes, size_t len,
+    struct cluster_reply *reply);
 
 /* peer_monitor.c */
 
@@ -171,8 +170,7 @@ bool read_index_respond(struct cluster *cluster, const unsigned char *bytes,
 void peer_monitor_get_status(struct peer_status *ret_status, void *data);
 
 /* Handles the status received from member `from` (the on_status callback). */
-void peer_monitor_on_status(uint64_t from, const struct peer_status *status,
-    void *data);
+void peer_monitor_on_status(uint64_t from, const struct peer_status *status, void *data);
 /* Advances this member's rejoin. Must not be called from within libraft. */
 void peer_monitor_step_rejoin(struct cluster *cluster);
 /* Updates the time at which this member's state was last known to be current. */

@@ -94,8 +94,8 @@ void
 shim_diverged(struct raft_shim *shim, const char *reason)
 {
 	shim->dead = true;
-	(shim->options.lost != NULL ? shim->options.lost :
-		shim->options.die)(reason, shim->options.data);
+	(shim->options.lost != NULL ? shim->options.lost : shim->options.die)(reason,
+	    shim->options.data);
 }
 
 /* Stops and returns true if the store has applied the entry that the leader is
@@ -103,12 +103,10 @@ shim_diverged(struct raft_shim *shim, const char *reason)
 static bool
 was_applied(struct raft_shim *shim, raft_index index)
 {
-	if (shim->options.applied == NULL ||
-	    index > shim->options.applied(shim->options.data) ||
+	if (shim->options.applied == NULL || index > shim->options.applied(shim->options.data) ||
 	    !shim_rule_fires(shim, GUARD_APPLIED))
 		return false;
-	shim_diverged(shim, "this member applied entries that the others never "
-		    "committed");
+	shim_diverged(shim, "this member applied entries that the others never committed");
 	return true;
 }
 
@@ -118,12 +116,10 @@ storage_failed(struct raft_shim *shim, int status, const char *action)
 {
 	char reason[RAFT_ERRMSG_BUF_SIZE + 128];
 
-	if (status == 0 || status == RAFT_CANCELED ||
-	    !shim_rule_fires(shim, GUARD_STORAGE))
+	if (status == 0 || status == RAFT_CANCELED || !shim_rule_fires(shim, GUARD_STORAGE))
 		return false;
-	snprintf(reason, sizeof(reason), "%s failed: %s%s%s", action,
-	    raft_strerror(status), shim->backend->errmsg[0] == 0 ? "" : ": ",
-	    shim->backend->errmsg);
+	snprintf(reason, sizeof(reason), "%s failed: %s%s%s", action, raft_strerror(status),
+	    shim->backend->errmsg[0] == 0 ? "" : ": ", shim->backend->errmsg);
 	die(shim, reason);
 	return true;
 }
@@ -142,8 +138,7 @@ forward_status(struct raft_shim *shim, int status)
 
 /* Submits an entry, or a barrier if `bytes` is NULL. */
 static enum err
-request_start(struct raft_shim *shim, void *bytes, size_t len,
-    shim_proposed_fn *cb, void *data)
+request_start(struct raft_shim *shim, void *bytes, size_t len, shim_proposed_fn *cb, void *data)
 {
 	struct shim_request *request = raft_calloc(1, sizeof(*request));
 	struct shim_request **last = &shim->requests;
@@ -156,7 +151,7 @@ request_start(struct raft_shim *shim, void *bytes, size_t len,
 	request->cb = cb;
 	request->data = data;
 	status = bytes == NULL ? raft_barrier(raft, &request->barrier, NULL) :
-	    raft_apply(raft, &request->apply, &buffer, 1, NULL);
+				 raft_apply(raft, &request->apply, &buffer, 1, NULL);
 	if (status == 0) {
 		while (*last != NULL)
 			last = &(*last)->next;
@@ -189,8 +184,7 @@ end_requests(struct raft_shim *shim)
 			return;
 		shim->requests = request->next;
 		if (!shim->dead)
-			request->cb(leads ? OK : ERR_TIMEOUT, request->index,
-			    request->data);
+			request->cb(leads ? OK : ERR_TIMEOUT, request->index, request->data);
 		raft_free(request);
 	}
 }
@@ -267,8 +261,7 @@ message_drop(struct raft_message *message)
 /* Records that our log matches the leader's up to `index`, before the core acts
  * on the message. */
 static void
-record_match(struct raft_shim *shim, raft_term term, raft_id leader,
-    raft_index index)
+record_match(struct raft_shim *shim, raft_term term, raft_id leader, raft_index index)
 {
 	if (shim->match_term != term || shim->match_leader != leader) {
 		shim->match_term = term;
@@ -285,8 +278,7 @@ entries_drop(struct raft_append_entries *append, unsigned n)
 	struct raft_entry *entries = append->entries;
 
 	for (unsigned i = 0; i < n; i++)
-		if (i + 1 == append->n_entries ||
-		    entries[i + 1].batch != entries[i].batch)
+		if (i + 1 == append->n_entries || entries[i + 1].batch != entries[i].batch)
 			raft_free(entries[i].batch);
 	append->n_entries -= n;
 	append->prev_log_index += n;
@@ -310,12 +302,11 @@ skip_snapshot(struct raft_shim *shim, struct raft_append_entries *append)
 	raft_index n = last - append->prev_log_index;
 
 	if (append->term < raft->current_term || append->prev_log_index >= last ||
-	    shim_term_at(raft, append->prev_log_index) != 0 ||
-	    libraft_is_installing(raft) || !shim_rule_fires(shim, GUARD_SKIP_SNAPSHOT))
+	    shim_term_at(raft, append->prev_log_index) != 0 || libraft_is_installing(raft) ||
+	    !shim_rule_fires(shim, GUARD_SKIP_SNAPSHOT))
 		return false;
 	if (n <= append->n_entries && append->entries[n - 1].term != term) {
-		shim_diverged(shim, "the leader's log differs from this member's "
-			    "snapshot");
+		shim_diverged(shim, "the leader's log differs from this member's snapshot");
 		return true;
 	}
 	entries_drop(append, (unsigned)MIN(n, append->n_entries));
@@ -335,8 +326,7 @@ record_append_entries(struct raft_shim *shim, const struct raft_message *message
 	if (append->term < raft->current_term)
 		return;
 	if (append->prev_log_index == 0 ||
-	    shim_term_at(raft, append->prev_log_index) ==
-	    append->prev_log_term) {
+	    shim_term_at(raft, append->prev_log_index) == append->prev_log_term) {
 		proven = append->prev_log_index;
 		/* The core ignores entries during an install. */
 		if (!libraft_is_installing(raft))
@@ -349,23 +339,19 @@ record_append_entries(struct raft_shim *shim, const struct raft_message *message
 static bool
 filter_install_snapshot(struct raft_shim *shim, const struct raft_message *message)
 {
-	const struct raft_install_snapshot *install =
-	    &message->install_snapshot;
+	const struct raft_install_snapshot *install = &message->install_snapshot;
 	const struct raft *raft = shim_core(shim);
 	raft_term local;
 
 	if (install->term < raft->current_term)
 		return false;
-	if (libraft_is_writing_snapshot(raft) &&
-	    shim_rule_fires(shim, GUARD_INSTALLING))
+	if (libraft_is_writing_snapshot(raft) && shim_rule_fires(shim, GUARD_INSTALLING))
 		return true; /* the leader will send it again */
 	local = shim_term_at(raft, install->last_index);
 	if (install->last_index > libraft_log(raft)->snapshot.last_index &&
-	    local != install->last_term &&
-	    was_applied(shim, install->last_index))
+	    local != install->last_term && was_applied(shim, install->last_index))
 		return true;
-	record_match(shim, install->term, message->server_id,
-	    install->last_index);
+	record_match(shim, install->term, message->server_id, install->last_index);
 	return false;
 }
 
@@ -400,8 +386,7 @@ forget_lost_entries(struct raft_shim *shim, const struct raft_message *message)
 		struct raft_progress *progress = &raft->leader_state.progress[i];
 
 		if (raft->configuration.servers[i].id == message->server_id &&
-		    progress->match_index > last &&
-		    shim_rule_fires(shim, GUARD_LOST_LOG))
+		    progress->match_index > last && shim_rule_fires(shim, GUARD_LOST_LOG))
 			progress->match_index = last;
 	}
 }
@@ -413,12 +398,10 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 {
 	const struct raft *raft = shim_core(shim);
 
-	if (shim->options.rejoin != NULL &&
-	    rejoin_blocks_message(shim->options.rejoin, message) &&
+	if (shim->options.rejoin != NULL && rejoin_blocks_message(shim->options.rejoin, message) &&
 	    shim_rule_fires(shim, GUARD_REJOIN))
 		return true;
-	if (message->type == RAFT_APPEND_ENTRIES &&
-	    skip_snapshot(shim, &message->append_entries))
+	if (message->type == RAFT_APPEND_ENTRIES && skip_snapshot(shim, &message->append_entries))
 		return true;
 	if (shim_version_filter(shim, message))
 		return true;
@@ -436,22 +419,19 @@ filter_message(struct raft_shim *shim, struct raft_message *message)
 		return filter_install_snapshot(shim, message);
 	case RAFT_APPEND_ENTRIES_RESULT:
 		forget_lost_entries(shim, message);
-		return raft->state == RAFT_LEADER &&
-		    message->append_entries_result.rejected == 0 &&
+		return raft->state == RAFT_LEADER && message->append_entries_result.rejected == 0 &&
 		    message->append_entries_result.term <= raft->current_term &&
 		    (shim->noop_term != raft->current_term ||
 			raft->last_stored < shim->noop_index) &&
 		    shim_rule_fires(shim, GUARD_NOOP);
 	case RAFT_REQUEST_VOTE:
-		return libraft_is_installing(raft) &&
-		    shim_rule_fires(shim, GUARD_INSTALLING);
+		return libraft_is_installing(raft) && shim_rule_fires(shim, GUARD_INSTALLING);
 	case RAFT_REQUEST_VOTE_RESULT:
-		return message->request_vote_result.vote_granted &&
-		    shim->pending != 0 && shim_rule_fires(shim, GUARD_PENDING);
+		return message->request_vote_result.vote_granted && shim->pending != 0 &&
+		    shim_rule_fires(shim, GUARD_PENDING);
 	case RAFT_TIMEOUT_NOW:
 		return defer_timeout_now(shim, message) ||
-		    (libraft_is_installing(raft) &&
-			shim_rule_fires(shim, GUARD_INSTALLING));
+		    (libraft_is_installing(raft) && shim_rule_fires(shim, GUARD_INSTALLING));
 	default:
 		return true;
 	}
@@ -474,8 +454,7 @@ on_recv(struct raft_io *backend, struct raft_message *message)
 static bool
 is_rejoining(const struct raft_shim *shim)
 {
-	return shim->options.rejoin != NULL &&
-	    shim->options.rejoin->phase != REJOIN_DONE &&
+	return shim->options.rejoin != NULL && shim->options.rejoin->phase != REJOIN_DONE &&
 	    is_enabled(shim, GUARD_REJOIN);
 }
 
@@ -489,7 +468,8 @@ on_tick(struct raft_io *backend)
 		return;
 	/* A member with an incomplete log must not become a candidate. */
 	if ((libraft_is_installing(raft) && raft->state != RAFT_LEADER &&
-		is_enabled(shim, GUARD_INSTALLING)) || is_rejoining(shim))
+		is_enabled(shim, GUARD_INSTALLING)) ||
+	    is_rejoining(shim))
 		raft->election_timer_start = shim->io.time(&shim->io);
 	shim_version_event(shim, SHIM_BEFORE_TICK);
 	shim->tick(&shim->io);
@@ -503,8 +483,7 @@ io_init(struct raft_io *io, raft_id id, const char *address)
 {
 	struct raft_shim *shim = io->impl;
 
-	return forward_status(shim,
-	    shim->backend->init(shim->backend, id, address));
+	return forward_status(shim, shim->backend->init(shim->backend, id, address));
 }
 
 static void
@@ -532,8 +511,8 @@ entries_unbatch(struct raft_entry entries[], size_t n)
 	for (size_t i = 0; i < n; i++) {
 		struct raft_entry *entry = &entries[i];
 
-		entry->buf.base = memcpy(raft_malloc(entry->buf.len),
-		    entry->buf.base, entry->buf.len);
+		entry->buf.base = memcpy(raft_malloc(entry->buf.len), entry->buf.base,
+		    entry->buf.len);
 		if (i + 1 == n || entries[i + 1].batch != entry->batch)
 			raft_free(entry->batch);
 		entry->batch = NULL;
@@ -541,13 +520,12 @@ entries_unbatch(struct raft_entry entries[], size_t n)
 }
 
 static int
-io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
-    struct raft_snapshot **snapshot, raft_index *start_index,
-    struct raft_entry *entries[], size_t *n_entries)
+io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
+    raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
 {
 	struct raft_shim *shim = io->impl;
-	int status = shim->backend->load(shim->backend, term, voted_for,
-	    snapshot, start_index, entries, n_entries);
+	int status = shim->backend->load(shim->backend, term, voted_for, snapshot, start_index,
+	    entries, n_entries);
 
 	if (status != 0)
 		return forward_status(shim, status);
@@ -558,15 +536,13 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 }
 
 static int
-io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
-    raft_io_recv_cb recv)
+io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
 	struct raft_shim *shim = io->impl;
 
 	shim->tick = tick;
 	shim->recv = recv;
-	return forward_status(shim,
-	    shim->backend->start(shim->backend, msecs, on_tick, on_recv));
+	return forward_status(shim, shim->backend->start(shim->backend, msecs, on_tick, on_recv));
 }
 
 static int
@@ -611,8 +587,7 @@ correct_result(struct raft_shim *shim, const struct raft_message *message,
     struct raft_append_entries_result *result)
 {
 	const struct raft *raft = shim_core(shim);
-	bool current = shim->match_term == result->term &&
-	    shim->match_leader == message->server_id;
+	bool current = shim->match_term == result->term && shim->match_leader == message->server_id;
 	raft_index proven = current ? MIN(shim->match, raft->last_stored) : 0;
 
 	if (!current && shim_rule_fires(shim, GUARD_STALE_RESULT))
@@ -624,15 +599,14 @@ correct_result(struct raft_shim *shim, const struct raft_message *message,
 
 /* Sends an AppendEntries result. It always returns 0 and reports a failure later. */
 static int
-send_result(struct raft_shim *shim, struct raft_io_send *req,
-    struct raft_message *message, raft_io_send_cb cb)
+send_result(struct raft_shim *shim, struct raft_io_send *req, struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	struct shim_unsent *unsent;
 
 	if (!shim->dead &&
 	    (message->append_entries_result.rejected != 0 ||
-		correct_result(shim, message,
-		    &message->append_entries_result)) &&
+		correct_result(shim, message, &message->append_entries_result)) &&
 	    shim->backend->send(shim->backend, req, message, cb) == 0)
 		return 0;
 	unsent = raft_malloc(sizeof(*unsent));
@@ -642,8 +616,8 @@ send_result(struct raft_shim *shim, struct raft_io_send *req,
 }
 
 static int
-io_send(struct raft_io *io, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	struct raft_shim *shim = io->impl;
 	const struct raft *raft = shim_core(shim);
@@ -655,20 +629,17 @@ io_send(struct raft_io *io, struct raft_io_send *req,
 		return RAFT_NOCONNECTION;
 	/* Report our own term. Otherwise two survivors, one with the newer log
 	 * and one with the newer term, could never elect a leader. */
-	if (copy.type == RAFT_REQUEST_VOTE_RESULT &&
-	    !copy.request_vote_result.vote_granted &&
+	if (copy.type == RAFT_REQUEST_VOTE_RESULT && !copy.request_vote_result.vote_granted &&
 	    copy.request_vote_result.term < raft->current_term &&
 	    shim_rule_fires(shim, GUARD_OWN_TERM))
 		copy.request_vote_result.term = raft->current_term;
-	return forward_status(shim,
-	    shim->backend->send(shim->backend, req, &copy, cb));
+	return forward_status(shim, shim->backend->send(shim->backend, req, &copy, cb));
 }
 
 static void
 on_append(struct raft_io_append *req, int status)
 {
-	struct shim_append *append = CONTAINER_OF(req, struct shim_append,
-	    req);
+	struct shim_append *append = CONTAINER_OF(req, struct shim_append, req);
 	struct raft_shim *shim = append->shim;
 	struct raft_io_append *core_req = append->core_req;
 	raft_io_append_cb cb = append->cb;
@@ -687,18 +658,16 @@ on_append(struct raft_io_append *req, int status)
 }
 
 static int
-io_append(struct raft_io *io, struct raft_io_append *req,
-    const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
+io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
+    unsigned n, raft_io_append_cb cb)
 {
 	struct raft_shim *shim = io->impl;
 	struct shim_append *append = raft_calloc(1, sizeof(*append));
 	int status;
 
-	*append = (struct shim_append){ .core_req = req, .cb = cb,
-		.shim = shim };
+	*append = (struct shim_append){ .core_req = req, .cb = cb, .shim = shim };
 	shim->pending++;
-	status = shim->backend->append(shim->backend, &append->req, entries,
-	    n, on_append);
+	status = shim->backend->append(shim->backend, &append->req, entries, n, on_append);
 	if (status != 0) {
 		shim->pending--;
 		raft_free(append);
@@ -738,9 +707,8 @@ on_put(struct raft_io_snapshot_put *req, int status)
 }
 
 static int
-io_snapshot_put(struct raft_io *io, unsigned trailing,
-    struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
-    raft_io_snapshot_put_cb cb)
+io_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
+    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
 	struct raft_shim *shim = io->impl;
 	struct shim_put *put = raft_calloc(1, sizeof(*put));
@@ -748,8 +716,7 @@ io_snapshot_put(struct raft_io *io, unsigned trailing,
 
 	*put = (struct shim_put){ .core_req = req, .cb = cb, .shim = shim };
 	conf_save_snapshot(&shim->conf, snapshot);
-	status = shim->backend->snapshot_put(shim->backend, trailing,
-	    &put->req, snapshot, on_put);
+	status = shim->backend->snapshot_put(shim->backend, trailing, &put->req, snapshot, on_put);
 	if (status != 0) {
 		raft_free(put);
 		IGNORE_RESULT(storage_failed(shim, status, "writing a snapshot"));
@@ -758,8 +725,7 @@ io_snapshot_put(struct raft_io *io, unsigned trailing,
 }
 
 static void
-on_get(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot,
-    int status)
+on_get(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot, int status)
 {
 	struct shim_get *get = CONTAINER_OF(req, struct shim_get, req);
 	struct raft_shim *shim = get->shim;
@@ -773,16 +739,14 @@ on_get(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot,
 }
 
 static int
-io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
-    raft_io_snapshot_get_cb cb)
+io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
 {
 	struct raft_shim *shim = io->impl;
 	struct shim_get *get = raft_calloc(1, sizeof(*get));
 	int status;
 
 	*get = (struct shim_get){ .core_req = req, .cb = cb, .shim = shim };
-	status = shim->backend->snapshot_get(shim->backend, &get->req,
-	    on_get);
+	status = shim->backend->snapshot_get(shim->backend, &get->req, on_get);
 	if (status != 0) {
 		raft_free(get);
 		IGNORE_RESULT(storage_failed(shim, status, "reading a snapshot"));
@@ -869,8 +833,7 @@ check_propose(const struct raft_shim *shim)
 		return ERR_NOTLEADER;
 	if (shim->noop_term != raft->current_term || !shim->noop_applied)
 		return ERR_BUSY;
-	if ((shim->requests != NULL ||
-		raft->configuration_uncommitted_index != 0) &&
+	if ((shim->requests != NULL || raft->configuration_uncommitted_index != 0) &&
 	    is_enabled(shim, GUARD_ONE_IN_FLIGHT))
 		return ERR_BUSY;
 	return OK;
@@ -883,8 +846,7 @@ shim_can_propose(const struct raft_shim *shim)
 }
 
 enum err
-shim_propose(struct raft_shim *shim, void *bytes, size_t len,
-    shim_proposed_fn *cb, void *data)
+shim_propose(struct raft_shim *shim, void *bytes, size_t len, shim_proposed_fn *cb, void *data)
 {
 	enum err e = check_propose(shim);
 

@@ -56,8 +56,7 @@ void shim_heap_install(void);
 
 /* Creates a shim. Borrows `backend`, all of whose methods must be set, and
  * copies `options`. */
-struct raft_shim *shim_new(struct raft_io *backend,
-    const struct shim_options *options);
+struct raft_shim *shim_new(struct raft_io *backend, const struct shim_options *options);
 /* Frees the shim after the core has closed. Accepts NULL. */
 void shim_free(struct raft_shim *shim);
 /* Returns the raft_io to pass to raft_init(). */
@@ -71,8 +70,7 @@ MUST_CHECK enum err shim_propose(struct raft_shim *shim, void *bytes, size_t len
     shim_proposed_fn *cb, void *data);
 /* Proposes an empty barrier entry, like shim_propose(). Once it is applied, so
  * is everything committed before the call. */
-MUST_CHECK enum err shim_barrier(struct raft_shim *shim, shim_proposed_fn *cb,
-    void *data);
+MUST_CHECK enum err shim_barrier(struct raft_shim *shim, shim_proposed_fn *cb, void *data);
 /* Returns true if shim_propose() would accept an entry now. */
 bool shim_can_propose(const struct raft_shim *shim);
 /* Returns the last index that member `id` has acknowledged to this leader, or 0
@@ -97,8 +95,7 @@ unsigned shim_pending_appends(const struct raft_shim *shim);
 /* Returns the term at `index` in the log or snapshot, or 0 if it is unknown. */
 raft_term shim_term_at(const struct raft *raft, raft_index index);
 /* Returns the log entry at `index`, or NULL. */
-const struct raft_entry *shim_entry_at(const struct raft *raft,
-    raft_index index);
+const struct raft_entry *shim_entry_at(const struct raft *raft, raft_index index);
 
 /* Returns a rule's name, such as "NOOP". */
 const char *shim_rule_name(enum shim_rule rule);

@@ -41,8 +41,7 @@ heap_aligned_alloc(void *data, size_t alignment, size_t size)
 
 	UNUSED(data);
 	/* raft_uv uses these buffers for O_DIRECT writes. */
-	p = aligned_alloc(alignment,
-	    (size + alignment - 1) / alignment * alignment);
+	p = aligned_alloc(alignment, (size + alignment - 1) / alignment * alignment);
 	if (p != NULL)
 		memset(p, 0, size);
 	return p;

@@ -9,12 +9,10 @@ shim_entry_at(const struct raft *raft, raft_index index)
 
 	if (index <= log->offset || log->size == 0)
 		return NULL;
-	n = log->front <= log->back ? log->back - log->front :
-				      log->size - log->front + log->back;
+	n = log->front <= log->back ? log->back - log->front : log->size - log->front + log->back;
 	if (index - log->offset > n)
 		return NULL;
-	return &log->entries[(log->front + (index - log->offset - 1)) %
-	    log->size];
+	return &log->entries[(log->front + (index - log->offset - 1)) % log->size];
 }
 
 raft_term

@@ -18,7 +18,8 @@ cluster_check_libraft(struct diag *diag)
 
 	if (loaded == BUILT)
 		return OK;
-	return err_set(diag, ERR_UNSUPPORTED, "libraft %d.%d.%d is loaded, but this program was "
-	    "built for 0.%d.%d: install that release, or a build of Regent for this system",
+	return err_set(diag, ERR_UNSUPPORTED,
+	    "libraft %d.%d.%d is loaded, but this program was built for 0.%d.%d: install that "
+	    "release, or a build of Regent for this system",
 	    loaded / 10000, loaded / 100 % 100, loaded % 100, BUILT / 100, BUILT % 100);
 }

@@ -58,8 +58,7 @@ crc32(const unsigned char *p, size_t len)
 static uint32_t
 le32(const unsigned char *p)
 {
-	return (uint32_t)p[0] | (uint32_t)p[1] << 8 | (uint32_t)p[2] << 16 |
-	    (uint32_t)p[3] << 24;
+	return (uint32_t)p[0] | (uint32_t)p[1] << 8 | (uint32_t)p[2] << 16 | (uint32_t)p[3] << 24;
 }
 
 static uint64_t
@@ -79,34 +78,31 @@ batch_at(const unsigned char *p, size_t len, uint64_t *ret_n)
 	if (len < BATCH_HEADER)
 		return 0;
 	n = le64(p + 8);
-	if (n == 0 || n > BATCH_ENTRIES_MAX ||
-	    (len - BATCH_HEADER) / ENTRY_HEADER < n)
+	if (n == 0 || n > BATCH_ENTRIES_MAX || (len - BATCH_HEADER) / ENTRY_HEADER < n)
 		return 0;
 	header_len = 8 + (size_t)n * ENTRY_HEADER;
 	if (crc32(p + 8, header_len) != le32(p))
 		return 0;
 	for (uint64_t i = 0; i < n; i++)
 		data_len += le32(p + BATCH_HEADER + i * ENTRY_HEADER + 12);
-	if (data_len > len - 8 - header_len ||
-	    crc32(p + 8 + header_len, data_len) != le32(p + 4))
+	if (data_len > len - 8 - header_len || crc32(p + 8 + header_len, data_len) != le32(p + 4))
 		return 0;
 	*ret_n = n;
 	return 8 + header_len + data_len;
 }
 
 static enum err
-damaged(const char *dir, const char *name, size_t offset, const char *problem,
-    struct diag *diag)
+damaged(const char *dir, const char *name, size_t offset, const char *problem, struct diag *diag)
 {
 	return err_set(diag, ERR_CORRUPT,
-	    "the log is damaged: %s/%s, byte %zu: %s. " MEMBER_REJOIN_HINT, dir,
-	    name, offset, problem);
+	    "the log is damaged: %s/%s, byte %zu: %s. " MEMBER_REJOIN_HINT, dir, name, offset,
+	    problem);
 }
 
 /* Checks that a closed segment contains the entries in its file name's range. */
 static enum err
-scan_closed(const char *dir, const struct scan_segment *segment,
-    const unsigned char *p, size_t len, struct diag *diag)
+scan_closed(const char *dir, const struct scan_segment *segment, const unsigned char *p, size_t len,
+    struct diag *diag)
 {
 	uint64_t want = segment->last - segment->first + 1, have = 0, n;
 	size_t at = SEGMENT_HEADER;
@@ -116,8 +112,7 @@ scan_closed(const char *dir, const struct scan_segment *segment,
 
 		if (batch == 0)
 			return damaged(dir, segment->name, at,
-			    "fewer valid entries than the file name indicates",
-			    diag);
+			    "fewer valid entries than the file name indicates", diag);
 		at += batch;
 		have += n;
 	}
@@ -127,9 +122,8 @@ scan_closed(const char *dir, const struct scan_segment *segment,
 /* Checks an open segment. Stores the number of valid batches, and the offset of
  * nonzero bytes after them (or 0) in `*ret_bad`. */
 static enum err
-scan_open(const char *dir, const struct scan_segment *segment,
-    const unsigned char *p, size_t len, size_t *ret_bad, size_t *ret_n,
-    struct diag *diag)
+scan_open(const char *dir, const struct scan_segment *segment, const unsigned char *p, size_t len,
+    size_t *ret_bad, size_t *ret_n, struct diag *diag)
 {
 	size_t at = SEGMENT_HEADER, batch, tail;
 	uint64_t n;
@@ -160,15 +154,14 @@ parse_name(const char *name, struct scan_segment *segment)
 
 	memset(segment, 0, sizeof(*segment));
 	snprintf(segment->name, sizeof(segment->name), "%s", name);
-	if (sscanf(name, "open-%" SCNu64 "%n", &segment->first, &end) == 1 &&
-	    name[end] == 0) {
+	if (sscanf(name, "open-%" SCNu64 "%n", &segment->first, &end) == 1 && name[end] == 0) {
 		segment->is_open = true;
 		return true;
 	}
 	end = 0;
-	return sscanf(name, "%" SCNu64 "-%" SCNu64 "%n", &segment->first,
-	    &segment->last, &end) == 2 && name[end] == 0 &&
-	    segment->first != 0 && segment->last >= segment->first;
+	return sscanf(name, "%" SCNu64 "-%" SCNu64 "%n", &segment->first, &segment->last, &end) ==
+	    2 &&
+	    name[end] == 0 && segment->first != 0 && segment->last >= segment->first;
 }
 
 static int
@@ -197,23 +190,22 @@ scan_list(const char *dir, struct scan_segments *segments, struct diag *diag)
 		if (!parse_name(entry->d_name, &segment))
 			continue;
 		if (segments->n == FILES_MAX)
-			e = err_set(diag, ERR_LIMIT,
-			    "%s: more than %d segment files", dir, FILES_MAX);
+			e = err_set(diag, ERR_LIMIT, "%s: more than %d segment files", dir,
+			    FILES_MAX);
 		else
 			vec_push(segments, segment);
 	}
 	closedir(handle);
 	if (e == OK && segments->n > 1)
-		qsort(segments->items, segments->n, sizeof(segment),
-		    segment_cmp);
+		qsort(segments->items, segments->n, sizeof(segment), segment_cmp);
 	return e;
 }
 
 /* Checks one segment. `*bad` tracks the open segment that ended in a bad batch,
  * if any. */
 static enum err
-scan_segment(const char *dir, const struct scan_segment *segment,
-    const struct scan_segment **bad, size_t *bad_at, struct diag *diag)
+scan_segment(const char *dir, const struct scan_segment *segment, const struct scan_segment **bad,
+    size_t *bad_at, struct diag *diag)
 {
 	struct buf buf = { 0 };
 	char path[PATH_MAX];
@@ -231,8 +223,7 @@ scan_segment(const char *dir, const struct scan_segment *segment,
 		for (; at < buf.len && p[at] == 0; at++)
 			;
 		if (!segment->is_open || at != buf.len)
-			e = damaged(dir, segment->name, 0,
-			    "not a segment of a known format", diag);
+			e = damaged(dir, segment->name, 0, "not a segment of a known format", diag);
 		goto out;
 	}
 	if (!segment->is_open) {
@@ -242,8 +233,7 @@ scan_segment(const char *dir, const struct scan_segment *segment,
 	e = scan_open(dir, segment, p, buf.len, &at, &n, diag);
 	if (e == OK && n != 0 && *bad != NULL)
 		e = damaged(dir, (*bad)->name, *bad_at,
-		    "a damaged batch is followed by valid batches in the next "
-		    "file", diag);
+		    "a damaged batch is followed by valid batches in the next file", diag);
 	if (at != 0) {
 		*bad = segment;
 		*bad_at = at;
@@ -266,13 +256,11 @@ scan_snapshot(const char *dir, char out[PATH_MAX])
 	while (handle != NULL && (entry = readdir(handle)) != NULL) {
 		int end = 0;
 
-		if (sscanf(entry->d_name, "snapshot-%" SCNu64 "-%" SCNu64
-			"-%" SCNu64 "%n", &at[0], &at[1], &at[2], &end) != 3 ||
-		    (entry->d_name[end] != 0 && strcmp(entry->d_name + end,
-			".meta") != 0) || at[0] < newest[0] ||
-		    (at[0] == newest[0] && at[1] < newest[1]) ||
-		    (at[0] == newest[0] && at[1] == newest[1] &&
-			at[2] < newest[2]))
+		if (sscanf(entry->d_name, "snapshot-%" SCNu64 "-%" SCNu64 "-%" SCNu64 "%n", &at[0],
+			&at[1], &at[2], &end) != 3 ||
+		    (entry->d_name[end] != 0 && strcmp(entry->d_name + end, ".meta") != 0) ||
+		    at[0] < newest[0] || (at[0] == newest[0] && at[1] < newest[1]) ||
+		    (at[0] == newest[0] && at[1] == newest[1] && at[2] < newest[2]))
 			continue;
 		memcpy(newest, at, sizeof(newest));
 		snprintf(out, PATH_MAX, "%s/%.*s", dir, end, entry->d_name);
@@ -300,16 +288,14 @@ frame_is_complete(FILE *file, off_t size)
 	uint32_t block;
 	off_t at;
 
-	if (fread(bytes, sizeof(bytes), 1, file) != 1 ||
-	    le32(bytes) != FRAME_MAGIC)
+	if (fread(bytes, sizeof(bytes), 1, file) != 1 || le32(bytes) != FRAME_MAGIC)
 		return true;
 	at = FRAME_HEADER + ((bytes[4] & FRAME_LENGTH) != 0 ? 8 : 0) +
 	    ((bytes[4] & FRAME_DICTIONARY) != 0 ? 4 : 0);
 	do {
 		unsigned char word[4];
 
-		if (fseeko(file, at, SEEK_SET) != 0 ||
-		    fread(word, sizeof(word), 1, file) != 1)
+		if (fseeko(file, at, SEEK_SET) != 0 || fread(word, sizeof(word), 1, file) != 1)
 			return false;
 		block = le32(word) & 0x7fffffff; /* the top bit marks an uncompressed block */
 		at += (off_t)sizeof(word) + (off_t)block;
@@ -335,8 +321,10 @@ scan_newest(const char *dir, struct diag *diag)
 	if (fstat(fileno(file), &st) == 0 && st.st_size != 0)
 		complete = frame_is_complete(file, st.st_size);
 	fclose(file);
-	return complete ? OK : err_set(diag, ERR_CORRUPT, "the log is damaged: "
-	    "the end of %s is missing. " MEMBER_REJOIN_HINT, path);
+	return complete ?
+	    OK :
+	    err_set(diag, ERR_CORRUPT,
+		"the log is damaged: the end of %s is missing. " MEMBER_REJOIN_HINT, path);
 }
 
 enum err

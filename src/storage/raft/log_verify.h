@@ -22,8 +22,7 @@ struct scan_segments {
 
 /* Lists the closed segments by entry range, then the open ones. The caller
  * calls vec_fini(). */
-MUST_CHECK enum err scan_list(const char *dir, struct scan_segments *ret,
-    struct diag *diag);
+MUST_CHECK enum err scan_list(const char *dir, struct scan_segments *ret, struct diag *diag);
 
 /* Returns ERR_CORRUPT if the log in `dir` has damage that raft_uv would mistake
  * for a torn write and silently truncate. */

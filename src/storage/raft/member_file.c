@@ -69,17 +69,15 @@ member_save(const struct member *member, struct diag *diag)
 	buf_printf(&buf,
 	    "regent-member %d\ncluster %s\nid %" PRIu64 "\n"
 	    "incarnation %s\nstarts %" PRIu64 "\nlives %s\nphase %d %d\n",
-	    MEMBER_FORMAT, cluster, member->id, incarnation, member->starts,
-	    recent_runs, member->phase,
-	    member->sole_survivor + member->recovery_pending);
+	    MEMBER_FORMAT, cluster, member->id, incarnation, member->starts, recent_runs,
+	    member->phase, member->sole_survivor + member->recovery_pending);
 	for (size_t i = 0; i < member->n_peers; i++) {
 		const struct member_peer *peer = &member->peers[i];
 
 		hex_encode(peer->incarnation, MEMBER_RANDOM_SIZE, incarnation);
 		hex_encode(peer->run, MEMBER_RANDOM_SIZE, run);
-		buf_printf(&buf,
-		    "peer %" PRIu64 " %s %" PRIu64 " %s %" PRIu64 "\n",
-		    peer->id, incarnation, peer->starts, run, peer->acked);
+		buf_printf(&buf, "peer %" PRIu64 " %s %" PRIu64 " %s %" PRIu64 "\n", peer->id,
+		    incarnation, peer->starts, run, peer->acked);
 	}
 	e = checksum_file_save(path, &buf, diag);
 	buf_fini(&buf);
@@ -95,11 +93,10 @@ member_save_acked(const struct member *member, struct diag *diag)
 
 	snprintf(path, sizeof(path), "%s/acked", member->dir);
 	for (size_t i = 0; i < member->n_peers; i++) {
-		hex_encode(member->peers[i].incarnation, MEMBER_RANDOM_SIZE,
-		    incarnation);
+		hex_encode(member->peers[i].incarnation, MEMBER_RANDOM_SIZE, incarnation);
 		/* The fixed width keeps the length of the file. */
-		buf_printf(&buf, "peer %" PRIu64 " %s %020" PRIu64 "\n",
-		    member->peers[i].id, incarnation, member->peers[i].acked);
+		buf_printf(&buf, "peer %" PRIu64 " %s %020" PRIu64 "\n", member->peers[i].id,
+		    incarnation, member->peers[i].acked);
 	}
 	e = checksum_file_update(path, &buf, diag);
 	buf_fini(&buf);
@@ -138,8 +135,8 @@ read_peer(const char **text, struct member_peer *peer)
 	int end = 0, n;
 
 	*peer = (struct member_peer){ .id = 0 };
-	n = sscanf(*text, "peer %" SCNu64 " %32s %" SCNu64 " %32s %" SCNu64 " %n",
-	    &peer->id, incarnation, &peer->starts, run, &peer->acked, &end);
+	n = sscanf(*text, "peer %" SCNu64 " %32s %" SCNu64 " %32s %" SCNu64 " %n", &peer->id,
+	    incarnation, &peer->starts, run, &peer->acked, &end);
 	*text += end;
 	return n == 5 && end != 0 && read_hex(incarnation, peer->incarnation) &&
 	    read_hex(run, peer->run);
@@ -168,14 +165,15 @@ read_all(struct member *member, struct buf *buf)
 	if (!checksum_file_verify(buf))
 		return false;
 	text = buf_cstr(buf);
-	if (sscanf(text, "regent-member %*d cluster %32s id %" SCNu64 " incarnation %32s"
-		" starts %" SCNu64 " lives %128s phase %d %d %n", cluster, &member->id,
-		incarnation, &member->starts, recent_runs, &phase, &survivor, &end) != 7 ||
-	    end == 0 || member->id == 0 ||
-	    !read_hex(cluster, member->cluster_id) ||
+	if (sscanf(text,
+		"regent-member %*d cluster %32s id %" SCNu64 " incarnation %32s"
+		" starts %" SCNu64 " lives %128s phase %d %d %n",
+		cluster, &member->id, incarnation, &member->starts, recent_runs, &phase, &survivor,
+		&end) != 7 ||
+	    end == 0 || member->id == 0 || !read_hex(cluster, member->cluster_id) ||
 	    !read_hex(incarnation, member->incarnation) ||
-	    hex_decode(str_from_c(recent_runs), member->recent_runs,
-		sizeof(member->recent_runs)) != OK ||
+	    hex_decode(str_from_c(recent_runs), member->recent_runs, sizeof(member->recent_runs)) !=
+		OK ||
 	    phase < MEMBER_HEALTHY || phase > MEMBER_REMOVED)
 		return false;
 	member->phase = (enum member_phase)phase;
@@ -201,15 +199,17 @@ load_acked(struct member *member, struct diag *diag)
 		return OK;
 	e = file_read(path, CHECKSUM_FILE_MAX, &buf, diag);
 	if (e == OK && !checksum_file_verify(&buf))
-		e = err_set(diag, ERR_CORRUPT, "%s is damaged: remove it, and "
-		    "check that no other member runs from an old disk", path);
+		e = err_set(diag, ERR_CORRUPT,
+		    "%s is damaged: remove it, and check that no other member runs from an old "
+		    "disk",
+		    path);
 	text = buf_cstr(&buf);
-	while (e == OK && sscanf(text, "peer %" SCNu64 " %32s %" SCNu64 " %n",
-	    &id, hex, &acked, &end) == 3 && read_hex(hex, incarnation)) {
+	while (e == OK &&
+	    sscanf(text, "peer %" SCNu64 " %32s %" SCNu64 " %n", &id, hex, &acked, &end) == 3 &&
+	    read_hex(hex, incarnation)) {
 		struct member_peer *peer = peer_get(member, id);
 
-		if (peer != NULL && memcmp(peer->incarnation, incarnation,
-			MEMBER_RANDOM_SIZE) == 0)
+		if (peer != NULL && memcmp(peer->incarnation, incarnation, MEMBER_RANDOM_SIZE) == 0)
 			peer->acked = MAX(peer->acked, acked);
 		text += end;
 	}
@@ -225,11 +225,11 @@ missing_file_error(const char *dir, struct diag *diag)
 
 	snprintf(path, sizeof(path), "%s/raft", dir);
 	if (access(path, F_OK) != 0)
-		return err_set(diag, ERR_REFUSED,
-		    "%s is not initialized: run `regentd init`", dir);
+		return err_set(diag, ERR_REFUSED, "%s is not initialized: run `regentd init`", dir);
 	file_path(dir, path, sizeof(path));
-	return err_set(diag, ERR_REFUSED, "%s is missing, but a log exists. If "
-	    "`regentd init` was interrupted, run it again. " MEMBER_REJOIN_HINT,
+	return err_set(diag, ERR_REFUSED,
+	    "%s is missing, but a log exists. If `regentd init` was interrupted, run it "
+	    "again. " MEMBER_REJOIN_HINT,
 	    path);
 }
 
@@ -250,11 +250,9 @@ member_load(struct member *member, const char *dir, struct diag *diag)
 		return e;
 	snprintf(loaded.dir, sizeof(loaded.dir), "%s", dir);
 	if (sscanf(buf_cstr(&buf), "regent-member %d", &format) == 1 && format != MEMBER_FORMAT)
-		e = err_set(diag, ERR_VERSION, "%s: format %d is not known",
-		    path, format);
+		e = err_set(diag, ERR_VERSION, "%s: format %d is not known", path, format);
 	else if (!read_all(&loaded, &buf))
-		e = err_set(diag, ERR_CORRUPT, "%s is damaged. " MEMBER_REJOIN_HINT,
-		    path);
+		e = err_set(diag, ERR_CORRUPT, "%s is damaged. " MEMBER_REJOIN_HINT, path);
 	buf_fini(&buf);
 	if (e == OK)
 		e = load_acked(&loaded, diag);
@@ -264,8 +262,7 @@ member_load(struct member *member, const char *dir, struct diag *diag)
 }
 
 enum err
-member_save_group(const char *dir, const struct cluster_peer members[],
-    size_t n, struct diag *diag)
+member_save_group(const char *dir, const struct cluster_peer members[], size_t n, struct diag *diag)
 {
 	struct buf buf = { 0 };
 	char path[600];
@@ -273,8 +270,7 @@ member_save_group(const char *dir, const struct cluster_peer members[],
 
 	snprintf(path, sizeof(path), "%s/members", dir);
 	for (size_t i = 0; i < n; i++)
-		buf_printf(&buf, "member %" PRIu64 " %s\n", members[i].id,
-		    members[i].address);
+		buf_printf(&buf, "member %" PRIu64 " %s\n", members[i].id, members[i].address);
 	e = checksum_file_save(path, &buf, diag);
 	buf_fini(&buf);
 	return e;
@@ -292,11 +288,11 @@ member_load_group(const char *dir, struct cluster_peer out[CLUSTER_MEMBERS_MAX])
 	int end = 0;
 
 	snprintf(path, sizeof(path), "%s/members", dir);
-	if (file_read(path, CHECKSUM_FILE_MAX, &buf, NULL) == OK &&
-	    checksum_file_verify(&buf))
+	if (file_read(path, CHECKSUM_FILE_MAX, &buf, NULL) == OK && checksum_file_verify(&buf))
 		for (text = buf_cstr(&buf); n < CLUSTER_MEMBERS_MAX &&
-		    sscanf(text, "member %" SCNu64 " %127s %n", &out[n].id,
-			out[n].address, &end) == 2; text += end)
+		     sscanf(text, "member %" SCNu64 " %127s %n", &out[n].id, out[n].address,
+			 &end) == 2;
+		     text += end)
 			n++;
 	buf_fini(&buf);
 	return n;
@@ -314,8 +310,7 @@ member_lock(struct member *member, struct diag *diag)
 		return err_errno(diag, path);
 	if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
 		close(fd);
-		return err_set(diag, ERR_BUSY, "%s is in use by another process",
-		    member->dir);
+		return err_set(diag, ERR_BUSY, "%s is in use by another process", member->dir);
 	}
 	member->lock_fd = fd;
 	return OK;
@@ -378,58 +373,48 @@ member_remove_peer(struct member *member, uint64_t id)
 /* Returns true if the run that was last seen is not in the peer's own history.
  * After too many restarts this cannot be determined. */
 static bool
-run_history_differs(const struct member_peer *peer,
-    const struct member_hello *hello)
+run_history_differs(const struct member_peer *peer, const struct member_hello *hello)
 {
 	uint64_t since = hello->starts - peer->starts;
 
-	return memcmp(peer->run, zero_id, MEMBER_RANDOM_SIZE) != 0 &&
-	    since < MEMBER_RECENT_RUNS &&
-	    memcmp(hello->recent_runs[since], zero_id,
-		MEMBER_RUN_PREFIX_SIZE) != 0 &&
-	    memcmp(hello->recent_runs[since], peer->run,
-		MEMBER_RUN_PREFIX_SIZE) != 0;
+	return memcmp(peer->run, zero_id, MEMBER_RANDOM_SIZE) != 0 && since < MEMBER_RECENT_RUNS &&
+	    memcmp(hello->recent_runs[since], zero_id, MEMBER_RUN_PREFIX_SIZE) != 0 &&
+	    memcmp(hello->recent_runs[since], peer->run, MEMBER_RUN_PREFIX_SIZE) != 0;
 }
 
 /* Validates the hello of a known peer. */
 static enum err
-check_known(const struct member_peer *peer, const struct member_hello *hello,
-    bool connected, struct diag *diag)
+check_known(const struct member_peer *peer, const struct member_hello *hello, bool connected,
+    struct diag *diag)
 {
 	bool other_run = memcmp(peer->run, zero_id, MEMBER_RANDOM_SIZE) != 0 &&
 	    memcmp(peer->run, hello->run, MEMBER_RANDOM_SIZE) != 0;
-	bool new_incarnation = memcmp(peer->incarnation, hello->incarnation,
-	    MEMBER_RANDOM_SIZE) != 0;
-	bool excluded = memcmp(peer->incarnation, zero_id,
-	    MEMBER_RANDOM_SIZE) == 0;
+	bool new_incarnation = memcmp(peer->incarnation, hello->incarnation, MEMBER_RANDOM_SIZE) !=
+	    0;
+	bool excluded = memcmp(peer->incarnation, zero_id, MEMBER_RANDOM_SIZE) == 0;
 
 	/* Either process could be the legitimate one, so neither is ordered to
 	 * resynchronize. */
-	if (connected && other_run &&
-	    (new_incarnation || hello->starts <= peer->starts))
-		return err_set(diag, ERR_REFUSED, "two processes run as "
-		    "member %" PRIu64 ": stop the duplicate",
-		    hello->from);
+	if (connected && other_run && (new_incarnation || hello->starts <= peer->starts))
+		return err_set(diag, ERR_REFUSED,
+		    "two processes run as member %" PRIu64 ": stop the duplicate", hello->from);
 	/* The id may have been removed and added again while this member was
 	 * down, which a newer configuration index shows. */
 	if (new_incarnation && !hello->rejoining && (excluded || !hello->newer))
-		return err_set(diag, excluded ? ERR_STALE : ERR_CONFLICT,
-		    "member %" PRIu64 " %s", hello->from, excluded ?
-			"was excluded when the cluster was recovered" :
-			"was reinitialized");
+		return err_set(diag, excluded ? ERR_STALE : ERR_CONFLICT, "member %" PRIu64 " %s",
+		    hello->from,
+		    excluded ? "was excluded when the cluster was recovered" : "was reinitialized");
 	if (new_incarnation)
 		return OK;
 	if (hello->starts < peer->starts)
-		return err_set(diag, ERR_STALE, "member %" PRIu64
-		    " has started %" PRIu64 " times, but previously reported %"
-		    PRIu64 ": its disk is an older copy", hello->from,
-		    hello->starts, peer->starts);
-	if ((hello->starts == peer->starts && other_run) ||
-	    run_history_differs(peer, hello))
 		return err_set(diag, ERR_STALE,
-		    "member %" PRIu64 " reported "
-		    "start %" PRIu64 " earlier from another "
-		    "process: its disk is an older copy",
+		    "member %" PRIu64 " has started %" PRIu64
+		    " times, but previously reported %" PRIu64 ": its disk is an older copy",
+		    hello->from, hello->starts, peer->starts);
+	if ((hello->starts == peer->starts && other_run) || run_history_differs(peer, hello))
+		return err_set(diag, ERR_STALE,
+		    "member %" PRIu64 " reported start %" PRIu64
+		    " earlier from another process: its disk is an older copy",
 		    hello->from, peer->starts);
 	/* Within one run, a hello may arrive after later acknowledgments on the
 	 * other connection. */
@@ -443,32 +428,33 @@ check_known(const struct member_peer *peer, const struct member_hello *hello,
 }
 
 enum err
-member_check(struct member *member, const struct member_hello *hello,
-    bool connected, bool *ret_changed, struct diag *diag)
+member_check(struct member *member, const struct member_hello *hello, bool connected,
+    bool *ret_changed, struct diag *diag)
 {
 	struct member_peer *peer = peer_get(member, hello->from);
-	bool other = memcmp(member->cluster_id, hello->cluster_id,
-	    CLUSTER_ID_SIZE) != 0;
+	bool other = memcmp(member->cluster_id, hello->cluster_id, CLUSTER_ID_SIZE) != 0;
 	bool joins = member_is_joining(member);
 	enum err e;
 
 	/* A joining member does not know the cluster id yet. */
-	if (joins || (memcmp(hello->cluster_id, zero_id, CLUSTER_ID_SIZE) == 0 &&
-	    (peer == NULL || memcmp(peer->incarnation, hello->incarnation,
-		MEMBER_RANDOM_SIZE) == 0)))
+	if (joins ||
+	    (memcmp(hello->cluster_id, zero_id, CLUSTER_ID_SIZE) == 0 &&
+		(peer == NULL ||
+		    memcmp(peer->incarnation, hello->incarnation, MEMBER_RANDOM_SIZE) == 0)))
 		other = false;
 	/* The peer was reinitialized with different addresses, which changed
 	 * its cluster id. */
 	if (peer != NULL && !connected && hello->last_index <= 1 && other &&
 	    hello->to == member->id)
-		return err_set(diag, ERR_STALE,
-		    "member %" PRIu64 " was reinitialized", hello->from);
+		return err_set(diag, ERR_STALE, "member %" PRIu64 " was reinitialized",
+		    hello->from);
 	if (other)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64
-		    " belongs to another cluster", hello->from);
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " belongs to another cluster",
+		    hello->from);
 	if (hello->to != member->id)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " expected "
-		    "to reach member %" PRIu64 ", but this is member %" PRIu64,
+		return err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64 " expected to reach member %" PRIu64
+		    ", but this is member %" PRIu64,
 		    hello->from, hello->to, member->id);
 	if (peer != NULL) {
 		e = check_known(peer, hello, connected, diag);
@@ -476,8 +462,8 @@ member_check(struct member *member, const struct member_hello *hello,
 			return e;
 	} else if (member->n_peers == CLUSTER_MEMBERS_MAX) {
 		return err_set(diag, ERR_REFUSED,
-		    "no room for member %" PRIu64 ": %d peers are already recorded",
-		    hello->from, CLUSTER_MEMBERS_MAX);
+		    "no room for member %" PRIu64 ": %d peers are already recorded", hello->from,
+		    CLUSTER_MEMBERS_MAX);
 	} else {
 		peer = &member->peers[member->n_peers++];
 		*peer = (struct member_peer){ .id = hello->from };

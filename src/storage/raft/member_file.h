@@ -65,20 +65,17 @@ MUST_CHECK enum err member_save(const struct member *member, struct diag *diag);
 bool member_exists(const char *dir);
 /* Reads the member file. Returns ERR_REFUSED if the directory is uninitialized,
  * ERR_VERSION or ERR_CORRUPT. */
-MUST_CHECK enum err member_load(struct member *member, const char *dir,
-    struct diag *diag);
+MUST_CHECK enum err member_load(struct member *member, const char *dir, struct diag *diag);
 /* Writes the peers' acknowledged indexes to the file `acked`. Any thread may
  * call it, one at a time. */
-MUST_CHECK enum err member_save_acked(const struct member *member,
-    struct diag *diag);
+MUST_CHECK enum err member_save_acked(const struct member *member, struct diag *diag);
 /* Writes the member list, including this member, to the file `members` for a
  * future rejoin. */
-MUST_CHECK enum err member_save_group(const char *dir,
-    const struct cluster_peer members[], size_t n, struct diag *diag);
+MUST_CHECK enum err member_save_group(const char *dir, const struct cluster_peer members[],
+    size_t n, struct diag *diag);
 /* Reads the member list and returns its length, or 0 if the file is missing or
  * corrupt. */
-size_t member_load_group(const char *dir,
-    struct cluster_peer out[CLUSTER_MEMBERS_MAX]);
+size_t member_load_group(const char *dir, struct cluster_peer out[CLUSTER_MEMBERS_MAX]);
 /* Locks the data directory. Returns ERR_BUSY if another process holds it. */
 MUST_CHECK enum err member_lock(struct member *member, struct diag *diag);
 /* Counts a start and generates a run id, in memory. */
@@ -117,9 +114,8 @@ struct member_hello {
  * accepting the peer. Returns ERR_REFUSED; ERR_STALE if the peer lost data and
  * must resynchronize; or ERR_CONFLICT if either it did or this member's disk
  * predates the peer's rejoin, which only the peer can determine. */
-MUST_CHECK enum err member_check(struct member *member,
-    const struct member_hello *hello, bool connected, bool *ret_changed,
-    struct diag *diag);
+MUST_CHECK enum err member_check(struct member *member, const struct member_hello *hello,
+    bool connected, bool *ret_changed, struct diag *diag);
 /* Records that peer `id` acknowledged a committed index. Returns true if the
  * record advanced. */
 bool member_record_acked(struct member *member, uint64_t id, uint64_t index);

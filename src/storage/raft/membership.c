@@ -35,7 +35,8 @@ static enum cluster_suffrage
 role_to_suffrage(int role)
 {
 	return role == RAFT_VOTER ? CLUSTER_VOTER :
-	    role == RAFT_STANDBY ? CLUSTER_LEARNER : CLUSTER_SPARE;
+	    role == RAFT_STANDBY  ? CLUSTER_LEARNER :
+				    CLUSTER_SPARE;
 }
 
 void
@@ -52,7 +53,7 @@ membership_status(const struct cluster *cluster, struct cluster_status *status)
 			continue;
 		status->members[n] = status->members[i];
 		status->members[n++].suffrage = server == NULL ? CLUSTER_SPARE :
-		    role_to_suffrage(server->role);
+								 role_to_suffrage(server->role);
 	}
 	if (conf->n != 0)
 		status->n_members = n;
@@ -76,8 +77,7 @@ persist_members(struct cluster *cluster, struct cluster_peer others[], size_t n)
 	for (size_t i = member->n_peers; i-- > 0;) {
 		uint64_t id = member->peers[i].id;
 
-		if (find_server(conf, id) != NULL ||
-		    peers_has(cluster->peers, id))
+		if (find_server(conf, id) != NULL || peers_has(cluster->peers, id))
 			continue;
 		hash_check_remove(&cluster->hash_check, id);
 		changed |= member_remove_peer(member, id);
@@ -100,8 +100,7 @@ sync_peers(struct cluster *cluster)
 	size_t n = 0;
 
 	if (cluster->membership.commit_notifier == libraft_conf_index(raft) &&
-	    cluster->membership.uncommitted ==
-	    raft->configuration_uncommitted_index)
+	    cluster->membership.uncommitted == raft->configuration_uncommitted_index)
 		return;
 	cluster->membership.commit_notifier = libraft_conf_index(raft);
 	cluster->membership.uncommitted = raft->configuration_uncommitted_index;
@@ -109,14 +108,13 @@ sync_peers(struct cluster *cluster)
 		if (conf->servers[i].id == raft->id)
 			continue;
 		others[n].id = conf->servers[i].id;
-		cluster_find_address(cluster, others[n].id,
-		    conf->servers[i].address, others[n].address);
+		cluster_find_address(cluster, others[n].id, conf->servers[i].address,
+		    others[n].address);
 		n++;
 	}
 	if (conf->n == 0)
 		return;
-	peers_set(cluster->peers, others, n, libraft_conf_index(raft),
-	    settled);
+	peers_set(cluster->peers, others, n, libraft_conf_index(raft), settled);
 	if (settled && find_server(conf, raft->id) != NULL)
 		persist_members(cluster, others, n);
 }
@@ -132,8 +130,8 @@ membership_on_removed(const char *reason, void *data)
 	cluster->member.phase = MEMBER_REMOVED;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
-	(cluster->ops->removed != NULL ? cluster->ops->removed :
-		cluster->ops->die)(reason, cluster->data);
+	(cluster->ops->removed != NULL ? cluster->ops->removed : cluster->ops->die)(reason,
+	    cluster->data);
 }
 
 /* Membership changes */
@@ -142,16 +140,17 @@ membership_on_removed(const char *reason, void *data)
 static void
 report_suffrage(struct cluster *cluster, const struct change *change)
 {
-	const char *description = change->role == RAFT_VOTER ?
-	    "is now a voter" : change->role == RAFT_STANDBY ?
-	    "is now a learner" : "is no longer a voter";
+	const char *description = change->role == RAFT_VOTER ? "is now a voter" :
+	    change->role == RAFT_STANDBY		     ? "is now a learner" :
+							       "is no longer a voter";
 
-	cluster_log(cluster, LOG_INFO, "member suffrage changed: member=%" PRIu64
-	    " suffrage=%s", change->peer.id, change->role == RAFT_VOTER ? "voter" :
-	    change->role == RAFT_STANDBY ? "learner" : "spare");
+	cluster_log(cluster, LOG_INFO, "member suffrage changed: member=%" PRIu64 " suffrage=%s",
+	    change->peer.id,
+	    change->role == RAFT_VOTER	     ? "voter" :
+		change->role == RAFT_STANDBY ? "learner" :
+					       "spare");
 	if (cluster->ops->on_suffrage != NULL)
-		cluster->ops->on_suffrage(change->peer.id, description,
-		    cluster->data);
+		cluster->ops->on_suffrage(change->peer.id, description, cluster->data);
 }
 
 static void
@@ -183,14 +182,13 @@ change_begin(struct cluster *cluster)
 
 	change->term = raft->current_term;
 	if (change->kind == CHANGE_ADD)
-		status = raft_add(raft, &cluster->change_req, change->peer.id,
-		    change->peer.address, NULL);
+		status = raft_add(raft, &cluster->change_req, change->peer.id, change->peer.address,
+		    NULL);
 	else if (change->kind == CHANGE_REMOVE)
-		status = raft_remove(raft, &cluster->change_req,
-		    change->peer.id, NULL);
+		status = raft_remove(raft, &cluster->change_req, change->peer.id, NULL);
 	else
-		status = raft_assign(raft, &cluster->change_req,
-		    change->peer.id, change->role, NULL);
+		status = raft_assign(raft, &cluster->change_req, change->peer.id, change->role,
+		    NULL);
 	change->started = status == 0;
 	if (status != 0)
 		change_end(cluster, ERR_NOTLEADER);
@@ -201,12 +199,12 @@ static bool
 is_changed(const struct cluster *cluster)
 {
 	const struct change *change = &cluster->change;
-	const struct raft_server *server =
-	    find_server(&cluster->raft.configuration, change->peer.id);
+	const struct raft_server *server = find_server(&cluster->raft.configuration,
+	    change->peer.id);
 
-	return change->kind == CHANGE_REMOVE ? server == NULL :
-	    server != NULL && (change->kind == CHANGE_ADD ||
-		server->role == change->role);
+	return change->kind == CHANGE_REMOVE ?
+	    server == NULL :
+	    server != NULL && (change->kind == CHANGE_ADD || server->role == change->role);
 }
 
 static bool
@@ -223,8 +221,9 @@ can_begin(const struct cluster *cluster)
 	for (size_t i = 0; i < status.n_members; i++)
 		status.members[i].last_index = MIN(status.members[i].last_index,
 		    shim_acknowledged(cluster->shim, status.members[i].id));
-	return membership_config_replicated(&status, change->kind == CHANGE_REMOVE ?
-	    change->peer.id : 0, libraft_conf_index(&cluster->raft));
+	return membership_config_replicated(&status,
+	    change->kind == CHANGE_REMOVE ? change->peer.id : 0,
+	    libraft_conf_index(&cluster->raft));
 }
 
 static void
@@ -237,13 +236,11 @@ change_step(struct cluster *cluster)
 		return;
 	if (raft_state(&cluster->raft) != RAFT_LEADER ||
 	    (change->started && change->term != raft->current_term))
-		change_end(cluster,
-		    change->started ? ERR_TIMEOUT : ERR_NOTLEADER);
+		change_end(cluster, change->started ? ERR_TIMEOUT : ERR_NOTLEADER);
 	else if (change->started) {
 		if (raft->configuration_uncommitted_index == 0 &&
 		    raft->leader_state.promotee_id == 0)
-			change_end(cluster,
-			    is_changed(cluster) ? OK : ERR_TIMEOUT);
+			change_end(cluster, is_changed(cluster) ? OK : ERR_TIMEOUT);
 	} else if (can_begin(cluster)) {
 		change_begin(cluster);
 	}
@@ -274,8 +271,7 @@ next_assignment(const struct cluster *cluster, uint64_t *ret_id, int *ret_role)
 		return false;
 	if (cluster->member.recovery_pending) {
 		*ret_id = conf->servers[i].id;
-		*ret_role = conf->servers[i].role == RAFT_SPARE ?
-		    RAFT_STANDBY : RAFT_SPARE;
+		*ret_role = conf->servers[i].role == RAFT_SPARE ? RAFT_STANDBY : RAFT_SPARE;
 		return true;
 	}
 	cluster_status(cluster, &status);
@@ -292,8 +288,8 @@ membership_poll(struct cluster *cluster)
 	uint64_t id;
 	int role;
 
-	if (change->kind != CHANGE_NONE || !cluster_is_leader(cluster) ||
-	    cluster->quiescing || !next_assignment(cluster, &id, &role))
+	if (change->kind != CHANGE_NONE || !cluster_is_leader(cluster) || cluster->quiescing ||
+	    !next_assignment(cluster, &id, &role))
 		return;
 	*change = (struct change){ .kind = CHANGE_ASSIGN, .role = role };
 	change->peer.id = id;
@@ -305,59 +301,61 @@ membership_force_sole_voter(struct cluster *cluster)
 	struct raft_configuration *conf = &cluster->raft.configuration;
 
 	for (unsigned i = 0; i < conf->n; i++)
-		conf->servers[i].role = conf->servers[i].id ==
-		    cluster->raft.id ? RAFT_VOTER : RAFT_STANDBY;
+		conf->servers[i].role = conf->servers[i].id == cluster->raft.id ? RAFT_VOTER :
+										  RAFT_STANDBY;
 }
 
 static enum err
-change_start(struct cluster *cluster, const struct change *change,
-    struct diag *diag)
+change_start(struct cluster *cluster, const struct change *change, struct diag *diag)
 {
 	/* One request may wait behind an automatic promotion. */
-	struct change *slot = cluster->change.kind == CHANGE_NONE ?
-	    &cluster->change : &cluster->next_change;
+	struct change *slot = cluster->change.kind == CHANGE_NONE ? &cluster->change :
+								    &cluster->next_change;
 
 	if (cluster->change.done != NULL || slot->kind != CHANGE_NONE ||
 	    cluster->transfer.done != NULL)
-		return err_set(diag, ERR_BUSY, "another membership change is "
-		    "in progress: try again in a moment");
+		return err_set(diag, ERR_BUSY,
+		    "another membership change is in progress: try again in a moment");
 	*slot = *change;
 	return OK;
 }
 
 enum err
-cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
-    cluster_changed_fn *done, void *data, struct diag *diag)
-{
-	struct cluster_status status;
-	enum err e;
-
-	if (!cluster_is_leader(cluster) || cluster->quiescing)
-		return err_set(diag, ERR_NOTLEADER, "%s",
-		    err_text(ERR_NOTLEADER));
-	cluster_status(cluster, &status);
-	e = membership_check_add(&status, peer, cluster->options.pki == NULL, diag);
-	return e != OK ? e : change_start(cluster, &(struct change){
-	    .kind = CHANGE_ADD, .peer = *peer, .done = done, .data = data },
-	    diag);
-}
-
-enum err
-cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
+cluster_add(struct cluster *cluster, const struct cluster_peer *peer, cluster_changed_fn *done,
     void *data, struct diag *diag)
 {
 	struct cluster_status status;
 	enum err e;
 
 	if (!cluster_is_leader(cluster) || cluster->quiescing)
-		return err_set(diag, ERR_NOTLEADER, "%s",
-		    err_text(ERR_NOTLEADER));
+		return err_set(diag, ERR_NOTLEADER, "%s", err_text(ERR_NOTLEADER));
+	cluster_status(cluster, &status);
+	e = membership_check_add(&status, peer, cluster->options.pki == NULL, diag);
+	return e != OK ?
+	    e :
+	    change_start(cluster,
+		&(struct change){ .kind = CHANGE_ADD, .peer = *peer, .done = done, .data = data },
+		diag);
+}
+
+enum err
+cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done, void *data,
+    struct diag *diag)
+{
+	struct cluster_status status;
+	enum err e;
+
+	if (!cluster_is_leader(cluster) || cluster->quiescing)
+		return err_set(diag, ERR_NOTLEADER, "%s", err_text(ERR_NOTLEADER));
 	assert(id != cluster->raft.id);
 	cluster_status(cluster, &status);
 	e = membership_check_remove(&status, id, diag);
-	return e != OK ? e : change_start(cluster, &(struct change){
-	    .kind = CHANGE_REMOVE, .peer = { .id = id }, .done = done,
-	    .data = data }, diag);
+	return e != OK ?
+	    e :
+	    change_start(cluster,
+		&(struct change){
+		    .kind = CHANGE_REMOVE, .peer = { .id = id }, .done = done, .data = data },
+		diag);
 }
 
 /* Leadership transfer */
@@ -389,35 +387,30 @@ cluster_transferred_s(const struct cluster *cluster)
 }
 
 enum err
-cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
-    void *data, struct diag *diag)
+cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done, void *data,
+    struct diag *diag)
 {
 	struct transfer *transfer = &cluster->transfer;
 	struct cluster_status status;
 	enum err e;
 
 	if (raft_state(&cluster->raft) != RAFT_LEADER)
-		return err_set(diag, ERR_NOTLEADER, "%s",
-		    err_text(ERR_NOTLEADER));
-	if (transfer->done != NULL || cluster->raft.transfer != NULL ||
-	    cluster->change.started)
-		return err_set(diag, ERR_BUSY, "another membership change is "
-		    "in progress: try again in a moment");
+		return err_set(diag, ERR_NOTLEADER, "%s", err_text(ERR_NOTLEADER));
+	if (transfer->done != NULL || cluster->raft.transfer != NULL || cluster->change.started)
+		return err_set(diag, ERR_BUSY,
+		    "another membership change is in progress: try again in a moment");
 	cluster_status(cluster, &status);
 	if (id == 0)
 		id = membership_best_successor(&status);
 	if (id == 0)
-		return err_set(diag, ERR_REFUSED, "no other voter is available "
-		    "to become leader");
+		return err_set(diag, ERR_REFUSED, "no other voter is available to become leader");
 	e = membership_check_leader(&status, id, diag);
 	if (e != OK)
 		return e;
 	if (raft_transfer(&cluster->raft, &transfer->req, id, NULL) != 0)
-		return err_set(diag, ERR_REFUSED,
-		    "member %" PRIu64 " is unreachable", id);
+		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " is unreachable", id);
 	if (transfer->timer == NULL)
-		transfer->timer = net_timer_new(cluster->loop, transfer_check,
-		    cluster);
+		transfer->timer = net_timer_new(cluster->loop, transfer_check, cluster);
 	transfer->ticks = 0;
 	transfer->done = done;
 	transfer->data = data;
@@ -458,23 +451,24 @@ cluster_force_recovery_online(struct cluster *cluster, struct diag *diag)
 
 	cluster_status(cluster, &status);
 	if (status.leader_id != 0)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the "
-		    "leader: the cluster needs no recovery", status.leader_id);
+		return err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64 " is the leader: the cluster needs no recovery",
+		    status.leader_id);
 	for (size_t i = 1; i < status.n_members; i++) {
 		const struct cluster_member *member = &status.members[i];
 
-		if (member->contact_ms >= 0 &&
-		    member->contact_ms < RECENT_CONTACT_MS && !member->rejoining)
-			return err_set(diag, ERR_REFUSED, "member %" PRIu64
-			    " was seen %" PRId64 " ms ago, and its data would "
-			    "be lost. Stop it first if you intend that",
+		if (member->contact_ms >= 0 && member->contact_ms < RECENT_CONTACT_MS &&
+		    !member->rejoining)
+			return err_set(diag, ERR_REFUSED,
+			    "member %" PRIu64 " was seen %" PRId64
+			    " ms ago, and its data would be lost. Stop it first if you intend that",
 			    member->id, member->contact_ms);
 	}
 	if (status.n_members < 2 || cluster->member.phase != MEMBER_HEALTHY)
-		return err_set(diag, ERR_REFUSED, "%s", status.n_members < 2 ?
-		    "this member is the only one: there is no quorum loss to "
-		    "recover from" : "this member is resynchronizing and has an "
-		    "incomplete log");
+		return err_set(diag, ERR_REFUSED, "%s",
+		    status.n_members < 2 ?
+			"this member is the only one: there is no quorum loss to recover from" :
+			"this member is resynchronizing and has an incomplete log");
 	member_mark_sole_survivor(&cluster->member);
 	return member_save(&cluster->member, diag);
 }

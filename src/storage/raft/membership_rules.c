@@ -19,13 +19,13 @@ find_member(const struct cluster_status *status, uint64_t id)
 static bool
 is_available(const struct cluster_member *member)
 {
-	return member->connected && !member->rejoining &&
-	    member->refused[0] == 0 && member->differs_at == 0;
+	return member->connected && !member->rejoining && member->refused[0] == 0 &&
+	    member->differs_at == 0;
 }
 
 void
-membership_count_voters(const struct cluster_status *status, uint64_t except,
-    size_t *ret_voters, size_t *ret_available)
+membership_count_voters(const struct cluster_status *status, uint64_t except, size_t *ret_voters,
+    size_t *ret_available)
 {
 	*ret_voters = *ret_available = 0;
 	for (size_t i = 0; i < status->n_members; i++) {
@@ -39,8 +39,8 @@ membership_count_voters(const struct cluster_status *status, uint64_t except,
 }
 
 enum err
-membership_check_add(const struct cluster_status *status,
-    const struct cluster_peer *peer, bool local, struct diag *diag)
+membership_check_add(const struct cluster_status *status, const struct cluster_peer *peer,
+    bool local, struct diag *diag)
 {
 	struct net_address address;
 	enum err e = net_address_parse_remote(peer->address, &address, diag);
@@ -48,34 +48,32 @@ membership_check_add(const struct cluster_status *status,
 	if (e != OK)
 		return e;
 	if (peer->id == 0)
-		return err_set(diag, ERR_INVAL,
-		    "a member id must be above 0");
+		return err_set(diag, ERR_INVAL, "a member id must be above 0");
 	if (net_address_is_unix(&address))
-		return err_set(diag, ERR_INVAL, "%s is not HOST:PORT",
-		    peer->address);
+		return err_set(diag, ERR_INVAL, "%s is not HOST:PORT", peer->address);
 	if (local && !net_address_is_local(&address))
-		return err_set(diag, ERR_INVAL, "%s is another machine: allowed "
-		    "only where the members have certificates (--pki-dir FOLDER)",
+		return err_set(diag, ERR_INVAL,
+		    "%s is another machine: allowed only where the members have certificates "
+		    "(--pki-dir FOLDER)",
 		    peer->address);
 	if (find_member(status, peer->id) != NULL)
 		return err_set(diag, ERR_EXISTS,
-		    "member %" PRIu64 " is already in the cluster, at %s",
-		    peer->id, find_member(status, peer->id)->address);
+		    "member %" PRIu64 " is already in the cluster, at %s", peer->id,
+		    find_member(status, peer->id)->address);
 	for (size_t i = 0; i < status->n_members; i++)
 		if (strcmp(status->members[i].address, peer->address) == 0)
 			return err_set(diag, ERR_EXISTS,
-			    "member %" PRIu64 " already has the address %s",
-			    status->members[i].id, peer->address);
+			    "member %" PRIu64 " already has the address %s", status->members[i].id,
+			    peer->address);
 	if (status->n_members == CLUSTER_MEMBERS_MAX)
-		return err_set(diag, ERR_LIMIT, "a cluster has at most %d "
-		    "members: remove one first", CLUSTER_MEMBERS_MAX);
+		return err_set(diag, ERR_LIMIT,
+		    "a cluster has at most %d members: remove one first", CLUSTER_MEMBERS_MAX);
 	return OK;
 }
 
 /* Formats the ids of the unavailable voters, such as "2 and 3". */
 static void
-format_unavailable(const struct cluster_status *status, uint64_t except, char *out,
-    size_t size)
+format_unavailable(const struct cluster_status *status, uint64_t except, char *out, size_t size)
 {
 	size_t len = 0;
 
@@ -85,50 +83,46 @@ format_unavailable(const struct cluster_status *status, uint64_t except, char *o
 
 		if (member->suffrage == CLUSTER_VOTER && member->id != except &&
 		    !is_available(member) && len + 24 < size)
-			len += (size_t)snprintf(out + len, size - len,
-			    "%s%" PRIu64, len == 0 ? "" : " and ", member->id);
+			len += (size_t)snprintf(out + len, size - len, "%s%" PRIu64,
+			    len == 0 ? "" : " and ", member->id);
 	}
 }
 
 enum err
-membership_check_remove(const struct cluster_status *status, uint64_t id,
-    struct diag *diag)
+membership_check_remove(const struct cluster_status *status, uint64_t id, struct diag *diag)
 {
 	const struct cluster_member *member = find_member(status, id);
 	size_t voters, available;
 	char unavailable[128];
 
 	if (member == NULL)
-		return err_set(diag, ERR_NOTFOUND,
-		    "member %" PRIu64 " is not in the cluster", id);
+		return err_set(diag, ERR_NOTFOUND, "member %" PRIu64 " is not in the cluster", id);
 	if (member->suffrage != CLUSTER_VOTER)
 		return OK;
 	membership_count_voters(status, id, &voters, &available);
 	if (voters == 0)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " is the "
-		    "last voter and cannot be removed", id);
+		return err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64 " is the last voter and cannot be removed", id);
 	if (available > voters / 2)
 		return OK;
 	format_unavailable(status, id, unavailable, sizeof(unavailable));
 	return err_set(diag, ERR_REFUSED,
-	    "without member %" PRIu64 " only %zu "
-	    "of %zu voters would be available, and %zu are needed: first "
-	    "restore or remove member %s",
+	    "without member %" PRIu64
+	    " only %zu of %zu voters would be available, and %zu are needed: first restore or "
+	    "remove member %s",
 	    id, available, voters, voters / 2 + 1, unavailable);
 }
 
 enum err
-membership_check_leader(const struct cluster_status *status, uint64_t id,
-    struct diag *diag)
+membership_check_leader(const struct cluster_status *status, uint64_t id, struct diag *diag)
 {
 	const struct cluster_member *member = find_member(status, id);
 
 	if (member == NULL)
-		return err_set(diag, ERR_NOTFOUND,
-		    "member %" PRIu64 " is not in the cluster", id);
+		return err_set(diag, ERR_NOTFOUND, "member %" PRIu64 " is not in the cluster", id);
 	if (member->suffrage != CLUSTER_VOTER)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64
-		    " is not a voter yet, so it cannot be the leader", id);
+		return err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64 " is not a voter yet, so it cannot be the leader", id);
 	if (!is_available(member))
 		return err_set(diag, ERR_REFUSED,
 		    "member %" PRIu64 " is unavailable and cannot lead", id);
@@ -144,8 +138,7 @@ membership_best_successor(const struct cluster_status *status)
 		const struct cluster_member *member = &status->members[i];
 
 		if (member->id != status->id && member->suffrage == CLUSTER_VOTER &&
-		    is_available(member) &&
-		    (best == NULL || member->last_index > best->last_index))
+		    is_available(member) && (best == NULL || member->last_index > best->last_index))
 			best = member;
 	}
 	return best == NULL ? 0 : best->id;
@@ -170,8 +163,7 @@ membership_next_promotion(const struct cluster_status *status, uint64_t *ret_id,
 			return true;
 		*ret_suffrage = CLUSTER_VOTER;
 		if (is_available(member) && member->last_index != 0 &&
-		    member->last_index + PROMOTION_LAG_MAX >=
-			status->commit_index &&
+		    member->last_index + PROMOTION_LAG_MAX >= status->commit_index &&
 		    available + 1 > (voters + 1) / 2)
 			return true;
 	}

@@ -50,8 +50,8 @@ current_role(const struct cluster *cluster)
 {
 	switch (raft_state((struct raft *)&cluster->raft)) {
 	case RAFT_LEADER:
-		return cluster->ready_term == cluster->raft.current_term ?
-		    CLUSTER_LEADER : CLUSTER_CANDIDATE;
+		return cluster->ready_term == cluster->raft.current_term ? CLUSTER_LEADER :
+									   CLUSTER_CANDIDATE;
 	case RAFT_CANDIDATE:
 		return CLUSTER_CANDIDATE;
 	default:
@@ -97,7 +97,8 @@ int64_t
 cluster_staleness_ms(struct cluster *cluster)
 {
 	peer_monitor_update_staleness(cluster);
-	return cluster->age.current_ms == 0 ? -1 :
+	return cluster->age.current_ms == 0 ?
+	    -1 :
 	    (int64_t)(uv_now(cluster->loop) - cluster->age.current_ms);
 }
 
@@ -145,8 +146,7 @@ on_noop(raft_term term, raft_index index, void *data)
 /* Proposals */
 
 static void
-commands_end(struct command *command, enum err e,
-    struct cluster_results *results)
+commands_end(struct command *command, enum err e, struct cluster_results *results)
 {
 	for (size_t i = 0; command != NULL; i++) {
 		struct command *next = command->next;
@@ -209,8 +209,7 @@ on_proposed(enum err e, raft_index index, void *data)
 }
 
 static void
-record_digest(struct cluster *cluster, uint64_t index,
-    const struct cluster_results *results)
+record_digest(struct cluster *cluster, uint64_t index, const struct cluster_results *results)
 {
 	uint64_t digest;
 
@@ -224,8 +223,7 @@ record_digest(struct cluster *cluster, uint64_t index,
 }
 
 static void
-on_applied(uint64_t index, uint64_t term, struct cluster_results *results,
-    void *data)
+on_applied(uint64_t index, uint64_t term, struct cluster_results *results, void *data)
 {
 	struct cluster *cluster = data;
 	struct inflight_entry *proposal = &cluster->inflight;
@@ -285,18 +283,15 @@ make_entry(struct cluster *cluster)
 	size_t n = 0, taken;
 
 	for (; command != NULL && n < BATCH_COMMANDS_MAX; n++) {
-		commands[n] = (struct cluster_command){ command->bytes,
-			command->len };
+		commands[n] = (struct cluster_command){ command->bytes, command->len };
 		command = command->next;
 	}
 	buf_clear(&cluster->entry);
-	taken = cluster->ops->make_entry(commands, n, &cluster->entry,
-	    cluster->data);
+	taken = cluster->ops->make_entry(commands, n, &cluster->entry, cluster->data);
 	assert(taken >= 1 && taken <= n);
 	while (cluster->entry.len % 8 != 0)
 		buf_add_byte(&cluster->entry, 0);
-	assert(cluster->entry.len > 0 &&
-	    cluster->entry.len <= CLUSTER_ENTRY_MAX);
+	assert(cluster->entry.len > 0 && cluster->entry.len <= CLUSTER_ENTRY_MAX);
 	return taken;
 }
 
@@ -308,8 +303,7 @@ propose_next(struct cluster *cluster)
 	size_t n;
 	enum err e;
 
-	*proposal = (struct inflight_entry){ .active = true,
-		.reads = cluster->reads };
+	*proposal = (struct inflight_entry){ .active = true, .reads = cluster->reads };
 	cluster->reads = NULL;
 	if (cluster->queue == NULL) {
 		e = shim_barrier(cluster->shim, on_proposed, cluster);
@@ -319,8 +313,7 @@ propose_next(struct cluster *cluster)
 		proposal->n_commands = n;
 		bytes = raft_malloc(cluster->entry.len);
 		memcpy(bytes, cluster->entry.data, cluster->entry.len);
-		e = shim_propose(cluster->shim, bytes, cluster->entry.len,
-		    on_proposed, cluster);
+		e = shim_propose(cluster->shim, bytes, cluster->entry.len, on_proposed, cluster);
 	}
 	if (e != OK)
 		proposal_end(cluster, ERR_NOTLEADER, NULL);
@@ -330,8 +323,7 @@ static void
 fail_waiting(struct cluster *cluster)
 {
 	struct command *commands = dequeue_commands(cluster, cluster->n_queued);
-	struct read *reads = cluster->reads,
-		    *index_reads = cluster->read_index.reads;
+	struct read *reads = cluster->reads, *index_reads = cluster->read_index.reads;
 
 	cluster->reads = cluster->read_index.reads = NULL;
 	cluster->read_index.n = 0;
@@ -346,8 +338,7 @@ fail_waiting(struct cluster *cluster)
 static bool
 batch_is_ready(const struct cluster *cluster)
 {
-	return !cluster->busy || cluster->queue == NULL ||
-	    cluster->n_queued >= cluster->expected;
+	return !cluster->busy || cluster->queue == NULL || cluster->n_queued >= cluster->expected;
 }
 
 /* Does the pending work between calls into libraft. */
@@ -357,8 +348,8 @@ step(struct cluster *cluster)
 	if (!cluster->started || shim_is_dead(cluster->shim))
 		return;
 	if (raft_state(&cluster->raft) == RAFT_UNAVAILABLE) {
-		cluster_die(raft_errmsg(&cluster->raft)[0] == 0 ?
-			"libraft became unavailable" : raft_errmsg(&cluster->raft),
+		cluster_die(raft_errmsg(&cluster->raft)[0] == 0 ? "libraft became unavailable" :
+								  raft_errmsg(&cluster->raft),
 		    cluster);
 		return;
 	}
@@ -372,16 +363,14 @@ step(struct cluster *cluster)
 	if (cluster->rejoin.phase != REJOIN_DONE)
 		peer_monitor_step_rejoin(cluster);
 	/* A candidate may soon be the leader, so only followers apply lazily. */
-	applier_set_lazy(cluster->applier,
-	    raft_state(&cluster->raft) == RAFT_FOLLOWER);
+	applier_set_lazy(cluster->applier, raft_state(&cluster->raft) == RAFT_FOLLOWER);
 	report_role(cluster);
 	if (cluster_is_leader(cluster))
 		read_index_start(cluster);
 	else
 		fail_waiting(cluster);
-	if ((cluster->queue != NULL || cluster->reads != NULL) &&
-	    !cluster->inflight.active && !cluster->quiescing &&
-	    batch_is_ready(cluster) && shim_can_propose(cluster->shim))
+	if ((cluster->queue != NULL || cluster->reads != NULL) && !cluster->inflight.active &&
+	    !cluster->quiescing && batch_is_ready(cluster) && shim_can_propose(cluster->shim))
 		propose_next(cluster);
 	peers_run_callbacks(cluster->peers);
 }
@@ -399,8 +388,8 @@ on_check(uv_check_t *check)
 }
 
 enum err
-cluster_propose(struct cluster *cluster, const void *bytes, size_t len,
-    cluster_done_fn *done, void *data)
+cluster_propose(struct cluster *cluster, const void *bytes, size_t len, cluster_done_fn *done,
+    void *data)
 {
 	struct command *command;
 
@@ -442,18 +431,17 @@ cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data)
 }
 
 enum err
-cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
-    size_t len, unsigned timeout_ms, cluster_response_fn *done, void *data)
+cluster_request(struct cluster *cluster, uint64_t to, const void *bytes, size_t len,
+    unsigned timeout_ms, cluster_response_fn *done, void *data)
 {
-	return peers_request(cluster->peers, to, bytes, len, timeout_ms, done,
-	    data);
+	return peers_request(cluster->peers, to, bytes, len, timeout_ms, done, data);
 }
 
 /* Network callbacks */
 
 static int
-on_send(struct raft_io *io, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+on_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	struct disk *disk = CONTAINER_OF(io, struct disk, io);
 	struct cluster *cluster = CONTAINER_OF(disk, struct cluster, disk);
@@ -478,41 +466,34 @@ on_message(struct raft_message *message, void *data)
 {
 	struct cluster *cluster = data;
 	const struct raft_append_entries *append = &message->append_entries;
-	const struct raft_append_entries_result *result =
-	    &message->append_entries_result;
+	const struct raft_append_entries_result *result = &message->append_entries_result;
 
 	if (message->type == RAFT_APPEND_ENTRIES) {
 		if (append->term >= cluster->raft.current_term)
 			on_leader_contact(cluster, append->leader_commit);
 		/* Apply backpressure, so that a slow store does not exhaust memory. */
-		if (append->n_entries != 0 &&
-		    applier_backlog(cluster->applier) > BACKLOG_MAX) {
+		if (append->n_entries != 0 && applier_backlog(cluster->applier) > BACKLOG_MAX) {
 			codec_free(message);
 			return;
 		}
 	}
-	if (message->type == RAFT_APPEND_ENTRIES_RESULT &&
-	    result->rejected == 0 &&
-	    raft_state(&cluster->raft) == RAFT_LEADER &&
-	    result->term == cluster->raft.current_term)
+	if (message->type == RAFT_APPEND_ENTRIES_RESULT && result->rejected == 0 &&
+	    raft_state(&cluster->raft) == RAFT_LEADER && result->term == cluster->raft.current_term)
 		/* A member may legitimately lose uncommitted entries. */
-		cluster->acked.dirty |= member_record_acked(&cluster->member,
-		    message->server_id,
+		cluster->acked.dirty |= member_record_acked(&cluster->member, message->server_id,
 		    MIN(result->last_log_index, cluster->raft.commit_index));
-	commit_notify_on_receive(&cluster->commit_notifier, &cluster->raft,
-	    message);
+	commit_notify_on_receive(&cluster->commit_notifier, &cluster->raft, message);
 	shim_receive(cluster->shim, message);
 }
 
 static void
-on_request(uint64_t from, const unsigned char *bytes, size_t len,
-    struct cluster_reply *reply, void *data)
+on_request(uint64_t from, const unsigned char *bytes, size_t len, struct cluster_reply *reply,
+    void *data)
 {
 	struct cluster *cluster = data;
 
 	if (!read_index_respond(cluster, bytes, len, reply))
-		cluster->ops->on_request(from, bytes, len, reply,
-		    cluster->data);
+		cluster->ops->on_request(from, bytes, len, reply, cluster->data);
 }
 
 static void
@@ -532,22 +513,20 @@ on_watchdog(void *data)
 	struct cluster *cluster = data;
 	uint64_t done = applier_done(cluster->applier);
 	uint64_t stored = cluster->raft.last_stored;
-	unsigned limit_ms = MAX(STALL_MS,
-	    5 * cluster->options.election_timeout_ms);
+	unsigned limit_ms = MAX(STALL_MS, 5 * cluster->options.election_timeout_ms);
 	bool waits = shim_pending_appends(cluster->shim) != 0 ||
 	    applier_queued(cluster->applier) != done;
 
 	peer_monitor_save_acked(cluster);
 	peer_monitor_update_staleness(cluster);
 	membership_poll(cluster);
-	if (raft_state(&cluster->raft) != RAFT_LEADER || !waits ||
-	    done != cluster->stall_done || stored != cluster->stall_stored)
+	if (raft_state(&cluster->raft) != RAFT_LEADER || !waits || done != cluster->stall_done ||
+	    stored != cluster->stall_stored)
 		cluster->stalled_ticks = 0;
 	cluster->stall_done = done;
 	cluster->stall_stored = stored;
 	if (++cluster->stalled_ticks * WATCHDOG_MS > limit_ms)
-		cluster_die("the disk has stalled while this member is the leader",
-		    cluster);
+		cluster_die("the disk has stalled while this member is the leader", cluster);
 }
 
 /* Startup */
@@ -561,12 +540,14 @@ load_identity(const struct cluster_options *options, struct member *member, stru
 		return e;
 	if (member->id != options->id)
 		return err_set(diag, ERR_REFUSED,
-		    "%s belongs to member %" PRIu64 ", not to member %" PRIu64,
-		    options->dir, member->id, options->id);
+		    "%s belongs to member %" PRIu64 ", not to member %" PRIu64, options->dir,
+		    member->id, options->id);
 	if (member->phase == MEMBER_REMOVED)
-		return err_set(diag, ERR_REFUSED, "member %" PRIu64 " was "
-		    "removed from its cluster. To add it again, run `regentd "
-		    "join` and `regent cluster member add`", member->id);
+		return err_set(diag, ERR_REFUSED,
+		    "member %" PRIu64
+		    " was removed from its cluster. To add it again, run `regentd join` and "
+		    "`regent cluster member add`",
+		    member->id);
 	return OK;
 }
 
@@ -584,12 +565,11 @@ check_identity(struct cluster *cluster, struct diag *diag)
 	e = vote_open(raft_dir, &cluster->vote, &repaired, diag);
 	if (e == OK && repaired)
 		cluster_log(cluster, LOG_WARN,
-		    "rebuilt outdated or damaged Raft metadata from the vote "
-		    "file: path=%s", raft_dir);
+		    "rebuilt outdated or damaged Raft metadata from the vote file: path=%s",
+		    raft_dir);
 	if (e == OK && member->recovery_pending) {
 		/* Start a term that no lost member has led. */
-		cluster->vote = (struct vote){ cluster->vote.term + 1,
-			member->id };
+		cluster->vote = (struct vote){ cluster->vote.term + 1, member->id };
 		e = vote_save(raft_dir, &cluster->vote, diag);
 		if (e == OK)
 			e = vote_open(raft_dir, &cluster->vote, &repaired, diag);
@@ -597,8 +577,8 @@ check_identity(struct cluster *cluster, struct diag *diag)
 	if (member->phase != MEMBER_HEALTHY) {
 		cluster->rejoin.phase = REJOIN_AWAIT_TERMS;
 		cluster->rejoin.is_new = !cluster_has_previous_data(options->dir);
-		cluster_log(cluster, LOG_WARN, "this member is "
-		    "resynchronizing and will not vote until it has caught up");
+		cluster_log(cluster, LOG_WARN,
+		    "this member is resynchronizing and will not vote until it has caught up");
 	}
 	return e == OK ? member_start(member, diag) : e;
 }
@@ -618,22 +598,19 @@ applied(void *data)
 static enum err
 load_error(struct cluster *cluster, int status, struct diag *diag)
 {
-	const char *reason = raft_errmsg(&cluster->raft),
-		   *diagnosis = " or its .meta is damaged";
+	const char *reason = raft_errmsg(&cluster->raft), *diagnosis = " or its .meta is damaged";
 	char snapshot[PATH_MAX] = "";
 
 	if (strstr(reason, "past last snapshot") != NULL)
-		diagnosis = " is the newest snapshot on disk, but a newer one "
-		    "is missing";
-	else if (strstr(reason, "segment") != NULL ||
-	    strstr(reason, "metadata") != NULL)
+		diagnosis = " is the newest snapshot on disk, but a newer one is missing";
+	else if (strstr(reason, "segment") != NULL || strstr(reason, "metadata") != NULL)
 		diagnosis = NULL;
 	if (diagnosis != NULL)
 		scan_snapshot(cluster->raft_dir, snapshot);
 	return err_set(diag, status == RAFT_CORRUPT ? ERR_CORRUPT : ERR_IO,
 	    "the log cannot be loaded: %s%s: %s. " MEMBER_REJOIN_HINT,
-	    snapshot[0] != 0 ? snapshot : cluster->raft_dir,
-	    snapshot[0] != 0 ? diagnosis : "", reason);
+	    snapshot[0] != 0 ? snapshot : cluster->raft_dir, snapshot[0] != 0 ? diagnosis : "",
+	    reason);
 }
 
 /* Loads the log and starts libraft. */
@@ -654,8 +631,7 @@ start_raft(struct cluster *cluster, struct diag *diag)
 	enum err e;
 	int status;
 
-	e = disk_init(&cluster->disk, cluster->loop, cluster->raft_dir,
-	    &cluster->vote, diag);
+	e = disk_init(&cluster->disk, cluster->loop, cluster->raft_dir, &cluster->vote, diag);
 	if (e != OK)
 		return e;
 	cluster->disk.io.send = on_send;
@@ -663,8 +639,8 @@ start_raft(struct cluster *cluster, struct diag *diag)
 	cluster->disk.die_data = cluster;
 	cluster->shim = shim_new(&cluster->disk.io, &shim_options);
 	cluster->fsm.shim = cluster->shim;
-	status = raft_init(raft, shim_io(cluster->shim),
-	    &cluster->fsm.raft_fsm, options->id, cluster->address);
+	status = raft_init(raft, shim_io(cluster->shim), &cluster->fsm.raft_fsm, options->id,
+	    cluster->address);
 	if (status == 0) {
 		raft_set_election_timeout(raft, options->election_timeout_ms);
 		raft_set_heartbeat_timeout(raft, options->heartbeat_ms);
@@ -677,16 +653,16 @@ start_raft(struct cluster *cluster, struct diag *diag)
 	if (status != 0)
 		return load_error(cluster, status, diag);
 	if (raft_last_index(raft) < options->applied_index)
-		return err_set(diag, ERR_CORRUPT, "the log in %s ends at "
-		    "entry %llu, but entry %" PRIu64 " was applied: the disk "
-		    "lost entries. " MEMBER_REJOIN_HINT, cluster->raft_dir,
-		    raft_last_index(raft), options->applied_index);
+		return err_set(diag, ERR_CORRUPT,
+		    "the log in %s ends at entry %llu, but entry %" PRIu64
+		    " was applied: the disk lost entries. " MEMBER_REJOIN_HINT,
+		    cluster->raft_dir, raft_last_index(raft), options->applied_index);
 	return OK;
 }
 
 void
-cluster_find_address(const struct cluster *cluster, uint64_t id,
-    const char *fallback, char out[NET_ADDRESS_TEXT_MAX])
+cluster_find_address(const struct cluster *cluster, uint64_t id, const char *fallback,
+    char out[NET_ADDRESS_TEXT_MAX])
 {
 	for (size_t i = 0; i < cluster->options.n_peers; i++)
 		if (cluster->options.peers[i].id == id)
@@ -697,23 +673,20 @@ cluster_find_address(const struct cluster *cluster, uint64_t id,
 /* Gets the members from the log, or from the options if the log has no
  * configuration yet. */
 static enum err
-known_members(const struct cluster *cluster,
-    struct cluster_peer out[CLUSTER_MEMBERS_MAX], size_t *ret_n,
-    struct diag *diag)
+known_members(const struct cluster *cluster, struct cluster_peer out[CLUSTER_MEMBERS_MAX],
+    size_t *ret_n, struct diag *diag)
 {
 	const struct raft_configuration *conf = &cluster->raft.configuration;
 	const struct cluster_options *options = &cluster->options;
 
 	*ret_n = conf->n != 0 ? conf->n : options->n_peers;
 	if (*ret_n > CLUSTER_MEMBERS_MAX)
-		return err_set(diag, ERR_LIMIT, "more than %d members",
-		    CLUSTER_MEMBERS_MAX);
+		return err_set(diag, ERR_LIMIT, "more than %d members", CLUSTER_MEMBERS_MAX);
 	if (conf->n == 0)
 		memcpy(out, options->peers, *ret_n * sizeof(out[0]));
 	for (unsigned i = 0; i < conf->n; i++) {
 		out[i].id = conf->servers[i].id;
-		cluster_find_address(cluster, out[i].id,
-		    conf->servers[i].address, out[i].address);
+		cluster_find_address(cluster, out[i].id, conf->servers[i].address, out[i].address);
 	}
 	return OK;
 }
@@ -782,18 +755,15 @@ start_peers(struct cluster *cluster, struct diag *diag)
 	for (size_t i = 0; i < n; i++) {
 		if (others[i].id != cluster->raft.id)
 			continue;
-		memcpy(cluster->address, others[i].address,
-		    sizeof(cluster->address));
+		memcpy(cluster->address, others[i].address, sizeof(cluster->address));
 		others[i] = others[--n];
 	}
-	memcpy(cluster->member.address, cluster->address,
-	    sizeof(cluster->member.address));
+	memcpy(cluster->member.address, cluster->address, sizeof(cluster->member.address));
 	e = get_listen_address(cluster->options.listen, cluster->address, &listen, diag);
 	if (e != OK)
 		return e;
-	return peers_new(cluster->loop, &cluster->member, &listen,
-	    cluster->options.pki, others, n, &events, cluster, &cluster->peers,
-	    diag);
+	return peers_new(cluster->loop, &cluster->member, &listen, cluster->options.pki, others, n,
+	    &events, cluster, &cluster->peers, diag);
 }
 
 static void
@@ -809,8 +779,7 @@ set_options(struct cluster *cluster, const struct cluster_options *options)
 	if (set->snapshot_entries == 0)
 		set->snapshot_entries = SNAPSHOT_ENTRIES;
 	if (set->snapshot_trailing == 0)
-		set->snapshot_trailing = MIN(SNAPSHOT_TRAILING,
-		    set->snapshot_entries / 2);
+		set->snapshot_trailing = MIN(SNAPSHOT_TRAILING, set->snapshot_entries / 2);
 	if (set->snapshot_bytes == 0)
 		set->snapshot_bytes = SNAPSHOT_BYTES;
 }
@@ -832,12 +801,12 @@ set_fsm(struct cluster *cluster)
 }
 
 enum err
-cluster_start(uv_loop_t *loop, const struct cluster_options *options,
-    const struct cluster_ops *ops, void *data, struct cluster **ret_cluster,
-    struct diag *diag)
+cluster_start(uv_loop_t *loop, const struct cluster_options *options, const struct cluster_ops *ops,
+    void *data, struct cluster **ret_cluster, struct diag *diag)
 {
 	static const struct applier_events events = {
-		.on_applied = on_applied, .on_idle = on_idle,
+		.on_applied = on_applied,
+		.on_idle = on_idle,
 		.on_restored = on_restored,
 	};
 	struct cluster *cluster = mem_zalloc(sizeof(*cluster));
@@ -850,8 +819,7 @@ cluster_start(uv_loop_t *loop, const struct cluster_options *options,
 	cluster->queue_last = &cluster->queue;
 	cluster->applied = options->applied_index;
 	set_options(cluster, options);
-	snprintf(cluster->raft_dir, sizeof(cluster->raft_dir), "%s/raft",
-	    options->dir);
+	snprintf(cluster->raft_dir, sizeof(cluster->raft_dir), "%s/raft", options->dir);
 	e = check_identity(cluster, diag);
 	if (e == OK)
 		e = truncation_recover(cluster->raft_dir, diag);
@@ -928,8 +896,10 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret_status)
 	status->applied_index = cluster->applied;
 	memcpy(status->cluster_id, cluster->member.cluster_id, CLUSTER_ID_SIZE);
 	status->n_queued = cluster->n_queued;
-	*self = (struct cluster_member){ .id = status->id, .connected = true,
-		.role = status->role, .term = status->term,
+	*self = (struct cluster_member){ .id = status->id,
+		.connected = true,
+		.role = status->role,
+		.term = status->term,
 		.applied_index = status->applied_index };
 	memcpy(self->address, cluster->address, sizeof(self->address));
 	self->last_index = status->last_index;
@@ -939,8 +909,8 @@ cluster_status(const struct cluster *cluster, struct cluster_status *ret_status)
 	membership_status(cluster, status);
 	for (size_t i = 1; i < status->n_members; i++) {
 		struct cluster_member *member = &status->members[i];
-		const struct hash_check_peer *other =
-		    hash_check_get(&cluster->hash_check, member->id);
+		const struct hash_check_peer *other = hash_check_get(&cluster->hash_check,
+		    member->id);
 
 		if (other == NULL)
 			continue;

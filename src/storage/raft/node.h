@@ -56,9 +56,8 @@ bool cluster_is_initialized(const char *dir);
  * after catching up. Its files and the owner's `state` (a name in `dir`) move
  * to `dir`/before. No process may be using `dir`. It can be repeated after a
  * crash. Returns ERR_REFUSED in a single-member cluster. */
-MUST_CHECK enum err cluster_rejoin(const char *dir, uint64_t id,
-    const char *name, const struct cluster_peer peers[], size_t n_peers,
-    const char *state, struct diag *diag);
+MUST_CHECK enum err cluster_rejoin(const char *dir, uint64_t id, const char *name,
+    const struct cluster_peer peers[], size_t n_peers, const char *state, struct diag *diag);
 /* Returns true if cluster_rejoin() or cluster_join() has moved a member's files aside. */
 bool cluster_has_previous_data(const char *dir);
 /* Returns true if cluster_rejoin() must run before the member starts, because
@@ -71,8 +70,8 @@ bool cluster_must_rejoin(const char *dir);
 MUST_CHECK enum err cluster_force_recovery(const char *dir, struct diag *diag);
 /* Prepares `dir` for joining a running cluster through cluster_add(). The files
  * of a removed member are moved aside, as by cluster_rejoin(). */
-MUST_CHECK enum err cluster_join(const char *dir, uint64_t id,
-    const char *state, struct diag *diag);
+MUST_CHECK enum err cluster_join(const char *dir, uint64_t id, const char *state,
+    struct diag *diag);
 
 /* Results of applying an entry, defined by the owner. */
 struct cluster_results;
@@ -86,14 +85,12 @@ struct cluster_command {
 /* Completes a command. With OK, `results` belong to its entry, are valid during
  * the call, and `i` is its position. ERR_NOTLEADER means that it was never
  * proposed, and ERR_TIMEOUT that the outcome is unknown. */
-typedef void cluster_done_fn(enum err e, struct cluster_results *results,
-    size_t i, void *data);
+typedef void cluster_done_fn(enum err e, struct cluster_results *results, size_t i, void *data);
 /* Completes a read. With OK, the local state includes every write acknowledged
  * before the read began. */
 typedef void cluster_read_fn(enum err e, void *data);
 /* Completes a request to another member. */
-typedef void cluster_response_fn(enum err e, const unsigned char *bytes,
-    size_t len, void *data);
+typedef void cluster_response_fn(enum err e, const unsigned char *bytes, size_t len, void *data);
 
 struct cluster_reply; /* handle for responding to a peer's request */
 
@@ -103,15 +100,13 @@ struct cluster_ops {
 	/* Appends as many of the `n` commands as fit, in order, to `entry` (at
 	 * most CLUSTER_ENTRY_MAX bytes) and returns their number, at least 1.
 	 * The node pads the entry to 8 bytes. */
-	size_t (*make_entry)(const struct cluster_command commands[], size_t n,
-	    struct buf *entry, void *data);
+	size_t (*make_entry)(const struct cluster_command commands[], size_t n, struct buf *entry,
+	    void *data);
 	/* Apply thread: applies one entry in the transaction that `commit`
 	 * ends, skipping indexes that are already applied. Any error is fatal.
 	 * `*ret_results` may stay NULL. */
-	enum err (*apply)(uint64_t index, uint64_t term,
-	    const unsigned char *bytes, size_t len,
-	    struct cluster_results **ret_results, struct diag *diag,
-	    void *data);
+	enum err (*apply)(uint64_t index, uint64_t term, const unsigned char *bytes, size_t len,
+	    struct cluster_results **ret_results, struct diag *diag, void *data);
 	/* Apply thread: commits the entries applied since the last commit. */
 	enum err (*commit)(struct diag *diag, void *data);
 	/* Apply thread: makes the last commit durable when idle. Until then,
@@ -119,33 +114,28 @@ struct cluster_ops {
 	enum err (*sync)(struct diag *diag, void *data);
 	/* Called on every member after an entry is applied and its commands are
 	 * completed. The callee owns `results`. */
-	void (*on_applied)(uint64_t index, uint64_t term,
-	    struct cluster_results *results, void *data);
+	void (*on_applied)(uint64_t index, uint64_t term, struct cluster_results *results,
+	    void *data);
 	/* Returns a digest of the state after an entry, or 0 if unknown. If
 	 * `results` is NULL, it describes the initial or restored state, and
 	 * may advance `*index` to the entry that it covers. May be NULL. */
-	uint64_t (*digest)(const struct cluster_results *results,
-	    uint64_t *index, void *data);
+	uint64_t (*digest)(const struct cluster_results *results, uint64_t *index, void *data);
 	/* Apply thread: opens a view of the applied state for a snapshot. */
-	enum err (*snapshot_open)(void **ret_view, struct diag *diag,
-	    void *data);
+	enum err (*snapshot_open)(void **ret_view, struct diag *diag, void *data);
 	/* Any thread: appends the view's dump to `bytes` and always closes the
 	 * view. An error only skips this snapshot. */
-	enum err (*snapshot_dump)(void *view, struct buf *bytes,
-	    struct diag *diag, void *data);
+	enum err (*snapshot_dump)(void *view, struct buf *bytes, struct diag *diag, void *data);
 	/* Apply thread: verifies a dump, which is newer than the state, and
 	 * replaces the state with it. */
-	enum err (*restore)(const unsigned char *bytes, size_t len,
-	    struct diag *diag, void *data);
+	enum err (*restore)(const unsigned char *bytes, size_t len, struct diag *diag, void *data);
 	/* Called after a snapshot at `index` is restored. May be NULL. */
 	void (*on_restored)(uint64_t index, void *data);
 	/* Called when the role, term or leader (0 = unknown) changes. The role
 	 * is CLUSTER_LEADER only once all entries of earlier terms are applied. */
-	void (*on_role)(enum cluster_role role, uint64_t term,
-	    uint64_t leader_id, void *data);
+	void (*on_role)(enum cluster_role role, uint64_t term, uint64_t leader_id, void *data);
 	/* Handles a request from member `from`. Call cluster_reply() now or later. */
-	void (*on_request)(uint64_t from, const unsigned char *bytes,
-	    size_t len, struct cluster_reply *reply, void *data);
+	void (*on_request)(uint64_t from, const unsigned char *bytes, size_t len,
+	    struct cluster_reply *reply, void *data);
 	/* Logs an event, such as a refused or lost peer. */
 	void (*on_log)(enum log_level level, const char *text, void *data);
 	/* Reports how far the cluster's median clock is ahead of this host's.
@@ -189,9 +179,8 @@ struct cluster_options {
  * uninitialized or removed, and ERR_CORRUPT if acknowledged data is damaged.
  * After an error the process must exit, because libraft handles stay on the
  * loop. */
-MUST_CHECK enum err cluster_start(uv_loop_t *loop,
-    const struct cluster_options *options, const struct cluster_ops *ops,
-    void *data, struct cluster **ret_cluster, struct diag *diag);
+MUST_CHECK enum err cluster_start(uv_loop_t *loop, const struct cluster_options *options,
+    const struct cluster_ops *ops, void *data, struct cluster **ret_cluster, struct diag *diag);
 /* Transfers leadership, if possible, before a shutdown. Calls `done` when
  * finished, within three seconds. */
 void cluster_hand_over(struct cluster *cluster, net_fn *done, void *data);
@@ -201,12 +190,11 @@ void cluster_quiesce(struct cluster *cluster, net_fn *on_quiesced, void *data);
 
 /* Queues a copy of a command. Returns ERR_NOTLEADER, or ERR_BUSY if the queue
  * is full. `done` is called exactly once after OK, and otherwise not at all. */
-MUST_CHECK enum err cluster_propose(struct cluster *cluster, const void *bytes,
-    size_t len, cluster_done_fn *done, void *data);
+MUST_CHECK enum err cluster_propose(struct cluster *cluster, const void *bytes, size_t len,
+    cluster_done_fn *done, void *data);
 /* Calls `done` when a linearizable read is safe (ReadIndex). Fails like
  * cluster_propose(). */
-MUST_CHECK enum err cluster_read(struct cluster *cluster, cluster_read_fn *done,
-    void *data);
+MUST_CHECK enum err cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data);
 
 /* Returns true if this member is the leader and has applied its term's no-op. */
 bool cluster_is_leader(const struct cluster *cluster);
@@ -221,9 +209,8 @@ uint64_t cluster_term(const struct cluster *cluster);
  * ERR_NOTFOUND for an unknown id, ERR_CLOSED without a connection, ERR_BUSY or
  * ERR_LIMIT, and then does not call `done`. `done` gets ERR_TIMEOUT, meaning an
  * unknown outcome, on a timeout or disconnect. */
-MUST_CHECK enum err cluster_request(struct cluster *cluster, uint64_t to,
-    const void *bytes, size_t len, unsigned timeout_ms, cluster_response_fn *done,
-    void *data);
+MUST_CHECK enum err cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
+    size_t len, unsigned timeout_ms, cluster_response_fn *done, void *data);
 /* Sends the response, if the requester is still connected, and frees `reply`. */
 void cluster_reply(struct cluster_reply *reply, const void *bytes, size_t len);
 
@@ -235,21 +222,19 @@ typedef void cluster_changed_fn(enum err e, void *data);
 /* Adds a member, which is promoted to learner and voter automatically. Returns
  * ERR_BUSY during another change, or an error from membership_rules.h. `done`
  * is called only after OK. */
-MUST_CHECK enum err cluster_add(struct cluster *cluster,
-    const struct cluster_peer *peer, cluster_changed_fn *done, void *data,
-    struct diag *diag);
-/* Removes another member. To remove the leader, transfer leadership first. */
-MUST_CHECK enum err cluster_remove(struct cluster *cluster, uint64_t id,
+MUST_CHECK enum err cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
     cluster_changed_fn *done, void *data, struct diag *diag);
+/* Removes another member. To remove the leader, transfer leadership first. */
+MUST_CHECK enum err cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
+    void *data, struct diag *diag);
 /* Returns the seconds since this process last transferred leadership, or -1 if never. */
 int64_t cluster_transferred_s(const struct cluster *cluster);
 /* Transfers leadership to `id`, or to the best candidate if it is 0. `done`
  * gets ERR_TIMEOUT if no other member takes over. */
-MUST_CHECK enum err cluster_transfer(struct cluster *cluster, uint64_t id,
-    cluster_changed_fn *done, void *data, struct diag *diag);
+MUST_CHECK enum err cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
+    void *data, struct diag *diag);
 /* Like cluster_force_recovery(), for a running member, which must then be restarted. */
-MUST_CHECK enum err cluster_force_recovery_online(struct cluster *cluster,
-    struct diag *diag);
+MUST_CHECK enum err cluster_force_recovery_online(struct cluster *cluster, struct diag *diag);
 
 /* Returns true from a forced recovery until the log records it. A command that is
  * proposed when this member becomes the leader is committed before that. */
@@ -292,8 +277,7 @@ struct cluster_status {
 };
 
 /* Fills `ret_status` with this member's current view of the cluster. */
-void cluster_status(const struct cluster *cluster,
-    struct cluster_status *ret_status);
+void cluster_status(const struct cluster *cluster, struct cluster_status *ret_status);
 /* Returns the milliseconds since the last contact with a leader: 0 on the
  * leader, -1 if never. */
 int64_t cluster_leader_contact_ms(const struct cluster *cluster);
@@ -304,8 +288,8 @@ int64_t cluster_staleness_ms(struct cluster *cluster);
 /* Validates the addresses and the directory's identity as cluster_init() and
  * cluster_start() do, without locking or writing. The directory may be NULL or
  * uninitialized. Stores the address that the member would listen on. */
-MUST_CHECK enum err cluster_check_options(const struct cluster_options *options,
-    const char *name, struct net_address *ret_listen, struct diag *diag);
+MUST_CHECK enum err cluster_check_options(const struct cluster_options *options, const char *name,
+    struct net_address *ret_listen, struct diag *diag);
 
 /* Returns ERR_UNSUPPORTED if the loaded libraft reports another release than the one whose
  * private state this program reads. */

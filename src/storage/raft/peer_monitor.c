@@ -15,17 +15,16 @@ cluster_require_resync(const char *reason, void *data)
 	struct cluster *cluster = data;
 	struct diag diag = { 0 };
 
-	cluster->member.phase = cluster->member.phase == MEMBER_HEALTHY ?
-	    MEMBER_LOST : MEMBER_LOST_AGAIN;
+	cluster->member.phase = cluster->member.phase == MEMBER_HEALTHY ? MEMBER_LOST :
+									  MEMBER_LOST_AGAIN;
 	if (member_save(&cluster->member, &diag) != OK)
 		cluster_die(diag.text, cluster);
-	(cluster->ops->lost != NULL ? cluster->ops->lost :
-		cluster->ops->die)(reason, cluster->data);
+	(cluster->ops->lost != NULL ? cluster->ops->lost : cluster->ops->die)(reason,
+	    cluster->data);
 }
 
 void
-cluster_log(const struct cluster *cluster, enum log_level level,
-    const char *fmt, ...)
+cluster_log(const struct cluster *cluster, enum log_level level, const char *fmt, ...)
 {
 	char text[DIAG_TEXT_MAX];
 	va_list ap;
@@ -53,8 +52,7 @@ peer_monitor_step_rejoin(struct cluster *cluster)
 		cluster_log(cluster, LOG_INFO, "all members are empty, so they form a new cluster");
 	else
 		cluster_log(cluster, LOG_INFO,
-		    "this member has caught up and votes again: index=%" PRIu64,
-		    cluster->applied);
+		    "this member has caught up and votes again: index=%" PRIu64, cluster->applied);
 }
 
 /* Advances the hash check's complete index if the apply queue is empty. */
@@ -83,10 +81,8 @@ majority_ms(const struct cluster *cluster)
 		size_t in_contact = 0;
 
 		for (size_t k = 0; k < n; k++)
-			in_contact += contacts[k] >= 0 &&
-			    contacts[k] <= contacts[i];
-		if (contacts[i] >= 0 && in_contact > n / 2 &&
-		    (best < 0 || contacts[i] < best))
+			in_contact += contacts[k] >= 0 && contacts[k] <= contacts[i];
+		if (contacts[i] >= 0 && in_contact > n / 2 && (best < 0 || contacts[i] < best))
 			best = contacts[i];
 	}
 	return best;
@@ -106,8 +102,7 @@ peer_monitor_update_staleness(struct cluster *cluster)
 		return;
 	}
 	check_complete(cluster);
-	if (cluster->age.at_ms == 0 ||
-	    cluster->hash_check.complete < cluster->age.index)
+	if (cluster->age.at_ms == 0 || cluster->hash_check.complete < cluster->age.index)
 		return;
 	cluster->age.current_ms = MAX(cluster->age.current_ms, cluster->age.at_ms);
 	cluster->age.at_ms = 0;
@@ -123,16 +118,14 @@ peer_monitor_get_status(struct peer_status *ret_status, void *data)
 		.role = cluster->reported.role,
 		.term = cluster_term(cluster),
 		.applied_index = cluster->applied,
-		.digest = hash_check_digest(&cluster->hash_check,
-		    cluster->hash_check.complete),
+		.digest = hash_check_digest(&cluster->hash_check, cluster->hash_check.complete),
 		.digest_index = cluster->hash_check.complete,
 		.last_index = raft_last_index(&cluster->raft),
 		.conf_index = libraft_conf_index(&cluster->raft),
 		.clock_ns = clock_system_ns(),
 		.rejoining = cluster->member.phase != MEMBER_HEALTHY,
 		.sole_survivor = cluster->member.sole_survivor,
-		.format = MIN(cluster->options.format,
-		    (unsigned)CLUSTER_FORMAT_MAX),
+		.format = MIN(cluster->options.format, (unsigned)CLUSTER_FORMAT_MAX),
 	};
 }
 
@@ -141,16 +134,17 @@ peer_monitor_get_status(struct peer_status *ret_status, void *data)
 static void
 handle_mismatch(struct cluster *cluster, struct hash_check_peer *other)
 {
-	bool majority = hash_check_is_majority(&cluster->hash_check,
-	    cluster->raft.configuration.n, other);
+	bool majority = hash_check_is_majority(&cluster->hash_check, cluster->raft.configuration.n,
+	    other);
 	char reason[DIAG_TEXT_MAX];
 
-	snprintf(reason, sizeof(reason), "the state of member %" PRIu64 " differs "
-	    "since entry %" PRIu64 " from that of %s", other->id,
-	    other->differs_at, majority ? "a majority" : "this member");
+	snprintf(reason, sizeof(reason),
+	    "the state of member %" PRIu64 " differs since entry %" PRIu64 " from that of %s",
+	    other->id, other->differs_at, majority ? "a majority" : "this member");
 	if (!other->logged)
-		cluster_log(cluster, LOG_ERROR, "state hash mismatch: member=%" PRIu64
-		    " index=%" PRIu64 " action=%s", other->id, other->differs_at,
+		cluster_log(cluster, LOG_ERROR,
+		    "state hash mismatch: member=%" PRIu64 " index=%" PRIu64 " action=%s",
+		    other->id, other->differs_at,
 		    majority ? "the member must resynchronize" :
 			       "a third member is needed to decide which is correct");
 	other->logged = true;
@@ -164,9 +158,8 @@ handle_mismatch(struct cluster *cluster, struct hash_check_peer *other)
 static bool
 is_ahead_of_leader(struct cluster *cluster, const struct peer_status *status)
 {
-	return raft_state(&cluster->raft) == RAFT_LEADER &&
-	    status->term == cluster_term(cluster) && !status->rejoining &&
-	    status->applied_index > raft_last_index(&cluster->raft);
+	return raft_state(&cluster->raft) == RAFT_LEADER && status->term == cluster_term(cluster) &&
+	    !status->rejoining && status->applied_index > raft_last_index(&cluster->raft);
 }
 
 void
@@ -183,14 +176,12 @@ peer_monitor_on_status(uint64_t from, const struct peer_status *status, void *da
 	if (is_ahead_of_leader(cluster, status))
 		hash_check_mark_diverged(&cluster->hash_check, other);
 	/* Applied entries are in its log, whichever member led at the time. */
-	cluster->acked.dirty |= member_record_acked(&cluster->member, from,
-	    status->applied_index);
+	cluster->acked.dirty |= member_record_acked(&cluster->member, from, status->applied_index);
 	if (status->has_clock) {
 		other->has_clock = true;
 		other->clock_ns = status->clock_ns;
 		if (cluster->ops->on_clock != NULL)
-			cluster->ops->on_clock(
-			    hash_check_clock_offset_ns(&cluster->hash_check),
+			cluster->ops->on_clock(hash_check_clock_offset_ns(&cluster->hash_check),
 			    cluster->data);
 	}
 	if (other->differs_at != 0)
@@ -216,8 +207,7 @@ acked_written(uv_work_t *work, int status)
 	UNUSED(status);
 	cluster->acked.busy = false;
 	if (cluster->acked.e != OK)
-		cluster_die("cannot write the peers' acknowledged indexes",
-		    cluster);
+		cluster_die("cannot write the peers' acknowledged indexes", cluster);
 }
 
 /* Clears the sole survivor flag once a majority has caught up. */
@@ -228,8 +218,7 @@ check_recovery_done(struct cluster *cluster)
 	struct diag diag = { 0 };
 	size_t n = 0;
 
-	if (!cluster->member.sole_survivor ||
-	    cluster->reported.role != CLUSTER_LEADER)
+	if (!cluster->member.sole_survivor || cluster->reported.role != CLUSTER_LEADER)
 		return;
 	cluster_status(cluster, &status);
 	/* A peer with term 0 has not sent a status yet and may be rejoining. */
@@ -248,13 +237,12 @@ void
 peer_monitor_save_acked(struct cluster *cluster)
 {
 	check_recovery_done(cluster);
-	if (++cluster->acked.ticks < ACKED_TICKS || !cluster->acked.dirty ||
-	    cluster->acked.busy)
+	if (++cluster->acked.ticks < ACKED_TICKS || !cluster->acked.dirty || cluster->acked.busy)
 		return;
 	cluster->acked.ticks = 0;
 	cluster->acked.dirty = false;
 	cluster->acked.copy = cluster->member;
 	cluster->acked.work.data = cluster;
-	cluster->acked.busy = uv_queue_work(cluster->loop,
-	    &cluster->acked.work, acked_write, acked_written) == 0;
+	cluster->acked.busy = uv_queue_work(cluster->loop, &cluster->acked.work, acked_write,
+				  acked_written) == 0;
 }

@@ -83,8 +83,7 @@ on_response(enum err e, const unsigned char *bytes, size_t len, void *data)
 	struct round *round = data;
 
 	round->n_left--;
-	if (e == OK && len == 1 && bytes[0] == TERM_CONFIRMED &&
-	    round->n_needed > 0)
+	if (e == OK && len == 1 && bytes[0] == TERM_CONFIRMED && round->n_needed > 0)
 		round->n_needed--;
 	round_step(round);
 }
@@ -101,7 +100,8 @@ read_index_start(struct cluster *cluster)
 		return;
 	round = mem_alloc(sizeof(*round));
 	*round = (struct round){ .cluster = cluster,
-		.term = cluster_term(cluster), .reads = cluster->read_index.reads,
+		.term = cluster_term(cluster),
+		.reads = cluster->read_index.reads,
 		.n_left = 1 };
 	cluster->read_index.reads = NULL;
 	cluster->read_index.n = 0;
@@ -115,9 +115,8 @@ read_index_start(struct cluster *cluster)
 		n_voters++;
 		if (server->id == cluster->raft.id)
 			n_needed = 0; /* the leader confirms itself */
-		else if (peers_request(cluster->peers, server->id, request,
-		    sizeof(request), cluster->options.election_timeout_ms,
-		    on_response, round) == OK)
+		else if (peers_request(cluster->peers, server->id, request, sizeof(request),
+			     cluster->options.election_timeout_ms, on_response, round) == OK)
 			round->n_left++;
 	}
 	round->n_needed = n_needed + n_voters / 2;

@@ -7,8 +7,7 @@
 raft_id
 rejoin_leader(const struct raft *raft)
 {
-	return raft->state == RAFT_FOLLOWER ?
-	    raft->follower_state.current_leader.id : 0;
+	return raft->state == RAFT_FOLLOWER ? raft->follower_state.current_leader.id : 0;
 }
 
 /* Returns true if enough of the `n` peers have reported their terms. */
@@ -76,8 +75,8 @@ all_are_empty(const struct raft *raft, const struct rejoin_peer others[], size_t
 }
 
 bool
-rejoin_step(struct rejoin *rejoin, const struct raft *raft,
-    const struct rejoin_peer others[], size_t n)
+rejoin_step(struct rejoin *rejoin, const struct raft *raft, const struct rejoin_peer others[],
+    size_t n)
 {
 	if (rejoin->phase != REJOIN_DONE && rejoin->is_new && all_are_empty(raft, others, n)) {
 		rejoin->phase = REJOIN_DONE;
@@ -100,8 +99,7 @@ rejoin_step(struct rejoin *rejoin, const struct raft *raft,
 }
 
 bool
-rejoin_blocks_message(const struct rejoin *rejoin,
-    const struct raft_message *message)
+rejoin_blocks_message(const struct rejoin *rejoin, const struct raft_message *message)
 {
 	if (rejoin->phase == REJOIN_DONE)
 		return false;

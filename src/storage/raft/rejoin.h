@@ -45,10 +45,9 @@ struct rejoin {
 
 /* Advances the rejoin, given all other members. Returns true on completion; the
  * caller must then persist a vote for rejoin_leader(), if any, and the new phase. */
-bool rejoin_step(struct rejoin *rejoin, const struct raft *raft,
-    const struct rejoin_peer others[], size_t n);
+bool rejoin_step(struct rejoin *rejoin, const struct raft *raft, const struct rejoin_peer others[],
+    size_t n);
 /* Returns the leader that this follower follows, or 0. */
 raft_id rejoin_leader(const struct raft *raft);
 /* Returns true if the message must not reach libraft in the current phase. */
-bool rejoin_blocks_message(const struct rejoin *rejoin,
-    const struct raft_message *message);
+bool rejoin_blocks_message(const struct rejoin *rejoin, const struct raft_message *message);

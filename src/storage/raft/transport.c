@@ -7,11 +7,9 @@
 #include "storage/raft/conn.h"
 
 enum err
-conn_send(struct conn *conn, enum frame_kind kind, unsigned flags, struct str head,
-    struct str body)
+conn_send(struct conn *conn, enum frame_kind kind, unsigned flags, struct str head, struct str body)
 {
-	const char header[PEER_HEADER] = { PEER_VERSION, (char)kind,
-		(char)flags, 0 };
+	const char header[PEER_HEADER] = { PEER_VERSION, (char)kind, (char)flags, 0 };
 	const struct str parts[] = { { header, sizeof(header) }, head, body };
 
 	return net_stream_sendv(conn->stream, parts, ARRAY_LEN(parts));
@@ -20,19 +18,19 @@ conn_send(struct conn *conn, enum frame_kind kind, unsigned flags, struct str he
 /* Sends `bytes` in as many frames as needed, each prefixed with `head`. Checks
  * the queue's capacity first, so that all or none are sent. */
 static enum err
-frames_send(struct conn *conn, enum frame_kind kind, unsigned flags,
-    struct str head, struct str bytes)
+frames_send(struct conn *conn, enum frame_kind kind, unsigned flags, struct str head,
+    struct str bytes)
 {
 	size_t room = PEER_PAYLOAD_MAX - head.len;
 	size_t n_frames = bytes.len / room + 1;
 	enum err e;
 
-	if (net_stream_queued(conn->stream) + bytes.len + n_frames *
-	    (NET_FRAME_HEADER + PEER_HEADER + head.len) > PEER_SEND_MAX)
+	if (net_stream_queued(conn->stream) + bytes.len +
+		n_frames * (NET_FRAME_HEADER + PEER_HEADER + head.len) >
+	    PEER_SEND_MAX)
 		return ERR_BUSY;
 	while (bytes.len > room) {
-		e = conn_send(conn, kind, flags | FLAG_MORE, head,
-		    str_from(bytes.p, room));
+		e = conn_send(conn, kind, flags | FLAG_MORE, head, str_from(bytes.p, room));
 		if (e != OK)
 			return e;
 		bytes = str_from(bytes.p + room, bytes.len - room);
@@ -43,12 +41,10 @@ frames_send(struct conn *conn, enum frame_kind kind, unsigned flags,
 /* Raft messages */
 
 static void
-queue_completion(struct peers *peers, struct raft_io_send *req, raft_io_send_cb cb,
-    int status)
+queue_completion(struct peers *peers, struct raft_io_send *req, raft_io_send_cb cb, int status)
 {
 	if (cb != NULL)
-		vec_push(&peers->completions,
-		    ((struct send_completion){ req, cb, status }));
+		vec_push(&peers->completions, ((struct send_completion){ req, cb, status }));
 }
 
 void
@@ -77,12 +73,10 @@ conn_pump(struct conn *conn)
 {
 	struct peer *peer = conn->peer;
 
-	while (peer->snapshot.req != NULL &&
-	    net_stream_queued(conn->stream) < PEER_AHEAD_MAX) {
+	while (peer->snapshot.req != NULL && net_stream_queued(conn->stream) < PEER_AHEAD_MAX) {
 		size_t left = peer->snapshot.data.len - peer->snapshot.sent;
 		size_t n = MIN(left, PEER_SLICE);
-		struct str slice = { (char *)peer->snapshot.data.base +
-			peer->snapshot.sent, n };
+		struct str slice = { (char *)peer->snapshot.data.base + peer->snapshot.sent, n };
 
 		if (conn_send(conn, KIND_SNAPSHOT, n < left ? FLAG_MORE : 0,
 			(struct str){ NULL, 0 }, slice) != OK)
@@ -94,19 +88,18 @@ conn_pump(struct conn *conn)
 }
 
 static int
-snapshot_start(struct conn *conn, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+snapshot_start(struct conn *conn, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	struct peer *peer = conn->peer;
 	struct buf *scratch = &conn->peers->scratch;
 
-	if (peer->snapshot.req != NULL ||
-	    message->install_snapshot.data.len > CLUSTER_SNAPSHOT_MAX)
+	if (peer->snapshot.req != NULL || message->install_snapshot.data.len > CLUSTER_SNAPSHOT_MAX)
 		return RAFT_NOCONNECTION;
 	buf_clear(scratch);
 	codec_write(message, PEER_PAYLOAD_MAX, scratch);
-	if (conn_send(conn, KIND_SNAPSHOT, FLAG_FIRST | FLAG_MORE,
-		(struct str){ NULL, 0 }, buf_str(scratch)) != OK)
+	if (conn_send(conn, KIND_SNAPSHOT, FLAG_FIRST | FLAG_MORE, (struct str){ NULL, 0 },
+		buf_str(scratch)) != OK)
 		return RAFT_NOCONNECTION;
 	peer->snapshot.req = req;
 	peer->snapshot.cb = cb;
@@ -117,14 +110,13 @@ snapshot_start(struct conn *conn, struct raft_io_send *req,
 }
 
 int
-peers_send(struct peers *peers, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+peers_send(struct peers *peers, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	struct peer *peer = peers_get(peers, message->server_id);
 	struct conn *conn = peer == NULL ? NULL : peer->out;
 
-	if (conn == NULL || !conn->ready || peers->closing ||
-	    !net_stream_is_open(conn->stream) ||
+	if (conn == NULL || !conn->ready || peers->closing || !net_stream_is_open(conn->stream) ||
 	    net_stream_queued(conn->stream) > PEER_RAFT_QUEUED_MAX)
 		return RAFT_NOCONNECTION;
 	/* A reconnected peer may have a different log. Failing one send makes
@@ -138,8 +130,8 @@ peers_send(struct peers *peers, struct raft_io_send *req,
 		return snapshot_start(conn, req, message, cb);
 	buf_clear(&peers->scratch);
 	codec_write(message, PEER_PAYLOAD_MAX, &peers->scratch);
-	if (frames_send(conn, KIND_RAFT, 0, (struct str){ NULL, 0 },
-		buf_str(&peers->scratch)) != OK)
+	if (frames_send(conn, KIND_RAFT, 0, (struct str){ NULL, 0 }, buf_str(&peers->scratch)) !=
+	    OK)
 		return RAFT_NOCONNECTION;
 	queue_completion(peers, req, cb, 0);
 	return 0;
@@ -155,17 +147,17 @@ message_read(struct conn *conn, struct str bytes, struct buf *snapshot)
 	enum err e;
 
 	peers->events.get_status(&status, peers->data);
-	e = codec_read((const unsigned char *)bytes.p, bytes.len, snapshot,
-	    &message, &diag);
+	e = codec_read((const unsigned char *)bytes.p, bytes.len, snapshot, &message, &diag);
 	if (e == OK && !codec_is_plausible(&message, status.term)) {
 		codec_free(&message);
-		e = err_set(&diag, ERR_REFUSED, "member %" PRIu64 " sent an "
-		    "implausible term or index: its disk is damaged, or it "
-		    "is malicious", conn->peer->address.id);
+		e = err_set(&diag, ERR_REFUSED,
+		    "member %" PRIu64
+		    " sent an implausible term or index: its disk is damaged, or it is malicious",
+		    conn->peer->address.id);
 	}
 	if (e != OK) {
-		peers_log(peers, LOG_WARN, "invalid Raft message: member=%" PRIu64
-		    " error=%s", conn->peer->address.id, diag.text);
+		peers_log(peers, LOG_WARN, "invalid Raft message: member=%" PRIu64 " error=%s",
+		    conn->peer->address.id, diag.text);
 		net_stream_close(conn->stream);
 		return;
 	}
@@ -175,8 +167,7 @@ message_read(struct conn *conn, struct str bytes, struct buf *snapshot)
 }
 
 void
-conn_handle_snapshot(struct conn *conn, unsigned flags, const unsigned char *bytes,
-    size_t len)
+conn_handle_snapshot(struct conn *conn, unsigned flags, const unsigned char *bytes, size_t len)
 {
 	struct buf *head = &conn->parts[KIND_SNAPSHOT];
 
@@ -201,14 +192,13 @@ conn_handle_snapshot(struct conn *conn, unsigned flags, const unsigned char *byt
 /* Requests and responses */
 
 static void
-response_send(struct conn *conn, uint64_t number, unsigned flags,
-    struct str bytes)
+response_send(struct conn *conn, uint64_t number, unsigned flags, struct str bytes)
 {
 	unsigned char head[8];
 
 	bytes_put_u64(head, number);
-	if (frames_send(conn, KIND_RESPONSE, flags,
-		str_from((char *)head, sizeof(head)), bytes) != OK &&
+	if (frames_send(conn, KIND_RESPONSE, flags, str_from((char *)head, sizeof(head)), bytes) !=
+		OK &&
 	    net_stream_is_open(conn->stream))
 		net_stream_close(conn->stream); /* otherwise the requester would wait */
 }
@@ -225,8 +215,7 @@ cluster_reply(struct cluster_reply *reply, const void *bytes, size_t len)
 			at = &(*at)->next;
 		*at = reply->next;
 		conn->n_replies--;
-		response_send(conn, reply->number,
-		    len > CLUSTER_REQUEST_MAX ? FLAG_FAILED : 0,
+		response_send(conn, reply->number, len > CLUSTER_REQUEST_MAX ? FLAG_FAILED : 0,
 		    str_from(bytes, len > CLUSTER_REQUEST_MAX ? 0 : len));
 	}
 	mem_free(reply);
@@ -246,8 +235,8 @@ handle_request(struct conn *conn, uint64_t number, struct str bytes)
 	*reply = (struct cluster_reply){ conn->replies, conn, number };
 	conn->replies = reply;
 	conn->n_replies++;
-	peers->events.on_request(conn->peer->address.id,
-	    (const unsigned char *)bytes.p, bytes.len, reply, peers->data);
+	peers->events.on_request(conn->peer->address.id, (const unsigned char *)bytes.p, bytes.len,
+	    reply, peers->data);
 }
 
 /* Removes a request from the peer's list. Returns NULL if it has timed out. */
@@ -268,21 +257,20 @@ request_remove(struct peer *peer, uint64_t number)
 }
 
 static void
-handle_response(struct conn *conn, uint64_t number, unsigned flags,
-    struct str bytes)
+handle_response(struct conn *conn, uint64_t number, unsigned flags, struct str bytes)
 {
 	struct request *request = request_remove(conn->peer, number);
 
 	if (request == NULL)
 		return;
-	request->done(flags & FLAG_FAILED ? ERR_BUSY : OK,
-	    (const unsigned char *)bytes.p, bytes.len, request->data);
+	request->done(flags & FLAG_FAILED ? ERR_BUSY : OK, (const unsigned char *)bytes.p,
+	    bytes.len, request->data);
 	mem_free(request);
 }
 
 enum err
-peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
-    unsigned timeout_ms, cluster_response_fn *done, void *data)
+peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len, unsigned timeout_ms,
+    cluster_response_fn *done, void *data)
 {
 	struct peer *peer = peers_get(peers, to);
 	struct request *request;
@@ -298,8 +286,8 @@ peers_request(struct peers *peers, uint64_t to, const void *bytes, size_t len,
 	if (peer->n_requests == CLUSTER_REQUESTS_MAX)
 		return ERR_BUSY;
 	bytes_put_u64(head, ++peers->next_request);
-	e = frames_send(peer->out, KIND_REQUEST, 0,
-	    str_from((char *)head, sizeof(head)), str_from(bytes, len));
+	e = frames_send(peer->out, KIND_REQUEST, 0, str_from((char *)head, sizeof(head)),
+	    str_from(bytes, len));
 	if (e != OK)
 		return e;
 	request = mem_alloc(sizeof(*request));

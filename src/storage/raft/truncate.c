@@ -22,8 +22,7 @@ remove_file(const char *dir, const char *name, struct diag *diag)
 	char path[PATH_MAX];
 
 	file_path(dir, name, path);
-	return unlink(path) == 0 || errno == ENOENT ? OK :
-						      err_errno(diag, path);
+	return unlink(path) == 0 || errno == ENOENT ? OK : err_errno(diag, path);
 }
 
 enum err
@@ -69,8 +68,7 @@ pending_truncation(const char *dir)
  * incomplete, so it is deleted. If the original is already gone, segments after
  * the gap are deleted. */
 static enum err
-repair_segments(const char *dir, const struct scan_segments *all, uint64_t index,
-    struct diag *diag)
+repair_segments(const char *dir, const struct scan_segments *all, uint64_t index, struct diag *diag)
 {
 	uint64_t next = 0; /* index after the last kept segment; 0 = none */
 	bool gap = false;

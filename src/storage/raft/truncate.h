@@ -9,8 +9,7 @@
 #include "base/base.h"
 
 /* Durably records that the log in `dir` will be truncated from `index`, inclusive. */
-MUST_CHECK enum err truncation_begin(const char *dir, uint64_t index,
-    struct diag *diag);
+MUST_CHECK enum err truncation_begin(const char *dir, uint64_t index, struct diag *diag);
 /* Durably removes the record, so that new segments are not mistaken for leftovers. */
 MUST_CHECK enum err truncation_end(const char *dir, struct diag *diag);
 /* Repairs the segments after an interrupted truncation. Call it before raft_uv

@@ -31,8 +31,7 @@ vote_save(const char *dir, const struct vote *vote, struct diag *diag)
 	enum err e;
 
 	file_path(dir, "vote", path);
-	buf_printf(&lines, "term %" PRIu64 "\nvote %" PRIu64 "\n", vote->term,
-	    vote->voted_for);
+	buf_printf(&lines, "term %" PRIu64 "\nvote %" PRIu64 "\n", vote->term, vote->voted_for);
 	e = checksum_file_save(path, &lines, diag);
 	buf_fini(&lines);
 	return e;
@@ -53,11 +52,10 @@ metadata_read(const char *dir, const char *name, struct metadata *ret)
 
 	*ret = (struct metadata){ { 0 } };
 	file_path(dir, name, path);
-	if (file_read(path, CHECKSUM_FILE_MAX, &bytes, NULL) == OK &&
-	    bytes.len >= METADATA_SIZE)
+	if (file_read(path, CHECKSUM_FILE_MAX, &bytes, NULL) == OK && bytes.len >= METADATA_SIZE)
 		for (size_t i = 0; i < METADATA_SIZE; i++)
-			ret->numbers[i / 8] |= (uint64_t)(unsigned char)
-			    bytes.data[i] << 8 * (i % 8);
+			ret->numbers[i / 8] |= (uint64_t)(unsigned char)bytes.data[i]
+			    << 8 * (i % 8);
 	buf_fini(&bytes);
 	if (ret->numbers[0] != METADATA_FORMAT)
 		*ret = (struct metadata){ { 0 } };
@@ -66,8 +64,7 @@ metadata_read(const char *dir, const char *name, struct metadata *ret)
 static enum err
 metadata_write(const char *dir, const struct vote *vote, struct diag *diag)
 {
-	const uint64_t numbers[NUMBERS] = { METADATA_FORMAT, 1, vote->term,
-		vote->voted_for };
+	const uint64_t numbers[NUMBERS] = { METADATA_FORMAT, 1, vote->term, vote->voted_for };
 	char bytes[METADATA_SIZE], path[600];
 	enum err e;
 
@@ -110,11 +107,11 @@ vote_read(const char *dir, struct vote *ret, struct diag *diag)
 
 	file_path(dir, "vote", path);
 	e = file_read(path, CHECKSUM_FILE_MAX, &lines, diag);
-	if (e != OK || !checksum_file_verify(&lines) || sscanf(buf_cstr(&lines),
-		"term %" SCNu64 " vote %" SCNu64, &ret->term,
+	if (e != OK || !checksum_file_verify(&lines) ||
+	    sscanf(buf_cstr(&lines), "term %" SCNu64 " vote %" SCNu64, &ret->term,
 		&ret->voted_for) != 2)
-		e = err_set(diag, ERR_CORRUPT, "%s is %s, so this member's "
-		    "last vote is unknown. " MEMBER_REJOIN_HINT, path,
+		e = err_set(diag, ERR_CORRUPT,
+		    "%s is %s, so this member's last vote is unknown. " MEMBER_REJOIN_HINT, path,
 		    e == OK ? "damaged" : "gone");
 	buf_fini(&lines);
 	return e;
@@ -129,8 +126,7 @@ vote_open(const char *dir, struct vote *ret_vote, bool *ret_repaired, struct dia
 
 	if (e != OK)
 		return e;
-	*ret_repaired = !found || uv_vote.term != vote.term ||
-	    uv_vote.voted_for != vote.voted_for;
+	*ret_repaired = !found || uv_vote.term != vote.term || uv_vote.voted_for != vote.voted_for;
 	*ret_vote = vote;
 	return *ret_repaired ? metadata_write(dir, &vote, diag) : OK;
 }

@@ -114,10 +114,9 @@ quota_check(struct apply *a)
 	if (!usage_reaches(a, a->quota))
 		return OK;
 	return err_set(a->diag, ERR_LIMIT,
-	    "database space exceeded (%llu KiB used, quota %llu KiB): delete "
-	    "unused objects or raise --db-max-size on all controllers",
-	    (unsigned long long)quota_used_bytes(a->txn) >> 10,
-	    (unsigned long long)a->quota >> 10);
+	    "database space exceeded (%llu KiB used, quota %llu KiB): delete unused objects or "
+	    "raise --db-max-size on all controllers",
+	    (unsigned long long)quota_used_bytes(a->txn) >> 10, (unsigned long long)a->quota >> 10);
 }
 
 /* Runs a decoded command that is not a duplicate. */
@@ -145,10 +144,8 @@ run_command(struct apply *a, const struct state_command *c, struct str bytes,
 		result->text = arena_strdup(a->arena, a->diag->text);
 		result->value = VALUE_UNDEF;
 	}
-	result->revision = a->changed ? a->revision :
-	    a->counters.n[COUNTER_REVISION];
-	return changed && state_command_is_audited(c->kind) ?
-	    audit_put(a, c, bytes) : OK;
+	result->revision = a->changed ? a->revision : a->counters.n[COUNTER_REVISION];
+	return changed && state_command_is_audited(c->kind) ? audit_put(a, c, bytes) : OK;
 }
 
 /* Decodes, deduplicates and runs one command. Returns only fatal errors. */
@@ -158,8 +155,9 @@ apply_command(struct apply *a, struct str bytes, struct state_result *result)
 	struct state_command c;
 	enum err e;
 
-	*result = (struct state_result){ .text = "", .value = VALUE_UNDEF,
-		.revision = a->counters.n[COUNTER_REVISION] };
+	*result = (struct state_result){
+		.text = "", .value = VALUE_UNDEF, .revision = a->counters.n[COUNTER_REVISION]
+	};
 	e = state_command_decode(a->arena, bytes, &c, a->diag);
 	if (e != OK) {
 		result->code = e;
@@ -190,8 +188,7 @@ apply_commands(struct apply *a, struct entry *entry, struct state_results *resul
 			e = apply_command(a, bytes, &items[i]);
 	}
 	if (e == OK && entry->rest.len > 0)
-		e = err_set(a->diag, ERR_CORRUPT,
-		    "committed entry has trailing data");
+		e = err_set(a->diag, ERR_CORRUPT, "committed entry has trailing data");
 	if (e == OK)
 		e = audit_flush(a);
 	map_fini(&a->audit.usage);
@@ -217,8 +214,7 @@ apply_entry(struct apply *a, struct str bytes, struct state_results *results)
 	 * prefer this cluster to an earlier one. Milliseconds are used because
 	 * scripts can recreate a cluster within a second. */
 	if (a->counters.n[COUNTER_TIME] == 0)
-		a->counters.n[COUNTER_TIMELINE] = (uint64_t)MAX(
-		    entry.now / NS_PER_MS, (int64_t)1);
+		a->counters.n[COUNTER_TIMELINE] = (uint64_t)MAX(entry.now / NS_PER_MS, (int64_t)1);
 	a->revision = a->counters.n[COUNTER_REVISION] + 1;
 	a->time = MAX((int64_t)a->counters.n[COUNTER_TIME] + 1, entry.now);
 	a->quota = entry.quota;
@@ -271,12 +267,14 @@ drop_txn(struct state *state)
 }
 
 enum err
-state_apply(struct state *state, uint64_t index, uint64_t term,
-    struct str entry, struct state_results **ret_results, struct diag *diag)
+state_apply(struct state *state, uint64_t index, uint64_t term, struct str entry,
+    struct state_results **ret_results, struct diag *diag)
 {
 	struct diag local_diag = { 0 };
-	struct apply a = { .arena = arena_new(), .index = index,
-		.term = term, .diag = diag == NULL ? &local_diag : diag };
+	struct apply a = { .arena = arena_new(),
+		.index = index,
+		.term = term,
+		.diag = diag == NULL ? &local_diag : diag };
 	struct state_results *results;
 	enum err e;
 

@@ -16,7 +16,9 @@
 
 #define COMMAND(ident, name, audited, help) struct args_##name {
 #define ARG WIRE_MEMBER
-#define END };
+#define END \
+	} \
+	;
 #include "storage/state/command.def"
 struct args_decision {
 #include "storage/state/decision_args.def"
@@ -32,8 +34,7 @@ struct args_common {
 #undef END
 
 #define COMMAND(ident, name, audited, help) \
-	static inline void \
-	args_##name##_read(struct value from, struct args_##name *ret) \
+	static inline void args_##name##_read(struct value from, struct args_##name *ret) \
 	{
 #define ARG WIRE_READ
 #define END }
@@ -61,7 +62,9 @@ args_common_read(struct value from, struct args_common *ret)
 	extern const char *const args_##name##_names[]; \
 	struct args_##name##_values {
 #define ARG(name, type, need, help) struct value name;
-#define END };
+#define END \
+	} \
+	;
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG

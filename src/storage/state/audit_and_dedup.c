@@ -7,8 +7,7 @@
 static bool
 needs_trim(const struct apply *a, uint64_t n_rows, uint64_t max)
 {
-	return n_rows > max ||
-	    (n_rows > STATE_HISTORY_MIN && quota_is_critical(a));
+	return n_rows > max || (n_rows > STATE_HISTORY_MIN && quota_is_critical(a));
 }
 
 /* Deduplication. Results are cached by client id and sequence number and
@@ -45,8 +44,7 @@ queue_key(uint64_t position)
 
 /* Reads a row that must exist. Returns ERR_CORRUPT if it does not. */
 static enum err
-must_get(struct apply *a, enum store_table table, const struct store_key *key,
-    struct str *ret)
+must_get(struct apply *a, enum store_table table, const struct store_key *key, struct str *ret)
 {
 	enum err e = store_get(a->txn, table, key, ret, a->diag);
 
@@ -73,8 +71,7 @@ watermark_enqueue(struct apply *a, const struct store_key *watermark, int64_t ti
 {
 	struct store_key position, row = { 0 };
 
-	position = queue_key(WATERMARK_QUEUE_BASE +
-	    a->counters.n[COUNTER_WATERMARK_NEXT]++);
+	position = queue_key(WATERMARK_QUEUE_BASE + a->counters.n[COUNTER_WATERMARK_NEXT]++);
 	store_key_add_u64(&row, (uint64_t)time);
 	store_key_add_bytes(&row, watermark->bytes, watermark->len);
 	return store_put(a->txn, STORE_DEDUP_AGE, &position,
@@ -93,8 +90,8 @@ watermark_put(struct apply *a, struct str client, uint64_t seq)
 		return e;
 	store_key_add_u64(&row, MAX(seq, before));
 	store_key_add_u64(&row, (uint64_t)a->time);
-	e = store_put(a->txn, STORE_DEDUP, &key,
-	    str_from((const char *)row.bytes, row.len), a->diag);
+	e = store_put(a->txn, STORE_DEDUP, &key, str_from((const char *)row.bytes, row.len),
+	    a->diag);
 	return e == OK && before == 0 ? watermark_enqueue(a, &key, a->time) : e;
 }
 
@@ -121,8 +118,7 @@ watermark_evict(struct apply *a, bool *ret_more)
 {
 	uint64_t *n = a->counters.n;
 	bool over_limit = watermarks_need_trim(a);
-	struct store_key position = queue_key(WATERMARK_QUEUE_BASE +
-	    n[COUNTER_WATERMARK_FIRST]);
+	struct store_key position = queue_key(WATERMARK_QUEUE_BASE + n[COUNTER_WATERMARK_FIRST]);
 	struct store_key watermark = { 0 };
 	uint64_t queued, seq, updated;
 	struct str bytes;
@@ -144,8 +140,7 @@ watermark_evict(struct apply *a, bool *ret_more)
 		e = must_get(a, STORE_DEDUP, &watermark, &bytes);
 	if (e != OK)
 		return e;
-	if (!store_key_read_u64(&bytes, &seq) ||
-	    !store_key_read_u64(&bytes, &updated))
+	if (!store_key_read_u64(&bytes, &seq) || !store_key_read_u64(&bytes, &updated))
 		return ERR_CORRUPT;
 	if (!over_limit && is_recent(a, updated))
 		return watermark_enqueue(a, &watermark, (int64_t)updated);
@@ -153,8 +148,7 @@ watermark_evict(struct apply *a, bool *ret_more)
 }
 
 static enum err
-dedup_check_evicted(struct apply *a, const struct state_command *c,
-    struct state_result *ret)
+dedup_check_evicted(struct apply *a, const struct state_command *c, struct state_result *ret)
 {
 	uint64_t watermark;
 	enum err e = watermark_get(a, c->client, &watermark);
@@ -162,30 +156,28 @@ dedup_check_evicted(struct apply *a, const struct state_command *c,
 	if (e != OK || c->seq == WATERMARK_SEQ || c->seq > watermark)
 		return e == OK ? ERR_NOTFOUND : e;
 	ret->code = ERR_REFUSED;
-	ret->text = "the retry comes too late: the result of the original "
-	    "command is no longer known";
+	ret->text =
+	    "the retry comes too late: the result of the original command is no longer known";
 	ret->duplicate = true;
 	return OK;
 }
 
 enum err
-dedup_get(struct apply *a, const struct state_command *c,
-    struct state_result *ret)
+dedup_get(struct apply *a, const struct state_command *c, struct state_result *ret)
 {
 	struct store_key key = dedup_key(c->client, c->seq);
 	struct row_dedup_result cached;
 	struct value row;
-	enum err e = row_get(a->txn, STORE_DEDUP, &key, a->arena, &row,
-	    a->diag);
+	enum err e = row_get(a->txn, STORE_DEDUP, &key, a->arena, &row, a->diag);
 
 	if (e == ERR_NOTFOUND)
 		return dedup_check_evicted(a, c, ret);
 	if (e != OK)
 		return e;
 	row_dedup_result_read(row, &cached);
-	ret->code = str_eq_c(cached.code, "OK") ? OK :
-	    err_from_name(arena_strndup(a->arena, cached.code.p,
-	    cached.code.len));
+	ret->code = str_eq_c(cached.code, "OK") ?
+	    OK :
+	    err_from_name(arena_strndup(a->arena, cached.code.p, cached.code.len));
 	ret->text = arena_strndup(a->arena, cached.text.p, cached.text.len);
 	ret->revision = cached.revision;
 	ret->value = cached.value;
@@ -221,8 +213,7 @@ dedup_evict_oldest(struct apply *a)
 	store_key_add_bytes(&old, bytes.p, bytes.len);
 	e = store_delete(a->txn, STORE_DEDUP_AGE, &position, a->diag);
 	bytes = str_from((const char *)old.bytes, old.len);
-	if (e == OK && (!store_key_read_str(&bytes, &client) ||
-	    !store_key_read_u64(&bytes, &seq)))
+	if (e == OK && (!store_key_read_str(&bytes, &client) || !store_key_read_u64(&bytes, &seq)))
 		e = ERR_CORRUPT;
 	if (e == OK)
 		e = store_delete(a->txn, STORE_DEDUP, &old, a->diag);
@@ -241,8 +232,7 @@ dedup_evict(struct apply *a)
 	bool more = watermarks_need_trim(a);
 	enum err e = OK;
 
-	if (needs_trim(a, n[COUNTER_DEDUP_NEXT] - n[COUNTER_DEDUP_FIRST],
-	    STATE_DEDUP_MAX)) {
+	if (needs_trim(a, n[COUNTER_DEDUP_NEXT] - n[COUNTER_DEDUP_FIRST], STATE_DEDUP_MAX)) {
 		more = true;
 		for (int i = 0; e == OK && i < STATE_DROP_ROWS; i++)
 			e = dedup_evict_oldest(a);
@@ -253,22 +243,19 @@ dedup_evict(struct apply *a)
 }
 
 enum err
-dedup_put(struct apply *a, const struct state_command *c,
-    const struct state_result *result)
+dedup_put(struct apply *a, const struct state_command *c, const struct state_result *result)
 {
 	struct store_key key = dedup_key(c->client, c->seq), position;
 	struct value row;
 	enum err e;
 
-	row = ROW_WRITE(a->arena, dedup_result,
-	    .code = value_string_c(err_name(result->code)),
-	    .text = value_string_c(result->text),
-	    .revision = wire_u64(a->arena, result->revision),
+	row = ROW_WRITE(a->arena, dedup_result, .code = value_string_c(err_name(result->code)),
+	    .text = value_string_c(result->text), .revision = wire_u64(a->arena, result->revision),
 	    .value = result->value);
 	e = row_put(a->txn, STORE_DEDUP, &key, row, a->diag);
 	if (e == ERR_LIMIT) /* keep at least the error code */
-		e = row_put(a->txn, STORE_DEDUP, &key, ROW_REWRITE(a->arena,
-		    row, dedup_result, .value = VALUE_NIL), a->diag);
+		e = row_put(a->txn, STORE_DEDUP, &key,
+		    ROW_REWRITE(a->arena, row, dedup_result, .value = VALUE_NIL), a->diag);
 	if (e != OK)
 		return e;
 	position = queue_key(a->counters.n[COUNTER_DEDUP_NEXT]++);
@@ -288,9 +275,8 @@ audit_subject(struct apply *a, const struct args_common *common)
 
 	for (size_t i = 0; common->region.p != NULL && i < ARRAY_LEN(parts); i++)
 		if (parts[i].p != NULL)
-			return value_string_c(arena_printf(a->arena,
-			    STR_FMT "/" STR_FMT, STR_ARG(common->region),
-			    STR_ARG(parts[i])));
+			return value_string_c(arena_printf(a->arena, STR_FMT "/" STR_FMT,
+			    STR_ARG(common->region), STR_ARG(parts[i])));
 	if (common->agent.p != NULL && common->key.p == NULL)
 		return value_string(common->agent);
 	if (common->principal.p != NULL)
@@ -317,23 +303,20 @@ spec_fits(struct value spec)
 /* Returns the arguments to record, omitting a large spec. The entry's digest
  * covers all of them. */
 static struct value
-audit_args(struct apply *a, const struct state_command *c,
-    const struct args_common *common)
+audit_args(struct apply *a, const struct state_command *c, const struct args_common *common)
 {
-	static const char *const names[] = { "version", "activate", "replicas",
-		"state", "for_ns", "url", "every_ns", "sha256", "by_ns",
-		"step", "verdict", "next", "approve", "spec" };
+	static const char *const names[] = { "version", "activate", "replicas", "state", "for_ns",
+		"url", "every_ns", "sha256", "by_ns", "step", "verdict", "next", "approve",
+		"spec" };
 	static const char *const staging[] = { "mode", "rules" };
 	static const char *const granted[] = { "region", "namespace", "role" };
 	struct args_put_target args; /* put_circuit has the same `spec` argument */
 	struct value ret;
 
 	if (c->kind == STATE_SET_REGION)
-		return wire_select_fields(a->arena, c->args, staging,
-		    spec_fits(c->args) ? 2 : 1);
+		return wire_select_fields(a->arena, c->args, staging, spec_fits(c->args) ? 2 : 1);
 	if (common->principal.p != NULL)
-		return wire_select_fields(a->arena, c->args, granted,
-		    ARRAY_LEN(granted));
+		return wire_select_fields(a->arena, c->args, granted, ARRAY_LEN(granted));
 	args_put_target_read(c->args, &args);
 	ret = wire_select_fields(a->arena, c->args, names,
 	    ARRAY_LEN(names) - (spec_fits(args.spec) ? 0 : 1));
@@ -348,11 +331,11 @@ audit_put(struct apply *a, const struct state_command *c, struct str bytes)
 
 	args_common_read(c->args, &common);
 	sha256_hex(bytes.p, bytes.len, digest);
-	return audit_append(a, c, ROW_WRITE(a->arena, audit,
-	    .revision = wire_u64(a->arena, a->revision),
-	    .time = value_int(a->time), .user = value_string(a->principal),
-	    .command = value_string_c(state_command_name(c->kind)),
-	    .key = audit_subject(a, &common), .args = audit_args(a, c, &common),
-	    .note = wire_text(common.note), .event = wire_text(common.event),
-	    .text = wire_text(common.text), .args_sha256 = value_string_c(digest)));
+	return audit_append(a, c,
+	    ROW_WRITE(a->arena, audit, .revision = wire_u64(a->arena, a->revision),
+		.time = value_int(a->time), .user = value_string(a->principal),
+		.command = value_string_c(state_command_name(c->kind)),
+		.key = audit_subject(a, &common), .args = audit_args(a, c, &common),
+		.note = wire_text(common.note), .event = wire_text(common.event),
+		.text = wire_text(common.text), .args_sha256 = value_string_c(digest)));
 }

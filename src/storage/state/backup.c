@@ -14,12 +14,14 @@ enum { FLUSH_BYTES = 1 << 20 }; /* bytes buffered before the sink is called */
 
 /* Streams precede the rows of their regions, and blobs precede the rows that
  * reference them. */
+/* clang-format off */
 const enum store_table backup_tables[BACKUP_TABLES] = {
 	STORE_STREAM, STORE_BLOB, STORE_VERSION, STORE_ACTIVE, STORE_DATA,
 	STORE_GRANT, STORE_KEY, STORE_AGENT, STORE_TARGET, STORE_CIRCUIT,
 	STORE_SOURCE, STORE_REVOCATION, STORE_REGION, STORE_DATA_HISTORY, STORE_RECEIVER,
 	STORE_STOP,
 };
+/* clang-format on */
 
 struct writer {
 	struct store_txn *txn;
@@ -44,12 +46,11 @@ flush(struct writer *w)
 }
 
 static enum err
-write_row(struct writer *w, enum store_table table, struct str key,
-    struct str value)
+write_row(struct writer *w, enum store_table table, struct str key, struct str value)
 {
 	struct store_key head = { 0 };
-	const unsigned char lengths[] = { (unsigned char)table,
-		(unsigned char)(key.len >> 8), (unsigned char)key.len };
+	const unsigned char lengths[] = { (unsigned char)table, (unsigned char)(key.len >> 8),
+		(unsigned char)key.len };
 
 	store_key_add_bytes(&head, lengths, sizeof(lengths));
 	store_key_add_u32(&head, (uint32_t)value.len);
@@ -62,13 +63,11 @@ write_row(struct writer *w, enum store_table table, struct str key,
 
 /* Writes the rows whose keys start with `prefix`, or all rows if it is NULL. */
 static enum err
-write_rows(struct writer *w, enum store_table table,
-    const struct store_key *prefix)
+write_rows(struct writer *w, enum store_table table, const struct store_key *prefix)
 {
 	struct store_cursor *cursor;
 	struct str key, value;
-	enum err e = store_cursor_open(w->txn, table, prefix, NULL, false,
-	    &cursor, w->diag);
+	enum err e = store_cursor_open(w->txn, table, prefix, NULL, false, &cursor, w->diag);
 
 	if (e != OK)
 		return e;
@@ -87,8 +86,7 @@ write_blobs(struct writer *w, struct arena *arena)
 {
 	struct store_cursor *cursor;
 	struct str key, bytes;
-	enum err e = store_cursor_open(w->txn, STORE_UPLOAD, NULL, NULL, false,
-	    &cursor, w->diag);
+	enum err e = store_cursor_open(w->txn, STORE_UPLOAD, NULL, NULL, false, &cursor, w->diag);
 
 	if (e != OK)
 		return e;
@@ -115,8 +113,7 @@ write_blobs(struct writer *w, struct arena *arena)
 }
 
 static enum err
-write_header(struct writer *w, struct state_view *view, struct str cluster,
-    struct arena *arena)
+write_header(struct writer *w, struct state_view *view, struct str cluster, struct arena *arena)
 {
 	const uint64_t *n = view->counters.n;
 	struct wire_backup header = { .cluster = cluster,
@@ -135,18 +132,19 @@ write_header(struct writer *w, struct state_view *view, struct str cluster,
 }
 
 enum err
-state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
-    void *data, struct state_backup *ret, struct diag *diag)
+state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink, void *data,
+    struct state_backup *ret, struct diag *diag)
 {
-	struct writer w = { .txn = view->txn, .sink = sink, .data = data,
-		.sha = sha256_new(), .diag = diag };
+	struct writer w = {
+		.txn = view->txn, .sink = sink, .data = data, .sha = sha256_new(), .diag = diag
+	};
 	struct arena *arena = arena_new();
 	unsigned char digest[SHA256_SIZE];
 	enum err e = write_header(&w, view, cluster, arena);
 
 	for (size_t i = 0; e == OK && i < BACKUP_TABLES; i++)
 		e = backup_tables[i] == STORE_BLOB ? write_blobs(&w, arena) :
-		    write_rows(&w, backup_tables[i], NULL);
+						     write_rows(&w, backup_tables[i], NULL);
 	if (e == OK)
 		e = flush(&w);
 	sha256_finish(w.sha, digest);
@@ -194,15 +192,12 @@ backup_next(struct str *rows, struct backup_row *ret)
 		return false;
 	head = str_from(rest.p + 3, 4);
 	(void)store_key_read_u32(&head, &value_len);
-	key_len = (size_t)((unsigned char)rest.p[1] << 8 |
-	    (unsigned char)rest.p[2]);
+	key_len = (size_t)((unsigned char)rest.p[1] << 8 | (unsigned char)rest.p[2]);
 	if (rest.len - 7 < key_len || rest.len - 7 - key_len < value_len)
 		return false;
 	*ret = (struct backup_row){ (enum store_table)(unsigned char)rest.p[0],
-		str_from(rest.p + 7, key_len),
-		str_from(rest.p + 7 + key_len, value_len) };
-	*rows = str_from(rest.p + 7 + key_len + value_len,
-	    rest.len - 7 - key_len - value_len);
+		str_from(rest.p + 7, key_len), str_from(rest.p + 7 + key_len, value_len) };
+	*rows = str_from(rest.p + 7 + key_len + value_len, rest.len - 7 - key_len - value_len);
 	return true;
 }
 
@@ -220,8 +215,7 @@ blob_end(struct verifier *v)
 	v->sha = NULL;
 	if (memcmp(digest, vec_last(&v->blobs).digest, SHA256_SIZE) == 0)
 		return OK;
-	return err_set(v->diag, ERR_INVAL,
-	    "blob chunks do not match their digest");
+	return err_set(v->diag, ERR_INVAL, "blob chunks do not match their digest");
 }
 
 static enum err
@@ -232,8 +226,7 @@ verify_chunk(struct verifier *v)
 	uint32_t chunk;
 	enum err e = OK;
 
-	if (rest.len != SHA256_SIZE + 4 || data.len == 0 ||
-	    data.len > STATE_CHUNK_SIZE)
+	if (rest.len != SHA256_SIZE + 4 || data.len == 0 || data.len > STATE_CHUNK_SIZE)
 		return err_set(v->diag, ERR_INVAL, "invalid blob chunk");
 	memcpy(next.digest, rest.p, SHA256_SIZE);
 	rest = str_from(rest.p + SHA256_SIZE, 4);
@@ -246,8 +239,7 @@ verify_chunk(struct verifier *v)
 		v->sha = sha256_new();
 	}
 	last = v->blobs.n == 0 ? NULL : &vec_last(&v->blobs);
-	if (last == NULL || v->sha == NULL ||
-	    memcmp(last->digest, next.digest, SHA256_SIZE) != 0 ||
+	if (last == NULL || v->sha == NULL || memcmp(last->digest, next.digest, SHA256_SIZE) != 0 ||
 	    last->size != (uint64_t)chunk * STATE_CHUNK_SIZE)
 		return err_set(v->diag, ERR_INVAL, "a blob chunk is missing");
 	last->size += data.len;
@@ -278,8 +270,8 @@ require_blob(struct verifier *v, struct str sha256, uint64_t size)
 		else
 			to = middle;
 	}
-	return err_set(v->diag, ERR_INVAL,
-	    "the contents of blob " STR_FMT " are missing", STR_ARG(sha256));
+	return err_set(v->diag, ERR_INVAL, "the contents of blob " STR_FMT " are missing",
+	    STR_ARG(sha256));
 }
 
 /* Rows */
@@ -290,8 +282,8 @@ verify_region(struct verifier *v)
 	struct str key = v->row.key, region = STR("");
 	size_t len = v->row.value.len;
 
-	if (!store_key_read_str(&key, &region) || key.len != 0 ||
-	    (len != 9 && len != 17) || v->row.value.p[0] != STATE_ROW_FORMAT)
+	if (!store_key_read_str(&key, &region) || key.len != 0 || (len != 9 && len != 17) ||
+	    v->row.value.p[0] != STATE_ROW_FORMAT)
 		return err_set(v->diag, ERR_INVAL, "invalid region row");
 	avec_push(v->arena, &v->regions, region);
 	return state_name_check(region, "region", true, v->diag);
@@ -341,8 +333,7 @@ verify_document(struct verifier *v, struct value value, struct store_key *ret)
 	e = state_name_check(row.region, "region", true, v->diag);
 	if (e == OK)
 		e = state_path_check(row.path, v->diag);
-	return e != OK || row.sha256.len == 0 ? e :
-	    require_blob(v, row.sha256, row.size);
+	return e != OK || row.sha256.len == 0 ? e : require_blob(v, row.sha256, row.size);
 }
 
 static enum err
@@ -434,8 +425,8 @@ verify_agent(struct verifier *v, struct value value, struct store_key *ret)
 
 /* Checks that the row still fits after it is merged with an existing object. */
 static enum err
-verify_size(struct verifier *v, struct value spec,
-    const struct row_override *override, const struct row_change *changed)
+verify_size(struct verifier *v, struct value spec, const struct row_override *override,
+    const struct row_change *changed)
 {
 	enum { OVERRIDE_BYTES_MAX = 2048 };
 	struct buf bytes = { 0 };
@@ -500,26 +491,21 @@ static const struct {
 	const char *label;
 	/* Validates a decoded row and returns its expected key. NULL for tables
 	 * of raw bytes. */
-	enum err (*row)(struct verifier *v, struct value value,
-	    struct store_key *ret);
+	enum err (*row)(struct verifier *v, struct value value, struct store_key *ret);
 	enum err (*bytes)(struct verifier *v);
 } tables[STORE__COUNT] = {
 	[STORE_STREAM] = { STATE_REGIONS_MAX, "region", NULL, verify_region },
 	[STORE_BLOB] = { UINT32_MAX, "bundle", NULL, verify_chunk },
 	[STORE_VERSION] = { UINT32_MAX, "version", verify_version, NULL },
-	[STORE_ACTIVE] = { STATE_REGIONS_MAX, "active version", verify_active,
-	    NULL },
-	[STORE_DATA] = { STATE_DATA_DOCS_MAX, "document", verify_document,
-	    NULL },
+	[STORE_ACTIVE] = { STATE_REGIONS_MAX, "active version", verify_active, NULL },
+	[STORE_DATA] = { STATE_DATA_DOCS_MAX, "document", verify_document, NULL },
 	[STORE_DATA_HISTORY] = { DATA_HISTORIES_MAX, "document history", verify_history, NULL },
 	[STORE_GRANT] = { STATE_GRANTS_MAX, "role", verify_grant, NULL },
 	[STORE_KEY] = { STATE_KEYS_MAX, "key", verify_key, NULL },
 	[STORE_AGENT] = { STATE_AGENTS_MAX, "agent", verify_agent, NULL },
 	[STORE_TARGET] = { STATE_TARGETS_MAX, "target", verify_target, NULL },
-	[STORE_CIRCUIT] = { STATE_CIRCUITS_MAX, "circuit", verify_circuit,
-	    NULL },
-	[STORE_REVOCATION] = { STATE_REVOCATIONS_ALL_MAX, "revocation",
-	    verify_revocation, NULL },
+	[STORE_CIRCUIT] = { STATE_CIRCUITS_MAX, "circuit", verify_circuit, NULL },
+	[STORE_REVOCATION] = { STATE_REVOCATIONS_ALL_MAX, "revocation", verify_revocation, NULL },
 	[STORE_REGION] = { STATE_REGIONS_MAX, "region setting", verify_source, NULL },
 	[STORE_SOURCE] = { STATE_REGIONS_MAX, "source", verify_source, NULL },
 	[STORE_RECEIVER] = { RECEIVERS_MAX, "receiver", verify_receiver, NULL },
@@ -537,8 +523,7 @@ verify_row(struct verifier *v)
 	enum err e;
 
 	if (++v->n[table] > tables[table].max)
-		return err_set(v->diag, ERR_INVAL, "more than %llu rows in the "
-		    "table",
+		return err_set(v->diag, ERR_INVAL, "more than %llu rows in the table",
 		    (unsigned long long)tables[table].max);
 	if (tables[table].bytes != NULL)
 		return tables[table].bytes(v);
@@ -549,8 +534,7 @@ verify_row(struct verifier *v)
 		e = row_decode(v->row_arena, v->row.value, &value, v->diag);
 	if (e == OK)
 		e = tables[table].row(v, value, &key);
-	if (e == OK && (key.bad || !str_eq(v->row.key,
-	    str_from((const char *)key.bytes, key.len))))
+	if (e == OK && (key.bad || !str_eq(v->row.key, str_from((const char *)key.bytes, key.len))))
 		e = err_set(v->diag, ERR_INVAL, "the key does not match the row");
 	return e;
 }
@@ -581,8 +565,7 @@ verify_rows(struct verifier *v, struct backup *backup)
 		next = rank(v->row.table);
 		if (next == BACKUP_TABLES || next < at ||
 		    (next == at && str_cmp(last, v->row.key) >= 0))
-			return err_set(v->diag, ERR_INVAL,
-			    "its rows are not in order");
+			return err_set(v->diag, ERR_INVAL, "its rows are not in order");
 		e = verify_row(v);
 		at = next;
 		last = v->row.key;
@@ -598,29 +581,26 @@ is_plausible(const struct wire_backup *header)
 {
 	const uint64_t max = UINT64_C(1) << 56;
 
-	return header->revision < max && header->timeline < max &&
-	    header->time >= 0 && header->time < INT64_MAX / 2;
+	return header->revision < max && header->timeline < max && header->time >= 0 &&
+	    header->time < INT64_MAX / 2;
 }
 
 enum err
-backup_parse_and_verify(struct arena *arena, struct str file, struct backup *ret,
-    struct diag *diag)
+backup_parse_and_verify(struct arena *arena, struct str file, struct backup *ret, struct diag *diag)
 {
 	struct diag cause = { 0 };
-	struct verifier v = { .arena = arena, .row_arena = arena_new(),
-		.diag = &cause };
+	struct verifier v = { .arena = arena, .row_arena = arena_new(), .diag = &cause };
 	struct backup backup = { .n_rows = 0 };
-	enum err e = wire_backup_open(arena, file, &backup.header, &backup.rows,
-	    diag);
+	enum err e = wire_backup_open(arena, file, &backup.header, &backup.rows, diag);
 
 	if (e == OK && !is_plausible(&backup.header))
-		e = err_set(diag, ERR_INVAL, "the backup has an implausible "
-		    "revision, timeline or time");
+		e = err_set(diag, ERR_INVAL,
+		    "the backup has an implausible revision, timeline or time");
 	if (e == OK && verify_rows(&v, &backup) != OK)
-		e = err_set(diag, ERR_INVAL, "cannot restore the backup: row "
-		    "%llu (%s): %s", (unsigned long long)
-		    backup.n_rows, rank(v.row.table) == BACKUP_TABLES ?
-		    "unknown" : tables[v.row.table].label, cause.text);
+		e = err_set(diag, ERR_INVAL, "cannot restore the backup: row %llu (%s): %s",
+		    (unsigned long long)backup.n_rows,
+		    rank(v.row.table) == BACKUP_TABLES ? "unknown" : tables[v.row.table].label,
+		    cause.text);
 	sha256_free(v.sha);
 	arena_free(v.row_arena);
 	if (e == OK)

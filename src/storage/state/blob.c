@@ -23,7 +23,7 @@ blob_drop(struct apply *a, struct str sha256)
 
 	store_key_add_bytes(&prefix, chunk_key.bytes, SHA256_SIZE);
 	return e != OK && e != ERR_NOTFOUND ? e :
-	    rows_delete(a, STORE_BLOB, &prefix, NULL, NULL, &n);
+					      rows_delete(a, STORE_BLOB, &prefix, NULL, NULL, &n);
 }
 
 /* The table scan is bounded by regions and versions, and runs only when an upload starts
@@ -38,8 +38,7 @@ uploads_gc(struct apply *a, int64_t time)
 	struct value row;
 	enum err e;
 
-	e = store_cursor_open(a->txn, STORE_UPLOAD, NULL, NULL, false, &cursor,
-	    a->diag);
+	e = store_cursor_open(a->txn, STORE_UPLOAD, NULL, NULL, false, &cursor, a->diag);
 	if (e != OK)
 		return e;
 	while (n < ARRAY_LEN(uploads) &&
@@ -68,9 +67,9 @@ static enum err
 upload_put(struct apply *a, struct str sha256, uint64_t refs, uint64_t size)
 {
 	struct store_key key = key_from_text(sha256);
-	struct value row = ROW_WRITE(a->arena, blob,
-	    .sha256 = value_string(sha256), .refs = wire_u64(a->arena, refs),
-	    .size = wire_u64(a->arena, size), .time = value_int(a->time));
+	struct value row = ROW_WRITE(a->arena, blob, .sha256 = value_string(sha256),
+	    .refs = wire_u64(a->arena, refs), .size = wire_u64(a->arena, size),
+	    .time = value_int(a->time));
 
 	return row_put(a->txn, STORE_UPLOAD, &key, row, a->diag);
 }
@@ -80,8 +79,7 @@ blob_get(struct apply *a, struct str sha256, struct row_blob *ret)
 {
 	struct store_key key = key_from_text(sha256);
 	struct value row = VALUE_UNDEF;
-	enum err e = row_get(a->txn, STORE_UPLOAD, &key, a->arena, &row,
-	    a->diag);
+	enum err e = row_get(a->txn, STORE_UPLOAD, &key, a->arena, &row, a->diag);
 
 	row_blob_read(row, ret);
 	return e;
@@ -129,13 +127,14 @@ check_backup_offset(struct apply *a, uint64_t chunk)
 {
 	if (chunk * STATE_CHUNK_SIZE < a->quota)
 		return OK;
-	return err_set(a->diag, ERR_LIMIT, "the backup is larger than the quota of %llu KiB: "
-	    "raise --db-max-size on all controllers", (unsigned long long)a->quota >> 10);
+	return err_set(a->diag, ERR_LIMIT,
+	    "the backup is larger than the quota of %llu KiB: raise --db-max-size on all "
+	    "controllers",
+	    (unsigned long long)a->quota >> 10);
 }
 
 enum err
-apply_put_chunk(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_put_chunk(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_put_chunk args;
 	struct store_key chunk_key;
@@ -176,8 +175,7 @@ apply_put_chunk(struct apply *a, const struct state_command *c,
 enum err
 blob_check(struct apply *a, struct str sha256, uint64_t size)
 {
-	uint32_t n = (uint32_t)((size + STATE_CHUNK_SIZE - 1) /
-	    STATE_CHUNK_SIZE);
+	uint32_t n = (uint32_t)((size + STATE_CHUNK_SIZE - 1) / STATE_CHUNK_SIZE);
 	unsigned char digest[SHA256_SIZE];
 	char hex[SHA256_HEX_SIZE];
 	struct sha256 *sha = sha256_new();
@@ -191,22 +189,19 @@ blob_check(struct apply *a, struct str sha256, uint64_t size)
 
 		e = store_get(a->txn, STORE_BLOB, &key, &data, a->diag);
 		if (e == ERR_NOTFOUND)
-			e = err_set(a->diag, ERR_NOTFOUND,
-			    "chunk %u of %u is missing", (unsigned)i,
+			e = err_set(a->diag, ERR_NOTFOUND, "chunk %u of %u is missing", (unsigned)i,
 			    (unsigned)n);
 		else if (e == OK && data.len != expected)
-			e = err_set(a->diag, ERR_INVAL,
-			    "chunk %u has %zu bytes, not %llu", (unsigned)i,
-			    data.len, (unsigned long long)expected);
+			e = err_set(a->diag, ERR_INVAL, "chunk %u has %zu bytes, not %llu",
+			    (unsigned)i, data.len, (unsigned long long)expected);
 		else if (e == OK)
 			sha256_add(sha, data.p, data.len);
 	}
 	sha256_finish(sha, digest);
 	hex_encode(digest, sizeof(digest), hex);
 	if (e == OK && !str_eq_c(sha256, hex))
-		e = err_set(a->diag, ERR_INVAL, "checksum mismatch: the "
-		    "uploaded chunks have SHA-256 %s",
-		    hex);
+		e = err_set(a->diag, ERR_INVAL,
+		    "checksum mismatch: the uploaded chunks have SHA-256 %s", hex);
 	return e;
 }
 
@@ -216,8 +211,7 @@ blob_ref(struct apply *a, struct str sha256, uint64_t size)
 	struct row_blob blob;
 
 	if (blob_get(a, sha256, &blob) != OK)
-		return err_set(a->diag, ERR_CORRUPT,
-		    "cannot reference a blob that does not exist");
+		return err_set(a->diag, ERR_CORRUPT, "cannot reference a blob that does not exist");
 	return upload_put(a, sha256, blob.refs + 1, size);
 }
 
@@ -227,8 +221,7 @@ blob_unref(struct apply *a, struct str sha256)
 	struct row_blob blob;
 
 	if (blob_get(a, sha256, &blob) != OK)
-		return err_set(a->diag, ERR_CORRUPT,
-		    "a row references a missing blob");
+		return err_set(a->diag, ERR_CORRUPT, "a row references a missing blob");
 	if (blob.refs <= 1)
 		return blob_drop(a, sha256);
 	return upload_put(a, sha256, blob.refs - 1, blob.size);
@@ -256,6 +249,5 @@ blob_restore(struct apply *a, struct str key, struct str data)
 	e = chunk == 0 ? blob_drop(a, str_from_c(hex)) : OK;
 	if (e == OK && chunk == 0)
 		e = upload_put(a, str_from_c(hex), 0, 0);
-	return e == OK ? store_put(a->txn, STORE_BLOB, &row, data, a->diag) :
-	    e;
+	return e == OK ? store_put(a->txn, STORE_BLOB, &row, data, a->diag) : e;
 }

@@ -14,8 +14,8 @@ enum { KEPT_NEWEST = 2 }; /* newest versions that are never pruned */
 /* Active bundle */
 
 enum err
-active_get(struct store_txn *txn, struct str region, struct arena *arena,
-    struct value *ret, struct diag *diag)
+active_get(struct store_txn *txn, struct str region, struct arena *arena, struct value *ret,
+    struct diag *diag)
 {
 	struct store_key key = key_from_text(region);
 	enum err e = row_get(txn, STORE_ACTIVE, &key, arena, ret, diag);
@@ -25,8 +25,8 @@ active_get(struct store_txn *txn, struct str region, struct arena *arena,
 	key = key_from_text(STR("*"));
 	e = row_get(txn, STORE_ACTIVE, &key, arena, ret, diag);
 	if (e == ERR_NOTFOUND)
-		return err_set(diag, ERR_NOTFOUND,
-		    "no bundle is active in region " STR_FMT, STR_ARG(region));
+		return err_set(diag, ERR_NOTFOUND, "no bundle is active in region " STR_FMT,
+		    STR_ARG(region));
 	return e;
 }
 
@@ -35,8 +35,7 @@ active_get_own(struct apply *a, struct str region, struct row_active *ret)
 {
 	struct store_key key = key_from_text(region);
 	struct value row = VALUE_UNDEF;
-	enum err e = row_get(a->txn, STORE_ACTIVE, &key, a->arena, &row,
-	    a->diag);
+	enum err e = row_get(a->txn, STORE_ACTIVE, &key, a->arena, &row, a->diag);
 
 	row_active_read(row, ret);
 	return e == ERR_NOTFOUND ? OK : e;
@@ -47,9 +46,7 @@ active_get_own(struct apply *a, struct str region, struct row_active *ret)
 static uint32_t
 stack_length(const struct row_active *active)
 {
-	return active->rollback_stack.tag == VALUE_ARRAY ?
-	    active->rollback_stack.len :
-	    0;
+	return active->rollback_stack.tag == VALUE_ARRAY ? active->rollback_stack.len : 0;
 }
 
 static uint64_t
@@ -58,8 +55,7 @@ stack_at(const struct row_active *active, uint32_t i)
 	struct value version = active->rollback_stack.items[i];
 	int64_t n;
 
-	return value_is_number(version) && value_to_int64(version, &n) ?
-	    (uint64_t)n : 0;
+	return value_is_number(version) && value_to_int64(version, &n) ? (uint64_t)n : 0;
 }
 
 /* Returns the position of `version` in the stack, or the stack's length if it
@@ -80,8 +76,7 @@ enum { STACK_MAX = 4 * STATE_VERSIONS_MAX };
 
 /* Returns the stack after `version` replaces `old`. */
 static struct value
-stack_after_activate(struct arena *arena, const struct row_active *old,
-    uint64_t version)
+stack_after_activate(struct arena *arena, const struct row_active *old, uint64_t version)
 {
 	uint32_t len = stack_length(old);
 	struct value *items = arena_array(arena, len + 1, sizeof(*items));
@@ -98,8 +93,8 @@ stack_after_activate(struct arena *arena, const struct row_active *old,
 /* Activation */
 
 enum err
-activate_version(struct apply *a, const struct row_version *version,
-    const struct row_active *old, bool rollback, struct str note, struct value *ret)
+activate_version(struct apply *a, const struct row_version *version, const struct row_active *old,
+    bool rollback, struct str note, struct value *ret)
 {
 	struct value number = wire_u64(a->arena, version->version);
 	struct str region = version->region;
@@ -107,10 +102,9 @@ activate_version(struct apply *a, const struct row_version *version,
 	struct value revision = wire_u64(a->arena, a->revision), row;
 	enum err e;
 
-	row = ROW_WRITE(a->arena, active, .region = value_string(region),
-	    .version = number, .sha256 = value_string(version->sha256),
-	    .size = wire_u64(a->arena, version->size), .activation = revision,
-	    .revision = revision, .time = value_int(a->time),
+	row = ROW_WRITE(a->arena, active, .region = value_string(region), .version = number,
+	    .sha256 = value_string(version->sha256), .size = wire_u64(a->arena, version->size),
+	    .activation = revision, .revision = revision, .time = value_int(a->time),
 	    .user = value_string(a->principal), .note = wire_text(note),
 	    .kind = value_string_c(rollback ? "rollback" : "activate"),
 	    .rollback_stack = rollback ?
@@ -121,31 +115,28 @@ activate_version(struct apply *a, const struct row_version *version,
 	if (e != OK)
 		return e;
 	feed_record_change(a, region, "bundle", region);
-	*ret = ROW_WRITE(a->arena, result, .region = value_string(region),
-	    .version = number, .activation = revision);
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(region), .version = number,
+	    .activation = revision);
 	return OK;
 }
 
 enum err
-version_get(struct apply *a, struct str region, uint64_t version,
-    struct row_version *ret)
+version_get(struct apply *a, struct str region, uint64_t version, struct row_version *ret)
 {
 	struct store_key key = key_from_version(region, version);
 	struct value row = VALUE_UNDEF;
-	enum err e = row_get(a->txn, STORE_VERSION, &key, a->arena, &row,
-	    a->diag);
+	enum err e = row_get(a->txn, STORE_VERSION, &key, a->arena, &row, a->diag);
 
 	row_version_read(row, ret);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, ERR_NOTFOUND,
-		    "region " STR_FMT " has no bundle version %llu",
-		    STR_ARG(region), (unsigned long long)version);
+		    "region " STR_FMT " has no bundle version %llu", STR_ARG(region),
+		    (unsigned long long)version);
 	return e;
 }
 
 enum err
-apply_activate_bundle(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_activate_bundle(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_activate_bundle args;
 	struct row_version version;
@@ -161,8 +152,7 @@ apply_activate_bundle(struct apply *a, const struct state_command *c,
 	if (value_defined(args.staging))
 		old.staging = args.staging;
 	if (old.version == version.version) {
-		*ret = ROW_WRITE(a->arena, result,
-		    .region = value_string(args.region),
+		*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 		    .version = wire_u64(a->arena, old.version),
 		    .activation = wire_u64(a->arena, old.activation));
 		return OK;
@@ -172,8 +162,7 @@ apply_activate_bundle(struct apply *a, const struct state_command *c,
 
 /* Gets the newest version below `below`, or returns ERR_NOTFOUND. */
 static enum err
-version_before(struct apply *a, struct str region, uint64_t below,
-    struct row_version *ret)
+version_before(struct apply *a, struct str region, uint64_t below, struct row_version *ret)
 {
 	struct value row = VALUE_UNDEF;
 	struct store_key prefix = key_from_text(region);
@@ -182,8 +171,7 @@ version_before(struct apply *a, struct str region, uint64_t below,
 	struct str key, bytes;
 	enum err e;
 
-	e = store_cursor_open(a->txn, STORE_VERSION, &prefix, &from, true,
-	    &cursor, a->diag);
+	e = store_cursor_open(a->txn, STORE_VERSION, &prefix, &from, true, &cursor, a->diag);
 	if (e != OK)
 		return e;
 	e = store_cursor_next(cursor, &key, &bytes, a->diag);
@@ -196,8 +184,8 @@ version_before(struct apply *a, struct str region, uint64_t below,
 
 /* Gets the topmost version on the stack that still exists, or returns ERR_NOTFOUND. */
 static enum err
-default_rollback_version(struct apply *a, struct str region,
-    const struct row_active *active, struct row_version *ret)
+default_rollback_version(struct apply *a, struct str region, const struct row_active *active,
+    struct row_version *ret)
 {
 	for (uint32_t i = stack_length(active); i > 0; i--) {
 		enum err e = version_get(a, region, stack_at(active, i - 1), ret);
@@ -205,8 +193,9 @@ default_rollback_version(struct apply *a, struct str region,
 		if (e != ERR_NOTFOUND)
 			return e;
 	}
-	return err_set(a->diag, ERR_NOTFOUND, "no other version was active in "
-	    "region " STR_FMT " before version %llu: use `regent bundle activate`",
+	return err_set(a->diag, ERR_NOTFOUND,
+	    "no other version was active in region " STR_FMT
+	    " before version %llu: use `regent bundle activate`",
 	    STR_ARG(region), (unsigned long long)active->version);
 }
 
@@ -222,17 +211,17 @@ rollback_version(struct apply *a, const struct row_active *active, uint64_t want
 	e = version_get(a, active->region, wanted, ret);
 	if (e != OK || stack_find(active, wanted) < stack_length(active))
 		return e;
-	return err_set(a->diag, ERR_REFUSED, "cannot roll back to bundle " STR_FMT
-	    "/%llu: it was not active before version %llu, or was itself rolled "
-	    "back; an author can use `regent bundle activate`",
+	return err_set(a->diag, ERR_REFUSED,
+	    "cannot roll back to bundle " STR_FMT
+	    "/%llu: it was not active before version %llu, or was itself rolled back; an author "
+	    "can use `regent bundle activate`",
 	    STR_ARG(active->region), (unsigned long long)wanted,
 	    (unsigned long long)active->version);
 }
 
 enum err
-state_rollback_version(struct state_view *view, const struct row_active *active,
-    uint64_t wanted, struct arena *arena, struct row_version *ret,
-    struct diag *diag)
+state_rollback_version(struct state_view *view, const struct row_active *active, uint64_t wanted,
+    struct arena *arena, struct row_version *ret, struct diag *diag)
 {
 	struct apply a = { .txn = view->txn, .arena = arena, .diag = diag };
 
@@ -240,8 +229,7 @@ state_rollback_version(struct state_view *view, const struct row_active *active,
 }
 
 enum err
-apply_rollback_bundle(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_rollback_bundle(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_rollback_bundle args;
 	struct row_version version;
@@ -253,8 +241,7 @@ apply_rollback_bundle(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	if (!old.known)
-		return err_set(a->diag, ERR_NOTFOUND,
-		    "no bundle is active in region " STR_FMT,
+		return err_set(a->diag, ERR_NOTFOUND, "no bundle is active in region " STR_FMT,
 		    STR_ARG(args.region));
 	/* Undo the latest action, which here is a rollout that has not replaced
 	 * anything yet. */
@@ -263,21 +250,22 @@ apply_rollback_bundle(struct apply *a, const struct state_command *c,
 	e = rollback_version(a, &old, args.version, &version);
 	if (e != OK)
 		return e;
-	if (state_rollout_is_watching(&old.rollout) &&
-	    version.version == old.rollout.baseline)
+	if (state_rollout_is_watching(&old.rollout) && version.version == old.rollout.baseline)
 		return stop_rollout(a, &old, args.note, ret);
-	if (old.rollout.verdict == ROW_VERDICT_FAILED &&
-	    version.version == old.rollout.version)
-		return err_set(a->diag, ERR_REFUSED, "cannot roll back to bundle " STR_FMT
+	if (old.rollout.verdict == ROW_VERDICT_FAILED && version.version == old.rollout.version)
+		return err_set(a->diag, ERR_REFUSED,
+		    "cannot roll back to bundle " STR_FMT
 		    "/%llu: it failed its rollout; choose another with --version",
 		    STR_ARG(args.region), (unsigned long long)version.version);
 	e = activate_version(a, &version, &old, true, args.note, ret);
 	if (e != OK)
 		return e;
-	return capacity_restore(a, &(struct undone_change){ args.region,
-	    old.rollout.phase == ROW_DONE ? old.rollout.activation : old.activation,
-	    old.sha256, arena_printf(a->arena, "version %llu was rolled back",
-		(unsigned long long)old.version) }, NULL);
+	return capacity_restore(a,
+	    &(struct undone_change){ args.region,
+		old.rollout.phase == ROW_DONE ? old.rollout.activation : old.activation, old.sha256,
+		arena_printf(a->arena, "version %llu was rolled back",
+		    (unsigned long long)old.version) },
+	    NULL);
 }
 
 /* Versions */
@@ -289,14 +277,12 @@ enum retention {
 };
 
 static enum retention
-version_retention(const struct row_active *active, uint64_t version,
-    uint64_t newest)
+version_retention(const struct row_active *active, uint64_t version, uint64_t newest)
 {
 	uint32_t len = stack_length(active), at = stack_find(active, version);
 
-	if (version + KEPT_NEWEST > newest || version == active->version ||
-	    at + 1 == len || (state_rollout_in_progress(&active->rollout) &&
-	    version == active->rollout.version))
+	if (version + KEPT_NEWEST > newest || version == active->version || at + 1 == len ||
+	    (state_rollout_in_progress(&active->rollout) && version == active->rollout.version))
 		return RETAIN_ALWAYS;
 	return at < len ? RETAIN_PREFERRED : RETAIN_NO;
 }
@@ -317,8 +303,8 @@ versions_prune(struct apply *a, struct str region, uint64_t newest)
 	enum err e = active_get_own(a, region, &active);
 
 	if (e == OK)
-		e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL,
-		    false, &cursor, a->diag);
+		e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL, false, &cursor,
+		    a->diag);
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
@@ -354,13 +340,10 @@ versions_prune(struct apply *a, struct str region, uint64_t newest)
 }
 
 static struct value
-version_row(struct apply *a, const struct args_push_bundle *args,
-    uint64_t version)
+version_row(struct apply *a, const struct args_push_bundle *args, uint64_t version)
 {
-	return ROW_WRITE(a->arena, version,
-	    .region = value_string(args->region),
-	    .version = wire_u64(a->arena, version),
-	    .sha256 = value_string(args->sha256),
+	return ROW_WRITE(a->arena, version, .region = value_string(args->region),
+	    .version = wire_u64(a->arena, version), .sha256 = value_string(args->sha256),
 	    .size = wire_u64(a->arena, args->size),
 	    .files = args->files.tag == VALUE_NULL ? VALUE_UNDEF : args->files,
 	    .from = wire_text(args->from), .note = wire_text(args->note),
@@ -369,8 +352,7 @@ version_row(struct apply *a, const struct args_push_bundle *args,
 }
 
 enum err
-apply_push_bundle(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_push_bundle(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_push_bundle args;
 	struct row_version version = { 0 };
@@ -412,8 +394,7 @@ apply_push_bundle(struct apply *a, const struct state_command *c,
 	    .version = wire_u64(a->arena, version.version));
 	if (value_defined(args.staging))
 		old.staging = args.staging;
-	if (e == OK && args.activate && value_defined(args.rules) &&
-	    old.known)
+	if (e == OK && args.activate && value_defined(args.rules) && old.known)
 		e = begin_rollout(a, &version, &old, c, ret);
 	else if (e == OK && args.activate)
 		e = activate_version(a, &version, &old, false, args.note, ret);

@@ -11,8 +11,8 @@
 static enum err
 no_source_error(struct apply *a, struct str region)
 {
-	return err_set(a->diag, ERR_NOTFOUND, "no bundle source is set for region "
-	    STR_FMT, STR_ARG(region));
+	return err_set(a->diag, ERR_NOTFOUND, "no bundle source is set for region " STR_FMT,
+	    STR_ARG(region));
 }
 
 /* Gets a region's source. Returns ERR_NOTFOUND without a message. */
@@ -33,35 +33,36 @@ source_put(struct apply *a, struct str region, struct value row)
 	struct store_key key = key_from_text(region);
 
 	a->changed = true;
-	return row_put(a->txn, STORE_SOURCE, &key, ROW_REWRITE(a->arena, row,
-	    document, .region = value_string(region),
-	    .revision = wire_u64(a->arena, a->revision)), a->diag);
+	return row_put(a->txn, STORE_SOURCE, &key,
+	    ROW_REWRITE(a->arena, row, document, .region = value_string(region),
+		.revision = wire_u64(a->arena, a->revision)),
+	    a->diag);
 }
 
 enum err
-bundle_source_get(struct apply *a, struct str region, uint64_t revision,
-    struct row_document *ret)
+bundle_source_get(struct apply *a, struct str region, uint64_t revision, struct row_document *ret)
 {
 	enum err e = source_find(a, region, ret);
 
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	return e == OK && ret->source.revision == revision ? OK :
-	    err_set(a->diag, ERR_CONFLICT, "the region's bundle source was "
-	    "changed or removed");
+	return e == OK && ret->source.revision == revision ?
+	    OK :
+	    err_set(a->diag, ERR_CONFLICT, "the region's bundle source was changed or removed");
 }
 
 enum err
-bundle_source_mark_fetched(struct apply *a, const struct row_document *pull,
-    struct str sha256, uint64_t version, struct value review)
+bundle_source_mark_fetched(struct apply *a, const struct row_document *pull, struct str sha256,
+    uint64_t version, struct value review)
 {
 	struct data_review result;
 
 	data_review_read(review, &result);
-	return source_put(a, pull->region, ROW_REWRITE(a->arena, pull->raw,
-	    document, .sha256 = value_string(sha256), .error = VALUE_NIL,
-	    .held = result.held.len == 0 ? VALUE_NIL :
-		held_change_value(a, version, result.held, false)));
+	return source_put(a, pull->region,
+	    ROW_REWRITE(a->arena, pull->raw, document, .sha256 = value_string(sha256),
+		.error = VALUE_NIL,
+		.held = result.held.len == 0 ? VALUE_NIL :
+					       held_change_value(a, version, result.held, false)));
 }
 
 enum err
@@ -75,8 +76,7 @@ bundle_source_delete(struct apply *a, struct str region)
 
 /* Records the active bundle's digest, so that the first poll does not push it again. */
 enum err
-apply_set_bundle_source(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_set_bundle_source(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_set_bundle_source args;
 	struct row_document existing;
@@ -87,8 +87,7 @@ apply_set_bundle_source(struct apply *a, const struct state_command *c,
 	args_set_bundle_source_read(c->args, &args);
 	e = source_find(a, args.region, &existing);
 	if (e == ERR_NOTFOUND)
-		e = quota_check_insert(a, STORE_SOURCE, STATE_REGIONS_MAX,
-		    "bundle sources");
+		e = quota_check_insert(a, STORE_SOURCE, STATE_REGIONS_MAX, "bundle sources");
 	if (e == OK)
 		e = active_get_own(a, args.region, &active);
 	if (e != OK)
@@ -96,18 +95,16 @@ apply_set_bundle_source(struct apply *a, const struct state_command *c,
 	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
 	    .every_ns = wire_u64(a->arena, args.every_ns),
 	    .regional = args.regional ? value_bool(true) : VALUE_UNDEF,
-	    .revision = wire_u64(a->arena, a->revision),
-	    .user = value_string(a->principal), .time = value_int(a->time),
-	    .note = wire_text(args.note));
+	    .revision = wire_u64(a->arena, a->revision), .user = value_string(a->principal),
+	    .time = value_int(a->time), .note = wire_text(args.note));
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .revision = wire_u64(a->arena, a->revision));
-	return source_put(a, args.region, ROW_WRITE(a->arena, document,
-	    .sha256 = row_text(active.sha256), .source = pull));
+	return source_put(a, args.region,
+	    ROW_WRITE(a->arena, document, .sha256 = row_text(active.sha256), .source = pull));
 }
 
 enum err
-apply_delete_bundle_source(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_delete_bundle_source(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_delete_bundle_source args;
 	struct row_document existing;
@@ -124,8 +121,7 @@ apply_delete_bundle_source(struct apply *a, const struct state_command *c,
 }
 
 enum err
-apply_record_bundle_error(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_record_bundle_error(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_record_bundle_error args;
 	struct value error = VALUE_NIL;
@@ -138,8 +134,7 @@ apply_record_bundle_error(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	if (args.error.p != NULL)
-		error = ROW_WRITE(a->arena, failure,
-		    .text = value_string(args.error),
+		error = ROW_WRITE(a->arena, failure, .text = value_string(args.error),
 		    .time = value_int(a->time));
 	return source_put(a, args.region,
 	    ROW_REWRITE(a->arena, existing.raw, document, .error = error));

@@ -84,9 +84,9 @@ restore_target(struct apply *a, struct restoration *r, const struct store_key *k
 		return e;
 	feed_record_change(a, parts.region, "target", target.key);
 	if (r->sizes.n < RESTORED_LISTED_MAX)
-		avec_push(a->arena, &r->sizes, ((struct value_pair){
-		    value_copy(a->arena, value_string(target.key)),
-		    wire_u64(a->arena, replicas) }));
+		avec_push(a->arena, &r->sizes,
+		    ((struct value_pair){ value_copy(a->arena, value_string(target.key)),
+			wire_u64(a->arena, replicas) }));
 	return OK;
 }
 
@@ -96,7 +96,8 @@ end_open_period(struct arena *arena, struct value breaker, int64_t now)
 	struct row_breaker_state row;
 
 	row_breaker_state_read(breaker, &row);
-	return row.state != ROW_OPEN || row.open_until <= now ? breaker :
+	return row.state != ROW_OPEN || row.open_until <= now ?
+	    breaker :
 	    ROW_REWRITE(arena, breaker, breaker_state, .open_until = value_int(now));
 }
 
@@ -132,8 +133,9 @@ restore_circuit(struct apply *a, struct restoration *r, const struct store_key *
 		return OK;
 	e = earlier_value(a, r->change, circuit.key, arena, &before);
 	if (e == OK)
-		e = row_put(a->txn, STORE_CIRCUIT, key, ROW_REWRITE(arena, row, circuit,
-		    .revision = wire_u64(arena, a->revision)), a->diag);
+		e = row_put(a->txn, STORE_CIRCUIT, key,
+		    ROW_REWRITE(arena, row, circuit, .revision = wire_u64(arena, a->revision)),
+		    a->diag);
 	if (e == OK)
 		feed_record_change(a, parts.region, "circuit", circuit.key);
 	return e;
@@ -167,8 +169,8 @@ restore_objects(struct apply *a, struct restoration *r, enum row_object kind)
 		}
 		store_cursor_close(cursor);
 		if (e == OK)
-			e = (kind == ROW_TARGET ? restore_target : restore_circuit)(a, r,
-			    &position, row, arena);
+			e = (kind == ROW_TARGET ? restore_target : restore_circuit)(a, r, &position,
+			    row, arena);
 		store_key_add_bytes(&position, "", 1); /* smallest greater key */
 		arena_free(arena);
 	}
@@ -176,8 +178,7 @@ restore_objects(struct apply *a, struct restoration *r, enum row_object kind)
 }
 
 enum err
-capacity_restore(struct apply *a, const struct undone_change *change,
-    struct value *ret_sizes)
+capacity_restore(struct apply *a, const struct undone_change *change, struct value *ret_sizes)
 {
 	struct restoration r = { .change = change };
 	enum err e = restore_objects(a, &r, ROW_TARGET);
@@ -186,6 +187,6 @@ capacity_restore(struct apply *a, const struct undone_change *change,
 		e = restore_objects(a, &r, ROW_CIRCUIT);
 	if (e == OK && ret_sizes != NULL)
 		*ret_sizes = r.sizes.n == 0 ? VALUE_NIL :
-		    value_object_from(r.sizes.items, r.sizes.n);
+					      value_object_from(r.sizes.items, r.sizes.n);
 	return e;
 }

@@ -17,17 +17,15 @@ enum {
 	FEED_NAMES_MAX = 40000, /* larger deltas are sent as a snapshot */
 	DIGEST_PAGE_BYTES = 256 << 10, /* bounds the memory for a digest */
 };
-static_assert((int)FEED_COMPACT_MAX > (int)STATE_REGIONS_MAX, "one revision's "
-    "rows must fit a batch");
+static_assert((int)FEED_COMPACT_MAX > (int)STATE_REGIONS_MAX,
+    "one revision's rows must fit a batch");
 
 void
-feed_record_change(struct apply *a, struct str region, const char *kind,
-    struct str key)
+feed_record_change(struct apply *a, struct str region, const char *kind, struct str key)
 {
 	struct change change = { .kind = kind };
 
-	change.region = str_from(arena_strndup(a->arena, region.p, region.len),
-	    region.len);
+	change.region = str_from(arena_strndup(a->arena, region.p, region.len), region.len);
 	change.key = str_from(arena_strndup(a->arena, key.p, key.len), key.len);
 	avec_push(a->arena, &a->changes, change);
 	a->changed = true;
@@ -38,8 +36,7 @@ feed_record_target(struct apply *a, struct str region, struct str key, struct va
     struct value after)
 {
 	feed_record_change(a, region, "target", key);
-	a->changes.items[a->changes.n - 1].same_summary =
-	    row_same_summary(a->arena, before, after);
+	a->changes.items[a->changes.n - 1].same_summary = row_same_summary(a->arena, before, after);
 }
 
 /* Streams */
@@ -51,8 +48,7 @@ struct stream {
 };
 
 static enum err
-stream_read(struct store_txn *txn, struct str region, struct stream *ret,
-    struct diag *diag)
+stream_read(struct store_txn *txn, struct str region, struct stream *ret, struct diag *diag)
 {
 	struct store_key key = key_from_text(region);
 	struct str bytes;
@@ -60,10 +56,8 @@ stream_read(struct store_txn *txn, struct str region, struct stream *ret,
 
 	if (e != OK)
 		return e;
-	if ((bytes.len != 9 && bytes.len != 17) ||
-	    bytes.p[0] != STATE_ROW_FORMAT)
-		return err_set(diag, ERR_CORRUPT,
-		    "stream row has an unknown format");
+	if ((bytes.len != 9 && bytes.len != 17) || bytes.p[0] != STATE_ROW_FORMAT)
+		return err_set(diag, ERR_CORRUPT, "stream row has an unknown format");
 	bytes = str_from(bytes.p + 1, bytes.len - 1);
 	*ret = (struct stream){ 0 };
 	(void)store_key_read_u64(&bytes, &ret->revision);
@@ -72,8 +66,8 @@ stream_read(struct store_txn *txn, struct str region, struct stream *ret,
 }
 
 static enum err
-stream_write(struct store_txn *txn, struct str region,
-    const struct stream *stream, struct diag *diag)
+stream_write(struct store_txn *txn, struct str region, const struct stream *stream,
+    struct diag *diag)
 {
 	struct store_key key = key_from_text(region), bytes = { 0 };
 	unsigned char format = STATE_ROW_FORMAT;
@@ -82,13 +76,12 @@ stream_write(struct store_txn *txn, struct str region,
 	store_key_add_u64(&bytes, stream->revision);
 	if (stream->version != 0)
 		store_key_add_u64(&bytes, stream->version);
-	return store_put(txn, STORE_STREAM, &key,
-	    str_from((const char *)bytes.bytes, bytes.len), diag);
+	return store_put(txn, STORE_STREAM, &key, str_from((const char *)bytes.bytes, bytes.len),
+	    diag);
 }
 
 enum err
-stream_get(struct store_txn *txn, struct str region, uint64_t *ret,
-    struct diag *diag)
+stream_get(struct store_txn *txn, struct str region, uint64_t *ret, struct diag *diag)
 {
 	struct stream stream = { 0 };
 	enum err e = stream_read(txn, region, &stream, diag);
@@ -114,9 +107,10 @@ stream_ensure(struct apply *a, struct str region)
 	if (e != OK)
 		return e;
 	if (n >= STATE_REGIONS_MAX)
-		return err_set(a->diag, ERR_LIMIT, "limit of %d regions "
-		    "reached: see `regent cluster region list` and remove one with "
-		    "`regent cluster region delete`", STATE_REGIONS_MAX);
+		return err_set(a->diag, ERR_LIMIT,
+		    "limit of %d regions reached: see `regent cluster region list` and remove one "
+		    "with `regent cluster region delete`",
+		    STATE_REGIONS_MAX);
 	stream = (struct stream){ 0 };
 	e = stream_get(a->txn, region, &stream.revision, a->diag);
 	return e == OK ? stream_write(a->txn, region, &stream, a->diag) : e;
@@ -186,22 +180,20 @@ public_value(struct arena *arena, struct value row)
 		row = ROW_REWRITE(arena, row, target, .restore = VALUE_NIL,
 		    .size = row_size_value(row_target_size(&object)),
 		    .takeover = value_get(object.status, value_string_c("takeover")));
-	return ROW_REWRITE(arena, row, object_common, .memory = VALUE_NIL,
-	    .status = VALUE_NIL, .baseline = VALUE_NIL, .tick = VALUE_NIL,
-	    .proposed = VALUE_NIL, .replaced = VALUE_NIL, .replaced_at = VALUE_NIL,
+	return ROW_REWRITE(arena, row, object_common, .memory = VALUE_NIL, .status = VALUE_NIL,
+	    .baseline = VALUE_NIL, .tick = VALUE_NIL, .proposed = VALUE_NIL, .replaced = VALUE_NIL,
+	    .replaced_at = VALUE_NIL,
 	    .changed = !object.changed.known ?
 		VALUE_NIL :
-		ROW_WRITE(arena, change,
-		    .revision = wire_u64(arena, object.changed.revision)));
+		ROW_WRITE(arena, change, .revision = wire_u64(arena, object.changed.revision)));
 }
 
 /* Builds a change event with the object's current value, or null if it was
  * deleted. `region` is the stream's region, which selects the bundle or
  * document. */
 static enum err
-change_value(struct store_txn *txn, struct str region,
-    const struct change *change, struct arena *arena, struct value *ret,
-    struct diag *diag)
+change_value(struct store_txn *txn, struct str region, const struct change *change,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct value row = VALUE_NIL, key = value_string(change->key);
 	struct state_key parts;
@@ -212,8 +204,8 @@ change_value(struct store_txn *txn, struct str region,
 		/* Agents do not need the rollout, which changes without publication. */
 		e = active_get(txn, region, arena, &row, diag);
 		if (e == OK)
-			row = ROW_REWRITE(arena, row, active,
-			    .rollout = VALUE_NIL, .staging = VALUE_NIL);
+			row = ROW_REWRITE(arena, row, active, .rollout = VALUE_NIL,
+			    .staging = VALUE_NIL);
 		key = value_string(region);
 	} else if (str_eq_c(str_from_c(change->kind), "data")) {
 		e = data_public(txn, region, change->key, arena, &row, diag);
@@ -222,18 +214,16 @@ change_value(struct store_txn *txn, struct str region,
 	} else {
 		e = state_key_parse(change->key, &parts, diag);
 		if (e != OK)
-			return err_set(diag, ERR_CORRUPT,
-			    "change feed has an invalid object key");
+			return err_set(diag, ERR_CORRUPT, "change feed has an invalid object key");
 		k = key_from_object(&parts);
-		e = row_get(txn, str_eq_c(parts.kind, "circuit") ?
-		    STORE_CIRCUIT : STORE_TARGET, &k, arena, &row, diag);
+		e = row_get(txn, str_eq_c(parts.kind, "circuit") ? STORE_CIRCUIT : STORE_TARGET, &k,
+		    arena, &row, diag);
 	}
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (e == OK && row.tag != VALUE_NULL)
 		row = public_value(arena, row);
-	*ret = ROW_WRITE(arena, change_event,
-	    .kind = value_string_c(change->kind), .key = key,
+	*ret = ROW_WRITE(arena, change_event, .kind = value_string_c(change->kind), .key = key,
 	    .value = e == OK ? row : VALUE_NIL);
 	return OK;
 }
@@ -246,29 +236,26 @@ struct names {
 
 /* Lists the regions that have a stream. */
 static enum err
-stream_names(struct store_txn *txn, struct arena *arena, struct names *names,
-    struct diag *diag)
+stream_names(struct store_txn *txn, struct arena *arena, struct names *names, struct diag *diag)
 {
 	struct store_cursor *cursor;
 	struct str key, value, name;
 	enum err e;
 
-	e = store_cursor_open(txn, STORE_STREAM, NULL, NULL, false, &cursor,
-	    diag);
+	e = store_cursor_open(txn, STORE_STREAM, NULL, NULL, false, &cursor, diag);
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &value, diag)) == OK)
 		if (store_key_read_str(&key, &name))
-			avec_push(arena, &names->v, str_from(
-			    arena_strndup(arena, name.p, name.len), name.len));
+			avec_push(arena, &names->v,
+			    str_from(arena_strndup(arena, name.p, name.len), name.len));
 	store_cursor_close(cursor);
 	return e == ERR_NOTFOUND ? OK : e;
 }
 
 /* Determines whether a change belongs in a region's stream. */
 static enum err
-affects_region(struct apply *a, const struct change *change, struct str region,
-    bool *ret)
+affects_region(struct apply *a, const struct change *change, struct str region, bool *ret)
 {
 	struct store_key key = key_from_text(region);
 	struct str bytes;
@@ -305,8 +292,7 @@ feed_put(struct apply *a, struct str region, struct value row)
 
 /* Appends the entry's relevant changes, if any, to one region's stream. */
 static enum err
-feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
-    bool *ret_changed)
+feed_region(struct apply *a, struct str region, struct state_stream_change *ret, bool *ret_changed)
 {
 	VEC(struct value) summary = { 0 };
 	struct value *rows, *values, row;
@@ -324,14 +310,12 @@ feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
 
 		e = affects_region(a, change, region, &affects);
 		if (e == OK && affects)
-			e = change_value(a->txn, region, change, a->arena,
-			    &values[n], a->diag);
+			e = change_value(a->txn, region, change, a->arena, &values[n], a->diag);
 		if (e != OK)
 			return e;
 		if (!affects)
 			continue;
-		rows[n] = ROW_REWRITE(a->arena, values[n], change_event,
-		    .value = VALUE_NIL);
+		rows[n] = ROW_REWRITE(a->arena, values[n], change_event, .value = VALUE_NIL);
 		if (!change->same_summary)
 			avec_push(a->arena, &summary, row_change_summary(a->arena, values[n]));
 		n++;
@@ -343,14 +327,14 @@ feed_region(struct apply *a, struct str region, struct state_stream_change *ret,
 		return e;
 	previous = stream.revision;
 	stream.revision = a->revision;
-	row = ROW_WRITE(a->arena, feed,
-	    .previous = wire_u64(a->arena, previous),
+	row = ROW_WRITE(a->arena, feed, .previous = wire_u64(a->arena, previous),
 	    .changes = value_array(rows, n));
 	e = feed_put(a, region, row);
 	if (e == OK)
 		e = stream_write(a->txn, region, &stream, a->diag);
 	*ret = (struct state_stream_change){ .region = region,
-		.previous = previous, .changes = value_array(values, n),
+		.previous = previous,
+		.changes = value_array(values, n),
 		.summary = value_array(summary.items, summary.n) };
 	*ret_changed = true;
 	return e;
@@ -401,8 +385,7 @@ feed_compact(struct apply *a)
 	if (a->revision <= oldest)
 		return OK;
 	oldest = a->revision - oldest + 1;
-	e = store_cursor_open(a->txn, STORE_FEED, NULL, NULL, false, &cursor,
-	    a->diag);
+	e = store_cursor_open(a->txn, STORE_FEED, NULL, NULL, false, &cursor, a->diag);
 	if (e != OK)
 		return e;
 	while (n < FEED_COMPACT_MAX &&
@@ -424,8 +407,7 @@ feed_compact(struct apply *a)
 }
 
 enum err
-feed_write(struct apply *a, const struct state_stream_change **ret_streams,
-    size_t *ret_n)
+feed_write(struct apply *a, const struct state_stream_change **ret_streams, size_t *ret_n)
 {
 	struct names names = { 0 };
 	struct state_stream_change *streams;
@@ -456,15 +438,14 @@ feed_write(struct apply *a, const struct state_stream_change **ret_streams,
 /* Reading */
 
 enum err
-state_stream_revision(struct state_view *view, struct str region,
-    uint64_t *ret_revision, struct diag *diag)
+state_stream_revision(struct state_view *view, struct str region, uint64_t *ret_revision,
+    struct diag *diag)
 {
 	return stream_get(view->txn, region, ret_revision, diag);
 }
 
 enum err
-state_regions(struct state_view *view, struct arena *arena, struct value *ret,
-    struct diag *diag)
+state_regions(struct state_view *view, struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct names names = { 0 };
 	struct value *items;
@@ -536,8 +517,7 @@ collect_changed(struct feed_page *page, uint64_t since, struct value *ret)
 			return ERR_NOTFOUND;
 		store_key_add_u64(&key, from);
 		store_key_add_str(&key, page->region);
-		e = row_get(page->view->txn, STORE_FEED, &key, page->arena,
-		    &row, page->diag);
+		e = row_get(page->view->txn, STORE_FEED, &key, page->arena, &row, page->diag);
 		if (e != OK)
 			return e;
 		row_feed_read(row, &feed);
@@ -558,10 +538,10 @@ collect_changed(struct feed_page *page, uint64_t since, struct value *ret)
 static enum err
 add_delta(struct feed_page *page, bool *ret_done)
 {
-	const struct value last = page->cursor.kind.len == 0 ? VALUE_UNDEF :
-	    ROW_WRITE(page->arena, change_event,
-	    .kind = value_string(page->cursor.kind),
-	    .key = value_string(page->cursor.key));
+	const struct value last = page->cursor.kind.len == 0 ?
+	    VALUE_UNDEF :
+	    ROW_WRITE(page->arena, change_event, .kind = value_string(page->cursor.kind),
+		.key = value_string(page->cursor.key));
 	struct value refs;
 	enum err e = collect_changed(page, page->cursor.since, &refs);
 
@@ -576,10 +556,9 @@ add_delta(struct feed_page *page, bool *ret_done)
 			return OK;
 		row_change_event_read(refs.items[i], &event);
 		change = (struct change){ .key = event.key,
-			.kind = arena_strndup(page->arena, event.kind.p,
-			    event.kind.len) };
-		e = change_value(page->view->txn, page->region, &change,
-		    page->arena, &value, page->diag);
+			.kind = arena_strndup(page->arena, event.kind.p, event.kind.len) };
+		e = change_value(page->view->txn, page->region, &change, page->arena, &value,
+		    page->diag);
 		if (e == OK)
 			page_add(page, value);
 	}
@@ -589,8 +568,7 @@ add_delta(struct feed_page *page, bool *ret_done)
 
 /* Adds the region's remaining objects from one table. */
 static enum err
-snapshot_table(struct feed_page *page, enum store_table table, const char *kind,
-    bool *ret_done)
+snapshot_table(struct feed_page *page, enum store_table table, const char *kind, bool *ret_done)
 {
 	struct store_key prefix = key_from_text(page->region), from = { 0 };
 	struct store_cursor *cursor;
@@ -605,8 +583,8 @@ snapshot_table(struct feed_page *page, enum store_table table, const char *kind,
 		from = key_from_object(&last);
 		store_key_add_bytes(&from, "", 1); /* smallest greater key */
 	}
-	e = store_cursor_open(page->view->txn, table, &prefix,
-	    from.len > 0 ? &from : NULL, false, &cursor, page->diag);
+	e = store_cursor_open(page->view->txn, table, &prefix, from.len > 0 ? &from : NULL, false,
+	    &cursor, page->diag);
 	if (e != OK)
 		return e;
 	while (page->bytes_left > 0 &&
@@ -618,10 +596,9 @@ snapshot_table(struct feed_page *page, enum store_table table, const char *kind,
 		if (e != OK)
 			break;
 		row_object_ref_read(row, &refs);
-		page_add(page, ROW_WRITE(page->arena, change_event,
-		    .kind = value_string_c(kind),
-		    .key = value_string(refs.key),
-		    .value = public_value(page->arena, row)));
+		page_add(page,
+		    ROW_WRITE(page->arena, change_event, .kind = value_string_c(kind),
+			.key = value_string(refs.key), .value = public_value(page->arena, row)));
 	}
 	store_cursor_close(cursor);
 	*ret_done = e == ERR_NOTFOUND;
@@ -641,8 +618,8 @@ static enum err
 snapshot_object(struct feed_page *page, const struct change *change)
 {
 	struct value value;
-	enum err e = change_value(page->view->txn, page->region, change,
-	    page->arena, &value, page->diag);
+	enum err e = change_value(page->view->txn, page->region, change, page->arena, &value,
+	    page->diag);
 
 	if (e == OK && !is_deleted(value))
 		page_add(page, value);
@@ -658,19 +635,16 @@ snapshot_documents(struct feed_page *page, struct str from)
 	struct str key, bytes, at, path;
 	enum err e;
 
-	e = store_cursor_open(page->view->txn, STORE_DATA, &prefix, NULL, false,
-	    &cursor, page->diag);
+	e = store_cursor_open(page->view->txn, STORE_DATA, &prefix, NULL, false, &cursor,
+	    page->diag);
 	if (e != OK)
 		return e;
-	while ((e = store_cursor_next(cursor, &key, &bytes, page->diag)) ==
-	    OK) {
+	while ((e = store_cursor_next(cursor, &key, &bytes, page->diag)) == OK) {
 		struct change change = { .kind = "data" };
 
-		if (!store_key_read_str(&key, &at) ||
-		    !store_key_read_str(&key, &path))
+		if (!store_key_read_str(&key, &at) || !store_key_read_str(&key, &path))
 			continue;
-		change.key = str_from(arena_strndup(page->arena, path.p,
-		    path.len), path.len);
+		change.key = str_from(arena_strndup(page->arena, path.p, path.len), path.len);
 		e = snapshot_object(page, &change);
 		if (e != OK)
 			break;
@@ -687,8 +661,9 @@ snapshot_stops(struct feed_page *page, struct str from)
 	enum err e = stop_list(page->view->txn, from, page->arena, &rows, page->diag);
 
 	for (uint32_t i = 0; e == OK && i < rows.len; i++)
-		e = snapshot_object(page, &(struct change){ .kind = "stop",
-		    .key = wire_str_or(rows.items[i], "key", STR("")) });
+		e = snapshot_object(page,
+		    &(struct change){
+			.kind = "stop", .key = wire_str_or(rows.items[i], "key", STR("")) });
 	return e;
 }
 
@@ -717,8 +692,7 @@ snapshot(struct feed_page *page, bool *ret_done)
 	static const struct {
 		enum store_table table;
 		const char *kind;
-	} tables[] = { { STORE_CIRCUIT, "circuit" },
-		{ STORE_TARGET, "target" } };
+	} tables[] = { { STORE_CIRCUIT, "circuit" }, { STORE_TARGET, "target" } };
 	bool done = true;
 	enum err e = OK;
 	size_t i = 0;
@@ -728,8 +702,7 @@ snapshot(struct feed_page *page, bool *ret_done)
 		page->cursor.kind = str_from_c(tables[0].kind);
 		page->cursor.key = STR("");
 	}
-	while (i < ARRAY_LEN(tables) &&
-	    !str_eq_c(page->cursor.kind, tables[i].kind))
+	while (i < ARRAY_LEN(tables) && !str_eq_c(page->cursor.kind, tables[i].kind))
 		i++;
 	for (; e == OK && done && i < ARRAY_LEN(tables); i++) {
 		if (!str_eq_c(page->cursor.kind, tables[i].kind))
@@ -744,28 +717,26 @@ snapshot(struct feed_page *page, bool *ret_done)
 /* Resumes from the previous page's cursor, which another member with a newer
  * state may have issued. */
 static enum err
-page_resume(struct feed_page *page, const struct state_feed_query *query,
-    uint64_t timeline)
+page_resume(struct feed_page *page, const struct state_feed_query *query, uint64_t timeline)
 {
 	wire_cursor_read(query->cursor, &page->cursor);
-	if (page->cursor.timeline == timeline &&
-	    page->cursor.at <= page->revision)
+	if (page->cursor.timeline == timeline && page->cursor.at <= page->revision)
 		return OK;
-	return err_set(page->diag, ERR_CONFLICT, "the earlier pages came from "
-	    "a different state: begin again");
+	return err_set(page->diag, ERR_CONFLICT,
+	    "the earlier pages came from a different state: begin again");
 }
 
 /* Starts with a delta, or with a snapshot if the subscriber's revision is
  * unknown here. */
 static void
-page_begin(struct feed_page *page, const struct state_feed_query *query,
-    uint64_t timeline)
+page_begin(struct feed_page *page, const struct state_feed_query *query, uint64_t timeline)
 {
 	bool snapshot = timeline != query->timeline || query->revision == 0 ||
 	    query->revision > page->revision;
 
 	page->cursor = (struct wire_cursor){ .timeline = timeline,
-		.at = page->revision, .snapshot = snapshot,
+		.at = page->revision,
+		.snapshot = snapshot,
 		.since = snapshot ? 0 : query->revision };
 }
 
@@ -779,8 +750,7 @@ page_fill(struct feed_page *page, bool first, bool *ret_last)
 	while (e == OK && page->bytes_left > 0) {
 		bool done = false;
 
-		e = position->since == 0 ? snapshot(page, &done) :
-		    add_delta(page, &done);
+		e = position->since == 0 ? snapshot(page, &done) : add_delta(page, &done);
 		if (e == ERR_NOTFOUND && first) {
 			position->snapshot = true;
 			position->since = 0;
@@ -794,29 +764,31 @@ page_fill(struct feed_page *page, bool first, bool *ret_last)
 		position->at = page->revision;
 		position->kind = position->key = STR("");
 	}
-	return e != ERR_NOTFOUND ? e : err_set(page->diag, ERR_CONFLICT,
-	    "too much changed since the first page: begin again");
+	return e != ERR_NOTFOUND ?
+	    e :
+	    err_set(page->diag, ERR_CONFLICT, "too much changed since the first page: begin again");
 }
 
 static struct value
 cursor_value(struct arena *arena, const struct wire_cursor *position)
 {
-	return wire_object(arena, WIRE_FIELDS(cursor,
-	    .timeline = wire_u64(arena, position->timeline),
-	    .at = wire_u64(arena, position->at),
-	    .since = wire_u64(arena, position->since),
-	    .snapshot = value_bool(position->snapshot),
-	    .kind = value_string(position->kind),
-	    .key = value_string(position->key)));
+	return wire_object(arena,
+	    WIRE_FIELDS(cursor, .timeline = wire_u64(arena, position->timeline),
+		.at = wire_u64(arena, position->at), .since = wire_u64(arena, position->since),
+		.snapshot = value_bool(position->snapshot), .kind = value_string(position->kind),
+		.key = value_string(position->key)));
 }
 
 enum err
-state_feed(struct state_view *view, const struct state_feed_query *query,
-    struct arena *arena, struct state_feed *ret, struct diag *diag)
+state_feed(struct state_view *view, const struct state_feed_query *query, struct arena *arena,
+    struct state_feed *ret, struct diag *diag)
 {
 	uint64_t timeline = view->counters.n[COUNTER_TIMELINE];
-	struct feed_page page = { .view = view, .region = query->region,
-		.summary = query->summary, .arena = arena, .bytes_left = query->bytes,
+	struct feed_page page = { .view = view,
+		.region = query->region,
+		.summary = query->summary,
+		.arena = arena,
+		.bytes_left = query->bytes,
 		.diag = diag };
 	bool first = !value_defined(query->cursor), last = false;
 	enum err e;
@@ -831,11 +803,10 @@ state_feed(struct state_view *view, const struct state_feed_query *query,
 		e = page_fill(&page, first, &last);
 	if (e == OK)
 		*ret = (struct state_feed){ .timeline = timeline,
-			.revision = page.revision, .snapshot = page.cursor.snapshot,
-			.cursor = last ? VALUE_UNDEF :
-			    cursor_value(arena, &page.cursor),
-			.changes = value_array(page.changes.items,
-			    page.changes.n) };
+			.revision = page.revision,
+			.snapshot = page.cursor.snapshot,
+			.cursor = last ? VALUE_UNDEF : cursor_value(arena, &page.cursor),
+			.changes = value_array(page.changes.items, page.changes.n) };
 	buf_fini(&page.bytes);
 	return e;
 }
@@ -865,8 +836,10 @@ enum err
 state_feed_digest(struct state_view *view, struct str region, bool summary,
     struct state_feed_digest *ret, struct diag *diag)
 {
-	struct state_feed_query query = { .region = region, .cursor = VALUE_UNDEF,
-		.bytes = DIGEST_PAGE_BYTES, .summary = summary };
+	struct state_feed_query query = { .region = region,
+		.cursor = VALUE_UNDEF,
+		.bytes = DIGEST_PAGE_BYTES,
+		.summary = summary };
 	struct arena *cursors = arena_new(), *rows = arena_new();
 	struct state_feed feed;
 	uint64_t sum = 0;

@@ -29,8 +29,9 @@ shift_times(struct apply *a, const struct args_rewind_clock *r, struct value v)
 			items[i] = shift_times(a, r, v.items[i]);
 		return value_array(items, v.len);
 	default:
-		return value_is_number(v) && value_to_int64(v, &at) &&
-		    at > r->to ? value_int(at - r->by_ns) : v;
+		return value_is_number(v) && value_to_int64(v, &at) && at > r->to ?
+		    value_int(at - r->by_ns) :
+		    v;
 	}
 }
 
@@ -39,8 +40,7 @@ static struct value
 shift_override(struct apply *a, const struct args_rewind_clock *r,
     const struct row_override *override)
 {
-	return override->time > r->to ? shift_times(a, r, override->raw) :
-					VALUE_UNDEF;
+	return override->time > r->to ? shift_times(a, r, override->raw) : VALUE_UNDEF;
 }
 
 /* Returns the shifted time, or undefined (no change) if it is not in the future. */
@@ -56,10 +56,8 @@ shift_target(struct apply *a, const struct args_rewind_clock *r, struct value ro
 	struct row_target target;
 
 	row_target_read(row, &target);
-	return ROW_REWRITE(a->arena, row, target,
-	    .tick = shift_time(r, target.tick),
-	    .memory = shift_times(a, r, target.memory),
-	    .status = shift_times(a, r, target.status),
+	return ROW_REWRITE(a->arena, row, target, .tick = shift_time(r, target.tick),
+	    .memory = shift_times(a, r, target.memory), .status = shift_times(a, r, target.status),
 	    .override = shift_override(a, r, &target.override));
 }
 
@@ -69,11 +67,9 @@ shift_circuit(struct apply *a, const struct args_rewind_clock *r, struct value r
 	struct row_circuit circuit;
 
 	row_circuit_read(row, &circuit);
-	return ROW_REWRITE(a->arena, row, circuit,
-	    .tick = shift_time(r, circuit.tick),
+	return ROW_REWRITE(a->arena, row, circuit, .tick = shift_time(r, circuit.tick),
 	    .memory = shift_times(a, r, circuit.memory),
-	    .status = shift_times(a, r, circuit.status),
-	    .since = shift_time(r, circuit.since),
+	    .status = shift_times(a, r, circuit.status), .since = shift_time(r, circuit.since),
 	    .open_until = shift_time(r, circuit.open_until),
 	    .permits = shift_times(a, r, circuit.permits.raw),
 	    .zones = shift_times(a, r, circuit.zones),
@@ -114,8 +110,7 @@ table_rewind(struct apply *a, enum store_table table, const struct args_rewind_c
 	VEC(struct row_update) rows = { 0 };
 	struct store_cursor *cursor;
 	struct str key, bytes;
-	enum err e = store_cursor_open(a->txn, table, NULL, NULL, false,
-	    &cursor, a->diag);
+	enum err e = store_cursor_open(a->txn, table, NULL, NULL, false, &cursor, a->diag);
 
 	if (e != OK)
 		return e;
@@ -127,7 +122,7 @@ table_rewind(struct apply *a, enum store_table table, const struct args_rewind_c
 		if (e != OK)
 			break;
 		update.row = table == STORE_CIRCUIT ? shift_circuit(a, r, row) :
-		    shift_target(a, r, row);
+						      shift_target(a, r, row);
 		store_key_add_bytes(&update.key, key.p, key.len);
 		if (!value_eq(update.row, row))
 			avec_push(a->arena, &rows, update);

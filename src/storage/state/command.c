@@ -31,10 +31,12 @@ static const struct wire_spec args_specs[] = {
 #undef END
 };
 
-#define COMMAND(ident, name, audited, description) \
-	const char *const args_##name##_names[] = {
+#define COMMAND(ident, name, audited, description) const char *const args_##name##_names[] = {
 #define ARG(name, type, need, description) #name,
-#define END NULL };
+#define END \
+	NULL \
+	} \
+	;
 #include "storage/state/command.def"
 #undef COMMAND
 #undef ARG
@@ -50,10 +52,8 @@ static const struct {
 	const char *name;
 	bool audited, frees;
 } commands[STATE__COMMAND_COUNT] = {
-#define COMMAND(ident, id, audited, description) \
-	[STATE_##ident] = { #id, audited, false },
-#define FREEING(ident, id, audited, description) \
-	[STATE_##ident] = { #id, audited, true },
+#define COMMAND(ident, id, audited, description) [STATE_##ident] = { #id, audited, false },
+#define FREEING(ident, id, audited, description) [STATE_##ident] = { #id, audited, true },
 #define ARG(id, type, need, description)
 #define END
 #include "storage/state/command.def"
@@ -103,8 +103,7 @@ check_args(enum state_command_kind kind, struct value args, struct diag *diag)
 
 	while (args_specs[first].name != NULL || left-- > 0)
 		first++;
-	for (first++; first + n < ARRAY_LEN(args_specs) &&
-	    args_specs[first + n].name != NULL; n++)
+	for (first++; first + n < ARRAY_LEN(args_specs) && args_specs[first + n].name != NULL; n++)
 		;
 	snprintf(context, sizeof(context), "command %s", commands[kind].name);
 	return wire_check(args, &args_specs[first], n, context, diag);
@@ -125,8 +124,7 @@ check_rows(struct value value, struct diag *diag)
 	args_decide_read(value, &args);
 	rows = args.rows;
 	if (rows.len > STATE_ROWS_MAX)
-		return err_set(diag, ERR_LIMIT,
-		    "too many decisions in one command: %u, limit %d",
+		return err_set(diag, ERR_LIMIT, "too many decisions in one command: %u, limit %d",
 		    (unsigned)rows.len, STATE_ROWS_MAX);
 	if (value_defined(args.recorded_inputs) && args.recorded_inputs.len != rows.len)
 		return err_set(diag, ERR_INVAL,
@@ -137,16 +135,14 @@ check_rows(struct value value, struct diag *diag)
 		int kind;
 		enum err e;
 
-		e = wire_check(rows.items[i], row_specs, ARRAY_LEN(row_specs),
-		    "decision", diag);
+		e = wire_check(rows.items[i], row_specs, ARRAY_LEN(row_specs), "decision", diag);
 		if (e != OK)
 			return e;
 		checked_read(rows.items[i], &row);
 		if (!row_enum_parse(ROW_ENUM_object, row.kind, &kind))
 			return err_set(diag, ERR_INVAL,
 			    "the kind of a decision must be target or circuit");
-		e = state_object_key(row.key, (enum row_object)kind, &key,
-		    diag);
+		e = state_object_key(row.key, (enum row_object)kind, &key, diag);
 		if (e != OK)
 			return e;
 	}
@@ -159,12 +155,10 @@ check_sha256(struct str hex, struct diag *diag)
 	unsigned char digest[SHA256_SIZE];
 
 	if (hex_decode(hex, digest, sizeof(digest)) != OK)
-		return err_set(diag, ERR_INVAL,
-		    "sha256: expected 64 hexadecimal digits");
+		return err_set(diag, ERR_INVAL, "sha256: expected 64 hexadecimal digits");
 	for (size_t i = 0; i < hex.len; i++)
 		if (hex.p[i] >= 'A' && hex.p[i] <= 'F')
-			return err_set(diag, ERR_INVAL,
-			    "sha256: expected lower-case digits");
+			return err_set(diag, ERR_INVAL, "sha256: expected lower-case digits");
 	return OK;
 }
 
@@ -182,18 +176,16 @@ check_source(struct str url, uint64_t ns, struct diag *diag)
 {
 	if (ns < (uint64_t)STATE_PULL_MIN_S * NS_PER_S ||
 	    ns > (uint64_t)STATE_PULL_MAX_S * NS_PER_S)
-		return err_set(diag, ERR_INVAL,
-		    "every: must be between %d s and %d days",
+		return err_set(diag, ERR_INVAL, "every: must be between %d s and %d days",
 		    STATE_PULL_MIN_S, STATE_PULL_MAX_S / (24 * 3600));
-	if (url.len > STATE_URL_MAX || (!str_starts_with(url,
-	    STR("http://")) && !str_starts_with(url, STR("https://"))))
-		return err_set(diag, ERR_INVAL, "url: expected http://... or "
-		    "https://... of at most %d bytes", STATE_URL_MAX);
+	if (url.len > STATE_URL_MAX ||
+	    (!str_starts_with(url, STR("http://")) && !str_starts_with(url, STR("https://"))))
+		return err_set(diag, ERR_INVAL,
+		    "url: expected http://... or https://... of at most %d bytes", STATE_URL_MAX);
 	for (size_t i = 0; i < url.len; i++)
 		if ((unsigned char)url.p[i] <= ' ' || url.p[i] == 0x7f)
 			return err_set(diag, ERR_INVAL,
-			    "url: spaces and control characters must be "
-			    "percent-encoded");
+			    "url: spaces and control characters must be percent-encoded");
 	return OK;
 }
 
@@ -207,14 +199,11 @@ check_pull(const struct state_command *c, struct diag *diag)
 	if (c->kind == STATE_SET_BUNDLE_SOURCE) {
 		args_set_bundle_source_read(c->args, &bundle);
 		e = check_source(bundle.url, bundle.every_ns, diag);
-		return e == OK ? state_name_check(bundle.region, "region",
-		    true, diag) : e;
+		return e == OK ? state_name_check(bundle.region, "region", true, diag) : e;
 	}
 	args_set_data_source_read(c->args, &document);
 	e = check_source(document.url, document.every_ns, diag);
-	return e == OK ?
-	    check_document_path(document.region, document.path, diag) :
-	    e;
+	return e == OK ? check_document_path(document.region, document.path, diag) : e;
 }
 
 static enum err
@@ -224,8 +213,7 @@ check_document(struct value value, struct diag *diag)
 
 	args_put_data_read(value, &args);
 	if (args.size == 0 || args.size > STATE_DATA_MAX)
-		return err_set(diag, ERR_LIMIT, "a document must have 1 to %d "
-		    "bytes",
+		return err_set(diag, ERR_LIMIT, "a document must have 1 to %d bytes",
 		    STATE_DATA_MAX);
 	if (check_sha256(args.sha256, diag) != OK)
 		return ERR_INVAL;
@@ -253,12 +241,11 @@ check_chunk(const struct state_command *c, struct diag *diag)
 
 	args_put_chunk_read(c->args, &args);
 	if (c->body.len == 0 || c->body.len > STATE_CHUNK_SIZE)
-		return err_set(diag, ERR_INVAL,
-		    "a chunk must have 1 to %d bytes, not %zu",
+		return err_set(diag, ERR_INVAL, "a chunk must have 1 to %d bytes, not %zu",
 		    STATE_CHUNK_SIZE, c->body.len);
 	if (args.chunk >= CHUNKS_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "a bundle or backup may have at most %d chunks", CHUNKS_MAX);
+		return err_set(diag, ERR_INVAL, "a bundle or backup may have at most %d chunks",
+		    CHUNKS_MAX);
 	return check_sha256(args.sha256, diag);
 }
 
@@ -283,7 +270,7 @@ check_override_duration(struct value args, uint64_t ns, struct diag *diag)
 	raw_numbers_read(args, &raw);
 	if (!is_present(raw.for_ns) ||
 	    (ns >= (uint64_t)STATE_OVERRIDE_MIN_S * NS_PER_S &&
-	    ns <= (uint64_t)STATE_OVERRIDE_MAX_S * NS_PER_S))
+		ns <= (uint64_t)STATE_OVERRIDE_MAX_S * NS_PER_S))
 		return OK;
 	return err_set(diag, ERR_INVAL, "for: must be between %d s and %d days",
 	    STATE_OVERRIDE_MIN_S, STATE_OVERRIDE_MAX_S / (24 * 3600));
@@ -298,8 +285,7 @@ check_pin(struct value value, struct diag *diag)
 	args_override_target_read(value, &args);
 	raw_numbers_read(value, &raw);
 	if (is_present(raw.replicas) && args.replicas > UINT32_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "replicas: value is too large");
+		return err_set(diag, ERR_INVAL, "replicas: value is too large");
 	return check_override_duration(value, args.for_ns, diag);
 }
 
@@ -310,8 +296,7 @@ check_force(struct value value, struct diag *diag)
 
 	args_override_circuit_read(value, &args);
 	if (!str_eq_c(args.state, "open") && !str_eq_c(args.state, "closed"))
-		return err_set(diag, ERR_INVAL,
-		    "a circuit can only be forced open or closed");
+		return err_set(diag, ERR_INVAL, "a circuit can only be forced open or closed");
 	return check_override_duration(value, args.for_ns, diag);
 }
 
@@ -322,8 +307,8 @@ check_lease(struct value value, struct diag *diag)
 
 	args_grant_lease_read(value, &args);
 	if (args.hold_ms > STATE_LEASE_MS_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "hold_ms: at most %d are allowed", STATE_LEASE_MS_MAX);
+		return err_set(diag, ERR_INVAL, "hold_ms: at most %d are allowed",
+		    STATE_LEASE_MS_MAX);
 	return state_name_check(args.agent, "agent id", false, diag);
 }
 
@@ -351,8 +336,7 @@ check_restore(struct value value, struct diag *diag)
 }
 
 static enum err
-check_grant(const struct state_command *c, const struct args_common *common,
-    struct diag *diag)
+check_grant(const struct state_command *c, const struct args_common *common, struct diag *diag)
 {
 	struct args_grant_role args;
 	enum err e = state_principal_check(common->principal, diag);
@@ -366,17 +350,17 @@ check_grant(const struct state_command *c, const struct args_common *common,
 	if (e != OK || c->kind == STATE_REVOKE_ROLE ||
 	    row_enum_parse(ROW_ENUM_role, args.role, &known))
 		return e;
-	return err_set(diag, ERR_INVAL, "role: expected viewer, operator, "
-	    "author or admin, got %.*s", (int)MIN(args.role.len, (size_t)64),
-	    args.role.p);
+	return err_set(diag, ERR_INVAL,
+	    "role: expected viewer, operator, author or admin, got %.*s",
+	    (int)MIN(args.role.len, (size_t)64), args.role.p);
 }
 
 /* Accepts only public keys, because the state is replicated and readable by users. */
 static enum err
 check_key(struct value value, struct diag *diag)
 {
-	static const char *const algs[] = { "RS256", "RS384", "RS512", "PS256",
-		"PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA" };
+	static const char *const algs[] = { "RS256", "RS384", "RS512", "PS256", "PS384", "PS512",
+		"ES256", "ES384", "ES512", "EdDSA" };
 	struct args_add_signing_key args;
 	bool known = false;
 
@@ -384,13 +368,14 @@ check_key(struct value value, struct diag *diag)
 	for (size_t i = 0; i < ARRAY_LEN(algs); i++)
 		known |= str_eq_c(args.alg, algs[i]);
 	if (!known)
-		return err_set(diag, ERR_INVAL, "alg: expected a public-key "
-		    "algorithm such as RS256, ES256 or EdDSA");
+		return err_set(diag, ERR_INVAL,
+		    "alg: expected a public-key algorithm such as RS256, ES256 or EdDSA");
 	if (args.pem.len > STATE_PEM_MAX ||
 	    str_find(args.pem, STR("-----BEGIN PUBLIC KEY-----"), 0) < 0 ||
 	    str_find(args.pem, STR("PRIVATE"), 0) >= 0)
-		return err_set(diag, ERR_INVAL, "pem: expected a public key "
-		    "(BEGIN PUBLIC KEY) of at most %d bytes", STATE_PEM_MAX);
+		return err_set(diag, ERR_INVAL,
+		    "pem: expected a public key (BEGIN PUBLIC KEY) of at most %d bytes",
+		    STATE_PEM_MAX);
 	return OK;
 }
 
@@ -399,8 +384,7 @@ check_key_name(const struct args_common *common, struct diag *diag)
 {
 	enum err e = state_name_check(common->region, "region", true, diag);
 
-	return e == OK ? state_name_check(common->name, "key name", false,
-	    diag) : e;
+	return e == OK ? state_name_check(common->name, "key name", false, diag) : e;
 }
 
 static bool
@@ -413,8 +397,7 @@ is_digest(struct str text)
 
 /* A token verifier has the length of a SHA-256 digest. */
 static enum err
-check_token(const struct state_command *c, const struct args_common *common,
-    struct diag *diag)
+check_token(const struct state_command *c, const struct args_common *common, struct diag *diag)
 {
 	struct args_create_join_token put = { .for_ns = 1 };
 	struct args_use_join_token use;
@@ -427,14 +410,11 @@ check_token(const struct state_command *c, const struct args_common *common,
 	args_use_join_token_read(c->args, &use);
 	if (c->kind == STATE_CREATE_JOIN_TOKEN)
 		args_create_join_token_read(c->args, &put);
-	if (!is_digest(use.proof) ||
-	    (c->kind == STATE_USE_JOIN_TOKEN && !is_digest(use.used)))
-		return err_set(diag, ERR_INVAL, "proof and used must have %d "
-		    "hexadecimal digits", DIGEST_HEX);
-	if (put.for_ns == 0 || put.for_ns > STATE_TOKEN_MAX_S *
-	    (uint64_t)NS_PER_S)
-		return err_set(diag, ERR_INVAL, "a token must expire within 30 "
-		    "days");
+	if (!is_digest(use.proof) || (c->kind == STATE_USE_JOIN_TOKEN && !is_digest(use.used)))
+		return err_set(diag, ERR_INVAL, "proof and used must have %d hexadecimal digits",
+		    DIGEST_HEX);
+	if (put.for_ns == 0 || put.for_ns > STATE_TOKEN_MAX_S * (uint64_t)NS_PER_S)
+		return err_set(diag, ERR_INVAL, "a token must expire within 30 days");
 	return OK;
 }
 
@@ -443,8 +423,7 @@ check_agent(const struct args_common *common, struct diag *diag)
 {
 	enum err e = state_name_check(common->agent, "agent id", false, diag);
 
-	return e == OK ?
-	    state_name_check(common->region, "region", false, diag) : e;
+	return e == OK ? state_name_check(common->region, "region", false, diag) : e;
 }
 
 static enum err
@@ -455,11 +434,12 @@ check_comparison(struct value value, struct diag *diag)
 	args_record_comparison_read(value, &args);
 	for (uint32_t i = 0; args.canary.tag == VALUE_ARRAY && i < args.canary.len; i++)
 		if (i == STATE_CANARY_MAX || args.canary.items[i].tag != VALUE_STRING)
-			return err_set(diag, ERR_INVAL,
-			    "canary: expected at most %d keys", STATE_CANARY_MAX);
+			return err_set(diag, ERR_INVAL, "canary: expected at most %d keys",
+			    STATE_CANARY_MAX);
 	return state_name_check(args.region, "region", true, diag);
 }
 
+/* clang-format off */
 /* Checks the constraints that command.def cannot express. */
 static enum err
 check_semantics(const struct state_command *c, const struct args_common *common,
@@ -532,6 +512,7 @@ check_semantics(const struct state_command *c, const struct args_common *common,
 	}
 	return OK;
 }
+/* clang-format on */
 
 /* Checks the length of free-text arguments. */
 static enum err
@@ -540,15 +521,14 @@ check_texts(const struct args_common *common, struct diag *diag)
 	const struct {
 		const char *name;
 		struct str text;
-	} texts[] = { { "note", common->note }, { "text", common->text },
-		{ "from", common->from }, { "program", common->program },
-		{ "error", common->error }, { "approve", common->approve } };
+	} texts[] = { { "note", common->note }, { "text", common->text }, { "from", common->from },
+		{ "program", common->program }, { "error", common->error },
+		{ "approve", common->approve } };
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		if (texts[i].text.len > STATE_NOTE_MAX)
-			return err_set(diag, ERR_LIMIT,
-			    "%s: at most %d bytes are allowed", texts[i].name,
-			    STATE_NOTE_MAX);
+			return err_set(diag, ERR_LIMIT, "%s: at most %d bytes are allowed",
+			    texts[i].name, STATE_NOTE_MAX);
 	return OK;
 }
 
@@ -559,9 +539,10 @@ check_manager(struct value managed_by, struct diag *diag)
 	struct row_manager manager;
 
 	row_manager_read(managed_by, &manager);
-	if (!value_defined(managed_by) || (managed_by.len == 4 && manager.generation != 0 &&
-	    manager.resource.len != 0 && manager.resource.len <= STATE_NOTE_MAX / 2 &&
-	    name_is_valid(NAME_ID, manager.uid) && name_is_valid(NAME_ID, manager.agent)))
+	if (!value_defined(managed_by) ||
+	    (managed_by.len == 4 && manager.generation != 0 && manager.resource.len != 0 &&
+		manager.resource.len <= STATE_NOTE_MAX / 2 && name_is_valid(NAME_ID, manager.uid) &&
+		name_is_valid(NAME_ID, manager.agent)))
 		return OK;
 	return err_set(diag, ERR_INVAL, "managed_by: expected resource, uid, generation and agent");
 }
@@ -573,11 +554,10 @@ check_command(const struct state_command *c, struct diag *diag)
 	enum err e;
 
 	if (c->body.len > 0 && c->kind != STATE_PUT_CHUNK)
-		return err_set(diag, ERR_INVAL, "command %s takes no body",
-		    commands[c->kind].name);
+		return err_set(diag, ERR_INVAL, "command %s takes no body", commands[c->kind].name);
 	if (c->principal.len > PRINCIPAL_MAX)
-		return err_set(diag, ERR_INVAL,
-		    "a principal of %zu bytes is too long", c->principal.len);
+		return err_set(diag, ERR_INVAL, "a principal of %zu bytes is too long",
+		    c->principal.len);
 	if (c->client.len > 0) {
 		e = state_name_check(c->client, "client id", false, diag);
 		if (e != OK)
@@ -602,14 +582,13 @@ args_max(enum state_command_kind kind)
 	if (kind == STATE_REGISTER_AGENT)
 		return LIMIT_ENROLLMENT_BYTES; /* any agent can send it */
 	return kind == STATE_DECIDE || kind == STATE_RECORD_DELIVERY ? STATE_COMMAND_MAX :
-	    STATE_ARGS_MAX;
+								       STATE_ARGS_MAX;
 }
 
 static enum err
 args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
 {
-	return err_set(diag, ERR_LIMIT,
-	    "command %s has %zu bytes of arguments; the limit is %zu",
+	return err_set(diag, ERR_LIMIT, "command %s has %zu bytes of arguments; the limit is %zu",
 	    commands[kind].name, len, args_max(kind));
 }
 
@@ -629,8 +608,7 @@ args_too_long(enum state_command_kind kind, size_t len, struct diag *diag)
 WIRE_STRUCT(packed, PACKED)
 
 enum err
-state_command_encode(const struct state_command *c, struct buf *out,
-    struct diag *diag)
+state_command_encode(const struct state_command *c, struct buf *out, struct diag *diag)
 {
 	struct value_pair pairs[9] = { { value_string_c("a"), c->args } };
 	size_t begin = out->len, n = 1, len;
@@ -641,8 +619,7 @@ state_command_encode(const struct state_command *c, struct buf *out,
 	pairs[n].key = value_string(STR("c"));
 	pairs[n++].val = value_string_c(commands[c->kind].name);
 	if (c->principal.len > 0)
-		pairs[n++] = (struct value_pair){ value_string_c("u"),
-			value_string(c->principal) };
+		pairs[n++] = (struct value_pair){ value_string_c("u"), value_string(c->principal) };
 	if (c->client.len > 0) {
 		pairs[n].key = value_string(STR("id"));
 		pairs[n++].val = value_string(c->client);
@@ -666,13 +643,10 @@ state_command_encode(const struct state_command *c, struct buf *out,
 		out->len = begin;
 		return args_too_long(c->kind, len, diag);
 	}
-	if (len > STATE_COMMAND_MAX ||
-	    len + c->body.len > STATE_COMMAND_MAX - COMMAND_HEADER) {
+	if (len > STATE_COMMAND_MAX || len + c->body.len > STATE_COMMAND_MAX - COMMAND_HEADER) {
 		out->len = begin;
-		return err_set(diag, ERR_LIMIT,
-		    "command %s has %zu bytes; the limit is %d",
-		    commands[c->kind].name, len + c->body.len,
-		    STATE_COMMAND_MAX);
+		return err_set(diag, ERR_LIMIT, "command %s has %zu bytes; the limit is %d",
+		    commands[c->kind].name, len + c->body.len, STATE_COMMAND_MAX);
 	}
 	for (unsigned i = 0; i < 4; i++)
 		out->data[begin + 1 + i] = (char)(len >> (8 * (3 - i)));
@@ -681,11 +655,12 @@ state_command_encode(const struct state_command *c, struct buf *out,
 }
 
 enum err
-state_command_decode(struct arena *arena, struct str bytes,
-    struct state_command *ret, struct diag *diag)
+state_command_decode(struct arena *arena, struct str bytes, struct state_command *ret,
+    struct diag *diag)
 {
 	static const struct msgpack_limits limits = {
-		.bytes = STATE_COMMAND_MAX, .depth = STATE_DEPTH_MAX,
+		.bytes = STATE_COMMAND_MAX,
+		.depth = STATE_DEPTH_MAX,
 		.items = STATE_COMMAND_MAX,
 	};
 	struct state_command c = { 0 };
@@ -706,8 +681,7 @@ state_command_decode(struct arena *arena, struct str bytes,
 	if (len > rest.len)
 		return err_set(diag, ERR_INVAL, "command is truncated");
 	c.body = str_from(rest.p + len, rest.len - len);
-	e = value_from_msgpack(arena, str_from(rest.p, len), &limits, &map,
-	    diag);
+	e = value_from_msgpack(arena, str_from(rest.p, len), &limits, &map, diag);
 	if (e != OK)
 		return e;
 	packed_read(map, &packed);
@@ -735,10 +709,8 @@ state_command_decode(struct arena *arena, struct str bytes,
 bool
 state_batch_add(struct state_batch *batch, struct str command)
 {
-	if (batch->n >= STATE_ENTRY_COMMANDS_MAX ||
-	    command.len > STATE_COMMAND_MAX ||
-	    batch->bytes.len + 4 + command.len >
-	    STATE_ENTRY_MAX - STATE_ENTRY_HEADER - 8)
+	if (batch->n >= STATE_ENTRY_COMMANDS_MAX || command.len > STATE_COMMAND_MAX ||
+	    batch->bytes.len + 4 + command.len > STATE_ENTRY_MAX - STATE_ENTRY_HEADER - 8)
 		return false;
 	buf_add_u32(&batch->bytes, (uint32_t)command.len);
 	buf_add_str(&batch->bytes, command);
@@ -749,8 +721,8 @@ state_batch_add(struct state_batch *batch, struct str command)
 }
 
 void
-state_batch_finish(struct state_batch *batch, int64_t now_ns,
-    uint64_t quota_bytes, struct buf *entry)
+state_batch_finish(struct state_batch *batch, int64_t now_ns, uint64_t quota_bytes,
+    struct buf *entry)
 {
 	size_t begin = entry->len;
 	size_t len = STATE_ENTRY_HEADER + batch->bytes.len;
@@ -780,8 +752,7 @@ state_batch_fini(struct state_batch *batch)
 static enum err
 bad_length(struct diag *diag)
 {
-	return err_set(diag, ERR_CORRUPT,
-	    "committed entry has an invalid length");
+	return err_set(diag, ERR_CORRUPT, "committed entry has an invalid length");
 }
 
 enum err
@@ -795,22 +766,20 @@ entry_read(struct str bytes, struct entry *ret, struct diag *diag)
 	if (bytes.len == 0)
 		return bad_length(diag);
 	if ((unsigned char)bytes.p[0] > state_entry_format())
-		return err_set(diag, ERR_VERSION, "a committed entry has format %u, but this "
-		    "version supports up to %u: a newer version wrote it",
+		return err_set(diag, ERR_VERSION,
+		    "a committed entry has format %u, but this version supports up to %u: a newer "
+		    "version wrote it",
 		    (unsigned char)bytes.p[0], state_entry_format());
 	rest = str_from(rest.p + 1, rest.len - 1);
-	if (!store_key_read_u32(&rest, &len) || len < STATE_ENTRY_HEADER ||
-	    len > bytes.len || bytes.len - len >= 8 ||
-	    bytes.len > STATE_ENTRY_MAX)
+	if (!store_key_read_u32(&rest, &len) || len < STATE_ENTRY_HEADER || len > bytes.len ||
+	    bytes.len - len >= 8 || bytes.len > STATE_ENTRY_MAX)
 		return bad_length(diag);
 	for (size_t i = len; i < bytes.len; i++)
 		if (bytes.p[i] != 0)
 			return bad_length(diag);
 	rest.len -= bytes.len - len;
-	if (!store_key_read_u64(&rest, &now) ||
-	    !store_key_read_u64(&rest, &entry.quota) ||
-	    !store_key_read_u32(&rest, &entry.n) ||
-	    entry.n > STATE_ENTRY_COMMANDS_MAX)
+	if (!store_key_read_u64(&rest, &now) || !store_key_read_u64(&rest, &entry.quota) ||
+	    !store_key_read_u32(&rest, &entry.n) || entry.n > STATE_ENTRY_COMMANDS_MAX)
 		return bad_length(diag);
 	entry.now = (int64_t)now;
 	entry.rest = rest;

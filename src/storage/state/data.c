@@ -22,15 +22,15 @@ struct document {
 };
 
 static enum err
-document_get(struct apply *a, struct str region, struct str path,
-    struct document *ret)
+document_get(struct apply *a, struct str region, struct str path, struct document *ret)
 {
 	enum err e;
 
-	*ret = (struct document){ .region = region, .path = path,
-		.key = key_from_pair(region, path), .row = VALUE_UNDEF };
-	e = row_get(a->txn, STORE_DATA, &ret->key, a->arena, &ret->row,
-	    a->diag);
+	*ret = (struct document){ .region = region,
+		.path = path,
+		.key = key_from_pair(region, path),
+		.row = VALUE_UNDEF };
+	e = row_get(a->txn, STORE_DATA, &ret->key, a->arena, &ret->row, a->diag);
 	row_document_read(ret->row, &ret->current);
 	ret->current.region = region;
 	ret->current.path = path;
@@ -40,8 +40,8 @@ document_get(struct apply *a, struct str region, struct str path,
 enum err
 data_not_found(struct apply *a, struct str region, struct str path)
 {
-	return err_set(a->diag, ERR_NOTFOUND, "there is no document " STR_FMT
-	    " of region " STR_FMT, STR_ARG(path), STR_ARG(region));
+	return err_set(a->diag, ERR_NOTFOUND, "there is no document " STR_FMT " of region " STR_FMT,
+	    STR_ARG(path), STR_ARG(region));
 }
 
 /* Returns true if path `a` is a proper ancestor of path `b`. */
@@ -66,23 +66,21 @@ data_check_new(struct apply *a, struct str region, struct str path)
 	size_t n = 0;
 	enum err e;
 
-	e = store_cursor_open(a->txn, STORE_DATA, NULL, NULL, false, &cursor,
-	    a->diag);
+	e = store_cursor_open(a->txn, STORE_DATA, NULL, NULL, false, &cursor, a->diag);
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK) {
 		struct str other = STR(""), at = STR("");
 
-		if (!store_key_read_str(&key, &other) ||
-		    !store_key_read_str(&key, &at))
+		if (!store_key_read_str(&key, &other) || !store_key_read_str(&key, &at))
 			break;
 		n++;
-		if (regions_overlap(region, other) && (is_ancestor(path, at) ||
-		    is_ancestor(at, path))) {
-			e = err_set(a->diag, ERR_CONFLICT, STR_FMT " conflicts "
-			    "with " STR_FMT " of region " STR_FMT
-			    ": one path contains the other", STR_ARG(path),
-			    STR_ARG(at), STR_ARG(other));
+		if (regions_overlap(region, other) &&
+		    (is_ancestor(path, at) || is_ancestor(at, path))) {
+			e = err_set(a->diag, ERR_CONFLICT,
+			    STR_FMT " conflicts with " STR_FMT " of region " STR_FMT
+				    ": one path contains the other",
+			    STR_ARG(path), STR_ARG(at), STR_ARG(other));
 			break;
 		}
 	}
@@ -90,20 +88,17 @@ data_check_new(struct apply *a, struct str region, struct str path)
 	if (e != ERR_NOTFOUND)
 		return e == OK ? ERR_CORRUPT : e;
 	if (n >= STATE_DATA_DOCS_MAX)
-		return err_set(a->diag, ERR_LIMIT,
-		    "limit of %zu documents reached", n);
+		return err_set(a->diag, ERR_LIMIT, "limit of %zu documents reached", n);
 	return quota_check(a);
 }
 
 static enum err
-document_put(struct apply *a, const struct document *d, struct value row,
-    struct value *ret)
+document_put(struct apply *a, const struct document *d, struct value row, struct value *ret)
 {
 	enum err e;
 
-	row = ROW_REWRITE(a->arena, row, document,
-	    .region = value_string(d->region), .path = value_string(d->path),
-	    .revision = wire_u64(a->arena, a->revision));
+	row = ROW_REWRITE(a->arena, row, document, .region = value_string(d->region),
+	    .path = value_string(d->path), .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_DATA, &d->key, row, a->diag);
 	if (e == OK) {
 		a->changed = true;
@@ -114,10 +109,10 @@ document_put(struct apply *a, const struct document *d, struct value row,
 }
 
 enum err
-data_replace(struct apply *a, const struct row_document *before,
-    const struct row_document *after)
+data_replace(struct apply *a, const struct row_document *before, const struct row_document *after)
 {
-	const struct document d = { .region = before->region, .path = before->path,
+	const struct document d = { .region = before->region,
+		.path = before->path,
 		.key = key_from_pair(before->region, before->path) };
 	struct value result;
 	enum err e = OK;
@@ -140,14 +135,12 @@ data_replace(struct apply *a, const struct row_document *before,
 static enum err
 source_changed_error(struct apply *a)
 {
-	return err_set(a->diag, ERR_CONFLICT,
-	    "the document's source was changed or removed");
+	return err_set(a->diag, ERR_CONFLICT, "the document's source was changed or removed");
 }
 
 /* A manual put removes the document's source. */
 enum err
-apply_put_data(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_put_data(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_put_data args;
 	struct document d;
@@ -168,8 +161,7 @@ apply_put_data(struct apply *a, const struct state_command *c,
 
 /* An existing document stays until the first fetch succeeds. */
 enum err
-apply_set_data_source(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_set_data_source(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_set_data_source args;
 	struct document d;
@@ -185,16 +177,14 @@ apply_set_data_source(struct apply *a, const struct state_command *c,
 	pull = ROW_WRITE(a->arena, polled_source, .url = value_string(args.url),
 	    .every_ns = wire_u64(a->arena, args.every_ns),
 	    .regional = args.regional ? value_bool(true) : VALUE_UNDEF,
-	    .revision = wire_u64(a->arena, a->revision),
-	    .user = value_string(a->principal), .time = value_int(a->time),
-	    .note = wire_text(args.note));
-	return document_put(a, &d, ROW_REWRITE(a->arena, d.row, document,
-	    .source = pull, .error = VALUE_NIL), ret);
+	    .revision = wire_u64(a->arena, a->revision), .user = value_string(a->principal),
+	    .time = value_int(a->time), .note = wire_text(args.note));
+	return document_put(a, &d,
+	    ROW_REWRITE(a->arena, d.row, document, .source = pull, .error = VALUE_NIL), ret);
 }
 
 enum err
-apply_record_data_error(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_record_data_error(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_record_data_error args;
 	struct value error = VALUE_NIL;
@@ -210,18 +200,16 @@ apply_record_data_error(struct apply *a, const struct state_command *c,
 	if (args.source_revision != d.current.source.revision)
 		return source_changed_error(a);
 	if (args.error.p != NULL)
-		error = ROW_WRITE(a->arena, failure,
-		    .text = value_string(args.error),
+		error = ROW_WRITE(a->arena, failure, .text = value_string(args.error),
 		    .time = value_int(a->time));
-	return document_put(a, &d,
-	    ROW_REWRITE(a->arena, d.row, document, .error = error), ret);
+	return document_put(a, &d, ROW_REWRITE(a->arena, d.row, document, .error = error), ret);
 }
 
 /* View for agents */
 
 enum err
-data_public(struct store_txn *txn, struct str region, struct str path,
-    struct arena *arena, struct value *ret, struct diag *diag)
+data_public(struct store_txn *txn, struct str region, struct str path, struct arena *arena,
+    struct value *ret, struct diag *diag)
 {
 	struct value row = VALUE_UNDEF;
 	struct store_key key = key_from_pair(region, path);
@@ -238,8 +226,7 @@ data_public(struct store_txn *txn, struct str region, struct str path,
 		return e;
 	*ret = VALUE_NIL;
 	if (e == OK && d.sha256.len != 0)
-		*ret = ROW_WRITE(arena, document,
-		    .sha256 = value_string(d.sha256),
+		*ret = ROW_WRITE(arena, document, .sha256 = value_string(d.sha256),
 		    .size = wire_u64(arena, d.size));
 	return OK;
 }
@@ -247,23 +234,20 @@ data_public(struct store_txn *txn, struct str region, struct str path,
 /* Queries */
 
 enum err
-state_data_read(struct state_view *view, struct value row, struct buf *out,
-    struct diag *diag)
+state_data_read(struct state_view *view, struct value row, struct buf *out, struct diag *diag)
 {
 	struct row_document d;
 	uint64_t size;
 
 	row_document_read(row, &d);
 	if (d.sha256.len == 0)
-		return err_set(diag, ERR_NOTFOUND,
-		    "the document has not been fetched yet");
-	return state_bundle_read(view, d.sha256, 0, STATE_DATA_MAX, out, &size,
-	    diag);
+		return err_set(diag, ERR_NOTFOUND, "the document has not been fetched yet");
+	return state_bundle_read(view, d.sha256, 0, STATE_DATA_MAX, out, &size, diag);
 }
 
 static enum err
-external_add(struct state_view *view, const struct row_document *d,
-    struct arena *arena, struct value *all, struct diag *diag)
+external_add(struct state_view *view, const struct row_document *d, struct arena *arena,
+    struct value *all, struct diag *diag)
 {
 	struct buf text = { 0 };
 	struct value value;
@@ -273,8 +257,7 @@ external_add(struct state_view *view, const struct row_document *d,
 	if (e == OK)
 		e = value_from_json(arena, buf_str(&text), NULL, &value, diag);
 	if (e == OK)
-		*all = value_merge(arena, *all,
-		    value_nest(arena, d->path, value));
+		*all = value_merge(arena, *all, value_nest(arena, d->path, value));
 	buf_fini(&text);
 	return e;
 }
@@ -286,8 +269,7 @@ struct documents {
 
 /* Appends the documents that have content and are not shadowed by one in `own`. */
 static void
-documents_add(struct documents *all, struct value rows,
-    const struct documents *own)
+documents_add(struct documents *all, struct value rows, const struct documents *own)
 {
 	for (uint32_t i = 0; i < rows.len; i++) {
 		struct row_document *d = &all->items[all->n];
@@ -316,13 +298,11 @@ external_rows(struct state_view *view, struct str region, struct arena *arena,
 
 	e = state_list(view, STATE_TABLE_DATA, &of_all, arena, &all, diag);
 	if (e == OK && !str_eq_c(region, "*"))
-		e = state_list(view, STATE_TABLE_DATA, &of_region, arena, &own,
-		    diag);
+		e = state_list(view, STATE_TABLE_DATA, &of_region, arena, &own, diag);
 	if (e != OK)
 		return e;
 	local.items = arena_array(arena, own.len, sizeof(*local.items));
-	rows.items = arena_array(arena, (size_t)all.len + own.len,
-	    sizeof(*rows.items));
+	rows.items = arena_array(arena, (size_t)all.len + own.len, sizeof(*rows.items));
 	documents_add(&local, own, &empty);
 	documents_add(&rows, all, &local);
 	documents_add(&rows, own, &empty);
@@ -351,8 +331,7 @@ external_digest(const struct documents *rows, char ret[SHA256_HEX_SIZE])
 
 enum err
 state_external(struct state_view *view, struct str region, struct arena *arena,
-    struct value *ret_value, char ret_digest[SHA256_HEX_SIZE],
-    struct diag *diag)
+    struct value *ret_value, char ret_digest[SHA256_HEX_SIZE], struct diag *diag)
 {
 	struct value all = value_object_from(NULL, 0);
 	struct documents rows;
@@ -369,8 +348,8 @@ state_external(struct state_view *view, struct str region, struct arena *arena,
 }
 
 enum err
-state_external_after(struct state_view *view, struct str region,
-    const struct data_change *change, struct arena *arena, struct value *ret, struct diag *diag)
+state_external_after(struct state_view *view, struct str region, const struct data_change *change,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct value all = value_object_from(NULL, 0), shared = VALUE_NIL;
 	struct row_document fallback;

@@ -42,7 +42,8 @@ data_versions_read(struct value row, struct data_version ret[DATA_VERSIONS_MAX])
 
 	data_history_read(row, &history);
 	for (; history.versions.tag == VALUE_ARRAY && n < history.versions.len &&
-	    n < DATA_VERSIONS_MAX; n++)
+	     n < DATA_VERSIONS_MAX;
+	     n++)
 		data_version_read(history.versions.items[n], &ret[n]);
 	return n;
 }
@@ -107,8 +108,7 @@ text_or_null(struct str text)
 }
 
 static void
-activate(struct apply *a, struct edit *d, struct data_version *v, struct str note,
-    bool keep_source)
+activate(struct apply *a, struct edit *d, struct data_version *v, struct str note, bool keep_source)
 {
 	struct data_version *old = find_version(d, d->history.version);
 
@@ -131,9 +131,8 @@ activate(struct apply *a, struct edit *d, struct data_version *v, struct str not
 struct value
 held_change_value(struct apply *a, uint64_t version, struct str reason, bool retry)
 {
-	return OBJECT(a->arena,
-	    { "version", wire_u64(a->arena, version) }, { "reason", value_string(reason) },
-	    { "retry", retry ? value_bool(true) : VALUE_UNDEF },
+	return OBJECT(a->arena, { "version", wire_u64(a->arena, version) },
+	    { "reason", value_string(reason) }, { "retry", retry ? value_bool(true) : VALUE_UNDEF },
 	    { "time", value_int(a->time) }, { "revision", wire_u64(a->arena, a->revision) });
 }
 
@@ -153,8 +152,9 @@ prune(struct edit *d, uint64_t bytes_max)
 			bytes += v == active ? 0 : v->size;
 			if (v == active || v == previous || v == find_version(d, d->held.version))
 				continue;
-			if (victim == NULL || (str_eq_c(victim->status, "applied") &&
-			    !str_eq_c(v->status, "applied")))
+			if (victim == NULL ||
+			    (str_eq_c(victim->status, "applied") &&
+				!str_eq_c(v->status, "applied")))
 				victim = v;
 		}
 		if (victim == NULL || (d->n <= DATA_VERSIONS_MAX && bytes <= bytes_max))
@@ -174,19 +174,17 @@ history_value(const struct edit *d)
 	for (size_t i = 0; i < d->n; i++) {
 		const struct data_version *v = &d->versions[i];
 
-		items[i] = OBJECT(arena,
-		    { "version", wire_u64(arena, v->version) }, { "sha256", row_text(v->sha256) },
-		    { "size", wire_u64(arena, v->size) }, { "status", row_text(v->status) },
-		    { "previous", wire_u64(arena, v->previous) },
-		    { "until", wire_u64(arena, v->until) },
-		    { "polled", value_bool(v->polled) }, { "user", row_text(v->user) },
-		    { "time", value_int(v->time) }, { "note", row_text(v->note) },
-		    { "from", row_text(v->from) }, { "approved_by", row_text(v->approved_by) },
+		items[i] = OBJECT(arena, { "version", wire_u64(arena, v->version) },
+		    { "sha256", row_text(v->sha256) }, { "size", wire_u64(arena, v->size) },
+		    { "status", row_text(v->status) }, { "previous", wire_u64(arena, v->previous) },
+		    { "until", wire_u64(arena, v->until) }, { "polled", value_bool(v->polled) },
+		    { "user", row_text(v->user) }, { "time", value_int(v->time) },
+		    { "note", row_text(v->note) }, { "from", row_text(v->from) },
+		    { "approved_by", row_text(v->approved_by) },
 		    { "approval", row_text(v->approval) });
 	}
-	return OBJECT(arena,
-	    { "region", row_text(d->before.region) }, { "path", row_text(d->before.path) },
-	    { "versions", value_array(items, d->n) },
+	return OBJECT(arena, { "region", row_text(d->before.region) },
+	    { "path", row_text(d->before.path) }, { "versions", value_array(items, d->n) },
 	    { "version", wire_u64(arena, d->history.version) },
 	    { "newest", wire_u64(arena, d->history.newest) },
 	    { "time", value_int(d->history.time) }, { "dropped", value_int(d->history.dropped) },
@@ -205,7 +203,7 @@ data_history_ref(struct apply *a, struct value history, bool add)
 	for (size_t i = 0; e == OK && i < n; i++)
 		if (versions[i].sha256.len != 0)
 			e = add ? blob_ref(a, versions[i].sha256, versions[i].size) :
-			    blob_unref(a, versions[i].sha256);
+				  blob_unref(a, versions[i].sha256);
 	return e;
 }
 
@@ -262,7 +260,8 @@ data_history_trim(struct apply *a, struct str region, size_t keep)
 			bytes += versions[k].size;
 		n++;
 		e = n > keep || (n > 1 && bytes > a->quota / DATA_HISTORY_SHARE) ?
-		    history_delete(a, items[i]) : OK;
+		    history_delete(a, items[i]) :
+		    OK;
 	}
 	return e;
 }
@@ -351,9 +350,15 @@ data_add_version(struct apply *a, const struct state_command *c, struct value *r
 		v = find_version(&d, d.held.version);
 	if (v == NULL || !str_eq(v->sha256, args.sha256)) {
 		drop_held(a, &d, "superseded");
-		v = add_version(&d, (struct data_version){ .sha256 = args.sha256,
-		    .size = args.size, .status = STR("held"), .polled = polled,
-		    .user = a->principal, .time = a->time, .note = args.note, .from = args.from });
+		v = add_version(&d,
+		    (struct data_version){ .sha256 = args.sha256,
+			.size = args.size,
+			.status = STR("held"),
+			.polled = polled,
+			.user = a->principal,
+			.time = a->time,
+			.note = args.note,
+			.from = args.from });
 	}
 	if (review.held.len != 0) {
 		d.held.version = v->version;
@@ -389,14 +394,17 @@ apply_resolve_data(struct apply *a, const struct state_command *c, struct value 
 		return e;
 	v = find_version(&d, d.held.version);
 	if (v == NULL)
-		return err_set(a->diag, ERR_NOTFOUND, "document " STR_FMT " of region " STR_FMT
-		    " has no held version: see `regent data history`", STR_ARG(args.path),
-		    STR_ARG(args.region));
-	if (args.version != 0 ? args.version != v->version : (c->kind == STATE_APPROVE_DATA &&
-	    !str_eq(v->user, a->principal) && d.history.dropped != 0 &&
-	    d.history.dropped > a->time - AMBIGUOUS_S * NS_PER_S))
-		return err_set(a->diag, ERR_CONFLICT, "the held version has changed: review it, "
-		    "and repeat the command with --version %llu; " STR_FMT,
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "document " STR_FMT " of region " STR_FMT
+		    " has no held version: see `regent data history`",
+		    STR_ARG(args.path), STR_ARG(args.region));
+	if (args.version != 0 ?
+		args.version != v->version :
+		(c->kind == STATE_APPROVE_DATA && !str_eq(v->user, a->principal) &&
+		    d.history.dropped != 0 && d.history.dropped > a->time - AMBIGUOUS_S * NS_PER_S))
+		return err_set(a->diag, ERR_CONFLICT,
+		    "the held version has changed: review it, and repeat the command with "
+		    "--version %llu; " STR_FMT,
 		    (unsigned long long)v->version, STR_ARG(d.held.reason));
 	if (c->kind == STATE_REJECT_DATA) {
 		drop_held(a, &d, "rejected");
@@ -427,13 +435,13 @@ apply_rollback_data(struct apply *a, const struct state_command *c, struct value
 	v = find_version(&d, d.history.version);
 	v = find_version(&d, args.version != 0 || v == NULL ? args.version : v->previous);
 	if (v == NULL)
-		return err_set(a->diag, ERR_NOTFOUND, "document " STR_FMT " has no %s version: "
-		    "see `regent data history`", STR_ARG(args.path),
-		    args.version == 0 ? "earlier" : "such");
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "document " STR_FMT " has no %s version: see `regent data history`",
+		    STR_ARG(args.path), args.version == 0 ? "earlier" : "such");
 	if (!str_eq_c(v->status, "applied") || v->version == d.history.version)
 		return err_set(a->diag, ERR_REFUSED, "cannot roll back to version %llu, which %s",
-		    (unsigned long long)v->version, v->version == d.history.version ?
-		    "is active" : "was never active");
+		    (unsigned long long)v->version,
+		    v->version == d.history.version ? "is active" : "was never active");
 	if (!d.before.known && v->sha256.len != 0)
 		e = data_check_new(a, args.region, args.path);
 	if (e != OK)
@@ -449,8 +457,8 @@ apply_rollback_data(struct apply *a, const struct state_command *c, struct value
 /* Queries */
 
 enum err
-state_data_history(struct state_view *view, struct str key, struct arena *arena,
-    struct value *ret, struct diag *diag)
+state_data_history(struct state_view *view, struct str key, struct arena *arena, struct value *ret,
+    struct diag *diag)
 {
 	struct value row = VALUE_UNDEF, history = VALUE_UNDEF;
 	struct edit d;
@@ -499,8 +507,8 @@ state_held_changes(struct state_view *view, struct arena *arena, struct value *r
 			struct row_document row;
 
 			row_document_read(rows.items[i], &row);
-			if (value_defined(row.held) && (tables[k] == STATE_TABLE_DATA ||
-			    bundle_is_held(view, &row, arena)))
+			if (value_defined(row.held) &&
+			    (tables[k] == STATE_TABLE_DATA || bundle_is_held(view, &row, arena)))
 				avec_push(arena, &held, rows.items[i]);
 		}
 	}

@@ -69,8 +69,8 @@ MUST_CHECK enum err state_held_changes(struct state_view *view, struct arena *ar
 
 /* Gets the history row of the document "REGION/PATH". It is empty before a source has
  * delivered. Returns ERR_NOTFOUND if the path is unknown. */
-MUST_CHECK enum err state_data_history(struct state_view *view, struct str key,
-    struct arena *arena, struct value *ret, struct diag *diag);
+MUST_CHECK enum err state_data_history(struct state_view *view, struct str key, struct arena *arena,
+    struct value *ret, struct diag *diag);
 
 /* A put or deletion that has not been committed. */
 struct data_change {

@@ -47,13 +47,11 @@ static const char *
 check_target(const struct decision_ctx *d, bool overridden)
 {
 	const struct row_target *target = &d->target;
-	uint64_t desired = d->row.desired == UINT64_MAX ? target->desired :
-	    d->row.desired;
+	uint64_t desired = d->row.desired == UINT64_MAX ? target->desired : d->row.desired;
 
 	if (target->stop.known && desired != target->desired)
 		return "an emergency stop keeps the replica count";
-	if (overridden && desired != target->desired &&
-	    desired != target->override.replicas)
+	if (overridden && desired != target->desired && desired != target->override.replicas)
 		return "an override sets a different replica count";
 	if ((desired < target->spec.min || desired > target->spec.max) &&
 	    !(overridden && target->override.unbounded) && !target->stop.known)
@@ -75,12 +73,10 @@ check_breaker(struct value breaker, bool zone, struct args_breaker *ret)
 
 	/* Zones and instances have no sub-breakers or settings, the last three
 	 * fields. */
-	if (wire_check(breaker, fields, ARRAY_LEN(fields) - (zone ? 3 : 0),
-	    "circuit", NULL) != OK)
+	if (wire_check(breaker, fields, ARRAY_LEN(fields) - (zone ? 3 : 0), "circuit", NULL) != OK)
 		return "the circuit has unknown fields";
 	args_breaker_read(breaker, ret);
-	if (ret->state.p != NULL &&
-	    !row_enum_parse(ROW_ENUM_state, ret->state, &state))
+	if (ret->state.p != NULL && !row_enum_parse(ROW_ENUM_state, ret->state, &state))
 		return "the circuit has an unknown state";
 	return NULL;
 }
@@ -92,8 +88,7 @@ check_sub_breakers(struct value parts)
 	const char *reason = NULL;
 	struct args_breaker args;
 
-	for (uint32_t i = 0; reason == NULL && parts.tag == VALUE_OBJECT &&
-	    i < parts.len; i++)
+	for (uint32_t i = 0; reason == NULL && parts.tag == VALUE_OBJECT && i < parts.len; i++)
 		reason = parts.pairs[i].key.tag != VALUE_STRING ?
 		    "a zone or an instance has no name" :
 		    check_breaker(parts.pairs[i].val, true, &args);
@@ -114,8 +109,8 @@ check_circuit(const struct decision_ctx *d, bool overridden)
 	if (reason == NULL)
 		reason = check_sub_breakers(args.instances);
 	/* An emergency stop closes the breakers, whatever the circuit's own override. */
-	if (reason == NULL && overridden && !d->circuit.stop.known && (value_defined(args.zones) ||
-	    value_defined(args.instances) || args.state.p != NULL))
+	if (reason == NULL && overridden && !d->circuit.stop.known &&
+	    (value_defined(args.zones) || value_defined(args.instances) || args.state.p != NULL))
 		reason = "an override is in effect";
 	return reason;
 }
@@ -136,24 +131,20 @@ stale_reason(const struct decision_ctx *d)
 
 	if (!value_defined(d->object))
 		return "the object was deleted";
-	if (d->row.revision !=
-	    (d->kind == ROW_CIRCUIT ? d->circuit.revision : d->target.revision))
+	if (d->row.revision != (d->kind == ROW_CIRCUIT ? d->circuit.revision : d->target.revision))
 		return "the object changed after the evaluation";
 	if (d->row.stop != (d->kind == ROW_CIRCUIT ? d->circuit.stop.time : d->target.stop.time))
 		return "an emergency stop began or ended after the evaluation";
 	if (d->row.activation !=
-	    (is_canary(d) ? d->active.rollout.activation :
-			    d->active.activation))
+	    (is_canary(d) ? d->active.rollout.activation : d->active.activation))
 		return "another bundle version was activated after the evaluation";
-	if (d->row.tick <=
-	    (d->kind == ROW_CIRCUIT ? d->circuit.tick : d->target.tick))
+	if (d->row.tick <= (d->kind == ROW_CIRCUIT ? d->circuit.tick : d->target.tick))
 		return "a later tick was already decided";
 	overridden = override_in_effect(get_override(d), d->row.tick);
 	reason = check_override(d, overridden);
 	if (reason != NULL)
 		return reason;
-	return d->kind == ROW_CIRCUIT ? check_circuit(d, overridden) :
-					check_target(d, overridden);
+	return d->kind == ROW_CIRCUIT ? check_circuit(d, overridden) : check_target(d, overridden);
 }
 
 /* Object update */
@@ -166,20 +157,17 @@ object_after(struct apply *a, const struct decision_ctx *d)
 	struct value breaker = row->circuit, object;
 	struct value revision = wire_u64(a->arena, a->revision);
 
-	object = ROW_REWRITE(a->arena, d->object, object_common,
-	    .tick = value_int(row->tick), .memory = row->memory,
-	    .status = row->status, .baseline = wire_text(row->baseline));
+	object = ROW_REWRITE(a->arena, d->object, object_common, .tick = value_int(row->tick),
+	    .memory = row->memory, .status = row->status, .baseline = wire_text(row->baseline));
 	if (d->override_expired)
 		object = override_clear(a, object, d->kind);
 	if (d->memory_only)
 		return object;
-	for (uint32_t i = 0; breaker.tag == VALUE_OBJECT && i < breaker.len;
-	    i++)
-		object = value_object_with(a->arena, object,
-		    breaker.pairs[i].key, breaker.pairs[i].val);
+	for (uint32_t i = 0; breaker.tag == VALUE_OBJECT && i < breaker.len; i++)
+		object = value_object_with(a->arena, object, breaker.pairs[i].key,
+		    breaker.pairs[i].val);
 	return ROW_REWRITE(a->arena, object, object_common,
-	    .desired = row->desired == UINT64_MAX ? VALUE_UNDEF :
-		wire_u64(a->arena, row->desired),
+	    .desired = row->desired == UINT64_MAX ? VALUE_UNDEF : wire_u64(a->arena, row->desired),
 	    .proposed = row->proposed, .reason = wire_text(row->reason),
 	    .version = wire_u64(a->arena, row->version), .revision = revision,
 	    .decided = ROW_WRITE(a->arena, last_decision, .revision = revision,
@@ -198,21 +186,19 @@ previous_value(struct apply *a, const struct decision_ctx *d)
 	if (d->kind == ROW_TARGET)
 		return wire_u64(a->arena, d->target.desired);
 	row_status_read(d->circuit.status, &status);
-	return status.state.len != 0 ? value_string(status.state) :
+	return status.state.len != 0 ?
+	    value_string(status.state) :
 	    value_string_c(row_enum_name(ROW_ENUM_state, (int)d->circuit.state));
 }
 
 static struct value
 decision_row(struct apply *a, const struct decision_ctx *d)
 {
-	struct str sha256 = is_canary(d) ? d->active.rollout.sha256 :
-					   d->active.sha256;
+	struct str sha256 = is_canary(d) ? d->active.rollout.sha256 : d->active.sha256;
 
 	return ROW_REWRITE(a->arena, d->raw, decision, .memory_only = VALUE_NIL,
-	    .memory = VALUE_NIL, .baseline = VALUE_NIL,
-	    .revision = wire_u64(a->arena, a->revision),
-	    .from = wire_u64(a->arena, d->row.revision),
-	    .time = value_int(a->time),
+	    .memory = VALUE_NIL, .baseline = VALUE_NIL, .revision = wire_u64(a->arena, a->revision),
+	    .from = wire_u64(a->arena, d->row.revision), .time = value_int(a->time),
 	    .sha256 = d->active.known ? value_string(sha256) : VALUE_UNDEF,
 	    .before = previous_value(a, d));
 }
@@ -234,8 +220,7 @@ decision_put(struct apply *a, const struct decision_ctx *d, struct str bytes)
 
 	store_key_add_u64(&key, a->revision);
 	store_key_add_u32(&key, a->n_decisions++);
-	index = history_key(d->row.key,
-	    str_from((const char *)key.bytes, key.len));
+	index = history_key(d->row.key, str_from((const char *)key.bytes, key.len));
 	e = store_put(a->txn, STORE_DECISION, &key, bytes, a->diag);
 	if (e == OK)
 		e = store_put(a->txn, STORE_HISTORY, &index, STR(""), a->diag);
@@ -256,8 +241,7 @@ evict_oldest_decision(struct apply *a)
 	size_t len = 0;
 	enum err e;
 
-	e = store_cursor_open(a->txn, STORE_DECISION, NULL, NULL, false,
-	    &cursor, a->diag);
+	e = store_cursor_open(a->txn, STORE_DECISION, NULL, NULL, false, &cursor, a->diag);
 	if (e != OK)
 		return e;
 	e = store_cursor_next(cursor, &k, &bytes, a->diag);
@@ -271,8 +255,7 @@ evict_oldest_decision(struct apply *a)
 		return err_set(a->diag, ERR_CORRUPT,
 		    "the decision counter does not match the stored decisions");
 	args_decision_read(row, &args);
-	index = history_key(args.key,
-	    str_from((const char *)key.bytes, key.len));
+	index = history_key(args.key, str_from((const char *)key.bytes, key.len));
 	e = store_delete(a->txn, STORE_DECISION, &key, a->diag);
 	if (e == OK)
 		e = store_delete(a->txn, STORE_HISTORY, &index, a->diag);
@@ -285,16 +268,16 @@ static enum err
 trim_decisions(struct apply *a)
 {
 	const uint64_t *n = a->counters.n;
-	uint64_t bytes_max = MIN((uint64_t)STATE_DECISION_BYTES_MAX,
-	    a->quota / 4);
+	uint64_t bytes_max = MIN((uint64_t)STATE_DECISION_BYTES_MAX, a->quota / 4);
 	enum err e = OK;
 
-	while (e == OK && (n[COUNTER_DECISIONS] > STATE_DECISIONS_MAX ||
-	    (n[COUNTER_DECISION_BYTES] > bytes_max &&
-	    n[COUNTER_DECISIONS] > 0)))
+	while (e == OK &&
+	    (n[COUNTER_DECISIONS] > STATE_DECISIONS_MAX ||
+		(n[COUNTER_DECISION_BYTES] > bytes_max && n[COUNTER_DECISIONS] > 0)))
 		e = evict_oldest_decision(a);
 	for (int i = 0; e == OK && i < STATE_DROP_ROWS && quota_is_critical(a) &&
-	    n[COUNTER_DECISIONS] > STATE_HISTORY_MIN; i++)
+	     n[COUNTER_DECISIONS] > STATE_HISTORY_MIN;
+	     i++)
 		e = evict_oldest_decision(a);
 	return e;
 }
@@ -307,9 +290,8 @@ decision_load(struct apply *a, struct value row, struct value recorded_inputs,
 {
 	struct decision_ctx d = { .raw = row,
 		.object = VALUE_UNDEF,
-		.recorded_inputs = recorded_inputs.tag == VALUE_NULL ?
-		    VALUE_UNDEF :
-		    recorded_inputs };
+		.recorded_inputs = recorded_inputs.tag == VALUE_NULL ? VALUE_UNDEF :
+								       recorded_inputs };
 	struct value active = VALUE_UNDEF;
 	enum err e;
 
@@ -321,14 +303,12 @@ decision_load(struct apply *a, struct value row, struct value recorded_inputs,
 	if (e != OK)
 		return e;
 	d.key = key_from_object(&d.parts);
-	e = row_get(a->txn, object_table(d.kind), &d.key, a->arena, &d.object,
-	    a->diag);
+	e = row_get(a->txn, object_table(d.kind), &d.key, a->arena, &d.object, a->diag);
 	d.evaluated = d.object;
 	if (e == OK)
 		e = stop_add_to_object(a->txn, a->arena, &d.evaluated, a->diag);
 	if (e == OK)
-		e = active_get(a->txn, d.parts.region, a->arena, &active,
-		    a->diag);
+		e = active_get(a->txn, d.parts.region, a->arena, &active, a->diag);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (d.kind == ROW_CIRCUIT)
@@ -343,8 +323,7 @@ decision_load(struct apply *a, struct value row, struct value recorded_inputs,
 /* Applies a decision. If the resulting rows are too large, writes nothing and
  * sets `ret_reason`. */
 static enum err
-decision_apply(struct apply *a, const struct decision_ctx *d,
-    const char **ret_reason)
+decision_apply(struct apply *a, const struct decision_ctx *d, const char **ret_reason)
 {
 	struct buf object = { 0 }, decision = { 0 };
 	struct state_decision committed = { .decision = VALUE_UNDEF,
@@ -385,8 +364,7 @@ decision_apply(struct apply *a, const struct decision_ctx *d,
 /* Stores a forecaster's checkpoint, or sets `ret_reason`. Checkpoints can be
  * learned again, so they take more space only while a quarter of the quota is free. */
 static enum err
-forecast_put(struct apply *a, const struct row_forecast_checkpoint *row,
-    const char **ret_reason)
+forecast_put(struct apply *a, const struct row_forecast_checkpoint *row, const char **ret_reason)
 {
 	struct buf encoded = { 0 };
 	struct state_key parts;
@@ -408,7 +386,8 @@ forecast_put(struct apply *a, const struct row_forecast_checkpoint *row,
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	row_encode(ROW_WRITE(a->arena, forecast_checkpoint, .key = value_string(row->key),
-	    .state = value_string(row->state)), &encoded);
+		       .state = value_string(row->state)),
+	    &encoded);
 	grows = e == ERR_NOTFOUND ||
 	    store_row_size(key.len, encoded.len) > store_row_size(key.len, bytes.len);
 	e = OK;
@@ -431,10 +410,8 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 
 	args_decide_read(c->args, &args);
 	n_forecasts = value_defined(args.forecasts) ? args.forecasts.len : 0;
-	stale = arena_array(a->arena, (size_t)args.rows.len + n_forecasts,
-	    sizeof(*stale));
-	for (uint32_t i = 0;
-	     value_defined(args.checkpoints) && i < args.checkpoints.len; i++)
+	stale = arena_array(a->arena, (size_t)args.rows.len + n_forecasts, sizeof(*stale));
+	for (uint32_t i = 0; value_defined(args.checkpoints) && i < args.checkpoints.len; i++)
 		avec_push(a->arena, &a->checkpoints, args.checkpoints.items[i]);
 	for (uint32_t i = 0; value_defined(args.rollups) && i < args.rollups.len; i++)
 		avec_push(a->arena, &a->rollups, args.rollups.items[i]);
@@ -451,8 +428,7 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 			e = decision_apply(a, &d, &reason);
 		if (reason != NULL)
 			stale[n++] = ROW_WRITE(a->arena, dropped_decision,
-			    .key = value_string(d.row.key),
-			    .reason = value_string_c(reason));
+			    .key = value_string(d.row.key), .reason = value_string_c(reason));
 	}
 	n_applied = args.rows.len - n;
 	for (uint32_t i = 0; e == OK && i < n_forecasts; i++) {
@@ -463,15 +439,13 @@ apply_decide(struct apply *a, const struct state_command *c, struct value *ret)
 		e = forecast_put(a, &row, &reason);
 		if (reason != NULL)
 			stale[n++] = ROW_WRITE(a->arena, dropped_decision,
-			    .key = wire_text(row.key),
-			    .reason = value_string_c(reason));
+			    .key = wire_text(row.key), .reason = value_string_c(reason));
 	}
 	if (e == OK)
 		e = trim_decisions(a);
 	if (e == OK)
 		e = stops_expire(a);
-	*ret = ROW_WRITE(a->arena, decisions,
-	    .applied = value_int((int64_t)n_applied),
+	*ret = ROW_WRITE(a->arena, decisions, .applied = value_int((int64_t)n_applied),
 	    .dropped = value_array(stale, n));
 	return e;
 }

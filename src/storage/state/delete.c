@@ -14,8 +14,8 @@ list_versions(struct apply *a, struct str region,
 	struct str key, bytes;
 	struct value row;
 	size_t n = 0;
-	enum err e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL,
-	    false, &cursor, a->diag);
+	enum err e = store_cursor_open(a->txn, STORE_VERSION, &prefix, NULL, false, &cursor,
+	    a->diag);
 
 	if (e != OK)
 		return e;
@@ -30,8 +30,9 @@ list_versions(struct apply *a, struct str region,
 	*ret_n = n;
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	return n != 0 ? OK : err_set(a->diag, ERR_NOTFOUND,
-	    "region " STR_FMT " has no bundle of its own", STR_ARG(region));
+	return n != 0 ? OK :
+			err_set(a->diag, ERR_NOTFOUND,
+			    "region " STR_FMT " has no bundle of its own", STR_ARG(region));
 }
 
 /* Narrows `versions` to the requested one, if the command names one. */
@@ -48,22 +49,20 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 	if (e != OK)
 		return e;
 	if (active.version == args->version)
-		return err_set(a->diag, ERR_REFUSED, "version %llu is active "
-		    "in region " STR_FMT ": activate another version first, or "
-		    "omit --version to remove all",
-		    (unsigned long long)args->version, STR_ARG(args->region));
-	if (state_rollout_in_progress(&active.rollout) &&
-	    active.rollout.version == args->version)
 		return err_set(a->diag, ERR_REFUSED,
-		    "version %llu is being "
-		    "rolled out in region " STR_FMT
-		    ": stop it with `regent rollout "
-		    "abort`",
+		    "version %llu is active in region " STR_FMT
+		    ": activate another version first, or omit --version to remove all",
 		    (unsigned long long)args->version, STR_ARG(args->region));
-	if (state_rollout_is_watching(&active.rollout) &&
-	    active.rollout.baseline == args->version)
-		return err_set(a->diag, ERR_REFUSED, "region " STR_FMT " returns to version "
-		    "%llu if the active one regresses: wait until the watch ends",
+	if (state_rollout_in_progress(&active.rollout) && active.rollout.version == args->version)
+		return err_set(a->diag, ERR_REFUSED,
+		    "version %llu is being rolled out in region " STR_FMT
+		    ": stop it with `regent rollout abort`",
+		    (unsigned long long)args->version, STR_ARG(args->region));
+	if (state_rollout_is_watching(&active.rollout) && active.rollout.baseline == args->version)
+		return err_set(a->diag, ERR_REFUSED,
+		    "region " STR_FMT
+		    " returns to version %llu if the active one regresses: wait until the watch "
+		    "ends",
 		    STR_ARG(args->region), (unsigned long long)args->version);
 	for (size_t i = 0; i < *n; i++) {
 		if (versions[i].version != args->version)
@@ -72,9 +71,8 @@ select_versions(struct apply *a, const struct args_delete_bundle *args,
 		*n = 1;
 		return OK;
 	}
-	return err_set(a->diag, ERR_NOTFOUND, "region " STR_FMT " has no "
-	    "bundle version %llu", STR_ARG(args->region),
-	    (unsigned long long)args->version);
+	return err_set(a->diag, ERR_NOTFOUND, "region " STR_FMT " has no bundle version %llu",
+	    STR_ARG(args->region), (unsigned long long)args->version);
 }
 
 /* Deletes the region's active row, so that it falls back to the default bundle. */
@@ -90,8 +88,7 @@ active_delete(struct apply *a, struct str region)
 }
 
 enum err
-apply_delete_bundle(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_delete_bundle(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct row_version versions[STATE_VERSIONS_MAX + 1];
 	struct args_delete_bundle args;
@@ -105,8 +102,7 @@ apply_delete_bundle(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	for (size_t i = 0; e == OK && i < n; i++) {
-		struct store_key key = key_from_version(args.region,
-		    versions[i].version);
+		struct store_key key = key_from_version(args.region, versions[i].version);
 
 		e = store_delete(a->txn, STORE_VERSION, &key, a->diag);
 		if (e == OK)
@@ -128,8 +124,7 @@ apply_delete_bundle(struct apply *a, const struct state_command *c,
 
 /* A deleted agent that reconnects registers again. Its leases expire on their own. */
 enum err
-apply_delete_agent(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_delete_agent(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_delete_agent args;
 	struct row_agent agent;
@@ -137,17 +132,17 @@ apply_delete_agent(struct apply *a, const struct state_command *c,
 	enum err e;
 
 	args_delete_agent_read(c->args, &args);
-	e = agent_row_find(a->txn, STORE_AGENT, args.region, args.agent, a->arena,
-	    &found, a->diag);
+	e = agent_row_find(a->txn, STORE_AGENT, args.region, args.agent, a->arena, &found, a->diag);
 	if (e == ERR_NOTFOUND)
-		return err_set(a->diag, e, "there is no agent " STR_FMT
-		    ": see `regent cluster agent list`", STR_ARG(args.agent));
+		return err_set(a->diag, e,
+		    "there is no agent " STR_FMT ": see `regent cluster agent list`",
+		    STR_ARG(args.agent));
 	if (e != OK)
 		return e;
 	row_agent_read(found.row, &agent);
 	if (args.last != 0 && args.last != agent.last)
-		return err_set(a->diag, ERR_CONFLICT, "the agent has "
-		    "registered again in the meantime");
+		return err_set(a->diag, ERR_CONFLICT,
+		    "the agent has registered again in the meantime");
 	if (args.revoke && (e = revocation_add_agent(a, &agent, args.note)) != OK)
 		return e;
 	a->changed = true;
@@ -172,24 +167,23 @@ check_region_empty(struct apply *a, struct str region)
 		{ STORE_KEY, "keys", "auth signing-key delete" },
 		{ STORE_RECEIVER, "notification receivers", "notify delete --region" },
 		{ STORE_STOP, "emergency stops", "target release` or `regent circuit release" },
-		{ STORE_SOURCE, "a bundle source",
-		    "bundle source delete --region" },
+		{ STORE_SOURCE, "a bundle source", "bundle source delete --region" },
 	};
 	struct store_key prefix = key_from_text(region);
 
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
 		struct store_cursor *cursor;
 		struct str key, bytes;
-		enum err e = store_cursor_open(a->txn, tables[i].table, &prefix,
-		    NULL, false, &cursor, a->diag);
+		enum err e = store_cursor_open(a->txn, tables[i].table, &prefix, NULL, false,
+		    &cursor, a->diag);
 
 		if (e != OK)
 			return e;
 		e = store_cursor_next(cursor, &key, &bytes, a->diag);
 		store_cursor_close(cursor);
 		if (e == OK)
-			return err_set(a->diag, ERR_REFUSED, "region " STR_FMT
-			    " still has %s: `regent %s` removes them",
+			return err_set(a->diag, ERR_REFUSED,
+			    "region " STR_FMT " still has %s: `regent %s` removes them",
 			    STR_ARG(region), tables[i].label, tables[i].command);
 		if (e != ERR_NOTFOUND)
 			return e;
@@ -199,8 +193,7 @@ check_region_empty(struct apply *a, struct str region)
 
 /* Any agents left in the region follow the stream of "*". */
 enum err
-apply_delete_region(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_delete_region(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_delete_region args;
 	struct store_key key;
@@ -211,8 +204,9 @@ apply_delete_region(struct apply *a, const struct state_command *c,
 	if (e == OK)
 		e = stream_delete(a, args.region);
 	if (e == ERR_NOTFOUND)
-		return err_set(a->diag, e, "there is no region " STR_FMT
-		    ": see `regent cluster region list`", STR_ARG(args.region));
+		return err_set(a->diag, e,
+		    "there is no region " STR_FMT ": see `regent cluster region list`",
+		    STR_ARG(args.region));
 	if (e == OK)
 		e = data_history_trim(a, args.region, 0);
 	if (e != OK)

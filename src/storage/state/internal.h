@@ -13,8 +13,8 @@ enum {
 /* Names */
 
 /* Parses like state_key_parse(), but allows "*" for every part except the name. */
-MUST_CHECK enum err state_pattern_parse(struct str text,
-    struct state_key *ret_key, struct diag *diag);
+MUST_CHECK enum err state_pattern_parse(struct str text, struct state_key *ret_key,
+    struct diag *diag);
 
 /* Entries */
 
@@ -30,12 +30,10 @@ bool command_frees_space(enum state_command_kind kind);
 /* Returns true if an operator needs the command in an incident, so that it always runs. */
 bool command_is_override(enum state_command_kind kind);
 /* Parses an entry's header. Returns ERR_VERSION or ERR_CORRUPT. */
-MUST_CHECK enum err entry_read(struct str bytes, struct entry *ret,
-    struct diag *diag);
+MUST_CHECK enum err entry_read(struct str bytes, struct entry *ret, struct diag *diag);
 
 /* Returns the entry's next command, which borrows from the entry. */
-MUST_CHECK enum err entry_next(struct entry *entry, struct str *ret_command,
-    struct diag *diag);
+MUST_CHECK enum err entry_next(struct entry *entry, struct str *ret_command, struct diag *diag);
 
 /* Counters */
 
@@ -60,12 +58,11 @@ struct counters {
 };
 
 /* Reads the counters, or their initial values in an empty state. */
-MUST_CHECK enum err counters_read(struct store_txn *txn, struct counters *ret,
-    struct diag *diag);
+MUST_CHECK enum err counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag);
 
 /* Writes the counters. */
-MUST_CHECK enum err counters_write(struct store_txn *txn,
-    const struct counters *counters, struct diag *diag);
+MUST_CHECK enum err counters_write(struct store_txn *txn, const struct counters *counters,
+    struct diag *diag);
 
 /* Rows */
 
@@ -95,12 +92,11 @@ object_table(enum row_object kind)
 
 /* Reads and decodes a row into `arena`. Returns ERR_NOTFOUND if it does not exist. */
 MUST_CHECK enum err row_get(struct store_txn *txn, enum store_table table,
-    const struct store_key *key, struct arena *arena, struct value *ret,
-    struct diag *diag);
+    const struct store_key *key, struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Decodes a row's bytes into `arena`. */
-MUST_CHECK enum err row_decode(struct arena *arena, struct str bytes,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err row_decode(struct arena *arena, struct str bytes, struct value *ret,
+    struct diag *diag);
 /* Appends the encoded row to `out`. */
 void row_encode(struct value row, struct buf *out);
 /* Encodes and stores a row. Returns ERR_LIMIT, writing nothing, above STATE_ROW_MAX. */
@@ -162,30 +158,25 @@ err_is_fatal(enum err e)
 }
 
 /* Sets `*ret_delete` to select a row for deletion. */
-typedef enum err row_filter_fn(void *data, struct str key, struct str bytes,
-    bool *ret_delete);
+typedef enum err row_filter_fn(void *data, struct str key, struct str bytes, bool *ret_delete);
 /* Deletes the rows that match `prefix` and `filter`, either of which may be
  * NULL, and stores their number. */
 MUST_CHECK enum err rows_delete(struct apply *a, enum store_table table,
-    const struct store_key *prefix, row_filter_fn *filter, void *data,
-    size_t *ret_n);
+    const struct store_key *prefix, row_filter_fn *filter, void *data, size_t *ret_n);
 
 /* Records a change for the change feed. Copies `region` and `key`. */
-void feed_record_change(struct apply *a, struct str region, const char *kind,
-    struct str key);
+void feed_record_change(struct apply *a, struct str region, const char *kind, struct str key);
 /* Records that a target's row was replaced, like feed_record_change(). */
-void feed_record_target(struct apply *a, struct str region, struct str key,
-    struct value before, struct value after);
+void feed_record_target(struct apply *a, struct str region, struct str key, struct value before,
+    struct value after);
 /* Creates the region's stream if needed, or returns ERR_LIMIT. It writes, so it
  * must be a command's last check. */
 MUST_CHECK enum err stream_ensure(struct apply *a, struct str region);
 /* Gets the region's highest deleted bundle version, or 0. */
-MUST_CHECK enum err stream_version(struct apply *a, struct str region,
-    uint64_t *ret);
+MUST_CHECK enum err stream_version(struct apply *a, struct str region, uint64_t *ret);
 
 /* Raises the region's highest deleted bundle version. */
-MUST_CHECK enum err stream_set_version(struct apply *a, struct str region,
-    uint64_t version);
+MUST_CHECK enum err stream_set_version(struct apply *a, struct str region, uint64_t version);
 
 /* Deletes a region's stream, or returns ERR_NOTFOUND. */
 MUST_CHECK enum err stream_delete(struct apply *a, struct str region);
@@ -193,22 +184,18 @@ MUST_CHECK enum err stream_delete(struct apply *a, struct str region);
 uint64_t stream_deleted_version(struct str bytes);
 
 /* Recreates a region's stream at the entry's revision. */
-MUST_CHECK enum err stream_restore(struct apply *a, struct str region,
-    uint64_t version);
+MUST_CHECK enum err stream_restore(struct apply *a, struct str region, uint64_t version);
 /* Gets the region's own active row, which is empty if there is none. */
-MUST_CHECK enum err active_get_own(struct apply *a, struct str region,
-    struct row_active *ret);
+MUST_CHECK enum err active_get_own(struct apply *a, struct str region, struct row_active *ret);
 /* Gets a bundle version, or returns ERR_NOTFOUND. */
-MUST_CHECK enum err version_get(struct apply *a, struct str region,
-    uint64_t version, struct row_version *ret);
+MUST_CHECK enum err version_get(struct apply *a, struct str region, uint64_t version,
+    struct row_version *ret);
 /* Activates `version` in place of `old`, as a rollback if `rollback` is set. */
-MUST_CHECK enum err activate_version(struct apply *a,
-    const struct row_version *version, const struct row_active *old, bool rollback,
-    struct str note, struct value *ret);
+MUST_CHECK enum err activate_version(struct apply *a, const struct row_version *version,
+    const struct row_active *old, bool rollback, struct str note, struct value *ret);
 /* Starts a rollout of `version`. `c` is a push_bundle or start_rollout command. */
-MUST_CHECK enum err begin_rollout(struct apply *a,
-    const struct row_version *version, const struct row_active *old,
-    const struct state_command *c, struct value *ret);
+MUST_CHECK enum err begin_rollout(struct apply *a, const struct row_version *version,
+    const struct row_active *old, const struct state_command *c, struct value *ret);
 /* A change that is being undone. */
 struct undone_change {
 	struct str region; /* or "*" */
@@ -219,24 +206,24 @@ struct undone_change {
 /* Makes the next tick return the targets that have shrunk since the change to their
  * earlier size, and probe the open circuits. Stores some of the sizes by key, or null,
  * in `ret_sizes` unless that is NULL. It writes, and returns only fatal errors. */
-MUST_CHECK enum err capacity_restore(struct apply *a,
-    const struct undone_change *change, struct value *ret_sizes);
+MUST_CHECK enum err capacity_restore(struct apply *a, const struct undone_change *change,
+    struct value *ret_sizes);
 /* Aborts the rollout, or rolls a watched version back. */
-MUST_CHECK enum err stop_rollout(struct apply *a,
-    const struct row_active *active, struct str reason, struct value *ret);
+MUST_CHECK enum err stop_rollout(struct apply *a, const struct row_active *active,
+    struct str reason, struct value *ret);
 /* Gets the region's bundle source. Returns ERR_CONFLICT unless it was set at
  * `revision`. */
-MUST_CHECK enum err bundle_source_get(struct apply *a, struct str region,
-    uint64_t revision, struct row_document *ret);
+MUST_CHECK enum err bundle_source_get(struct apply *a, struct str region, uint64_t revision,
+    struct row_document *ret);
 /* Records the digest of the bundle fetched from the source, and clears its error.
  * If `review` is defined, it marks `version` as held. */
-MUST_CHECK enum err bundle_source_mark_fetched(struct apply *a,
-    const struct row_document *pull, struct str sha256, uint64_t version, struct value review);
+MUST_CHECK enum err bundle_source_mark_fetched(struct apply *a, const struct row_document *pull,
+    struct str sha256, uint64_t version, struct value review);
 /* Deletes the region's bundle source, if any. */
 MUST_CHECK enum err bundle_source_delete(struct apply *a, struct str region);
 /* Gets {sha256, size} of the document that a region sees at `path`, or null. */
-MUST_CHECK enum err data_public(struct store_txn *txn, struct str region,
-    struct str path, struct arena *arena, struct value *ret, struct diag *diag);
+MUST_CHECK enum err data_public(struct store_txn *txn, struct str region, struct str path,
+    struct arena *arena, struct value *ret, struct diag *diag);
 /* Returns the bytes that count toward the quota. */
 uint64_t quota_used_bytes(struct store_txn *txn);
 /* Returns the usage from which only commands that free space run. */
@@ -245,8 +232,8 @@ uint64_t quota_hard_limit(const struct apply *a);
 MUST_CHECK enum err quota_check(struct apply *a);
 /* Returns ERR_LIMIT if the quota is reached or `table` has `max` rows. `label`
  * names the rows in the message. */
-MUST_CHECK enum err quota_check_insert(struct apply *a, enum store_table table,
-    uint64_t max, const char *label);
+MUST_CHECK enum err quota_check_insert(struct apply *a, enum store_table table, uint64_t max,
+    const char *label);
 
 /* The result of a search for a registration or join token. */
 struct agent_row {
@@ -255,20 +242,17 @@ struct agent_row {
 };
 /* Searches STORE_AGENT or STORE_TOKEN, and always fills `found`. An empty `region`
  * matches all. Returns ERR_NOTFOUND, or ERR_CONFLICT if several rows match. */
-MUST_CHECK enum err agent_row_find(struct store_txn *txn, enum store_table table,
-    struct str region, struct str id, struct arena *arena, struct agent_row *found,
-    struct diag *diag);
+MUST_CHECK enum err agent_row_find(struct store_txn *txn, enum store_table table, struct str region,
+    struct str id, struct arena *arena, struct agent_row *found, struct diag *diag);
 /* Returns true if space is so low that history rows are evicted early. */
 bool quota_is_critical(const struct apply *a);
 
 /* Checks the command's if_revision precondition. Returns ERR_CONFLICT with the
  * actual revision. */
-MUST_CHECK enum err revision_check(struct apply *a,
-    const struct state_command *c);
+MUST_CHECK enum err revision_check(struct apply *a, const struct state_command *c);
 
 /* A command handler. It may set `*ret`, which is initially undefined, on success. */
-typedef enum err command_fn(struct apply *a, const struct state_command *c,
-    struct value *ret);
+typedef enum err command_fn(struct apply *a, const struct state_command *c, struct value *ret);
 command_fn apply_put_chunk, apply_push_bundle, apply_activate_bundle, apply_rollback_bundle;
 command_fn apply_put_target, apply_delete_target;
 command_fn apply_override_target, apply_release_target;
@@ -292,11 +276,10 @@ command_fn apply_add_receiver, apply_delete_receiver, apply_record_delivery;
 /* Returns true if the override is in effect at `tick`. */
 bool override_in_effect(const struct row_override *override, int64_t tick);
 /* Returns `object` without its override. */
-struct value override_clear(struct apply *a, struct value object,
-    enum row_object kind);
+struct value override_clear(struct apply *a, struct value object, enum row_object kind);
 /* Adds the object to the index of overrides, or removes it. */
-MUST_CHECK enum err override_index_update(struct apply *a,
-    const struct store_key *key, bool overridden);
+MUST_CHECK enum err override_index_update(struct apply *a, const struct store_key *key,
+    bool overridden);
 
 /* Emergency stops (stop.c). `key` is that of a stop, unless stated otherwise. */
 
@@ -336,8 +319,8 @@ MUST_CHECK enum err scope_has_object(struct apply *a, enum row_object kind,
     const struct state_key *scope, bool *ret);
 
 /* Gets a region's active row, falling back to "*", or returns ERR_NOTFOUND. */
-MUST_CHECK enum err active_get(struct store_txn *txn, struct str region,
-    struct arena *arena, struct value *ret, struct diag *diag);
+MUST_CHECK enum err active_get(struct store_txn *txn, struct str region, struct arena *arena,
+    struct value *ret, struct diag *diag);
 
 /* Documents */
 
@@ -356,8 +339,7 @@ MUST_CHECK enum err data_history_ref(struct apply *a, struct value history, bool
 /* Keeps the histories of at most `keep` deleted documents of a region. */
 MUST_CHECK enum err data_history_trim(struct apply *a, struct str region, size_t keep);
 /* Builds a held_change (data_history.h) that starts at this entry. */
-struct value held_change_value(struct apply *a, uint64_t version, struct str reason,
-    bool retry);
+struct value held_change_value(struct apply *a, uint64_t version, struct str reason, bool retry);
 
 /* Receivers */
 
@@ -382,24 +364,23 @@ struct store_key key_from_revocation(struct str subject);
 MUST_CHECK enum err revocation_room(struct apply *a, struct str region, uint64_t *ret);
 /* Revokes an agent's certificates and join token. Returns ERR_LIMIT, writing nothing,
  * if its region's part of the deny list is full. */
-MUST_CHECK enum err revocation_add_agent(struct apply *a,
-    const struct row_agent *agent, struct str note);
+MUST_CHECK enum err revocation_add_agent(struct apply *a, const struct row_agent *agent,
+    struct str note);
 
 /* Change feed */
 
 /* Appends the entry's changes to the affected streams and compacts the feed. */
-MUST_CHECK enum err feed_write(struct apply *a,
-    const struct state_stream_change **ret_streams, size_t *ret_n);
+MUST_CHECK enum err feed_write(struct apply *a, const struct state_stream_change **ret_streams,
+    size_t *ret_n);
 /* Gets the latest revision of a region's stream, falling back to "*" and then 0. */
-MUST_CHECK enum err stream_get(struct store_txn *txn, struct str region,
-    uint64_t *ret, struct diag *diag);
+MUST_CHECK enum err stream_get(struct store_txn *txn, struct str region, uint64_t *ret,
+    struct diag *diag);
 
 /* Blobs */
 
 /* Verifies an uploaded blob. Returns ERR_NOTFOUND for a missing chunk and
  * ERR_INVAL for a wrong size or digest. */
-MUST_CHECK enum err blob_check(struct apply *a, struct str sha256,
-    uint64_t size);
+MUST_CHECK enum err blob_check(struct apply *a, struct str sha256, uint64_t size);
 /* Adds a reference to a verified blob. */
 MUST_CHECK enum err blob_ref(struct apply *a, struct str sha256, uint64_t size);
 
@@ -407,8 +388,7 @@ MUST_CHECK enum err blob_ref(struct apply *a, struct str sha256, uint64_t size);
 MUST_CHECK enum err blob_unref(struct apply *a, struct str sha256);
 
 /* Stores a chunk from a backup without referencing it. Chunks must arrive in order. */
-MUST_CHECK enum err blob_restore(struct apply *a, struct str key,
-    struct str data);
+MUST_CHECK enum err blob_restore(struct apply *a, struct str key, struct str data);
 /* Deletes the unreferenced blobs that were last written before `time`, and the oldest one
  * if there are too many. */
 MUST_CHECK enum err uploads_gc(struct apply *a, int64_t time);
@@ -440,8 +420,7 @@ MUST_CHECK enum err backup_parse_and_verify(struct arena *arena, struct str file
 /* Parses the next row and advances `rows`. Returns false if no complete row remains. */
 bool backup_next(struct str *rows, struct backup_row *ret);
 /* Restores a target or circuit from its backup row, at the entry's revision. */
-MUST_CHECK enum err object_restore(struct apply *a, enum row_object kind,
-    struct value backup_row);
+MUST_CHECK enum err object_restore(struct apply *a, enum row_object kind, struct value backup_row);
 
 /* Deduplication and audit log */
 
@@ -455,8 +434,7 @@ MUST_CHECK enum err dedup_put(struct apply *a, const struct state_command *c,
     const struct state_result *result);
 
 /* Appends an audit entry for the command, whose encoding is `bytes`. */
-MUST_CHECK enum err audit_put(struct apply *a, const struct state_command *c,
-    struct str bytes);
+MUST_CHECK enum err audit_put(struct apply *a, const struct state_command *c, struct str bytes);
 
 /* Computes the hash of an audit record, without its field `hash`. */
 void audit_hash(struct value record, unsigned char ret[SHA256_SIZE]);

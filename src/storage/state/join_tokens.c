@@ -37,13 +37,13 @@ reserve_token(struct apply *a)
 	if (e != ERR_LIMIT)
 		return e;
 	e = rows_delete(a, STORE_TOKEN, NULL, is_expired, a, &n);
-	return e != OK || n != 0 ? e : err_set(a->diag, ERR_LIMIT,
-	    "limit of %d unexpired tokens reached", STATE_TOKENS_MAX);
+	return e != OK || n != 0 ?
+	    e :
+	    err_set(a->diag, ERR_LIMIT, "limit of %d unexpired tokens reached", STATE_TOKENS_MAX);
 }
 
 enum err
-apply_create_join_token(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_create_join_token(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_create_join_token args;
 	struct store_key key;
@@ -58,11 +58,9 @@ apply_create_join_token(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	row = ROW_WRITE(a->arena, token, .agent = value_string(args.agent),
-	    .region = value_string(args.region),
-	    .proof = value_string(args.proof),
-	    .until = value_int(a->time + (int64_t)args.for_ns),
-	    .user = value_string(a->principal), .time = value_int(a->time),
-	    .note = wire_text(args.note),
+	    .region = value_string(args.region), .proof = value_string(args.proof),
+	    .until = value_int(a->time + (int64_t)args.for_ns), .user = value_string(a->principal),
+	    .time = value_int(a->time), .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_TOKEN, &key, row, a->diag);
 	if (e == OK) {
@@ -73,8 +71,7 @@ apply_create_join_token(struct apply *a, const struct state_command *c,
 }
 
 enum err
-apply_use_join_token(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_use_join_token(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_use_join_token args;
 	struct row_token token;
@@ -95,8 +92,7 @@ apply_use_join_token(struct apply *a, const struct state_command *c,
 	if (token.until <= a->time || token.time > a->time)
 		return err_set(a->diag, ERR_DENIED, "the token has expired");
 	if (token.used.len != 0 && !str_eq(token.used, args.used))
-		return err_set(a->diag, ERR_DENIED, "the token was already "
-		    "used by another key");
+		return err_set(a->diag, ERR_DENIED, "the token was already used by another key");
 	*ret = row;
 	if (token.used.len != 0)
 		return OK;

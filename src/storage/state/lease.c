@@ -26,8 +26,7 @@ struct leased_target { /* the target that a command operates on */
 
 /* Loads a target. Returns ERR_CONFLICT unless its lease has `token`. */
 static enum err
-leased_get(struct apply *a, struct str key, uint64_t token,
-    struct leased_target *ret)
+leased_get(struct apply *a, struct str key, uint64_t token, struct leased_target *ret)
 {
 	struct leased_target l = { .text = key };
 	enum err e = state_object_key(l.text, ROW_TARGET, &l.parts, a->diag);
@@ -37,23 +36,21 @@ leased_get(struct apply *a, struct str key, uint64_t token,
 	l.key = key_from_object(&l.parts);
 	e = row_get(a->txn, STORE_TARGET, &l.key, a->arena, &l.row, a->diag);
 	if (e == ERR_NOTFOUND)
-		return err_set(a->diag, ERR_NOTFOUND,
-		    "there is no target " STR_FMT, STR_ARG(l.text));
+		return err_set(a->diag, ERR_NOTFOUND, "there is no target " STR_FMT,
+		    STR_ARG(l.text));
 	if (e != OK)
 		return e;
 	row_target_read(l.row, &l.target);
 	if (l.target.lease.token != token)
 		return err_set(a->diag, ERR_CONFLICT,
-		    "the lease of " STR_FMT " has token %llu, not %llu",
-		    STR_ARG(l.text), (unsigned long long)l.target.lease.token,
-		    (unsigned long long)token);
+		    "the lease of " STR_FMT " has token %llu, not %llu", STR_ARG(l.text),
+		    (unsigned long long)l.target.lease.token, (unsigned long long)token);
 	*ret = l;
 	return OK;
 }
 
 static enum err
-leased_put(struct apply *a, const struct leased_target *l, struct value row,
-    struct value *ret)
+leased_put(struct apply *a, const struct leased_target *l, struct value row, struct value *ret)
 {
 	enum err e = row_put(a->txn, STORE_TARGET, &l->key, row, a->diag);
 
@@ -66,8 +63,7 @@ leased_put(struct apply *a, const struct leased_target *l, struct value row,
 }
 
 enum err
-apply_grant_lease(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_grant_lease(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_grant_lease args;
 	struct value row = VALUE_UNDEF, revision, lease;
@@ -89,45 +85,41 @@ apply_grant_lease(struct apply *a, const struct state_command *c,
 		return e;
 	row_agent_read(row, &agent);
 	if (!state_lease_eligible(&agent, l.text, &l.target.spec.actuator,
-	    l.target.namespace_assigned))
+		l.target.namespace_assigned))
 		return err_set(a->diag, ERR_REFUSED,
-		    "the agent's region, "
-		    "labels or hook do not match the actuator of " STR_FMT
+		    "the agent's region, labels or hook do not match the actuator of " STR_FMT
 		    " asks for",
 		    STR_ARG(l.text));
 	/* The previous holder may have started the pending action. */
-	unknown = l.target.lease.known &&
-	    l.target.last_actuation.revision != l.target.revision;
+	unknown = l.target.lease.known && l.target.last_actuation.revision != l.target.revision;
 	revision = wire_u64(a->arena, a->revision);
-	lease = ROW_WRITE(a->arena, lease,
-	    .agent = value_string(args.agent), .token = revision,
-	    .since = value_int(a->time),
-	    .hold_ms = wire_u64(a->arena, args.hold_ms));
-	return leased_put(a, &l, ROW_REWRITE(a->arena, l.row, target,
-	    .lease = lease,
-	    .revision = unknown ? revision : VALUE_UNDEF), ret);
+	lease = ROW_WRITE(a->arena, lease, .agent = value_string(args.agent), .token = revision,
+	    .since = value_int(a->time), .hold_ms = wire_u64(a->arena, args.hold_ms));
+	return leased_put(a, &l,
+	    ROW_REWRITE(a->arena, l.row, target, .lease = lease,
+		.revision = unknown ? revision : VALUE_UNDEF),
+	    ret);
 }
 
 /* Reissues, under a new revision, a previous holder's action that was undone. */
 static enum err
-reissue_lost_action(struct apply *a, const struct leased_target *l,
-    uint64_t revision, struct value *ret)
+reissue_lost_action(struct apply *a, const struct leased_target *l, uint64_t revision,
+    struct value *ret)
 {
 	const struct row_target *target = &l->target;
 
-	if (revision != target->revision ||
-	    revision != target->last_actuation.revision ||
+	if (revision != target->revision || revision != target->last_actuation.revision ||
 	    target->last_actuation.token == target->lease.token)
-		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT
-		    " is not the last action of a previous holder",
+		return err_set(a->diag, ERR_REFUSED,
+		    "revision %llu of " STR_FMT " is not the last action of a previous holder",
 		    (unsigned long long)revision, STR_ARG(l->text));
-	return leased_put(a, l, ROW_REWRITE(a->arena, l->row, target,
-	    .revision = wire_u64(a->arena, a->revision)), ret);
+	return leased_put(a, l,
+	    ROW_REWRITE(a->arena, l->row, target, .revision = wire_u64(a->arena, a->revision)),
+	    ret);
 }
 
 enum err
-apply_record_actuation(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_record_actuation(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_record_actuation args;
 	const struct row_lease *lease;
@@ -140,20 +132,19 @@ apply_record_actuation(struct apply *a, const struct state_command *c,
 		return e;
 	lease = &l.target.lease;
 	if (!lease->known)
-		return err_set(a->diag, ERR_REFUSED,
-		    "no agent holds the lease of " STR_FMT, STR_ARG(l.text));
+		return err_set(a->diag, ERR_REFUSED, "no agent holds the lease of " STR_FMT,
+		    STR_ARG(l.text));
 	if (args.lost)
 		return reissue_lost_action(a, &l, args.revision, ret);
-	if (args.revision <= l.target.last_actuation.revision ||
-	    args.revision > l.target.revision)
-		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT
-		    " is not pending",
+	if (args.revision <= l.target.last_actuation.revision || args.revision > l.target.revision)
+		return err_set(a->diag, ERR_REFUSED, "revision %llu of " STR_FMT " is not pending",
 		    (unsigned long long)args.revision, STR_ARG(l.text));
-	return leased_put(a, &l, ROW_REWRITE(a->arena, l.row, target,
-	    .last_actuation = ROW_WRITE(a->arena, last_actuation,
-		.revision = wire_u64(a->arena, args.revision),
-		.desired = wire_u64(a->arena, args.desired),
-		.agent = value_string(lease->agent),
-		.token = wire_u64(a->arena, lease->token),
-		.time = value_int(a->time))), ret);
+	return leased_put(a, &l,
+	    ROW_REWRITE(a->arena, l.row, target,
+		.last_actuation = ROW_WRITE(a->arena, last_actuation,
+		    .revision = wire_u64(a->arena, args.revision),
+		    .desired = wire_u64(a->arena, args.desired),
+		    .agent = value_string(lease->agent), .token = wire_u64(a->arena, lease->token),
+		    .time = value_int(a->time))),
+	    ret);
 }

@@ -21,8 +21,7 @@ struct object {
 };
 
 static enum err
-object_get(struct apply *a, struct str key, enum row_object kind,
-    struct object *ret)
+object_get(struct apply *a, struct str key, enum row_object kind, struct object *ret)
 {
 	struct object o = { .text = key, .row = VALUE_UNDEF };
 	enum err e;
@@ -31,8 +30,7 @@ object_get(struct apply *a, struct str key, enum row_object kind,
 	if (e != OK)
 		return e;
 	o.key = key_from_object(&o.parts);
-	e = row_get(a->txn, object_table(kind), &o.key, a->arena, &o.row,
-	    a->diag);
+	e = row_get(a->txn, object_table(kind), &o.key, a->arena, &o.row, a->diag);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (kind == ROW_CIRCUIT)
@@ -46,15 +44,13 @@ object_get(struct apply *a, struct str key, enum row_object kind,
 static enum err
 no_object(struct apply *a, const struct object *o, const char *label)
 {
-	return err_set(a->diag, ERR_NOTFOUND, "there is no %s " STR_FMT, label,
-	    STR_ARG(o->text));
+	return err_set(a->diag, ERR_NOTFOUND, "there is no %s " STR_FMT, label, STR_ARG(o->text));
 }
 
 static struct value
 changed_by(struct apply *a)
 {
-	return ROW_WRITE(a->arena, change,
-	    .revision = wire_u64(a->arena, a->revision),
+	return ROW_WRITE(a->arena, change, .revision = wire_u64(a->arena, a->revision),
 	    .time = value_int(a->time), .user = value_string(a->principal));
 }
 
@@ -66,8 +62,7 @@ key_and_revision(struct apply *a, struct str key)
 }
 
 enum err
-quota_check_insert(struct apply *a, enum store_table table, uint64_t max,
-    const char *label)
+quota_check_insert(struct apply *a, enum store_table table, uint64_t max, const char *label)
 {
 	uint64_t n;
 	enum err e = quota_check(a);
@@ -75,8 +70,7 @@ quota_check_insert(struct apply *a, enum store_table table, uint64_t max,
 	if (e == OK)
 		e = store_count(a->txn, table, &n, a->diag);
 	if (e == OK && n >= max)
-		return err_set(a->diag, ERR_LIMIT, "limit reached: there are "
-		    "%llu %s already",
+		return err_set(a->diag, ERR_LIMIT, "limit reached: there are %llu %s already",
 		    (unsigned long long)n, label);
 	return e;
 }
@@ -98,8 +92,7 @@ has_override(struct value row, enum row_object kind)
 /* Writes the object at the entry's revision and publishes it. The stream must
  * exist, so that only the row's size can cause an error. */
 static enum err
-object_put(struct apply *a, struct object *o, enum row_object kind,
-    struct value row)
+object_put(struct apply *a, struct object *o, enum row_object kind, struct value row)
 {
 	enum err e;
 
@@ -110,8 +103,8 @@ object_put(struct apply *a, struct object *o, enum row_object kind,
 	if (e == OK)
 		e = override_index_update(a, &o->key, has_override(row, kind));
 	if (e == OK)
-		feed_record_change(a, o->parts.region,
-		    row_enum_name(ROW_ENUM_object, kind), o->text);
+		feed_record_change(a, o->parts.region, row_enum_name(ROW_ENUM_object, kind),
+		    o->text);
 	return e;
 }
 
@@ -123,7 +116,7 @@ object_get_owned(struct apply *a, const struct state_command *c, enum row_object
 {
 	struct args_put_target args; /* The other commands have a subset of these. */
 	const struct row_manager *owner = kind == ROW_TARGET ? &ret->target.managed_by :
-	    &ret->circuit.managed_by;
+							       &ret->circuit.managed_by;
 	struct row_manager caller;
 	enum err e;
 
@@ -133,13 +126,15 @@ object_get_owned(struct apply *a, const struct state_command *c, enum row_object
 	if (e != OK || !value_defined(ret->row) || (args.force && !caller.known))
 		return e;
 	if (owner->known && !str_eq(owner->agent, caller.agent))
-		return err_set(a->diag, ERR_REFUSED, STR_FMT " is managed by " STR_FMT
-		    " through agent " STR_FMT ": change that resource, or use put or delete "
-		    "with --force if it is no longer synced", STR_ARG(args.key),
-		    STR_ARG(owner->resource), STR_ARG(owner->agent));
+		return err_set(a->diag, ERR_REFUSED,
+		    STR_FMT
+		    " is managed by " STR_FMT " through agent " STR_FMT
+		    ": change that resource, or use put or delete with --force if it is no longer "
+		    "synced",
+		    STR_ARG(args.key), STR_ARG(owner->resource), STR_ARG(owner->agent));
 	if (caller.known && !owner->known && !value_defined(args.spec))
-		return err_set(a->diag, ERR_REFUSED, STR_FMT " is not managed by a custom "
-		    "resource", STR_ARG(args.key));
+		return err_set(a->diag, ERR_REFUSED, STR_FMT " is not managed by a custom resource",
+		    STR_ARG(args.key));
 	return OK;
 }
 
@@ -168,8 +163,7 @@ object_delete(struct apply *a, const struct state_command *c, enum row_object ki
 		e = store_delete(a->txn, STORE_FORECAST, &o.key, a->diag);
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
-	feed_record_change(a, o.parts.region, row_enum_name(ROW_ENUM_object, kind),
-	    o.text);
+	feed_record_change(a, o.parts.region, row_enum_name(ROW_ENUM_object, kind), o.text);
 	*ret = key_and_revision(a, o.text);
 	return OK;
 }
@@ -229,10 +223,9 @@ new_override(struct apply *a, uint64_t ns, struct str note)
 	/* An override is never refused, so it must stay small. The audit log has the note. */
 	if (quota_is_critical(a))
 		note = STR("");
-	return ROW_WRITE(a->arena, override,
-	    .user = value_string(a->principal), .time = value_int(a->time),
-	    .until = ns == 0 ? VALUE_UNDEF :
-		value_int(a->time + (int64_t)ns),
+	return ROW_WRITE(a->arena, override, .user = value_string(a->principal),
+	    .time = value_int(a->time),
+	    .until = ns == 0 ? VALUE_UNDEF : value_int(a->time + (int64_t)ns),
 	    .note = wire_text(note));
 }
 
@@ -273,14 +266,12 @@ clamp(uint64_t n, const struct row_target_spec *spec)
 /* Returns true if the new spec selects a different actuator. A change of labels
  * does not count: the lease stays until the leader moves it safely. */
 static bool
-actuator_changed(const struct row_target *target,
-    const struct row_target_spec *spec)
+actuator_changed(const struct row_target *target, const struct row_target_spec *spec)
 {
 	const struct row_actuator *previous = &target->spec.actuator;
 	const struct row_actuator *next = &spec->actuator;
 
-	if (!target->known ||
-	    (value_defined(previous->labels) && value_defined(next->labels)))
+	if (!target->known || (value_defined(previous->labels) && value_defined(next->labels)))
 		return false;
 	return previous->known != next->known ||
 	    (next->known && !value_eq(previous->raw, next->raw));
@@ -313,8 +304,9 @@ check_plugin_metrics(const struct row_target *target, const struct row_target_sp
 		approved = scaling_spec_entry(&target->spec, entry.name);
 		if (metric_traits[entry.from].reader == METRIC_READER_ACTUATOR &&
 		    (approved.from != entry.from || !value_eq(approved.source, entry.source)))
-			return err_set(diag, ERR_REFUSED, "metrics[%u]: an author of the whole "
-			    "region chose the actuator, so ask one to add or change this source",
+			return err_set(diag, ERR_REFUSED,
+			    "metrics[%u]: an author of the whole region chose the actuator, so ask "
+			    "one to add or change this source",
 			    (unsigned)i);
 	}
 	return OK;
@@ -324,8 +316,7 @@ check_plugin_metrics(const struct row_target *target, const struct row_target_sp
 static uint64_t
 initial_replicas(const struct row_target_spec *spec)
 {
-	return clamp(spec->replicas != UINT64_MAX ? spec->replicas :
-						    MAX(spec->min, UINT64_C(1)),
+	return clamp(spec->replicas != UINT64_MAX ? spec->replicas : MAX(spec->min, UINT64_C(1)),
 	    spec);
 }
 
@@ -335,13 +326,11 @@ state_is_decided(const struct row_target *target)
 {
 	return target->override.known ||
 	    (target->decided.known &&
-		(target->version != 0 ||
-		    target->desired != initial_replicas(&target->spec)));
+		(target->version != 0 || target->desired != initial_replicas(&target->spec)));
 }
 
 static uint64_t
-desired_for_spec(const struct row_target *target,
-    const struct row_target_spec *spec)
+desired_for_spec(const struct row_target *target, const struct row_target_spec *spec)
 {
 	bool is_initial = !target->known ||
 	    (spec->replicas != UINT64_MAX && !state_is_decided(target));
@@ -349,8 +338,9 @@ desired_for_spec(const struct row_target *target,
 
 	if (held != UINT64_MAX)
 		return held;
-	if (target->known && (scaling_spec_is_suspended(spec) ||
-	    (target->override.unbounded && !scaling_spec_is_paused(&target->spec))))
+	if (target->known &&
+	    (scaling_spec_is_suspended(spec) ||
+		(target->override.unbounded && !scaling_spec_is_paused(&target->spec))))
 		return target->desired;
 	return is_initial ? initial_replicas(spec) : clamp(target->desired, spec);
 }
@@ -376,13 +366,12 @@ override_for_spec(struct apply *a, const struct row_target *target,
 static enum err
 paused_by_spec(struct apply *a, const struct object *o)
 {
-	return err_set(a->diag, ERR_REFUSED, STR_FMT " is paused in its spec: change or "
-	    "remove paused there", STR_ARG(o->text));
+	return err_set(a->diag, ERR_REFUSED,
+	    STR_FMT " is paused in its spec: change or remove paused there", STR_ARG(o->text));
 }
 
 enum err
-apply_put_target(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_put_target(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_put_target args;
 	struct row_target_spec spec;
@@ -397,8 +386,7 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	if (e == OK && args.yield_name.tag == VALUE_TRUE)
 		e = check_plugin_metrics(&o.target, &spec, a->diag);
 	if (e == OK && !value_defined(o.row))
-		e = quota_check_insert(a, STORE_TARGET, STATE_TARGETS_MAX,
-		    "targets");
+		e = quota_check_insert(a, STORE_TARGET, STATE_TARGETS_MAX, "targets");
 	if (e == OK && !value_defined(o.row) && args.yield_name.tag == VALUE_TRUE)
 		e = short_name_is_taken(a, ROW_TARGET, &o.parts, &o.qualified);
 	if (e == OK)
@@ -410,35 +398,33 @@ apply_put_target(struct apply *a, const struct state_command *c,
 	reassigned = actuator_changed(&o.target, &spec);
 	desired = wire_u64(a->arena, desired_for_spec(&o.target, &spec));
 	o.row = with_replaced_spec(a, o.row, args.spec);
-	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
-	    .managed_by = manager_or_none(args.managed_by),
-	    .spec = args.spec, .desired = desired,
-	    .namespace_assigned = assigned_by(&o.target, &spec, args.yield_name.tag == VALUE_TRUE),
-	    .override = override_for_spec(a, &o.target, &spec, desired),
-	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
-	    .last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
-	    .fence = reassigned ? wire_u64(a->arena, a->revision) :
-		VALUE_UNDEF,
-	    .changed = changed_by(a)));
+	e = object_put(a, &o, ROW_TARGET,
+	    ROW_REWRITE(a->arena, o.row, target, .managed_by = manager_or_none(args.managed_by),
+		.spec = args.spec, .desired = desired,
+		.namespace_assigned = assigned_by(&o.target, &spec,
+		    args.yield_name.tag == VALUE_TRUE),
+		.override = override_for_spec(a, &o.target, &spec, desired),
+		.lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
+		.last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
+		.fence = reassigned ? wire_u64(a->arena, a->revision) : VALUE_UNDEF,
+		.changed = changed_by(a)));
 	/* Return the initial count, so that the caller can compare it with the
 	 * running replicas. */
 	if (e == OK)
-		*ret = ROW_REWRITE(a->arena, key_and_revision(a, o.text),
-		    result, .desired = desired);
+		*ret = ROW_REWRITE(a->arena, key_and_revision(a, o.text), result,
+		    .desired = desired);
 	return e;
 }
 
 enum err
-apply_delete_target(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_delete_target(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	return object_delete(a, c, ROW_TARGET, ret);
 }
 
 /* The override takes effect immediately rather than at the next tick. */
 enum err
-apply_override_target(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_override_target(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_override_target args;
 	const struct row_target_spec *spec;
@@ -463,24 +449,23 @@ apply_override_target(struct apply *a, const struct state_command *c,
 	replicas = set ? args.replicas : o.target.desired;
 	unbounded = replicas == 0 && (set || o.target.override.unbounded);
 	if (!unbounded && replicas != clamp(replicas, spec))
-		return err_set(a->diag, ERR_REFUSED, "%llu is outside of the "
-		    "target's bounds, %llu to %llu", (unsigned long long)replicas,
-		    (unsigned long long)clamp(0, spec),
+		return err_set(a->diag, ERR_REFUSED,
+		    "%llu is outside of the target's bounds, %llu to %llu",
+		    (unsigned long long)replicas, (unsigned long long)clamp(0, spec),
 		    (unsigned long long)clamp(UINT32_MAX, spec));
-	hold = ROW_REWRITE(a->arena, new_override(a, args.for_ns, args.note),
-	    override, .replicas = wire_u64(a->arena, replicas),
+	hold = ROW_REWRITE(a->arena, new_override(a, args.for_ns, args.note), override,
+	    .replicas = wire_u64(a->arena, replicas),
 	    .unbounded = unbounded ? value_bool(true) : VALUE_UNDEF,
 	    .kind = row_enum_value(ROW_ENUM_override_kind,
 		set ? ROW_OVERRIDE_SET : ROW_OVERRIDE_PAUSE));
-	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
-	    .override = hold, .desired = wire_u64(a->arena, replicas),
-	    .changed = changed_by(a)));
+	e = object_put(a, &o, ROW_TARGET,
+	    ROW_REWRITE(a->arena, o.row, target, .override = hold,
+		.desired = wire_u64(a->arena, replicas), .changed = changed_by(a)));
 	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
 enum err
-apply_release_target(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_release_target(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_release_target args;
 	struct object o;
@@ -497,11 +482,12 @@ apply_release_target(struct apply *a, const struct state_command *c,
 	if (scaling_spec_is_paused(&o.target.spec))
 		return paused_by_spec(a, &o);
 	if (!o.target.override.known)
-		return override_refuse(a, o.text, arena_printf(a->arena,
-		    STR_FMT " is neither paused nor set", STR_ARG(o.text)));
-	e = object_put(a, &o, ROW_TARGET, ROW_REWRITE(a->arena, o.row, target,
-	    .desired = wire_u64(a->arena, clamp(o.target.desired, &o.target.spec)),
-	    .override = VALUE_NIL, .changed = changed_by(a)));
+		return override_refuse(a, o.text,
+		    arena_printf(a->arena, STR_FMT " is neither paused nor set", STR_ARG(o.text)));
+	e = object_put(a, &o, ROW_TARGET,
+	    ROW_REWRITE(a->arena, o.row, target,
+		.desired = wire_u64(a->arena, clamp(o.target.desired, &o.target.spec)),
+		.override = VALUE_NIL, .changed = changed_by(a)));
 	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
@@ -510,16 +496,13 @@ apply_release_target(struct apply *a, const struct state_command *c,
 static struct value
 new_circuit(struct apply *a, uint64_t generation)
 {
-	return ROW_WRITE(a->arena, circuit,
-	    .state = value_string(STR("closed")),
-	    .mode = value_string(STR("auto")), .since = value_int(a->time),
-	    .opens = value_int(0), .open_until = value_int(0),
-	    .generation = wire_u64(a->arena, generation));
+	return ROW_WRITE(a->arena, circuit, .state = value_string(STR("closed")),
+	    .mode = value_string(STR("auto")), .since = value_int(a->time), .opens = value_int(0),
+	    .open_until = value_int(0), .generation = wire_u64(a->arena, generation));
 }
 
 enum err
-apply_put_circuit(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_put_circuit(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_put_circuit args;
 	struct row_circuit_spec spec;
@@ -530,8 +513,7 @@ apply_put_circuit(struct apply *a, const struct state_command *c,
 	row_circuit_spec_read(args.spec, &spec);
 	e = object_get_owned(a, c, ROW_CIRCUIT, &o);
 	if (e == OK && !value_defined(o.row))
-		e = quota_check_insert(a, STORE_CIRCUIT, STATE_CIRCUITS_MAX,
-		    "circuits");
+		e = quota_check_insert(a, STORE_CIRCUIT, STATE_CIRCUITS_MAX, "circuits");
 	if (e == OK && !value_defined(o.row) && args.yield_name.tag == VALUE_TRUE)
 		e = short_name_is_taken(a, ROW_CIRCUIT, &o.parts, &o.qualified);
 	if (e == OK)
@@ -539,27 +521,24 @@ apply_put_circuit(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	o.row = value_defined(o.row) ? with_replaced_spec(a, o.row, args.spec) : new_circuit(a, 0);
-	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
-	    .managed_by = manager_or_none(args.managed_by),
-	    .spec = args.spec,
-	    .instances = spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
-	    .zones = spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
-	    .changed = changed_by(a)));
+	e = object_put(a, &o, ROW_CIRCUIT,
+	    ROW_REWRITE(a->arena, o.row, circuit, .managed_by = manager_or_none(args.managed_by),
+		.spec = args.spec, .instances = spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
+		.zones = spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
+		.changed = changed_by(a)));
 	if (e == OK)
 		*ret = key_and_revision(a, o.text);
 	return e;
 }
 
 enum err
-apply_delete_circuit(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_delete_circuit(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	return object_delete(a, c, ROW_CIRCUIT, ret);
 }
 
 enum err
-apply_override_circuit(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_override_circuit(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_override_circuit args;
 	struct value hold;
@@ -577,16 +556,15 @@ apply_override_circuit(struct apply *a, const struct state_command *c,
 		return no_object(a, &o, "circuit");
 	mode = str_eq_c(args.state, "open") ? ROW_FORCED_OPEN : ROW_FORCED_CLOSED;
 	hold = new_override(a, args.for_ns, args.note);
-	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
-	    .mode = value_string_c(row_enum_name(ROW_ENUM_mode, mode)),
-	    .override = hold,
-	    .changed = changed_by(a)));
+	e = object_put(a, &o, ROW_CIRCUIT,
+	    ROW_REWRITE(a->arena, o.row, circuit,
+		.mode = value_string_c(row_enum_name(ROW_ENUM_mode, mode)), .override = hold,
+		.changed = changed_by(a)));
 	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
 enum err
-apply_release_circuit(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_release_circuit(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_release_circuit args;
 	struct object o;
@@ -602,16 +580,17 @@ apply_release_circuit(struct apply *a, const struct state_command *c,
 	if (!value_defined(o.row))
 		return no_object(a, &o, "circuit");
 	if (o.circuit.mode == ROW_AUTO)
-		return override_refuse(a, o.text, arena_printf(a->arena,
-		    STR_FMT " is not forced", STR_ARG(o.text)));
+		return override_refuse(a, o.text,
+		    arena_printf(a->arena, STR_FMT " is not forced", STR_ARG(o.text)));
 	/* Calls succeeded while the circuit was forced closed. Keep it closed
 	 * until the breaker has evaluated them, rather than returning to an
 	 * outdated open state. */
 	closed = o.circuit.mode == ROW_FORCED_CLOSED;
-	e = object_put(a, &o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o.row, circuit,
-	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
-	    .mode = value_string(STR("auto")), .override = VALUE_NIL,
-	    .changed = changed_by(a)));
+	e = object_put(a, &o, ROW_CIRCUIT,
+	    ROW_REWRITE(a->arena, o.row, circuit,
+		.state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
+		.mode = value_string(STR("auto")), .override = VALUE_NIL,
+		.changed = changed_by(a)));
 	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
@@ -650,19 +629,21 @@ target_restore(struct apply *a, struct object *o, struct value previous)
 			VALUE_UNDEF,
 		    .fence = revision);
 	}
-	return object_put(a, o, ROW_TARGET, ROW_REWRITE(a->arena, o->row, target,
-	    .managed_by = manager_or_none(saved.managed_by.raw),
-	    .spec = saved.spec.raw, .qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
-	    .namespace_assigned = saved.namespace_assigned ? value_bool(true) : VALUE_NIL,
-	    .desired = desired,
-	    .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
-	    .last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
-	    .fence = reassigned ? revision : VALUE_UNDEF,
-	    .override = !overridden ? VALUE_NIL :
-		ROW_REWRITE(a->arena, saved.override.raw, override, .replicas = desired),
-	    /* A new leader derives from this time how long the former actuator may act. */
-	    .changed = !reassigned || !saved.changed.known ? saved.changed.raw :
-		ROW_REWRITE(a->arena, saved.changed.raw, change, .time = value_int(a->time))));
+	return object_put(a, o, ROW_TARGET,
+	    ROW_REWRITE(a->arena, o->row, target,
+		.managed_by = manager_or_none(saved.managed_by.raw), .spec = saved.spec.raw,
+		.qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
+		.namespace_assigned = saved.namespace_assigned ? value_bool(true) : VALUE_NIL,
+		.desired = desired, .lease = reassigned ? VALUE_NIL : VALUE_UNDEF,
+		.last_actuation = reassigned ? VALUE_NIL : VALUE_UNDEF,
+		.fence = reassigned ? revision : VALUE_UNDEF,
+		.override = !overridden ?
+		    VALUE_NIL :
+		    ROW_REWRITE(a->arena, saved.override.raw, override, .replicas = desired),
+		/* A new leader derives from this time how long the former actuator may act. */
+		.changed = !reassigned || !saved.changed.known ?
+		    saved.changed.raw :
+		    ROW_REWRITE(a->arena, saved.changed.raw, change, .time = value_int(a->time))));
 }
 
 static enum err
@@ -676,15 +657,16 @@ circuit_restore(struct apply *a, struct object *o, struct value previous)
 	 * generation keeps generations increasing. */
 	if (!value_defined(o->row))
 		o->row = new_circuit(a, a->revision);
-	return object_put(a, o, ROW_CIRCUIT, ROW_REWRITE(a->arena, o->row, circuit,
-	    .managed_by = manager_or_none(saved.managed_by.raw),
-	    .spec = saved.spec.raw, .qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
-	    .instances = saved.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
-	    .zones = saved.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
-	    .state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
-	    .mode = row_enum_value(ROW_ENUM_mode, (int)saved.mode),
-	    .override = saved.override.known ? saved.override.raw : VALUE_NIL,
-	    .changed = saved.changed.raw));
+	return object_put(a, o, ROW_CIRCUIT,
+	    ROW_REWRITE(a->arena, o->row, circuit,
+		.managed_by = manager_or_none(saved.managed_by.raw), .spec = saved.spec.raw,
+		.qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
+		.instances = saved.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
+		.zones = saved.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
+		.state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
+		.mode = row_enum_value(ROW_ENUM_mode, (int)saved.mode),
+		.override = saved.override.known ? saved.override.raw : VALUE_NIL,
+		.changed = saved.changed.raw));
 }
 
 enum err
@@ -699,7 +681,7 @@ object_restore(struct apply *a, enum row_object kind, struct value previous)
 	if (e != OK)
 		return e;
 	return kind == ROW_TARGET ? target_restore(a, &o, previous) :
-	    circuit_restore(a, &o, previous);
+				    circuit_restore(a, &o, previous);
 }
 
 /* Agents */
@@ -707,8 +689,7 @@ object_restore(struct apply *a, enum row_object kind, struct value previous)
 /* An unchanged registration updates only `last`. No stream is created, because
  * only operators create regions. */
 enum err
-apply_register_agent(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_register_agent(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_register_agent args;
 	struct value previous = VALUE_UNDEF, revision, row;
@@ -729,8 +710,7 @@ apply_register_agent(struct apply *a, const struct state_command *c,
 	revision = old.known ? wire_u64(a->arena, old.revision) : VALUE_UNDEF;
 	row = ROW_REWRITE(a->arena, c->args, agent,
 	    .first = value_int(old.known ? old.first : a->time),
-	    .last = old.known ? value_int(old.last) : VALUE_UNDEF,
-	    .revision = revision);
+	    .last = old.known ? value_int(old.last) : VALUE_UNDEF, .revision = revision);
 	same = old.known && value_eq(row, previous);
 	row = ROW_REWRITE(a->arena, row, agent, .last = value_int(a->time),
 	    .revision = same ? revision : wire_u64(a->arena, a->revision));

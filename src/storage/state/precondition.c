@@ -14,12 +14,10 @@ struct subject {
 };
 
 static struct subject
-pair_subject(struct apply *a, enum store_table table, struct str first,
-    struct str second)
+pair_subject(struct apply *a, enum store_table table, struct str first, struct str second)
 {
 	return (struct subject){ table, key_from_pair(first, second),
-		arena_printf(a->arena, STR_FMT "/" STR_FMT, STR_ARG(first),
-		STR_ARG(second)) };
+		arena_printf(a->arena, STR_FMT "/" STR_FMT, STR_ARG(first), STR_ARG(second)) };
 }
 
 static struct subject
@@ -46,8 +44,7 @@ object_subject(struct apply *a, enum row_object kind, struct str text)
 }
 
 static struct subject
-command_subject(struct apply *a, const struct state_command *c,
-    const struct args_common *common)
+command_subject(struct apply *a, const struct state_command *c, const struct args_common *common)
 {
 	switch (c->kind) {
 	case STATE_PUT_TARGET:
@@ -66,8 +63,7 @@ command_subject(struct apply *a, const struct state_command *c,
 	case STATE_ROLLBACK_DATA:
 	case STATE_APPROVE_DATA:
 	case STATE_REJECT_DATA:
-		return pair_subject(a, STORE_DATA, common->region,
-		    common->path);
+		return pair_subject(a, STORE_DATA, common->region, common->path);
 	case STATE_GRANT_ROLE:
 	case STATE_REVOKE_ROLE:
 		return grant_subject(a, common);
@@ -76,21 +72,17 @@ command_subject(struct apply *a, const struct state_command *c,
 		return pair_subject(a, STORE_KEY, common->region, common->name);
 	case STATE_DELETE_AGENT:
 		return (struct subject){ STORE_AGENT, key_from_text(common->agent),
-			arena_printf(a->arena, "agent " STR_FMT,
-			STR_ARG(common->agent)) };
+			arena_printf(a->arena, "agent " STR_FMT, STR_ARG(common->agent)) };
 	case STATE_SET_BUNDLE_SOURCE:
 	case STATE_DELETE_BUNDLE_SOURCE:
-		return (struct subject){ STORE_SOURCE,
-			key_from_text(common->region),
-			arena_printf(a->arena,
-			    "the bundle source of region " STR_FMT,
+		return (struct subject){ STORE_SOURCE, key_from_text(common->region),
+			arena_printf(a->arena, "the bundle source of region " STR_FMT,
 			    STR_ARG(common->region)) };
 	default: /* bundles, and regions */
-		return (struct subject){ STORE_ACTIVE,
-			key_from_text(common->region), arena_printf(a->arena,
-			"%s " STR_FMT, c->kind == STATE_DELETE_REGION ?
-			"region" : "the bundle of region",
-			STR_ARG(common->region)) };
+		return (struct subject){ STORE_ACTIVE, key_from_text(common->region),
+			arena_printf(a->arena, "%s " STR_FMT,
+			    c->kind == STATE_DELETE_REGION ? "region" : "the bundle of region",
+			    STR_ARG(common->region)) };
 	}
 }
 
@@ -112,21 +104,19 @@ revision_check(struct apply *a, const struct state_command *c)
 	} else if (c->kind == STATE_DELETE_AGENT) {
 		struct agent_row found;
 
-		e = agent_row_find(a->txn, STORE_AGENT, common.region, common.agent,
-		    a->arena, &found, a->diag);
+		e = agent_row_find(a->txn, STORE_AGENT, common.region, common.agent, a->arena,
+		    &found, a->diag);
 		row_object_ref_read(found.row, &row);
 	} else {
-		e = row_get(a->txn, subject.table, &subject.key, a->arena,
-		    &value, a->diag);
+		e = row_get(a->txn, subject.table, &subject.key, a->arena, &value, a->diag);
 		row_object_ref_read(value, &row);
 	}
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (row.revision == common.if_revision)
 		return OK;
-	return err_set(a->diag, ERR_CONFLICT, "%s is at revision %llu, not "
-	    "%llu", subject.name, (unsigned long long)row.revision,
-	    (unsigned long long)common.if_revision);
+	return err_set(a->diag, ERR_CONFLICT, "%s is at revision %llu, not %llu", subject.name,
+	    (unsigned long long)row.revision, (unsigned long long)common.if_revision);
 }
 
 uint64_t
@@ -139,8 +129,8 @@ state_command_subject(const struct state_command *command)
 	if (common.key.len != 0)
 		return hash_bytes(common.key.p, common.key.len);
 	for (size_t i = 0; i < 5; i++) {
-		struct str part = (struct str[]){ common.region, common.path,
-			common.name, common.principal, common.agent }[i];
+		struct str part = (struct str[]){ common.region, common.path, common.name,
+			common.principal, common.agent }[i];
 
 		if (part.len != 0)
 			subject = subject * 31 + hash_bytes(part.p, part.len) + i;

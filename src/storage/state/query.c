@@ -30,8 +30,7 @@ static const struct {
 
 /* Parses the text form of a row's key. */
 static enum err
-table_key(enum state_table table, struct str text, struct store_key *ret,
-    struct diag *diag)
+table_key(enum state_table table, struct str text, struct store_key *ret, struct diag *diag)
 {
 	struct state_key parts;
 	ptrdiff_t slash;
@@ -42,8 +41,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 	case STATE_TABLE_TARGET:
 	case STATE_TABLE_CIRCUIT:
 	case STATE_TABLE_FORECAST:
-		e = state_object_key(text, table == STATE_TABLE_CIRCUIT, &parts,
-		    diag);
+		e = state_object_key(text, table == STATE_TABLE_CIRCUIT, &parts, diag);
 		if (e == OK)
 			*ret = key_from_object(&parts);
 		return e;
@@ -73,8 +71,7 @@ table_key(enum state_table table, struct str text, struct store_key *ret,
 	case STATE_TABLE_VERSION:
 		slash = str_find(text, STR("/"), 0);
 		if (slash < 0 ||
-		    !str_to_u64(str_from(text.p + slash + 1,
-				    text.len - (size_t)slash - 1),
+		    !str_to_u64(str_from(text.p + slash + 1, text.len - (size_t)slash - 1),
 			&number))
 			return err_set(diag, ERR_INVAL,
 			    "a bundle version must have the form REGION/NUMBER");
@@ -116,8 +113,8 @@ add_stop(struct state_view *view, enum state_table table, struct arena *arena, s
 }
 
 enum err
-state_get(struct state_view *view, enum state_table table, struct str text,
-    struct arena *arena, struct value *ret, struct diag *diag)
+state_get(struct state_view *view, enum state_table table, struct str text, struct arena *arena,
+    struct value *ret, struct diag *diag)
 {
 	struct store_key key;
 	enum err e = table_key(table, text, &key, diag);
@@ -130,12 +127,10 @@ state_get(struct state_view *view, enum state_table table, struct str text,
 		if (e == OK)
 			*ret = found.row;
 	} else if (e == OK) {
-		e = row_get(view->txn, tables[table].table, &key, arena, ret,
-		    diag);
+		e = row_get(view->txn, tables[table].table, &key, arena, ret, diag);
 	}
 	if (e == ERR_NOTFOUND || e == ERR_LIMIT)
-		return err_set(diag, ERR_NOTFOUND, "there is no %s %.*s",
-		    tables[table].label,
+		return err_set(diag, ERR_NOTFOUND, "there is no %s %.*s", tables[table].label,
 		    (int)MIN(text.len, (size_t)STATE_KEY_TEXT_MAX), text.p);
 	return e == OK ? add_stop(view, table, arena, ret, diag) : e;
 }
@@ -145,8 +140,8 @@ state_get(struct state_view *view, enum state_table table, struct str text,
 /* Decodes a listed row. The override table is an index, so its entries resolve
  * to object rows. */
 static enum err
-list_row(struct state_view *view, enum state_table table, struct str key,
-    struct str bytes, struct arena *arena, struct value *ret, struct diag *diag)
+list_row(struct state_view *view, enum state_table table, struct str key, struct str bytes,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct str rest = key, part = STR("");
 	struct store_key object = { 0 };
@@ -159,17 +154,18 @@ list_row(struct state_view *view, enum state_table table, struct str key,
 	for (int i = 0; i < 3; i++) /* region, namespace, kind */
 		(void)store_key_read_str(&rest, &part);
 	store_key_add_bytes(&object, key.p, key.len);
-	e = row_get(view->txn, str_eq_c(part, "circuit") ? STORE_CIRCUIT :
-	    STORE_TARGET, &object, arena, ret, diag);
-	return e == ERR_NOTFOUND ? err_set(diag, ERR_CORRUPT,
-	    "the override index names a missing object") : e;
+	e = row_get(view->txn, str_eq_c(part, "circuit") ? STORE_CIRCUIT : STORE_TARGET, &object,
+	    arena, ret, diag);
+	return e == ERR_NOTFOUND ?
+	    err_set(diag, ERR_CORRUPT, "the override index names a missing object") :
+	    e;
 }
 
 /* Returns true if the view may list the row. A row without a region needs a
  * global role. */
 static bool
-is_visible(const struct state_view *view, enum state_table table,
-    const struct state_list_query *q, const struct row_object_ref *ref)
+is_visible(const struct state_view *view, enum state_table table, const struct state_list_query *q,
+    const struct row_object_ref *ref)
 {
 	struct row_grant grant = { .namespace = STR("") };
 
@@ -211,8 +207,9 @@ static bool
 page_add(struct page_builder *rows, struct str key, struct value row, size_t len,
     struct arena *arena, struct state_page *page)
 {
-	if (rows->v.n > 0 && (rows->v.n == rows->limit ||
-	    (rows->bytes_max != 0 && rows->bytes >= rows->bytes_max))) {
+	if (rows->v.n > 0 &&
+	    (rows->v.n == rows->limit ||
+		(rows->bytes_max != 0 && rows->bytes >= rows->bytes_max))) {
 		page_end(page, rows->last.bytes, rows->last.len, arena);
 		return false;
 	}
@@ -229,10 +226,9 @@ cursor_read(struct str cursor, struct store_key *ret, struct diag *diag)
 {
 	struct store_key key = { .len = (uint16_t)(cursor.len / 2) };
 
-	if (cursor.len / 2 > sizeof(key.bytes) ||
-	    hex_decode(cursor, key.bytes, key.len) != OK)
-		return err_set(diag, ERR_INVAL, "cursor: expected the value of "
-		    "next from the previous response");
+	if (cursor.len / 2 > sizeof(key.bytes) || hex_decode(cursor, key.bytes, key.len) != OK)
+		return err_set(diag, ERR_INVAL,
+		    "cursor: expected the value of next from the previous response");
 	*ret = key;
 	return OK;
 }
@@ -240,12 +236,11 @@ cursor_read(struct str cursor, struct store_key *ret, struct diag *diag)
 /* Computes the start key after the cursor or the row `after`. Appending a zero
  * byte gives the smallest greater key. */
 static enum err
-list_from(enum state_table table, const struct state_list_query *query,
-    struct store_key *ret, struct diag *diag)
+list_from(enum state_table table, const struct state_list_query *query, struct store_key *ret,
+    struct diag *diag)
 {
-	enum err e = query->cursor.len > 0 ?
-	    cursor_read(query->cursor, ret, diag) :
-	    table_key(table, query->after, ret, diag);
+	enum err e = query->cursor.len > 0 ? cursor_read(query->cursor, ret, diag) :
+					     table_key(table, query->after, ret, diag);
 
 	if (e == OK && !query->newest_first)
 		store_key_add_bytes(ret, "", 1);
@@ -253,9 +248,8 @@ list_from(enum state_table table, const struct state_list_query *query,
 }
 
 static enum err
-list_open(struct state_view *view, enum state_table table,
-    const struct state_list_query *q, struct store_cursor **ret,
-    struct diag *diag)
+list_open(struct state_view *view, enum state_table table, const struct state_list_query *q,
+    struct store_cursor **ret, struct diag *diag)
 {
 	struct store_key prefix = { 0 }, from = { 0 };
 	enum err e = OK;
@@ -264,17 +258,17 @@ list_open(struct state_view *view, enum state_table table,
 		store_key_add_str(&prefix, q->region);
 	if (q->after.len > 0 || q->cursor.len > 0)
 		e = list_from(table, q, &from, diag);
-	return e != OK ? e : store_cursor_open(view->txn, tables[table].table,
-	    &prefix, from.len > 0 ? &from : NULL, q->newest_first, ret, diag);
+	return e != OK ? e :
+			 store_cursor_open(view->txn, tables[table].table, &prefix,
+			     from.len > 0 ? &from : NULL, q->newest_first, ret, diag);
 }
 
 enum err
-state_list_page(struct state_view *view, enum state_table table,
-    const struct state_list_query *q, struct arena *arena,
-    struct state_page *ret, struct diag *diag)
+state_list_page(struct state_view *view, enum state_table table, const struct state_list_query *q,
+    struct arena *arena, struct state_page *ret, struct diag *diag)
 {
-	struct page_builder rows = { .bytes_max = q->bytes, .limit = q->limit == 0 ?
-	    STATE_LIST_MAX : MIN(q->limit, (size_t)STATE_LIST_MAX) };
+	struct page_builder rows = { .bytes_max = q->bytes,
+		.limit = q->limit == 0 ? STATE_LIST_MAX : MIN(q->limit, (size_t)STATE_LIST_MAX) };
 	struct state_page page = { .next = STR("") };
 	struct store_cursor *cursor;
 	struct str key, bytes;
@@ -311,14 +305,13 @@ state_list_page(struct state_view *view, enum state_table table,
 }
 
 enum err
-state_list(struct state_view *view, enum state_table table,
-    const struct state_list_query *query, struct arena *arena,
-    struct value *ret, struct diag *diag)
+state_list(struct state_view *view, enum state_table table, const struct state_list_query *query,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	static const struct state_list_query everything = { .limit = 0 };
 	struct state_page page;
-	enum err e = state_list_page(view, table,
-	    query == NULL ? &everything : query, arena, &page, diag);
+	enum err e = state_list_page(view, table, query == NULL ? &everything : query, arena, &page,
+	    diag);
 
 	if (e == OK)
 		*ret = page.rows;
@@ -353,15 +346,16 @@ decision_read(struct state_view *view, struct str primary_key, struct arena *are
 	e = store_get(view->txn, STORE_DECISION, &key, ret_bytes, diag);
 	if (e == OK)
 		e = row_decode(arena, *ret_bytes, ret, diag);
-	return e == ERR_NOTFOUND ? err_set(diag, ERR_CORRUPT,
-	    "the decision index names a missing decision") : e;
+	return e == ERR_NOTFOUND ?
+	    err_set(diag, ERR_CORRUPT, "the decision index names a missing decision") :
+	    e;
 }
 
 enum { DECISION_KEY_SIZE = 8 + 4 }; /* revision and position in the entry */
 
 static enum err
-decisions_open(struct state_view *view, const struct state_decision_query *q,
-    uint64_t below, struct store_cursor **ret, struct diag *diag)
+decisions_open(struct state_view *view, const struct state_decision_query *q, uint64_t below,
+    struct store_cursor **ret, struct diag *diag)
 {
 	struct store_key prefix = { 0 }, from;
 	enum err e = OK;
@@ -370,26 +364,25 @@ decisions_open(struct state_view *view, const struct state_decision_query *q,
 		prefix = key_from_text(q->key);
 	from = prefix;
 	if (q->cursor.len == 0)
-		store_key_add_u64(&from,
-		    q->oldest_first ? q->after + 1 : below);
+		store_key_add_u64(&from, q->oldest_first ? q->after + 1 : below);
 	else
 		e = cursor_read(q->cursor, &from, diag);
 	if (e == OK && q->cursor.len != 0 && q->oldest_first)
 		store_key_add_bytes(&from, "", 1);
-	return e != OK ? e : store_cursor_open(view->txn,
-	    q->key.len > 0 ? STORE_HISTORY : STORE_DECISION, &prefix, &from,
-	    !q->oldest_first, ret, diag);
+	return e != OK ?
+	    e :
+	    store_cursor_open(view->txn, q->key.len > 0 ? STORE_HISTORY : STORE_DECISION, &prefix,
+		&from, !q->oldest_first, ret, diag);
 }
 
 enum err
-state_decisions_page(struct state_view *view,
-    const struct state_decision_query *q, struct arena *arena,
-    struct state_page *ret, struct diag *diag)
+state_decisions_page(struct state_view *view, const struct state_decision_query *q,
+    struct arena *arena, struct state_page *ret, struct diag *diag)
 {
 	enum { DEFAULT_LIMIT = 100 };
 	uint64_t below = q->before == 0 ? UINT64_MAX : q->before, revision;
-	struct page_builder rows = { .bytes_max = q->bytes, .limit = q->limit == 0 ?
-	    DEFAULT_LIMIT : MIN(q->limit, (size_t)STATE_LIST_MAX) };
+	struct page_builder rows = { .bytes_max = q->bytes,
+		.limit = q->limit == 0 ? DEFAULT_LIMIT : MIN(q->limit, (size_t)STATE_LIST_MAX) };
 	struct state_page page = { .next = STR("") };
 	struct store_cursor *cursor;
 	struct str key, bytes, primary_key, rest;
@@ -401,8 +394,7 @@ state_decisions_page(struct state_view *view,
 	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
 		if (key.len < DECISION_KEY_SIZE)
 			break;
-		primary_key = str_from(key.p + key.len - DECISION_KEY_SIZE,
-		    DECISION_KEY_SIZE);
+		primary_key = str_from(key.p + key.len - DECISION_KEY_SIZE, DECISION_KEY_SIZE);
 		rest = primary_key;
 		(void)store_key_read_u64(&rest, &revision);
 		if (revision <= q->after || revision >= below)
@@ -423,9 +415,8 @@ state_decisions_page(struct state_view *view,
 }
 
 enum err
-state_decisions(struct state_view *view,
-    const struct state_decision_query *query, struct arena *arena,
-    struct value *ret, struct diag *diag)
+state_decisions(struct state_view *view, const struct state_decision_query *query,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct state_page page;
 	enum err e = state_decisions_page(view, query, arena, &page, diag);
@@ -438,15 +429,15 @@ state_decisions(struct state_view *view,
 /* Bundles */
 
 enum err
-state_active(struct state_view *view, struct str region, struct arena *arena,
-    struct value *ret, struct diag *diag)
+state_active(struct state_view *view, struct str region, struct arena *arena, struct value *ret,
+    struct diag *diag)
 {
 	return active_get(view->txn, region, arena, ret, diag);
 }
 
 enum err
-state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
-    size_t max, struct buf *out, uint64_t *ret_size, struct diag *diag)
+state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset, size_t max,
+    struct buf *out, uint64_t *ret_size, struct diag *diag)
 {
 	unsigned char digest[SHA256_SIZE];
 	struct arena *arena;
@@ -457,8 +448,7 @@ state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
 	enum err e;
 
 	if (hex_decode(sha256, digest, sizeof(digest)) != OK)
-		return err_set(diag, ERR_INVAL,
-		    "sha256: expected 64 hexadecimal digits");
+		return err_set(diag, ERR_INVAL, "sha256: expected 64 hexadecimal digits");
 	arena = arena_new();
 	e = row_get(view->txn, STORE_UPLOAD, &key, arena, &row, diag);
 	row_blob_read(row, &blob);
@@ -468,20 +458,18 @@ state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
 		return e;
 	if (size == 0 || offset > size)
 		return err_set(diag, ERR_NOTFOUND,
-		    "there is no bundle " STR_FMT " of %llu bytes or more",
-		    STR_ARG(sha256), (unsigned long long)offset);
+		    "there is no bundle " STR_FMT " of %llu bytes or more", STR_ARG(sha256),
+		    (unsigned long long)offset);
 	e = OK;
 	while (e == OK && max > 0 && offset < size) {
 		struct str chunk;
 		size_t at = offset % STATE_CHUNK_SIZE, n;
 
-		key = key_from_chunk(sha256,
-		    (uint32_t)(offset / STATE_CHUNK_SIZE));
+		key = key_from_chunk(sha256, (uint32_t)(offset / STATE_CHUNK_SIZE));
 		e = store_get(view->txn, STORE_BLOB, &key, &chunk, diag);
 		if (e != OK || chunk.len <= at)
 			return err_set(diag, ERR_CORRUPT,
-			    "a chunk of bundle " STR_FMT " is missing",
-			    STR_ARG(sha256));
+			    "a chunk of bundle " STR_FMT " is missing", STR_ARG(sha256));
 		n = MIN(chunk.len - at, max);
 		buf_add(out, chunk.p + at, n);
 		offset += n;
@@ -509,8 +497,8 @@ struct find {
 
 /* Opens a scan over a region and namespace; "*" matches all. */
 static enum err
-find_open(struct find *find, struct state_view *view, enum state_table table,
-    struct str region, struct str space, struct diag *diag)
+find_open(struct find *find, struct state_view *view, enum state_table table, struct str region,
+    struct str space, struct diag *diag)
 {
 	struct store_key prefix = { 0 };
 	bool all = str_eq_c(region, "*");
@@ -520,9 +508,9 @@ find_open(struct find *find, struct state_view *view, enum state_table table,
 		store_key_add_str(&prefix, region);
 	if (!all && !str_eq_c(space, "*"))
 		store_key_add_str(&prefix, space);
-	return store_cursor_open(view->txn, object_table(table ==
-	    STATE_TABLE_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET), all ? NULL :
-	    &prefix, NULL, false, &find->cursor, diag);
+	return store_cursor_open(view->txn,
+	    object_table(table == STATE_TABLE_CIRCUIT ? ROW_CIRCUIT : ROW_TARGET),
+	    all ? NULL : &prefix, NULL, false, &find->cursor, diag);
 }
 
 static enum err
@@ -532,10 +520,9 @@ find_step(struct find *find, struct diag *diag)
 	struct str key, row;
 	enum err e = store_cursor_next(find->cursor, &key, &row, diag);
 
-	if (e == OK && (!store_key_read_str(&key, &at->region) ||
-	    !store_key_read_str(&key, &at->space) ||
-	    !store_key_read_str(&key, &at->kind) ||
-	    !store_key_read_str(&key, &at->name)))
+	if (e == OK &&
+	    (!store_key_read_str(&key, &at->region) || !store_key_read_str(&key, &at->space) ||
+		!store_key_read_str(&key, &at->kind) || !store_key_read_str(&key, &at->name)))
 		return err_set(diag, ERR_CORRUPT, "corrupt object key");
 	return e;
 }
@@ -548,8 +535,8 @@ find_next(struct find *find, struct diag *diag)
 
 	do
 		e = find_step(find, diag);
-	while (e == OK && state_access_role(find->access, find->at.region,
-	    find->at.space) == STATE_NO_ROLE);
+	while (e == OK &&
+	    state_access_role(find->access, find->at.region, find->at.space) == STATE_NO_ROLE);
 	return e;
 }
 
@@ -558,14 +545,13 @@ find_text(const struct find *find, struct arena *arena)
 {
 	const struct state_key *at = &find->at;
 
-	return str_from_c(arena_printf(arena,
-	    STR_FMT "/" STR_FMT "/" STR_FMT "/" STR_FMT, STR_ARG(at->region),
-	    STR_ARG(at->space), STR_ARG(at->kind), STR_ARG(at->name)));
+	return str_from_c(arena_printf(arena, STR_FMT "/" STR_FMT "/" STR_FMT "/" STR_FMT,
+	    STR_ARG(at->region), STR_ARG(at->space), STR_ARG(at->kind), STR_ARG(at->name)));
 }
 
 enum err
-state_find_same_name(struct state_view *view, enum state_table table,
-    struct str text, struct arena *arena, struct str *ret, struct diag *diag)
+state_find_same_name(struct state_view *view, enum state_table table, struct str text,
+    struct arena *arena, struct str *ret, struct diag *diag)
 {
 	struct find find;
 	struct state_key own;
@@ -581,8 +567,7 @@ state_find_same_name(struct state_view *view, enum state_table table,
 			break;
 		}
 		if (!str_eq(find.at.name, own.name) ||
-		    (str_eq(find.at.space, own.space) &&
-		    str_eq(find.at.kind, own.kind)))
+		    (str_eq(find.at.space, own.space) && str_eq(find.at.kind, own.kind)))
 			continue;
 		*ret = find_text(&find, arena);
 		break;
@@ -592,13 +577,13 @@ state_find_same_name(struct state_view *view, enum state_table table,
 }
 
 enum err
-short_name_is_taken(struct apply *a, enum row_object kind, const struct state_key *key,
-    bool *ret)
+short_name_is_taken(struct apply *a, enum row_object kind, const struct state_key *key, bool *ret)
 {
 	struct state_view view = { .txn = a->txn };
 	struct find find;
-	enum err e = find_open(&find, &view, kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT :
-	    STATE_TABLE_TARGET, key->region, STR("*"), a->diag);
+	enum err e = find_open(&find, &view,
+	    kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, key->region, STR("*"),
+	    a->diag);
 	struct row_object_common other = { .qualified = true };
 
 	if (e != OK)
@@ -635,8 +620,9 @@ scope_has_object(struct apply *a, enum row_object kind, const struct state_key *
 {
 	struct state_view view = { .txn = a->txn };
 	struct find find;
-	enum err e = find_open(&find, &view, kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT :
-	    STATE_TABLE_TARGET, scope->region, scope->space, a->diag);
+	enum err e = find_open(&find, &view,
+	    kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, scope->region,
+	    scope->space, a->diag);
 
 	if (e != OK)
 		return e;
@@ -663,8 +649,7 @@ suggest_closest(struct state_view *view, enum state_table table, struct str text
 	unsigned best = NEAR_MAX + 1;
 	struct str near = { 0 };
 	struct find find;
-	enum err e = find_open(&find, view, table, pattern->region, STR("*"),
-	    diag);
+	enum err e = find_open(&find, view, table, pattern->region, STR("*"), diag);
 	int n;
 
 	if (e != OK)
@@ -681,11 +666,11 @@ suggest_closest(struct state_view *view, enum state_table table, struct str text
 	}
 	store_cursor_close(find.cursor);
 	if (n == 0 && !str_eq_c(pattern->region, "*"))
-		return err_set(diag, ERR_NOTFOUND, "region " STR_FMT " has no "
-		    "%s", STR_ARG(pattern->region), kind_name);
-	return err_set(diag, ERR_NOTFOUND, "there is no %s " STR_FMT "%s" STR_FMT
-	    "%s", kind_name, STR_ARG(text), near.len == 0 ? "" : ": did you mean ",
-	    STR_ARG(near), near.len == 0 ? "" : "?");
+		return err_set(diag, ERR_NOTFOUND, "region " STR_FMT " has no %s",
+		    STR_ARG(pattern->region), kind_name);
+	return err_set(diag, ERR_NOTFOUND, "there is no %s " STR_FMT "%s" STR_FMT "%s", kind_name,
+	    STR_ARG(text), near.len == 0 ? "" : ": did you mean ", STR_ARG(near),
+	    near.len == 0 ? "" : "?");
 }
 
 struct search {
@@ -703,8 +688,7 @@ search_region(struct search *search, struct str region, struct diag *diag)
 {
 	const struct state_key *pattern = &search->pattern;
 	struct find find;
-	enum err e = find_open(&find, search->view, search->table, region,
-	    pattern->space, diag);
+	enum err e = find_open(&find, search->view, search->table, region, pattern->space, diag);
 
 	if (e != OK)
 		return e;
@@ -714,8 +698,9 @@ search_region(struct search *search, struct str region, struct diag *diag)
 		    !str_eq(find.at.name, pattern->name))
 			continue;
 		if (search->found.len != 0) {
-			e = err_set(diag, ERR_CONFLICT, STR_FMT " matches both "
-			    STR_FMT " and " STR_FMT ": specify more of the key",
+			e = err_set(diag, ERR_CONFLICT,
+			    STR_FMT " matches both " STR_FMT " and " STR_FMT
+				    ": specify more of the key",
 			    STR_ARG(search->text), STR_ARG(search->found),
 			    STR_ARG(find_text(&find, search->arena)));
 			break;
@@ -729,11 +714,10 @@ search_region(struct search *search, struct str region, struct diag *diag)
 /* Autoscalers look up each target by namespace every few seconds. Scanning that
  * namespace in each region avoids a full table scan. */
 enum err
-state_find(struct state_view *view, enum state_table table, struct str text,
-    struct arena *arena, struct str *ret, struct diag *diag)
+state_find(struct state_view *view, enum state_table table, struct str text, struct arena *arena,
+    struct str *ret, struct diag *diag)
 {
-	struct search search = { .view = view, .table = table, .text = text,
-		.arena = arena };
+	struct search search = { .view = view, .table = table, .text = text, .arena = arena };
 	struct value one, regions;
 	enum err e = state_pattern_parse(text, &search.pattern, diag);
 
@@ -741,14 +725,12 @@ state_find(struct state_view *view, enum state_table table, struct str text,
 		return e;
 	one = value_string(search.pattern.region);
 	regions = value_array(&one, 1);
-	if (str_eq_c(search.pattern.region, "*") &&
-	    !str_eq_c(search.pattern.space, "*"))
+	if (str_eq_c(search.pattern.region, "*") && !str_eq_c(search.pattern.space, "*"))
 		e = state_regions(view, arena, &regions, diag);
 	for (uint32_t i = 0; e == OK && i < regions.len; i++)
 		e = search_region(&search, value_str(regions.items[i]), diag);
 	if (e == OK && search.found.len == 0)
-		e = suggest_closest(view, table, text, &search.pattern, arena,
-		    diag);
+		e = suggest_closest(view, table, text, &search.pattern, arena, diag);
 	if (e == OK)
 		*ret = search.found;
 	return e;

@@ -21,8 +21,10 @@ static const struct resource {
 	uint64_t max;
 	const char *label;
 } resources[] = {
+/* clang-format off */
 #define RESOURCE(kind, table, by_region, max, label) \
 	{ STATE_##kind, STATE_TABLE_##table, STORE_##table, by_region, max, label }
+	/* clang-format on */
 	RESOURCE(PUT_TARGET, TARGET, true, STATE_TARGETS_MAX, "targets"),
 	RESOURCE(PUT_CIRCUIT, CIRCUIT, true, STATE_CIRCUITS_MAX, "circuits"),
 	RESOURCE(PUT_DATA, DATA, true, STATE_DATA_DOCS_MAX, "documents"),
@@ -75,14 +77,14 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
     struct usage *usage)
 {
 	const struct store_key prefix = space.len == 0 ? key_from_text(c->region) :
-	    key_from_pair(c->region, space);
+							 key_from_pair(c->region, space);
 	bool has_blobs = table == STORE_DATA || table == STORE_VERSION ||
 	    table == STORE_DATA_HISTORY;
 	struct store_cursor *cursor = NULL;
 	struct map blobs = { 0 };
 	struct str key, bytes;
-	enum err e = store_cursor_open(c->view->txn, table, by_region ? &prefix : NULL, NULL,
-	    false, &cursor, c->diag);
+	enum err e = store_cursor_open(c->view->txn, table, by_region ? &prefix : NULL, NULL, false,
+	    &cursor, c->diag);
 
 	while (e == OK && (e = store_cursor_next(cursor, &key, &bytes, c->diag)) == OK) {
 		struct value value = VALUE_UNDEF;
@@ -102,8 +104,8 @@ add_usage(const struct check *c, enum store_table table, bool by_region, struct 
 			usage->expired++;
 		} else if (c->row_counts != NULL && map_has(c->row_counts, row.region)) {
 			++*(uint64_t *)map_get(c->row_counts, row.region);
-		} else if (by_region || (str_eq(row.region, c->region) &&
-		    str_eq(grant.namespace, space))) {
+		} else if (by_region ||
+		    (str_eq(row.region, c->region) && str_eq(grant.namespace, space))) {
 			usage->rows++;
 			usage->bytes += store_row_size(key.len, bytes.len);
 		}
@@ -164,7 +166,7 @@ sum_reservations(const struct check *c, struct str region, const struct resource
 	const struct quota_reservation *r;
 	struct usage usage = { 0 };
 
-	LIST_FOREACH(r, &c->quota->reservations, link) {
+	LIST_FOREACH (r, &c->quota->reservations, link) {
 		if (region.len != 0 && !str_eq_c(region, r->region))
 			continue;
 		usage.bytes += r->bytes;
@@ -189,12 +191,11 @@ check_new_row(const struct check *c, const struct resource *resource)
 		usage.rows = total;
 	else
 		e = add_usage(c, resource->store, resource->by_region, STR(""), &usage);
-	share = fair_share(resource->max, total - usage.expired - usage.rows,
-	    count_regions(c));
+	share = fair_share(resource->max, total - usage.expired - usage.rows, count_regions(c));
 	if (e == OK && usage.rows >= share)
-		return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " has reached its quota of "
-		    "%llu %s: delete unused ones", STR_ARG(c->region), (unsigned long long)share,
-		    resource->label);
+		return err_set(c->diag, ERR_LIMIT,
+		    "region " STR_FMT " has reached its quota of %llu %s: delete unused ones",
+		    STR_ARG(c->region), (unsigned long long)share, resource->label);
 	if (e != OK || c->space.len == 0)
 		return e;
 	e = add_usage(c, resource->store, resource->by_region, c->space, &own);
@@ -202,9 +203,9 @@ check_new_row(const struct check *c, const struct resource *resource)
 	if (e != OK || own.rows < MAX(share, (uint64_t)1))
 		return e;
 	note_full_namespace(c);
-	return err_set(c->diag, ERR_LIMIT, "namespace " STR_FMT " has reached its quota of %llu "
-	    "%s: delete unused ones", STR_ARG(c->space), (unsigned long long)share,
-	    resource->label);
+	return err_set(c->diag, ERR_LIMIT,
+	    "namespace " STR_FMT " has reached its quota of %llu %s: delete unused ones",
+	    STR_ARG(c->space), (unsigned long long)share, resource->label);
 }
 
 /* Drops the uploads that are complete or gone, and returns the region's remaining ones. */
@@ -224,8 +225,9 @@ prune_uploads(const struct check *c)
 
 		IGNORE_RESULT(row_get(c->view->txn, STORE_UPLOAD, &key, c->arena, &row, NULL));
 		row_blob_read(row, &blob);
-		if (!blob.known ? upload.started_ns < recent_ns : (blob.refs != 0 ||
-		    blob.time < clock_wall_ns() - STATE_UPLOAD_S * NS_PER_S))
+		if (!blob.known ?
+			upload.started_ns < recent_ns :
+			(blob.refs != 0 || blob.time < clock_wall_ns() - STATE_UPLOAD_S * NS_PER_S))
 			continue;
 		if (blob.known) /* From now on, a missing blob was deleted. */
 			upload.started_ns = INT64_MIN;
@@ -254,16 +256,19 @@ check_namespace_bytes(const struct check *c, uint64_t added, uint64_t region_sha
 	if (e != OK || own.bytes + added <= share)
 		return e;
 	note_full_namespace(c);
-	return err_set(c->diag, ERR_LIMIT, "namespace " STR_FMT " would exceed its storage quota "
-	    "(%llu KiB used, quota %llu KiB): delete unused objects", STR_ARG(c->space),
-	    (unsigned long long)own.bytes >> 10, (unsigned long long)share >> 10);
+	return err_set(c->diag, ERR_LIMIT,
+	    "namespace " STR_FMT
+	    " would exceed its storage quota (%llu KiB used, quota %llu KiB): delete unused "
+	    "objects",
+	    STR_ARG(c->space), (unsigned long long)own.bytes >> 10,
+	    (unsigned long long)share >> 10);
 }
 
 static enum err
 check_new_bytes(const struct check *c, uint64_t added)
 {
-	static const enum store_table tables[] = { STORE_TARGET, STORE_CIRCUIT,
-		STORE_VERSION, STORE_DATA, STORE_DATA_HISTORY, STORE_KEY };
+	static const enum store_table tables[] = { STORE_TARGET, STORE_CIRCUIT, STORE_VERSION,
+		STORE_DATA, STORE_DATA_HISTORY, STORE_KEY };
 	uint64_t total = quota_used_bytes(c->view->txn), share;
 	struct usage usage = prune_uploads(c);
 	enum err e = OK;
@@ -281,14 +286,18 @@ check_new_bytes(const struct check *c, uint64_t added)
 		return e;
 	/* History and audit records take space too, and may leave less than the share. */
 	if (usage.bytes + added <= share)
-		return c->space.len == 0 ? OK : check_namespace_bytes(c, added,
-		    MIN(share, c->capacity - MIN(c->capacity, total) + usage.bytes), usage.bytes);
+		return c->space.len == 0 ?
+		    OK :
+		    check_namespace_bytes(c, added,
+			MIN(share, c->capacity - MIN(c->capacity, total) + usage.bytes),
+			usage.bytes);
 	IGNORE_RESULT(snprintf(c->quota->out_of_space, sizeof(c->quota->out_of_space), STR_FMT,
 	    STR_ARG(c->region)));
-	return err_set(c->diag, ERR_LIMIT, "region " STR_FMT " would exceed its storage quota "
-	    "(%llu KiB used, quota %llu KiB): delete unused bundle versions, objects or "
-	    "documents (with --purge)", STR_ARG(c->region),
-	    (unsigned long long)usage.bytes >> 10,
+	return err_set(c->diag, ERR_LIMIT,
+	    "region " STR_FMT
+	    " would exceed its storage quota (%llu KiB used, quota %llu KiB): delete unused bundle "
+	    "versions, objects or documents (with --purge)",
+	    STR_ARG(c->region), (unsigned long long)usage.bytes >> 10,
 	    (unsigned long long)share >> 10);
 }
 
@@ -329,8 +338,8 @@ check_upload(const struct check *c, const struct state_command *command)
 		return e;
 	if (quota->n_uploads == ARRAY_LEN(quota->uploads) || would_evict_another_region(c) ||
 	    own >= ARRAY_LEN(quota->uploads) * LIMIT_REGION_SHARE / 100)
-		return err_set(c->diag, ERR_BUSY, "too many uploads are in progress: try "
-		    "again later");
+		return err_set(c->diag, ERR_BUSY,
+		    "too many uploads are in progress: try again later");
 	upload = &quota->uploads[quota->n_uploads++];
 	upload->size = command->upload_size;
 	upload->started_ns = clock_mono_ns();
@@ -359,11 +368,9 @@ spec_size(struct value object)
 
 /* Returns the row that a command replaces, or undefined. */
 static struct value
-find_old_row(const struct check *c, const struct resource *resource,
-    const struct args_common *args)
+find_old_row(const struct check *c, const struct resource *resource, const struct args_common *args)
 {
-	const struct str parts[] = { args->key, args->region, args->path, args->name,
-		args->agent };
+	const struct str parts[] = { args->key, args->region, args->path, args->name, args->agent };
 	struct value row = VALUE_UNDEF;
 	const char *name = "";
 
@@ -379,8 +386,7 @@ find_old_row(const struct check *c, const struct resource *resource,
 		if (parts[i].len != 0)
 			name = arena_printf(c->arena, "%s%s" STR_FMT, name,
 			    name[0] == '\0' ? "" : "/", STR_ARG(parts[i]));
-	IGNORE_RESULT(state_get(c->view, resource->table, str_from_c(name), c->arena, &row,
-	    NULL));
+	IGNORE_RESULT(state_get(c->view, resource->table, str_from_c(name), c->arena, &row, NULL));
 	return row;
 }
 
@@ -420,8 +426,9 @@ region_quota_check(struct region_quota *quota, struct state_view *view,
 		e = check_new_bytes(&c, size);
 	if (e != OK || (value_defined(old) && size == 0))
 		return e;
-	*reservation = (struct quota_reservation){ .held = true, .table = resource->table,
-		.rows = !value_defined(old), .bytes = size };
+	*reservation = (struct quota_reservation){
+		.held = true, .table = resource->table, .rows = !value_defined(old), .bytes = size
+	};
 	memcpy(reservation->region, c.region.p, c.region.len);
 	LIST_INSERT_HEAD(&quota->reservations, reservation, link);
 	return OK;

@@ -51,14 +51,12 @@ static void
 add_warning(struct restore *r, const char *text)
 {
 	if (r->n_warnings++ < WARNINGS_MAX)
-		avec_push(r->results, &r->warnings,
-		    value_string_c(arena_strdup(r->results, text)));
+		avec_push(r->results, &r->warnings, value_string_c(arena_strdup(r->results, text)));
 }
 
 /* Gets the current row with the key of a backup's row, or undefined. */
 static enum err
-get_current(struct restore *r, const struct backup_row *row, struct arena *arena,
-    struct value *ret)
+get_current(struct restore *r, const struct backup_row *row, struct arena *arena, struct value *ret)
 {
 	struct store_key key = { 0 };
 	enum err e;
@@ -85,22 +83,25 @@ check_revoked_row(struct restore *r, const struct backup_row *row, bool restore_
 		row_key_read(saved, &key);
 		row_key_read(*current, &current_key);
 		if (!str_eq(key.pem, current_key.pem))
-			add_warning(r, arena_printf(r->arena, "signing key " STR_FMT
-			    "/" STR_FMT " was deleted or replaced after the backup, "
-			    "and is trusted again", STR_ARG(key.region),
-			    STR_ARG(key.name)));
+			add_warning(r,
+			    arena_printf(r->arena,
+				"signing key " STR_FMT "/" STR_FMT
+				" was deleted or replaced after the backup, and is trusted again",
+				STR_ARG(key.region), STR_ARG(key.name)));
 		return OK;
 	}
 	row_grant_read(saved, &grant);
 	row_grant_read(*current, &current_grant);
 	if (current_grant.known && current_grant.role >= grant.role)
 		return OK;
-	add_warning(r, arena_printf(r->arena, "role %s of " STR_FMT " in region "
-	    STR_FMT "%s" STR_FMT " was revoked after the backup, and %s",
-	    row_enum_name(ROW_ENUM_role, (int)grant.role), STR_ARG(grant.principal),
-	    STR_ARG(grant.region), grant.namespace.len == 0 ? "" : ", namespace ",
-	    STR_ARG(grant.namespace), restore_roles ? "is granted again" :
-	    "stays revoked (see --restore-roles)"));
+	add_warning(r,
+	    arena_printf(r->arena,
+		"role %s of " STR_FMT " in region " STR_FMT "%s" STR_FMT
+		" was revoked after the backup, and %s",
+		row_enum_name(ROW_ENUM_role, (int)grant.role), STR_ARG(grant.principal),
+		STR_ARG(grant.region), grant.namespace.len == 0 ? "" : ", namespace ",
+		STR_ARG(grant.namespace),
+		restore_roles ? "is granted again" : "stays revoked (see --restore-roles)"));
 	if (!restore_roles)
 		IGNORE_RESULT(map_put(&r->kept_roles, row->key, current));
 	return OK;
@@ -121,9 +122,10 @@ check_revocation(void *data, struct str key, struct str bytes, bool *ret_delete)
 		return e;
 	row_revocation_read(value, &row);
 	if (row.time > r->backup.header.time)
-		add_warning(r, arena_printf(r->arena, "certificate " STR_FMT " was "
-		    "revoked after the backup, and stays revoked",
-		    STR_ARG(row.text.len != 0 ? row.text : row.subject)));
+		add_warning(r,
+		    arena_printf(r->arena,
+			"certificate " STR_FMT " was revoked after the backup, and stays revoked",
+			STR_ARG(row.text.len != 0 ? row.text : row.subject)));
 	return OK;
 }
 
@@ -142,9 +144,12 @@ check_added_key(void *data, struct str key, struct str bytes, bool *ret_delete)
 		return e;
 	row_key_read(value, &row);
 	if (row.time > r->backup.header.time)
-		add_warning(r, arena_printf(r->arena, "signing key " STR_FMT "/" STR_FMT
-		    " was added after the backup, and is lost: a region without keys "
-		    "accepts unsigned bundles", STR_ARG(row.region), STR_ARG(row.name)));
+		add_warning(r,
+		    arena_printf(r->arena,
+			"signing key " STR_FMT "/" STR_FMT
+			" was added after the backup, and is lost: a region without keys accepts "
+			"unsigned bundles",
+			STR_ARG(row.region), STR_ARG(row.name)));
 	return OK;
 }
 
@@ -159,8 +164,7 @@ find_descent(struct restore *r)
 
 	r->descends = r->a->counters.n[COUNTER_TIMELINE] == r->backup.header.timeline;
 	for (uint32_t i = 0; e == OK && i < ancestors.len; i++)
-		r->descends |= value_eq(ancestors.items[i],
-		    value_string(r->backup.header.cluster));
+		r->descends |= value_eq(ancestors.items[i], value_string(r->backup.header.cluster));
 	return e;
 }
 
@@ -175,27 +179,27 @@ check_revoked(struct restore *r, bool restore_roles)
 	enum err e = OK;
 
 	if (!r->descends)
-		add_warning(r, "this cluster did not write the backup, and cannot know "
-		    "which roles and certificates were revoked after it: review "
-		    "regent auth role list and regent auth revocation list");
+		add_warning(r,
+		    "this cluster did not write the backup, and cannot know which roles and "
+		    "certificates were revoked after it: review regent auth role list and regent "
+		    "auth revocation list");
 	while (e == OK && r->descends && backup_next(&rest, &row))
 		if (row.table == STORE_GRANT || row.table == STORE_KEY)
 			e = check_revoked_row(r, &row, restore_roles);
 	if (e == OK)
 		e = rows_delete(r->a, STORE_KEY, NULL, check_added_key, r, &n);
-	return e != OK ? e :
-	    rows_delete(r->a, STORE_REVOCATION, NULL, check_revocation, r, &n);
+	return e != OK ? e : rows_delete(r->a, STORE_REVOCATION, NULL, check_revocation, r, &n);
 }
 
 static struct value
 warnings_value(struct restore *r)
 {
 	if (r->n_warnings > WARNINGS_MAX)
-		avec_push(r->results, &r->warnings, value_string_c(arena_printf(
-		    r->results, "%zu more roles, keys or certificates are affected",
-		    r->n_warnings - WARNINGS_MAX)));
-	return r->n_warnings == 0 ? VALUE_UNDEF :
-	    value_array(r->warnings.items, r->warnings.n);
+		avec_push(r->results, &r->warnings,
+		    value_string_c(arena_printf(r->results,
+			"%zu more roles, keys or certificates are affected",
+			r->n_warnings - WARNINGS_MAX)));
+	return r->n_warnings == 0 ? VALUE_UNDEF : value_array(r->warnings.items, r->warnings.n);
 }
 
 /* Deleting old rows */
@@ -213,8 +217,7 @@ track_newest(struct restore *r, struct str region, uint64_t version)
 		old->version = MAX(old->version, version);
 		return;
 	}
-	newest.region = str_from(arena_strndup(r->arena, region.p, region.len),
-	    region.len);
+	newest.region = str_from(arena_strndup(r->arena, region.p, region.len), region.len);
 	avec_push(r->arena, &r->newest, newest);
 }
 
@@ -222,8 +225,8 @@ static void
 track_blob(struct restore *r, struct str sha256)
 {
 	if (sha256.len != 0)
-		avec_push(r->arena, &r->blobs, str_from(arena_strndup(
-		    r->arena, sha256.p, sha256.len), sha256.len));
+		avec_push(r->arena, &r->blobs,
+		    str_from(arena_strndup(r->arena, sha256.p, sha256.len), sha256.len));
 }
 
 static enum err
@@ -338,8 +341,8 @@ put_active(struct restore *r, const struct backup_row *row, struct value value)
 	struct store_key key = { 0 };
 
 	store_key_add_bytes(&key, row->key.p, row->key.len);
-	value = ROW_REWRITE(r->a->arena, value, active,
-	    .activation = revision, .revision = revision);
+	value = ROW_REWRITE(r->a->arena, value, active, .activation = revision,
+	    .revision = revision);
 	return row_put(r->a->txn, row->table, &key, value, r->a->diag);
 }
 
@@ -368,7 +371,7 @@ put_grant(struct restore *r, const struct backup_row *row)
 		return copy_row(r, row);
 	store_key_add_bytes(&key, row->key.p, row->key.len);
 	return !value_defined(*kept) ? OK :
-	    row_put(r->a->txn, STORE_GRANT, &key, *kept, r->a->diag);
+				       row_put(r->a->txn, STORE_GRANT, &key, *kept, r->a->diag);
 }
 
 static enum err
@@ -381,16 +384,17 @@ put_revocation(struct restore *r, const struct backup_row *row, struct value val
 	e = get_current(r, row, r->a->arena, &value);
 	row_revocation_read(value, &current);
 	if (e == OK && !str_eq(saved.region, r->room_region)) {
-		r->room_region = value_str(value_copy(r->arena,
-		    value_string(saved.region)));
+		r->room_region = value_str(value_copy(r->arena, value_string(saved.region)));
 		e = revocation_room(r->a, saved.region, &r->room);
 	}
 	if (e != OK || (current.known && current.before >= saved.before))
 		return e;
 	if (!current.known && r->room == 0) {
-		add_warning(r, arena_printf(r->a->arena, "the revocation of " STR_FMT
-		    " is not restored, because the deny list is full",
-		    STR_ARG(saved.subject)));
+		add_warning(r,
+		    arena_printf(r->a->arena,
+			"the revocation of " STR_FMT
+			" is not restored, because the deny list is full",
+			STR_ARG(saved.subject)));
 		return OK;
 	}
 	r->room -= !current.known;
@@ -411,9 +415,11 @@ put_stop(struct restore *r, const struct backup_row *row, struct value value)
 		e = store_count(r->a->txn, STORE_STOP, &n, r->a->diag);
 	if (e != OK || value_defined(value) || !override_in_effect(&saved, r->a->time))
 		return e;
-	add_warning(r, arena_printf(r->a->arena, "the backup's emergency stop of %s %s",
-	    stop_scope_text(r->a->arena, saved.key), n < STATE_NAMESPACE_STOPS_MAX ?
-	    "is in effect again" : "is not restored, because there are too many"));
+	add_warning(r,
+	    arena_printf(r->a->arena, "the backup's emergency stop of %s %s",
+		stop_scope_text(r->a->arena, saved.key),
+		n < STATE_NAMESPACE_STOPS_MAX ? "is in effect again" :
+						"is not restored, because there are too many"));
 	return n < STATE_NAMESPACE_STOPS_MAX ? copy_row(r, row) : OK;
 }
 
@@ -429,12 +435,12 @@ put_row(struct restore *r, const struct backup_row *row, struct value value)
 	case STORE_VERSION:
 		row_version_read(value, &version);
 		e = copy_row(r, row);
-		return e == OK ? blob_ref(r->a, version.sha256, version.size) :
-		    e;
+		return e == OK ? blob_ref(r->a, version.sha256, version.size) : e;
 	case STORE_DATA:
 		row_document_read(value, &document);
 		e = copy_row(r, row);
-		return e != OK || document.sha256.len == 0 ? e :
+		return e != OK || document.sha256.len == 0 ?
+		    e :
 		    blob_ref(r->a, document.sha256, document.size);
 	case STORE_DATA_HISTORY:
 		e = copy_row(r, row);
@@ -491,8 +497,8 @@ put_rows(struct restore *r)
 /* Ancestor clusters */
 
 enum err
-state_ancestor_clusters(struct state_view *view, struct arena *arena,
-    struct value *ret, struct diag *diag)
+state_ancestor_clusters(struct state_view *view, struct arena *arena, struct value *ret,
+    struct diag *diag)
 {
 	struct store_key key = key_from_text(STR("ancestors"));
 	enum err e = row_get(view->txn, STORE_COUNTER, &key, arena, ret, diag);
@@ -533,8 +539,7 @@ put_ancestors(struct restore *r)
 	for (uint32_t i = 0; value_defined(inherited) && i < inherited.len; i++)
 		ancestor_add(ids, &n, inherited.items[i]);
 	ancestor_add(ids, &n, value_string(r->backup.header.cluster));
-	return row_put(r->a->txn, STORE_COUNTER, &key, value_array(ids, n),
-	    r->a->diag);
+	return row_put(r->a->txn, STORE_COUNTER, &key, value_array(ids, n), r->a->diag);
 }
 
 /* Command handler */
@@ -567,12 +572,18 @@ replace(struct restore *r)
 		enum store_table table;
 		row_filter_fn *filter;
 	} old[] = {
-		{ STORE_STREAM, old_region }, { STORE_VERSION, old_version },
+		{ STORE_STREAM, old_region },
+		{ STORE_VERSION, old_version },
 		{ STORE_DATA_HISTORY, old_history },
-		{ STORE_DATA, old_document }, { STORE_ACTIVE, NULL },
-		{ STORE_GRANT, NULL }, { STORE_KEY, NULL }, { STORE_REGION, NULL },
-		{ STORE_OVERRIDE, NULL }, { STORE_SOURCE, NULL },
-		{ STORE_FORECAST, NULL }, { STORE_RECEIVER, NULL },
+		{ STORE_DATA, old_document },
+		{ STORE_ACTIVE, NULL },
+		{ STORE_GRANT, NULL },
+		{ STORE_KEY, NULL },
+		{ STORE_REGION, NULL },
+		{ STORE_OVERRIDE, NULL },
+		{ STORE_SOURCE, NULL },
+		{ STORE_FORECAST, NULL },
+		{ STORE_RECEIVER, NULL },
 	};
 	struct apply *a = r->a;
 	size_t n;
@@ -635,16 +646,16 @@ check_restore_space(struct restore *r)
 			e = rows_delete(a, table, NULL, count_row, &kept, &n);
 	if (e != OK || (needed <= a->quota && kept + needed < quota_hard_limit(a)))
 		return e;
-	return err_set(a->diag, ERR_LIMIT, "not enough space to restore: the backup needs "
-	    "%llu KiB, and the audit log and other history %llu KiB, with a quota of %llu KiB; "
-	    "raise --db-max-size on all controllers, or restore into a new cluster",
+	return err_set(a->diag, ERR_LIMIT,
+	    "not enough space to restore: the backup needs %llu KiB, and the audit log and other "
+	    "history %llu KiB, with a quota of %llu KiB; raise --db-max-size on all controllers, "
+	    "or restore into a new cluster",
 	    (unsigned long long)needed >> 10, (unsigned long long)kept >> 10,
 	    (unsigned long long)a->quota >> 10);
 }
 
 static enum err
-restore_read(struct restore *r, struct str sha256, uint64_t size,
-    struct buf *file)
+restore_read(struct restore *r, struct str sha256, uint64_t size, struct buf *file)
 {
 	struct apply *a = r->a;
 	char found[SHA256_HEX_SIZE];
@@ -661,11 +672,11 @@ restore_read(struct restore *r, struct str sha256, uint64_t size,
 	if (e == OK)
 		sha256_hex(file->data, file->len, found);
 	if (e == ERR_NOTFOUND || (e == OK && !str_eq_c(sha256, found)))
-		return err_set(a->diag, e == OK ? ERR_CONFLICT : e, "the upload of the backup is "
-		    "incomplete, or another restore has replaced it: try again");
+		return err_set(a->diag, e == OK ? ERR_CONFLICT : e,
+		    "the upload of the backup is incomplete, or another restore has replaced it: "
+		    "try again");
 	if (e == OK)
-		e = backup_parse_and_verify(r->arena, buf_str(file), &r->backup,
-		    a->diag);
+		e = backup_parse_and_verify(r->arena, buf_str(file), &r->backup, a->diag);
 	return e == OK ? check_restore_space(r) : e;
 }
 
@@ -677,7 +688,8 @@ advance_counters(struct restore *r)
 	uint64_t *n = a->counters.n;
 
 	a->revision = MAX(a->revision,
-	    header->revision + (r->descends ? 0 : STATE_RECOVERY_REVISIONS)) + 1;
+			  header->revision + (r->descends ? 0 : STATE_RECOVERY_REVISIONS)) +
+	    1;
 	r->revision = a->revision;
 	a->time = MAX(a->time, header->time + 1);
 	n[COUNTER_TIMELINE] = MAX(n[COUNTER_TIMELINE], header->timeline) + 1;
@@ -707,10 +719,8 @@ apply_restore_backup(struct apply *a, const struct state_command *c, struct valu
 		e = a->diag->code = err_is_fatal(e) ? e : ERR_CORRUPT;
 		goto out;
 	}
-	*ret = ROW_WRITE(a->arena, result,
-	    .revision = wire_u64(a->arena, r.backup.header.revision),
-	    .time = value_int(r.backup.header.time),
-	    .warnings = warnings_value(&r),
+	*ret = ROW_WRITE(a->arena, result, .revision = wire_u64(a->arena, r.backup.header.revision),
+	    .time = value_int(r.backup.header.time), .warnings = warnings_value(&r),
 	    .rows = wire_u64(a->arena, r.backup.n_rows),
 	    .timeline = wire_u64(a->arena, a->counters.n[COUNTER_TIMELINE]));
 	/* Later commands in this entry get a newer revision than the restored rows. */

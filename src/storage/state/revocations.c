@@ -11,19 +11,22 @@
 enum err
 revocation_check(struct str subject, struct diag *diag)
 {
-	return pki_subject_is_valid(subject) ? OK : err_set(diag, ERR_INVAL,
-	    "invalid subject: expected member/NUMBER, agent/REGION/ID, "
-	    "operator/NAME, serial/HEX or key/SHA256");
+	return pki_subject_is_valid(subject) ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		"invalid subject: expected member/NUMBER, agent/REGION/ID, operator/NAME, "
+		"serial/HEX or key/SHA256");
 }
 
 struct str
 revocation_region(struct str subject)
 {
-	ptrdiff_t end = !str_starts_with(subject, STR(AGENT)) ? -1 :
+	ptrdiff_t end = !str_starts_with(subject, STR(AGENT)) ?
+	    -1 :
 	    str_find(subject, STR("/"), strlen(AGENT));
 
 	return end < 0 ? STR("*") :
-	    str_from(subject.p + strlen(AGENT), (size_t)end - strlen(AGENT));
+			 str_from(subject.p + strlen(AGENT), (size_t)end - strlen(AGENT));
 }
 
 struct store_key
@@ -44,8 +47,8 @@ revocation_room(struct apply *a, struct str region, uint64_t *ret)
 
 	store_key_add_str(&prefix, region);
 	if (e == OK)
-		e = store_cursor_open(a->txn, STORE_REVOCATION, &prefix, NULL,
-		    false, &cursor, a->diag);
+		e = store_cursor_open(a->txn, STORE_REVOCATION, &prefix, NULL, false, &cursor,
+		    a->diag);
 	if (e != OK)
 		return e;
 	while (room > 0 && (e = store_cursor_next(cursor, &key, &bytes, a->diag)) == OK)
@@ -64,8 +67,7 @@ struct token_filter {
 static const char *
 agent_subject(struct apply *a, struct str region, struct str agent)
 {
-	return arena_printf(a->arena, AGENT STR_FMT "/" STR_FMT, STR_ARG(region),
-	    STR_ARG(agent));
+	return arena_printf(a->arena, AGENT STR_FMT "/" STR_FMT, STR_ARG(region), STR_ARG(agent));
 }
 
 static enum err
@@ -102,14 +104,14 @@ add(struct apply *a, const struct args_revoke_certificate *args, struct value *r
 	if (e != OK)
 		return e;
 	if (room == 0)
-		return err_set(a->diag, ERR_LIMIT, "cannot revoke " STR_FMT ": the "
-		    "deny list is full (%d entries per region): remove entries for "
-		    "expired certificates with regent auth revocation delete",
+		return err_set(a->diag, ERR_LIMIT,
+		    "cannot revoke " STR_FMT
+		    ": the deny list is full (%d entries per region): remove entries for expired "
+		    "certificates with regent auth revocation delete",
 		    STR_ARG(args->key), STATE_REVOCATIONS_MAX);
 	row_revocation_read(row, &old);
 	*ret = ROW_WRITE(a->arena, revocation, .subject = value_string(args->key),
-	    .region = value_string(region),
-	    .before = value_int(MAX(before, old.before)),
+	    .region = value_string(region), .before = value_int(MAX(before, old.before)),
 	    .text = wire_text(args->text), .user = value_string(a->principal),
 	    .time = value_int(a->time), .note = wire_text(args->note),
 	    .revision = wire_u64(a->arena, a->revision));
@@ -118,8 +120,9 @@ add(struct apply *a, const struct args_revoke_certificate *args, struct value *r
 		return e;
 	a->changed = a->deny_list_changed = true;
 	/* A used token can be redeemed again, which would yield a new certificate. */
-	return str_eq_c(region, "*") ? OK : rows_delete(a, STORE_TOKEN, NULL,
-	    is_token_of, &(struct token_filter){ a, args->key }, &n);
+	return str_eq_c(region, "*") ? OK :
+				       rows_delete(a, STORE_TOKEN, NULL, is_token_of,
+					   &(struct token_filter){ a, args->key }, &n);
 }
 
 enum err
@@ -134,8 +137,7 @@ revocation_add_agent(struct apply *a, const struct row_agent *agent, struct str 
 }
 
 enum err
-apply_revoke_certificate(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_revoke_certificate(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_revoke_certificate args;
 
@@ -144,8 +146,7 @@ apply_revoke_certificate(struct apply *a, const struct state_command *c,
 }
 
 enum err
-apply_delete_revocation(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_delete_revocation(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_delete_revocation args;
 	struct store_key key;
@@ -155,8 +156,9 @@ apply_delete_revocation(struct apply *a, const struct state_command *c,
 	key = key_from_revocation(args.key);
 	e = row_get(a->txn, STORE_REVOCATION, &key, a->arena, ret, a->diag);
 	if (e == ERR_NOTFOUND)
-		return err_set(a->diag, e, STR_FMT " is not on the deny list: see "
-		    "`regent auth revocation list`", STR_ARG(args.key));
+		return err_set(a->diag, e,
+		    STR_FMT " is not on the deny list: see `regent auth revocation list`",
+		    STR_ARG(args.key));
 	if (e != OK)
 		return e;
 	a->changed = a->deny_list_changed = true;

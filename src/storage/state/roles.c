@@ -15,8 +15,9 @@ state_oidc_name_is_valid(struct str name)
 static bool
 is_prefixed_name(struct str principal, struct str prefix)
 {
-	return str_starts_with(principal, prefix) && state_oidc_name_is_valid(
-	    str_from(principal.p + prefix.len, principal.len - prefix.len));
+	return str_starts_with(principal, prefix) &&
+	    state_oidc_name_is_valid(str_from(principal.p + prefix.len,
+		principal.len - prefix.len));
 }
 
 bool
@@ -29,23 +30,22 @@ state_principal_is_oidc(struct str principal)
 enum err
 state_principal_check(struct str principal, struct diag *diag)
 {
-	const char *at = principal.len == 0 ?
-	    NULL :
-	    memchr(principal.p, '@', principal.len);
+	const char *at = principal.len == 0 ? NULL : memchr(principal.p, '@', principal.len);
 	size_t user = at == NULL ? principal.len : (size_t)(at - principal.p);
 	bool valid = name_is_valid(NAME_ID, str_from(principal.p, user));
 
 	if (state_principal_is_oidc(principal))
 		return OK;
 	if (at != NULL) {
-		valid = valid && user + 1 < principal.len &&
-		    principal.len < STATE_PRINCIPAL_MAX;
+		valid = valid && user + 1 < principal.len && principal.len < STATE_PRINCIPAL_MAX;
 		for (size_t i = user + 1; valid && i < principal.len; i++)
 			valid = principal.p[i] >= '0' && principal.p[i] <= '9';
 	}
-	return valid ? OK : err_set(diag, ERR_INVAL, "a user must be a "
-	    "certificate name (ann), USER@MEMBER (root@1), oidc:NAME or "
-	    "group:NAME");
+	return valid ?
+	    OK :
+	    err_set(diag, ERR_INVAL,
+		"a user must be a certificate name (ann), USER@MEMBER (root@1), oidc:NAME or "
+		"group:NAME");
 }
 
 struct store_key
@@ -72,8 +72,7 @@ apply_grant_role(struct apply *a, const struct state_command *c, struct value *r
 	key = key_from_grant(args.principal, args.region, args.namespace);
 	e = row_get(a->txn, STORE_GRANT, &key, a->arena, &row, a->diag);
 	if (e == ERR_NOTFOUND)
-		e = quota_check_insert(a, STORE_GRANT, STATE_GRANTS_MAX,
-		    "granted roles");
+		e = quota_check_insert(a, STORE_GRANT, STATE_GRANTS_MAX, "granted roles");
 	if (e != OK)
 		return e;
 	row = ROW_WRITE(a->arena, grant, .principal = value_string(args.principal),
@@ -96,9 +95,9 @@ is_in_namespace(void *data, struct str key, struct str bytes, bool *ret_delete)
 	struct str user, region, space;
 
 	UNUSED(bytes);
-	*ret_delete = wanted->len == 0 || (store_key_read_str(&key, &user) &&
-	    store_key_read_str(&key, &region) &&
-	    store_key_read_str(&key, &space) && str_eq(space, *wanted));
+	*ret_delete = wanted->len == 0 ||
+	    (store_key_read_str(&key, &user) && store_key_read_str(&key, &region) &&
+		store_key_read_str(&key, &space) && str_eq(space, *wanted));
 	return OK;
 }
 
@@ -120,8 +119,10 @@ apply_revoke_role(struct apply *a, const struct state_command *c, struct value *
 		return e;
 	if (n == 0)
 		return err_set(a->diag, ERR_NOTFOUND, STR_FMT " has no role%s",
-		    STR_ARG(args.principal), args.namespace.p != NULL ? " in that namespace" :
-		    args.region.p != NULL ? " in that region" : "");
+		    STR_ARG(args.principal),
+		    args.namespace.p != NULL  ? " in that namespace" :
+			args.region.p != NULL ? " in that region" :
+						"");
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .principal = value_string(args.principal),
 	    .revoked = wire_u64(a->arena, n));
@@ -140,8 +141,7 @@ state_access_add(struct state_view *view, struct str name, struct arena *arena,
 	enum err e;
 
 	store_key_add_str(&prefix, name);
-	e = store_cursor_open(view->txn, STORE_GRANT, &prefix, NULL, false,
-	    &cursor, diag);
+	e = store_cursor_open(view->txn, STORE_GRANT, &prefix, NULL, false, &cursor, diag);
 	if (e != OK)
 		return e;
 	while ((e = store_cursor_next(cursor, &key, &bytes, diag)) == OK) {
@@ -160,8 +160,7 @@ state_access_add(struct state_view *view, struct str name, struct arena *arena,
 
 /* Returns the highest role of the matching bindings. NULL matches any. */
 static int
-highest_role(const struct state_access *access, const struct str *region,
-    const struct str *space)
+highest_role(const struct state_access *access, const struct str *region, const struct str *space)
 {
 	int highest = STATE_NO_ROLE;
 
@@ -171,17 +170,16 @@ highest_role(const struct state_access *access, const struct str *region,
 		const struct row_grant *grant = &access->grants.items[i];
 
 		if ((region == NULL || str_eq_c(grant->region, "*") ||
-		    str_eq(grant->region, *region)) &&
+			str_eq(grant->region, *region)) &&
 		    (space == NULL || grant->namespace.len == 0 ||
-		    str_eq(grant->namespace, *space)))
+			str_eq(grant->namespace, *space)))
 			highest = MAX(highest, (int)grant->role);
 	}
 	return highest;
 }
 
 int
-state_access_role(const struct state_access *access, struct str region,
-    struct str space)
+state_access_role(const struct state_access *access, struct str region, struct str space)
 {
 	return highest_role(access, &region, &space);
 }
@@ -226,7 +224,7 @@ state_access_overlaps(const struct state_access *access, struct str stop_key)
 	const struct state_key scope = state_path_scope(stop_key);
 
 	return highest_role(access, str_eq_c(scope.region, "*") ? NULL : &scope.region,
-	    str_eq_c(scope.space, "*") ? NULL : &scope.space) != STATE_NO_ROLE;
+		   str_eq_c(scope.space, "*") ? NULL : &scope.space) != STATE_NO_ROLE;
 }
 
 void

@@ -35,17 +35,14 @@ static bool
 is_listed(struct value names, struct str key)
 {
 	ptrdiff_t slash = str_find(key, STR("/"), 0);
-	struct str rest = str_from(key.p + slash + 1,
-	    key.len - (size_t)(slash + 1));
+	struct str rest = str_from(key.p + slash + 1, key.len - (size_t)(slash + 1));
 
 	for (uint32_t i = 0; i < names.len; i++) {
 		struct value item = names.items[i];
-		struct str name = item.tag == VALUE_STRING ? value_str(item) :
-							     STR("");
+		struct str name = item.tag == VALUE_STRING ? value_str(item) : STR("");
 
 		if (str_eq(rest, name) ||
-		    (str_ends_with(name, STR("/")) &&
-			str_starts_with(rest, name)))
+		    (str_ends_with(name, STR("/")) && str_starts_with(rest, name)))
 			return true;
 	}
 	return false;
@@ -62,25 +59,21 @@ has_labels(struct value labels, struct value object)
 	for (uint32_t i = 0; i < labels.len; i++) {
 		const struct value_pair *label = &labels.pairs[i];
 
-		if (!value_eq(value_get(row.spec.labels, label->key),
-			label->val) &&
-		    !value_eq(value_get(row.spec.actuator.labels, label->key),
-			label->val))
+		if (!value_eq(value_get(row.spec.labels, label->key), label->val) &&
+		    !value_eq(value_get(row.spec.actuator.labels, label->key), label->val))
 			return false;
 	}
 	return labels.len != 0;
 }
 
 bool
-state_rollout_controls(const struct row_rollout *rollout, struct str key,
-    struct value row)
+state_rollout_controls(const struct row_rollout *rollout, struct str key, struct value row)
 {
 	const struct row_rollout_rules *release = &rollout->rules;
 
 	if (!state_rollout_in_progress(rollout) || rollout->step != ROW_STEP_CANARY)
 		return false;
-	if (release->canary_objects.tag == VALUE_ARRAY &&
-	    is_listed(release->canary_objects, key))
+	if (release->canary_objects.tag == VALUE_ARRAY && is_listed(release->canary_objects, key))
 		return true;
 	if (release->canary_labels.tag == VALUE_OBJECT)
 		return has_labels(release->canary_labels, row);
@@ -103,15 +96,16 @@ active_put(struct apply *a, const struct row_active *active, struct value rollou
 {
 	struct store_key key = key_from_text(active->region);
 
-	return row_put(a->txn, STORE_ACTIVE, &key, ROW_REWRITE(a->arena, active->raw,
-	    active, .rollout = rollout, .staging = active->staging), a->diag);
+	return row_put(a->txn, STORE_ACTIVE, &key,
+	    ROW_REWRITE(a->arena, active->raw, active, .rollout = rollout,
+		.staging = active->staging),
+	    a->diag);
 }
 
 /* Stores the rollout. Evidence that does not fit must not prevent a rollback, so
  * it gives way, the oldest first. */
 static enum err
-rollout_put(struct apply *a, const struct row_active *active,
-    struct value rollout)
+rollout_put(struct apply *a, const struct row_active *active, struct value rollout)
 {
 	struct value omitted;
 	struct row_rollout row;
@@ -123,7 +117,8 @@ rollout_put(struct apply *a, const struct row_active *active,
 	omitted = ROW_WRITE(a->arena, rollout_comparison,
 	    .summary = value_string_c("the evidence was too large to keep"));
 	for (uint32_t i = 0; e == ERR_LIMIT && row.completed_steps.tag == VALUE_ARRAY &&
-	    i < row.completed_steps.len; i++) {
+	     i < row.completed_steps.len;
+	     i++) {
 		struct value *steps = arena_memdup(a->arena, row.completed_steps.items,
 		    row.completed_steps.len * sizeof(*steps));
 
@@ -132,8 +127,10 @@ rollout_put(struct apply *a, const struct row_active *active,
 		    .completed_steps = value_array(steps, row.completed_steps.len));
 		e = active_put(a, active, row.raw);
 	}
-	return e != ERR_LIMIT ? e : active_put(a, active, ROW_REWRITE(a->arena, row.raw,
-	    rollout, .comparison = omitted, .canary = VALUE_NIL, .restored = VALUE_NIL));
+	return e != ERR_LIMIT ? e :
+				active_put(a, active,
+				    ROW_REWRITE(a->arena, row.raw, rollout, .comparison = omitted,
+					.canary = VALUE_NIL, .restored = VALUE_NIL));
 }
 
 /* Restores the capacity that the candidate removed, if it controls any object. */
@@ -146,9 +143,11 @@ withdraw_candidate(struct apply *a, struct str region, struct row_rollout *rollo
 	if (!state_rollout_is_watching(rollout) &&
 	    !(state_rollout_in_progress(rollout) && rollout->step == ROW_STEP_CANARY))
 		return OK;
-	e = capacity_restore(a, &(struct undone_change){ region, rollout->activation,
-	    rollout->sha256, arena_printf(a->arena, "version %llu was rolled back",
-		(unsigned long long)rollout->version) }, &sizes);
+	e = capacity_restore(a,
+	    &(struct undone_change){ region, rollout->activation, rollout->sha256,
+		arena_printf(a->arena, "version %llu was rolled back",
+		    (unsigned long long)rollout->version) },
+	    &sizes);
 	ROLLOUT_UPDATE(a, rollout, .restored = sizes);
 	return e;
 }
@@ -161,15 +160,12 @@ step_from(const struct row_rollout_rules *release, enum row_step step)
 		step = ROW_STEP_SHADOW;
 	if (step == ROW_STEP_SHADOW && release->shadow_s == 0)
 		step = ROW_STEP_CANARY;
-	return step == ROW_STEP_CANARY && release->canary_s == 0 ?
-	    ROW_STEP_ALL :
-	    step;
+	return step == ROW_STEP_CANARY && release->canary_s == 0 ? ROW_STEP_ALL : step;
 }
 
 /* Activates the candidate and keeps the finished rollout in the new active row. */
 static enum err
-finish(struct apply *a, const struct row_active *old, struct value rollout,
-    struct value *ret)
+finish(struct apply *a, const struct row_active *old, struct value rollout, struct value *ret)
 {
 	struct row_version version;
 	struct row_rollout row;
@@ -179,18 +175,19 @@ finish(struct apply *a, const struct row_active *old, struct value rollout,
 	row_rollout_read(rollout, &row);
 	rollout = ROW_REWRITE(a->arena, rollout, rollout,
 	    .verdict = row_enum_value(ROW_ENUM_verdict, ROW_VERDICT_PASSED),
-	    .watch_until = row.rules.watch_s == 0 ? VALUE_NIL : value_int(a->time +
-		(int64_t)MIN(row.rules.watch_s, (uint64_t)WATCH_S_MAX) * NS_PER_S));
+	    .watch_until = row.rules.watch_s == 0 ?
+		VALUE_NIL :
+		value_int(a->time +
+		    (int64_t)MIN(row.rules.watch_s, (uint64_t)WATCH_S_MAX) * NS_PER_S));
 	e = version_get(a, old->region, row.version, &version);
 	if (e == OK)
 		e = activate_version(a, &version, old, false, row.note, ret);
 	if (e == OK)
 		e = active_get_own(a, old->region, &active);
-	return e != OK ?
-	    e :
-	    rollout_put(a, &active,
-		ROW_REWRITE(a->arena, rollout, rollout,
-		    .phase = row_enum_value(ROW_ENUM_phase, ROW_DONE)));
+	return e != OK ? e :
+			 rollout_put(a, &active,
+			     ROW_REWRITE(a->arena, rollout, rollout,
+				 .phase = row_enum_value(ROW_ENUM_phase, ROW_DONE)));
 }
 
 /* Returns the completed steps, with the current one appended. */
@@ -199,16 +196,14 @@ completed_steps(struct apply *a, const struct row_rollout *current, struct str n
 {
 	VEC(struct value) steps = { 0 };
 
-	for (uint32_t i = 0; current->completed_steps.tag == VALUE_ARRAY &&
-	     i < current->completed_steps.len;
-	     i++)
+	for (uint32_t i = 0;
+	     current->completed_steps.tag == VALUE_ARRAY && i < current->completed_steps.len; i++)
 		avec_push(a->arena, &steps, current->completed_steps.items[i]);
 	avec_push(a->arena, &steps,
 	    ROW_WRITE(a->arena, rollout_step,
 		.step = row_enum_value(ROW_ENUM_step, (int)current->step),
 		.since = value_int(current->since), .until = value_int(a->time),
-		.comparison = current->comparison.raw,
-		.reason = row_text(current->reason),
+		.comparison = current->comparison.raw, .reason = row_text(current->reason),
 		.verdict = row_enum_value(ROW_ENUM_verdict, (int)current->verdict),
 		.user = note.len == 0 ? VALUE_UNDEF : value_string(a->principal),
 		.note = row_text(note)));
@@ -227,17 +222,15 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 	step = step_from(&current.rules, step);
 	rollout = ROW_REWRITE(a->arena, rollout, rollout,
 	    .step = row_enum_value(ROW_ENUM_step, (int)step),
-	    .phase = row_enum_value(ROW_ENUM_phase, ROW_IN_PROGRESS),
-	    .reason = VALUE_NIL, .aborted = VALUE_NIL, .restored = VALUE_NIL,
+	    .phase = row_enum_value(ROW_ENUM_phase, ROW_IN_PROGRESS), .reason = VALUE_NIL,
+	    .aborted = VALUE_NIL, .restored = VALUE_NIL,
 	    .verdict = row_enum_value(ROW_ENUM_verdict, ROW_VERDICT_PENDING),
-	    .since = value_int(a->time),
-	    .comparison = value_object_from(NULL, 0));
+	    .since = value_int(a->time), .comparison = value_object_from(NULL, 0));
 	if (step == ROW_STEP_ALL)
 		return finish(a, active, rollout, ret);
 	e = rollout_put(a, active, rollout);
 	a->changed |= e == OK;
-	*ret = ROW_WRITE(a->arena, result,
-	    .region = value_string(active->region),
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(active->region),
 	    .version = wire_u64(a->arena, current.version),
 	    .step = row_enum_value(ROW_ENUM_step, (int)step));
 	return e;
@@ -245,16 +238,18 @@ enter_step(struct apply *a, const struct row_active *active, struct value rollou
 
 /* Records the current step as completed, and enters `step`. */
 static enum err
-advance(struct apply *a, const struct row_active *active, enum row_step step,
-    struct str note, struct value *ret)
+advance(struct apply *a, const struct row_active *active, enum row_step step, struct str note,
+    struct value *ret)
 {
-	return enter_step(a, active, ROW_REWRITE(a->arena, active->rollout.raw, rollout,
-	    .completed_steps = completed_steps(a, &active->rollout, note)), step, ret);
+	return enter_step(a, active,
+	    ROW_REWRITE(a->arena, active->rollout.raw, rollout,
+		.completed_steps = completed_steps(a, &active->rollout, note)),
+	    step, ret);
 }
 
 enum err
-begin_rollout(struct apply *a, const struct row_version *version,
-    const struct row_active *old, const struct state_command *c, struct value *ret)
+begin_rollout(struct apply *a, const struct row_version *version, const struct row_active *old,
+    const struct state_command *c, struct value *ret)
 {
 	struct value revision = wire_u64(a->arena, a->revision);
 	struct row_rollout replaced = old->rollout;
@@ -263,26 +258,23 @@ begin_rollout(struct apply *a, const struct row_version *version,
 
 	args_start_rollout_read(c->args, &args);
 	e = enter_step(a, old,
-	    ROW_WRITE(a->arena, rollout,
-		.version = wire_u64(a->arena, version->version),
-		.sha256 = value_string(version->sha256),
-		.size = wire_u64(a->arena, version->size), .rules = args.rules,
-		.baseline = wire_u64(a->arena, old->version),
+	    ROW_WRITE(a->arena, rollout, .version = wire_u64(a->arena, version->version),
+		.sha256 = value_string(version->sha256), .size = wire_u64(a->arena, version->size),
+		.rules = args.rules, .baseline = wire_u64(a->arena, old->version),
 		.approved_by = args.approve.len == 0 ? VALUE_UNDEF : value_string(a->principal),
-		.approval = row_text(args.approve),
-		.activation = revision, .revision = revision,
+		.approval = row_text(args.approve), .activation = revision, .revision = revision,
 		.user = value_string(a->principal), .time = value_int(a->time),
 		.note = wire_text(args.note)),
 	    ROW_STEP_REPLAY, ret);
 	return e == OK && state_rollout_in_progress(&replaced) ?
-	    withdraw_candidate(a, old->region, &replaced) : e;
+	    withdraw_candidate(a, old->region, &replaced) :
+	    e;
 }
 
 /* Command handlers */
 
 enum err
-apply_start_rollout(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_start_rollout(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_start_rollout args;
 	struct row_version version;
@@ -298,8 +290,8 @@ apply_start_rollout(struct apply *a, const struct state_command *c,
 	if (!old.known)
 		return err_set(a->diag, ERR_REFUSED,
 		    "region " STR_FMT
-		    " has no active bundle to compare version %llu with: use "
-		    "`regent bundle activate` instead",
+		    " has no active bundle to compare version %llu with: use `regent bundle "
+		    "activate` instead",
 		    STR_ARG(args.region), (unsigned long long)args.version);
 	if (old.version == args.version)
 		return err_set(a->diag, ERR_REFUSED,
@@ -312,8 +304,8 @@ apply_start_rollout(struct apply *a, const struct state_command *c,
 
 /* Sets the rollout's phase and its reason. */
 static enum err
-set_phase(struct apply *a, const struct row_active *active, enum row_phase to,
-    struct str reason, struct value *ret)
+set_phase(struct apply *a, const struct row_active *active, enum row_phase to, struct str reason,
+    struct value *ret)
 {
 	const struct row_rollout *current = &active->rollout;
 	enum err e = rollout_put(a, active,
@@ -323,8 +315,7 @@ set_phase(struct apply *a, const struct row_active *active, enum row_phase to,
 		.reason = reason.len == 0 ? VALUE_NIL : value_string(reason)));
 
 	a->changed |= e == OK;
-	*ret = ROW_WRITE(a->arena, result,
-	    .region = value_string(active->region),
+	*ret = ROW_WRITE(a->arena, result, .region = value_string(active->region),
 	    .version = wire_u64(a->arena, current->version),
 	    .step = row_enum_value(ROW_ENUM_step, (int)current->step));
 	return e;
@@ -364,13 +355,11 @@ halt(struct apply *a, const struct row_active *old, struct str reason, struct va
 /* Keeps the reason of an earlier automatic stop. The text is stored in the
  * replicated state. */
 enum err
-stop_rollout(struct apply *a, const struct row_active *active, struct str note,
-    struct value *ret)
+stop_rollout(struct apply *a, const struct row_active *active, struct str note, struct value *ret)
 {
 	const struct row_rollout *current = &active->rollout;
-	const char *reason = arena_printf(a->arena,
-	    STR_FMT "%s" STR_FMT " stopped it%s" STR_FMT, STR_ARG(current->reason),
-	    current->reason.len == 0 ? "" : "; ", STR_ARG(a->principal),
+	const char *reason = arena_printf(a->arena, STR_FMT "%s" STR_FMT " stopped it%s" STR_FMT,
+	    STR_ARG(current->reason), current->reason.len == 0 ? "" : "; ", STR_ARG(a->principal),
 	    note.len == 0 ? "" : ": ", STR_ARG(note));
 	struct row_active aborted = *active;
 
@@ -402,7 +391,8 @@ check_unfinished(struct apply *a, struct str region, const struct row_rollout *c
 		return err_set(a->diag, ERR_NOTFOUND,
 		    "no rollout is in progress in region " STR_FMT, STR_ARG(region));
 	if (current->rolled_back)
-		return err_set(a->diag, ERR_REFUSED, "version %llu was rolled back: " STR_FMT
+		return err_set(a->diag, ERR_REFUSED,
+		    "version %llu was rolled back: " STR_FMT
 		    "; use `regent rollout start` to try it again",
 		    (unsigned long long)current->version, STR_ARG(current->reason));
 	return OK;
@@ -417,9 +407,9 @@ active_get_for_user(struct apply *a, struct str region, uint64_t version, struct
 
 	if (e != OK || version == 0 || !ret->rollout.known || version == ret->rollout.version)
 		return e;
-	return err_set(a->diag, ERR_CONFLICT, "region " STR_FMT " is rolling out version %llu, "
-	    "not %llu", STR_ARG(region), (unsigned long long)ret->rollout.version,
-	    (unsigned long long)version);
+	return err_set(a->diag, ERR_CONFLICT,
+	    "region " STR_FMT " is rolling out version %llu, not %llu", STR_ARG(region),
+	    (unsigned long long)ret->rollout.version, (unsigned long long)version);
 }
 
 /* Refuses a command because the rollout has stopped, or already has the requested phase. */
@@ -429,11 +419,9 @@ refuse_phase(struct apply *a, const struct row_rollout *current)
 	if (current->phase == ROW_STOPPED)
 		return err_set(a->diag, ERR_REFUSED,
 		    "version %llu stopped at %s: " STR_FMT
-		    "; use `regent rollout resume --force` to continue with "
-		    "the next step",
+		    "; use `regent rollout resume --force` to continue with the next step",
 		    (unsigned long long)current->version,
-		    row_enum_name(ROW_ENUM_step, (int)current->step),
-		    STR_ARG(current->reason));
+		    row_enum_name(ROW_ENUM_step, (int)current->step), STR_ARG(current->reason));
 	return err_set(a->diag, ERR_REFUSED, "version %llu is already %s",
 	    (unsigned long long)current->version,
 	    row_enum_name(ROW_ENUM_phase, (int)current->phase));
@@ -485,7 +473,7 @@ apply_abort_rollout(struct apply *a, const struct state_command *c, struct value
 	if (e != OK)
 		return e;
 	return current->aborted ? refuse_phase(a, current) :
-	    stop_rollout(a, &active, args.note, ret);
+				  stop_rollout(a, &active, args.note, ret);
 }
 
 enum err
@@ -508,9 +496,8 @@ apply_record_verdict(struct apply *a, const struct state_command *c, struct valu
 	/* Late evidence may advance an inconclusive step, but not a paused one. */
 	if (!is_current_step(current, args.activation, args.step) ||
 	    (current->phase == ROW_WAITING && to != ROW_STOPPED &&
-	    !(to == ROW_IN_PROGRESS && is_inconclusive(current))))
-		return err_set(a->diag, ERR_CONFLICT,
-		    "the rollout has changed in the meantime");
+		!(to == ROW_IN_PROGRESS && is_inconclusive(current))))
+		return err_set(a->diag, ERR_CONFLICT, "the rollout has changed in the meantime");
 	ROLLOUT_UPDATE(a, current, .verdict = value_string(args.verdict));
 	if (to == ROW_STOPPED)
 		return halt(a, &active, args.text, ret);
@@ -545,8 +532,8 @@ apply_approve_rollout(struct apply *a, const struct state_command *c, struct val
 		e = version_get(a, args.region, current->version, &version);
 	if (e != OK)
 		return e;
-	ROLLOUT_UPDATE(a, current,
-	    .approved_by = value_string(a->principal), .approval = value_string(args.note));
+	ROLLOUT_UPDATE(a, current, .approved_by = value_string(a->principal),
+	    .approval = value_string(args.note));
 	if (c->kind == STATE_PROMOTE_ROLLOUT)
 		return advance(a, &active, ROW_STEP_ALL, args.note, ret);
 	if (is_inconclusive(current))
@@ -560,8 +547,7 @@ apply_approve_rollout(struct apply *a, const struct state_command *c, struct val
 
 /* Like a quiet decision, this changes no revision. */
 enum err
-apply_record_comparison(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_record_comparison(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_record_comparison args;
 	struct row_active active;
@@ -573,11 +559,10 @@ apply_record_comparison(struct apply *a, const struct state_command *c,
 	if (e != OK)
 		return e;
 	if (!is_current_step(&active.rollout, args.activation, args.step))
-		return err_set(a->diag, ERR_CONFLICT,
-		    "the rollout has changed in the meantime");
+		return err_set(a->diag, ERR_CONFLICT, "the rollout has changed in the meantime");
 	return rollout_put(a, &active,
-	    ROW_REWRITE(a->arena, active.rollout.raw, rollout,
-		.comparison = args.comparison, .canary = args.canary));
+	    ROW_REWRITE(a->arena, active.rollout.raw, rollout, .comparison = args.comparison,
+		.canary = args.canary));
 }
 
 /* Any setting also discards the rules that the region kept from earlier bundles. */
@@ -609,8 +594,11 @@ apply_set_region(struct apply *a, const struct state_command *c, struct value *r
 	a->changed = true;
 	*ret = ROW_WRITE(a->arena, result, .region = value_string(args.region),
 	    .revision = wire_u64(a->arena, a->revision));
-	e = str_eq_c(args.mode, "bundle") ? store_delete(a->txn, STORE_REGION, &key, a->diag) :
-	    row_put(a->txn, STORE_REGION, &key, ROW_WRITE(a->arena, active,
-		.region = value_string(args.region), .staging = staging), a->diag);
+	e = str_eq_c(args.mode, "bundle") ?
+	    store_delete(a->txn, STORE_REGION, &key, a->diag) :
+	    row_put(a->txn, STORE_REGION, &key,
+		ROW_WRITE(a->arena, active, .region = value_string(args.region),
+		    .staging = staging),
+		a->diag);
 	return e == ERR_NOTFOUND ? OK : e;
 }

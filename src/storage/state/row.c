@@ -70,11 +70,11 @@ row_encode(struct value row, struct buf *out)
 }
 
 enum err
-row_decode(struct arena *arena, struct str bytes, struct value *ret,
-    struct diag *diag)
+row_decode(struct arena *arena, struct str bytes, struct value *ret, struct diag *diag)
 {
 	static const struct msgpack_limits limits = {
-		.bytes = STORE_VALUE_MAX, .depth = STATE_DEPTH_MAX + 8,
+		.bytes = STORE_VALUE_MAX,
+		.depth = STATE_DEPTH_MAX + 8,
 		.items = STORE_VALUE_MAX,
 	};
 	enum err e;
@@ -83,19 +83,17 @@ row_decode(struct arena *arena, struct str bytes, struct value *ret,
 		return err_set(diag, ERR_CORRUPT, "a row is empty");
 	if (bytes.p[0] != STATE_ROW_FORMAT)
 		return err_set(diag, ERR_CORRUPT,
-		    "a row has format %u, but this version supports %d",
-		    (unsigned char)bytes.p[0], STATE_ROW_FORMAT);
-	e = value_from_msgpack(arena, str_from(bytes.p + 1, bytes.len - 1),
-	    &limits, ret, diag);
+		    "a row has format %u, but this version supports %d", (unsigned char)bytes.p[0],
+		    STATE_ROW_FORMAT);
+	e = value_from_msgpack(arena, str_from(bytes.p + 1, bytes.len - 1), &limits, ret, diag);
 	if (e != OK && diag != NULL)
 		diag->code = ERR_CORRUPT;
 	return e == OK ? OK : ERR_CORRUPT;
 }
 
 enum err
-row_get(struct store_txn *txn, enum store_table table,
-    const struct store_key *key, struct arena *arena, struct value *ret,
-    struct diag *diag)
+row_get(struct store_txn *txn, enum store_table table, const struct store_key *key,
+    struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct str bytes;
 	enum err e = store_get(txn, table, key, &bytes, diag);
@@ -104,8 +102,8 @@ row_get(struct store_txn *txn, enum store_table table,
 }
 
 enum err
-row_put(struct store_txn *txn, enum store_table table,
-    const struct store_key *key, struct value row, struct diag *diag)
+row_put(struct store_txn *txn, enum store_table table, const struct store_key *key,
+    struct value row, struct diag *diag)
 {
 	struct buf bytes = { 0 };
 	enum err e;
@@ -123,11 +121,11 @@ row_put(struct store_txn *txn, enum store_table table,
 
 /* The key is the ID followed by the region, so an ID alone is a key prefix. */
 enum err
-agent_row_find(struct store_txn *txn, enum store_table table, struct str region,
-    struct str id, struct arena *arena, struct agent_row *found, struct diag *diag)
+agent_row_find(struct store_txn *txn, enum store_table table, struct str region, struct str id,
+    struct arena *arena, struct agent_row *found, struct diag *diag)
 {
 	const struct store_key prefix = region.len == 0 ? key_from_text(id) :
-	    key_from_pair(id, region);
+							  key_from_pair(id, region);
 	struct store_cursor *cursor = NULL;
 	struct str key, bytes;
 	size_t n = 0;
@@ -143,14 +141,16 @@ agent_row_find(struct store_txn *txn, enum store_table table, struct str region,
 	store_cursor_close(cursor);
 	if (e != ERR_NOTFOUND || n == 0)
 		return e;
-	return n == 1 ? OK : err_set(diag, ERR_CONFLICT, "several regions have an agent "
-	    STR_FMT ": select one with REGION/" STR_FMT, STR_ARG(id), STR_ARG(id));
+	return n == 1 ?
+	    OK :
+	    err_set(diag, ERR_CONFLICT,
+		"several regions have an agent " STR_FMT ": select one with REGION/" STR_FMT,
+		STR_ARG(id), STR_ARG(id));
 }
 
 enum err
-rows_delete(struct apply *a, enum store_table table,
-    const struct store_key *prefix, row_filter_fn *filter, void *data,
-    size_t *ret_n)
+rows_delete(struct apply *a, enum store_table table, const struct store_key *prefix,
+    row_filter_fn *filter, void *data, size_t *ret_n)
 {
 	struct store_key position = { 0 };
 	size_t n = 0;
@@ -161,8 +161,8 @@ rows_delete(struct apply *a, enum store_table table,
 		struct str key, bytes;
 		bool selected = true;
 
-		e = store_cursor_open(a->txn, table, prefix,
-		    position.len == 0 ? NULL : &position, false, &cursor, a->diag);
+		e = store_cursor_open(a->txn, table, prefix, position.len == 0 ? NULL : &position,
+		    false, &cursor, a->diag);
 		if (e != OK)
 			return e;
 		e = store_cursor_next(cursor, &key, &bytes, a->diag);
@@ -198,8 +198,7 @@ counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag)
 	if (e != OK && e != ERR_NOTFOUND)
 		return e;
 	if (e == OK && (bytes.len != COUNTERS_SIZE || bytes.p[0] != STATE_ROW_FORMAT))
-		return err_set(diag, ERR_CORRUPT,
-		    "the counters row has an unknown format");
+		return err_set(diag, ERR_CORRUPT, "the counters row has an unknown format");
 	if (e == OK) {
 		struct str rest = str_from(bytes.p + 1, bytes.len - 1);
 
@@ -212,8 +211,7 @@ counters_read(struct store_txn *txn, struct counters *ret, struct diag *diag)
 }
 
 enum err
-counters_write(struct store_txn *txn, const struct counters *counters,
-    struct diag *diag)
+counters_write(struct store_txn *txn, const struct counters *counters, struct diag *diag)
 {
 	struct store_key key = key_from_text(STR("state"));
 	struct store_key bytes = { 0 }; /* used as a big-endian buffer */
@@ -224,6 +222,6 @@ counters_write(struct store_txn *txn, const struct counters *counters,
 		store_key_add_u64(&bytes, counters->n[i]);
 	store_key_add_bytes(&bytes, counters->audit_hash, SHA256_SIZE);
 	assert(!bytes.bad && bytes.len == COUNTERS_SIZE);
-	return store_put(txn, STORE_COUNTER, &key,
-	    str_from((const char *)bytes.bytes, bytes.len), diag);
+	return store_put(txn, STORE_COUNTER, &key, str_from((const char *)bytes.bytes, bytes.len),
+	    diag);
 }

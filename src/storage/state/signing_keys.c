@@ -19,13 +19,10 @@ apply_add_signing_key(struct apply *a, const struct state_command *c, struct val
 		e = quota_check_insert(a, STORE_KEY, STATE_KEYS_MAX, "keys");
 	if (e != OK)
 		return e;
-	row = ROW_WRITE(a->arena, key,
-	    .region = value_string(args.region),
-	    .name = value_string(args.name),
-	    .alg = value_string(args.alg),
-	    .pem = value_string(args.pem),
-	    .user = value_string(a->principal), .time = value_int(a->time),
-	    .note = wire_text(args.note),
+	row = ROW_WRITE(a->arena, key, .region = value_string(args.region),
+	    .name = value_string(args.name), .alg = value_string(args.alg),
+	    .pem = value_string(args.pem), .user = value_string(a->principal),
+	    .time = value_int(a->time), .note = wire_text(args.note),
 	    .revision = wire_u64(a->arena, a->revision));
 	e = row_put(a->txn, STORE_KEY, &key, row, a->diag);
 	if (e == OK) {
@@ -36,8 +33,7 @@ apply_add_signing_key(struct apply *a, const struct state_command *c, struct val
 }
 
 enum err
-apply_delete_signing_key(struct apply *a, const struct state_command *c,
-    struct value *ret)
+apply_delete_signing_key(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_delete_signing_key args;
 	struct store_key key;
@@ -48,8 +44,8 @@ apply_delete_signing_key(struct apply *a, const struct state_command *c,
 	e = row_get(a->txn, STORE_KEY, &key, a->arena, ret, a->diag);
 	if (e == ERR_NOTFOUND)
 		return err_set(a->diag, ERR_NOTFOUND,
-		    "there is no key " STR_FMT " of region " STR_FMT,
-		    STR_ARG(args.name), STR_ARG(args.region));
+		    "there is no key " STR_FMT " of region " STR_FMT, STR_ARG(args.name),
+		    STR_ARG(args.region));
 	if (e == OK)
 		e = store_delete(a->txn, STORE_KEY, &key, a->diag);
 	a->changed = e == OK;

@@ -11,8 +11,7 @@ enum { COMMIT_RESERVE = 2 << 20 };
 static uint64_t
 map_quota(uint64_t map)
 {
-	return MIN(map / 2 - MIN(map / 8, (uint64_t)COMMIT_RESERVE),
-	    (uint64_t)STATE_QUOTA_MAX);
+	return MIN(map / 2 - MIN(map / 8, (uint64_t)COMMIT_RESERVE), (uint64_t)STATE_QUOTA_MAX);
 }
 
 /* The inverse of map_quota(). */
@@ -30,13 +29,13 @@ state_grow(struct state *state, uint64_t bytes, uint64_t quota_max)
 	bool grown = true;
 
 	while (grown && state_quota(state) < quota_max && bytes > state_quota(state) / 4 * 3)
-		grown = store_grow(state->store, MIN(2 * store_map_bytes(state->store),
-		    map_for_quota(quota_max)));
+		grown = store_grow(state->store,
+		    MIN(2 * store_map_bytes(state->store), map_for_quota(quota_max)));
 }
 
 enum err
-state_open(const char *dir, const struct store_options *options,
-    struct state **ret_state, struct diag *diag)
+state_open(const char *dir, const struct store_options *options, struct state **ret_state,
+    struct diag *diag)
 {
 	struct store *store = NULL;
 	struct store_txn *view = NULL;
@@ -102,8 +101,7 @@ state_restore(struct state *state, struct str dump, struct diag *diag)
 /* Views */
 
 enum err
-state_view_open(struct state *state, struct state_view **ret_view,
-    struct diag *diag)
+state_view_open(struct state *state, struct state_view **ret_view, struct diag *diag)
 {
 	struct state_view view = { 0 };
 	enum err e = store_view(state->store, &view.txn, diag);
@@ -160,8 +158,7 @@ state_digest(const struct store_txn *txn)
 }
 
 enum err
-state_status(struct state_view *view, struct state_status *ret,
-    struct diag *diag)
+state_status(struct state_view *view, struct state_status *ret, struct diag *diag)
 {
 	const struct store_stamp *stamp = store_stamp(view->txn);
 	unsigned char hash[SHA256_SIZE];

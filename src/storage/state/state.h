@@ -124,16 +124,15 @@ struct state_key {
 
 /* Parses REGION/NAMESPACE/KIND/NAME. Each part has 1 to 63 letters, digits,
  * `-`, `_` or `.`. Returns ERR_INVAL, naming the invalid part. */
-MUST_CHECK enum err state_key_parse(struct str text, struct state_key *ret_key,
-    struct diag *diag);
+MUST_CHECK enum err state_key_parse(struct str text, struct state_key *ret_key, struct diag *diag);
 /* Parses a key and checks that its kind is "circuit" exactly if `kind` is
  * ROW_CIRCUIT. */
 MUST_CHECK enum err state_object_key(struct str text, enum row_object kind,
     struct state_key *ret_key, struct diag *diag);
 /* Validates one part of a key, allowing "*" if `star` is set. `label` names it
  * in the error. */
-MUST_CHECK enum err state_name_check(struct str name, const char *label,
-    bool star, struct diag *diag);
+MUST_CHECK enum err state_name_check(struct str name, const char *label, bool star,
+    struct diag *diag);
 
 /* Validates a document path: 1 to STATE_DATA_PARTS_MAX names separated by slashes. */
 MUST_CHECK enum err state_path_check(struct str path, struct diag *diag);
@@ -160,8 +159,7 @@ bool state_is_decided(const struct row_target *target);
 
 /* Returns true if the rollout's candidate currently controls the object with
  * this key and row. */
-bool state_rollout_controls(const struct row_rollout *rollout, struct str key,
-    struct value row);
+bool state_rollout_controls(const struct row_rollout *rollout, struct str key, struct value row);
 /* Returns true if the rollout is running or waiting. */
 bool state_rollout_in_progress(const struct row_rollout *rollout);
 /* Returns true if the version was promoted, and a regression still rolls it back. */
@@ -208,8 +206,8 @@ unsigned state_command_format(const struct state_command *command);
 
 /* Validates a command and appends its encoding to `out`. Returns ERR_INVAL or
  * ERR_LIMIT. Specs are validated separately. */
-MUST_CHECK enum err state_command_encode(const struct state_command *command,
-    struct buf *out, struct diag *diag);
+MUST_CHECK enum err state_command_encode(const struct state_command *command, struct buf *out,
+    struct diag *diag);
 /* Decodes and validates a command. The result borrows from `bytes` and `arena`. */
 MUST_CHECK enum err state_command_decode(struct arena *arena, struct str bytes,
     struct state_command *ret, struct diag *diag);
@@ -232,8 +230,8 @@ bool state_batch_add(struct state_batch *batch, struct str command);
 /* Appends the entry to `entry` and empties the batch. The leader's clock and
  * quota (state_quota()) travel in the entry, so that all members use the same
  * values. */
-void state_batch_finish(struct state_batch *batch, int64_t now_ns,
-    uint64_t quota_bytes, struct buf *entry);
+void state_batch_finish(struct state_batch *batch, int64_t now_ns, uint64_t quota_bytes,
+    struct buf *entry);
 
 /* Frees the batch's buffer. */
 void state_batch_fini(struct state_batch *batch);
@@ -243,9 +241,8 @@ void state_batch_fini(struct state_batch *batch);
 struct state;
 
 /* Opens or creates the state in `dir`. Fails like store_open(). */
-MUST_CHECK enum err state_open(const char *dir,
-    const struct store_options *options, struct state **ret_state,
-    struct diag *diag);
+MUST_CHECK enum err state_open(const char *dir, const struct store_options *options,
+    struct state **ret_state, struct diag *diag);
 
 /* Closes the state and discards uncommitted entries. Accepts NULL. */
 void state_close(struct state *state);
@@ -296,8 +293,7 @@ struct state_results { /* results of one entry */
 	size_t n_streams;
 	const struct state_stream_change *streams;
 	size_t n_decided;
-	const struct state_decision
-	    *decided; /* for the decision history */
+	const struct state_decision *decided; /* for the decision history */
 	struct value checkpoints; /* array of checkpoint rows, or undefined */
 	struct value rollups; /* array of the commands' rollups, or undefined */
 };
@@ -309,9 +305,8 @@ void state_results_free(struct state_results *results);
  * several entries may share it. The caller frees the results. Every error is
  * fatal and aborts the transaction: ERR_VERSION for an unsupported entry
  * format, ERR_CORRUPT or ERR_IO. */
-MUST_CHECK enum err state_apply(struct state *state, uint64_t index,
-    uint64_t term, struct str entry, struct state_results **ret_results,
-    struct diag *diag);
+MUST_CHECK enum err state_apply(struct state *state, uint64_t index, uint64_t term,
+    struct str entry, struct state_results **ret_results, struct diag *diag);
 /* Commits the entries applied since the last call, if any. */
 MUST_CHECK enum err state_commit(struct state *state, struct diag *diag);
 /* Makes committed entries durable, as store_sync() does. */
@@ -325,8 +320,8 @@ struct state_view;
 struct state_access;
 
 /* Opens a view of the last committed state. */
-MUST_CHECK enum err state_view_open(struct state *state,
-    struct state_view **ret_view, struct diag *diag);
+MUST_CHECK enum err state_view_open(struct state *state, struct state_view **ret_view,
+    struct diag *diag);
 
 /* Closes a view. Accepts NULL. */
 void state_view_close(struct state_view *view);
@@ -343,8 +338,8 @@ struct state_status {
 };
 
 /* Reads the view's applied index, revision, size and hash. Always returns OK. */
-MUST_CHECK enum err state_status(struct state_view *view,
-    struct state_status *ret, struct diag *diag);
+MUST_CHECK enum err state_status(struct state_view *view, struct state_status *ret,
+    struct diag *diag);
 
 /* Tables that can be queried. The files in api/row define their rows.
  * STATE_TABLE_OVERRIDE lists the targets and circuits that have an override.
@@ -371,21 +366,19 @@ enum state_table {
 };
 
 /* Gets one row. Returns ERR_NOTFOUND, naming the object. */
-MUST_CHECK enum err state_get(struct state_view *view, enum state_table table,
-    struct str key, struct arena *arena, struct value *ret, struct diag *diag);
+MUST_CHECK enum err state_get(struct state_view *view, enum state_table table, struct str key,
+    struct arena *arena, struct value *ret, struct diag *diag);
 
 /* Finds another target or circuit with the name of `key` in its region. Returns
  * ERR_NOTFOUND if there is none among the first 500 keys. */
-MUST_CHECK enum err state_find_same_name(struct state_view *view,
-    enum state_table table, struct str key, struct arena *arena,
-    struct str *ret_key, struct diag *diag);
+MUST_CHECK enum err state_find_same_name(struct state_view *view, enum state_table table,
+    struct str key, struct arena *arena, struct str *ret_key, struct diag *diag);
 
 /* Finds the one target or circuit that matches `pattern`, in which region,
  * namespace and kind may be "*". Returns ERR_NOTFOUND with a suggestion, or
  * ERR_CONFLICT if several match. */
-MUST_CHECK enum err state_find(struct state_view *view, enum state_table table,
-    struct str pattern, struct arena *arena, struct str *ret_key,
-    struct diag *diag);
+MUST_CHECK enum err state_find(struct state_view *view, enum state_table table, struct str pattern,
+    struct arena *arena, struct str *ret_key, struct diag *diag);
 
 /* One page of query results. */
 struct state_page {
@@ -403,13 +396,13 @@ struct state_list_query {
 	bool newest_first;
 };
 /* Lists one page of rows in key order. Returns ERR_INVAL for an invalid cursor. */
-MUST_CHECK enum err state_list_page(struct state_view *view,
-    enum state_table table, const struct state_list_query *query,
-    struct arena *arena, struct state_page *ret, struct diag *diag);
+MUST_CHECK enum err state_list_page(struct state_view *view, enum state_table table,
+    const struct state_list_query *query, struct arena *arena, struct state_page *ret,
+    struct diag *diag);
 /* Lists like state_list_page(), but returns only the rows. `query` may be NULL. */
 MUST_CHECK enum err state_list(struct state_view *view, enum state_table table,
-    const struct state_list_query *query, struct arena *arena,
-    struct value *ret, struct diag *diag);
+    const struct state_list_query *query, struct arena *arena, struct value *ret,
+    struct diag *diag);
 
 struct state_decision_query {
 	struct str key; /* object key; empty = all */
@@ -424,36 +417,34 @@ struct state_decision_query {
 };
 /* Lists one page of decisions, newest first by default. */
 MUST_CHECK enum err state_decisions_page(struct state_view *view,
-    const struct state_decision_query *query, struct arena *arena,
-    struct state_page *ret, struct diag *diag);
+    const struct state_decision_query *query, struct arena *arena, struct state_page *ret,
+    struct diag *diag);
 /* Lists like state_decisions_page(), but returns only the rows. */
 MUST_CHECK enum err state_decisions(struct state_view *view,
-    const struct state_decision_query *query, struct arena *arena,
-    struct value *ret, struct diag *diag);
+    const struct state_decision_query *query, struct arena *arena, struct value *ret,
+    struct diag *diag);
 
 /* Gets a region's active bundle, falling back to "*". Returns ERR_NOTFOUND if
  * there is neither. */
-MUST_CHECK enum err state_active(struct state_view *view, struct str region,
-    struct arena *arena, struct value *ret, struct diag *diag);
+MUST_CHECK enum err state_active(struct state_view *view, struct str region, struct arena *arena,
+    struct value *ret, struct diag *diag);
 /* Appends up to `max` bytes of a stored bundle or document from `offset`, and
  * stores its total size. Returns ERR_NOTFOUND for an unknown blob or an offset
  * past its end. */
-MUST_CHECK enum err state_bundle_read(struct state_view *view,
-    struct str sha256, uint64_t offset, size_t max, struct buf *out,
-    uint64_t *ret_size, struct diag *diag);
+MUST_CHECK enum err state_bundle_read(struct state_view *view, struct str sha256, uint64_t offset,
+    size_t max, struct buf *out, uint64_t *ret_size, struct diag *diag);
 /* Appends the JSON of a STATE_TABLE_DATA row. Returns ERR_NOTFOUND if it has
  * not been fetched yet. */
-MUST_CHECK enum err state_data_read(struct state_view *view, struct value row,
-    struct buf *out, struct diag *diag);
+MUST_CHECK enum err state_data_read(struct state_view *view, struct value row, struct buf *out,
+    struct diag *diag);
 /* Builds a region's data.external object from the global documents and its own.
  * The digest identifies the set of documents and is "" if there are none.
  * `ret_value` may be NULL. */
-MUST_CHECK enum err state_external(struct state_view *view, struct str region,
-    struct arena *arena, struct value *ret_value,
-    char ret_digest[SHA256_HEX_SIZE], struct diag *diag);
+MUST_CHECK enum err state_external(struct state_view *view, struct str region, struct arena *arena,
+    struct value *ret_value, char ret_digest[SHA256_HEX_SIZE], struct diag *diag);
 /* Lists the names of the regions that have a stream, excluding "*". */
-MUST_CHECK enum err state_regions(struct state_view *view, struct arena *arena,
-    struct value *ret, struct diag *diag);
+MUST_CHECK enum err state_regions(struct state_view *view, struct arena *arena, struct value *ret,
+    struct diag *diag);
 
 /* Access control */
 
@@ -464,14 +455,13 @@ struct state_access {
 };
 
 /* Adds the bindings of the user or group `name`, allocated in `arena`. */
-MUST_CHECK enum err state_access_add(struct state_view *view, struct str name,
-    struct arena *arena, struct state_access *access, struct diag *diag);
+MUST_CHECK enum err state_access_add(struct state_view *view, struct str name, struct arena *arena,
+    struct state_access *access, struct diag *diag);
 
 /* Returns the highest enum row_role that covers a namespace, or STATE_NO_ROLE.
  * An empty `space` stands for the whole region. Only global bindings cover the
  * regions "*" and "". */
-int state_access_role(const struct state_access *access, struct str region,
-    struct str space);
+int state_access_role(const struct state_access *access, struct str region, struct str space);
 
 /* Returns the highest role in any part of `region`, or STATE_NO_ROLE. An empty
  * region means any region. */
@@ -500,9 +490,8 @@ void state_view_ignore_stops(struct state_view *view);
 /* Gets the version that a rollback of `active` may activate: `wanted` if it is
  * on the rollback stack, or the top of the stack if `wanted` is 0. Returns
  * ERR_NOTFOUND if there is no such version, and ERR_REFUSED for any other. */
-MUST_CHECK enum err state_rollback_version(struct state_view *view,
-    const struct row_active *active, uint64_t wanted, struct arena *arena,
-    struct row_version *ret, struct diag *diag);
+MUST_CHECK enum err state_rollback_version(struct state_view *view, const struct row_active *active,
+    uint64_t wanted, struct arena *arena, struct row_version *ret, struct diag *diag);
 
 /* Returns true if the client's command `seq` was applied, so that proposing it
  * again cannot change anything. */
@@ -525,8 +514,8 @@ struct state_audit_chain {
 
 /* Verifies the next record, which is untrusted, and adds it to the chain.
  * Ignores a repetition of the last one. Returns ERR_CORRUPT with its number. */
-MUST_CHECK enum err state_audit_chain_add(struct state_audit_chain *chain,
-    struct value record, struct diag *diag);
+MUST_CHECK enum err state_audit_chain_add(struct state_audit_chain *chain, struct value record,
+    struct diag *diag);
 /* Verifies the stored audit log. Returns ERR_CORRUPT if a record was altered or
  * removed other than by retention, or if no record has the hash `anchor`, which
  * may be empty. */
@@ -539,8 +528,8 @@ uint64_t state_audit_next(const struct state_view *view);
 
 /* Gets the latest revision of a region's stream. A region without objects,
  * bundles or documents of its own follows the stream of "*". */
-MUST_CHECK enum err state_stream_revision(struct state_view *view,
-    struct str region, uint64_t *ret_revision, struct diag *diag);
+MUST_CHECK enum err state_stream_revision(struct state_view *view, struct str region,
+    uint64_t *ret_revision, struct diag *diag);
 
 struct state_feed_query {
 	struct str region;
@@ -564,9 +553,8 @@ struct state_feed {
  * snapshot if that position is unknown or compacted. Pages may come from
  * different views; concurrent changes follow in later pages. Returns
  * ERR_CONFLICT if the subscriber must start over. */
-MUST_CHECK enum err state_feed(struct state_view *view,
-    const struct state_feed_query *query, struct arena *arena,
-    struct state_feed *ret, struct diag *diag);
+MUST_CHECK enum err state_feed(struct state_view *view, const struct state_feed_query *query,
+    struct arena *arena, struct state_feed *ret, struct diag *diag);
 
 struct state_feed_digest {
 	uint64_t timeline, revision; /* the position of the region's stream */
@@ -586,9 +574,8 @@ struct state_change_query {
  * [{revision, region, kind, key, value}] with current values (null if deleted).
  * The next call continues from `ret_revision`. Returns ERR_NOTFOUND if the
  * range was compacted. */
-MUST_CHECK enum err state_changes(struct state_view *view,
-    const struct state_change_query *query, struct arena *arena,
-    struct value *ret, uint64_t *ret_revision, struct diag *diag);
+MUST_CHECK enum err state_changes(struct state_view *view, const struct state_change_query *query,
+    struct arena *arena, struct value *ret, uint64_t *ret_revision, struct diag *diag);
 
 /* Backups */
 
@@ -597,8 +584,7 @@ MUST_CHECK enum err state_changes(struct state_view *view,
 #define STATE_RESTORE_BLOB "0000000000000000000000000000000000000000000000000000000000000000"
 
 /* Receives the next bytes of a backup. */
-typedef enum err state_sink_fn(const void *p, size_t len, void *data,
-    struct diag *diag);
+typedef enum err state_sink_fn(const void *p, size_t len, void *data, struct diag *diag);
 struct state_backup { /* summary of a written backup */
 	uint64_t revision; /* revision of the state */
 	int64_t time; /* time of its last change */
@@ -606,29 +592,26 @@ struct state_backup { /* summary of a written backup */
 };
 /* Streams a backup of the view to `sink`, stopping at the sink's first error.
  * `cluster` is this cluster's id. */
-MUST_CHECK enum err state_backup(struct state_view *view, struct str cluster,
-    state_sink_fn *sink, void *data, struct state_backup *ret,
-    struct diag *diag);
+MUST_CHECK enum err state_backup(struct state_view *view, struct str cluster, state_sink_fn *sink,
+    void *data, struct state_backup *ret, struct diag *diag);
 /* Verifies that a backup could be restored into an empty state. Returns
  * ERR_INVAL or ERR_VERSION. */
 MUST_CHECK enum err state_verify_backup(struct str file, struct diag *diag);
 /* Gets the ids of the clusters that this state was restored from, as an array
  * of strings. */
-MUST_CHECK enum err state_ancestor_clusters(struct state_view *view,
-    struct arena *arena, struct value *ret, struct diag *diag);
+MUST_CHECK enum err state_ancestor_clusters(struct state_view *view, struct arena *arena,
+    struct value *ret, struct diag *diag);
 
 /* Snapshots */
 
 /* Recomputes the state hash from every row. Returns ERR_CORRUPT on a mismatch. */
 MUST_CHECK enum err state_verify(struct state_view *view, struct diag *diag);
 /* Appends a snapshot of the view to `out`. */
-MUST_CHECK enum err state_dump(struct state_view *view, struct buf *out,
-    struct diag *diag);
+MUST_CHECK enum err state_dump(struct state_view *view, struct buf *out, struct diag *diag);
 
 /* Verifies a snapshot against its hash, without needing a view. Returns
  * ERR_CORRUPT on a mismatch. */
 MUST_CHECK enum err state_check_dump(struct str dump, struct diag *diag);
 /* Replaces the state with a snapshot, after waiting for all views to close. On
  * ERR_CORRUPT or ERR_VERSION the old state stays in use. */
-MUST_CHECK enum err state_restore(struct state *state, struct str dump,
-    struct diag *diag);
+MUST_CHECK enum err state_restore(struct state *state, struct str dump, struct diag *diag);

@@ -18,8 +18,7 @@ struct feed_row {
 };
 
 static enum err
-has_feed(struct store_txn *txn, uint64_t revision, struct str region, bool *ret,
-    struct diag *diag)
+has_feed(struct store_txn *txn, uint64_t revision, struct str region, bool *ret, struct diag *diag)
 {
 	struct store_key key = { 0 };
 	struct str bytes;
@@ -35,8 +34,8 @@ has_feed(struct store_txn *txn, uint64_t revision, struct str region, bool *ret,
 /* Checks that a stream's `revision` is at most `after` or still retained. A new
  * region's stream continues that of "*". */
 static enum err
-check_retained(struct store_txn *txn, struct str region, uint64_t revision,
-    uint64_t after, struct diag *diag)
+check_retained(struct store_txn *txn, struct str region, uint64_t revision, uint64_t after,
+    struct diag *diag)
 {
 	bool found = revision <= after;
 	enum err e = OK;
@@ -47,17 +46,17 @@ check_retained(struct store_txn *txn, struct str region, uint64_t revision,
 		e = has_feed(txn, revision, STR("*"), &found, diag);
 	if (e != OK || found)
 		return e;
-	return err_set(diag, ERR_NOTFOUND, "the changes since revision %llu "
-	    "have been compacted: read the current state, then resume from "
-	    "the revision that `regent status` shows",
+	return err_set(diag, ERR_NOTFOUND,
+	    "the changes since revision %llu have been compacted: read the current state, then "
+	    "resume from the revision that `regent status` shows",
 	    (unsigned long long)after);
 }
 
 /* Checks that each region's latest change is retained, since no later row would
  * reveal its loss. */
 static enum err
-check_streams(struct state_view *view, const struct state_change_query *q,
-    struct arena *arena, struct diag *diag)
+check_streams(struct state_view *view, const struct state_change_query *q, struct arena *arena,
+    struct diag *diag)
 {
 	struct value names;
 	uint64_t revision = 0;
@@ -70,8 +69,7 @@ check_streams(struct state_view *view, const struct state_change_query *q,
 			continue;
 		e = stream_get(view->txn, name, &revision, diag);
 		if (e == OK)
-			e = check_retained(view->txn, name, revision, q->after,
-			    diag);
+			e = check_retained(view->txn, name, revision, q->after, diag);
 	}
 	return e;
 }
@@ -79,8 +77,7 @@ check_streams(struct state_view *view, const struct state_change_query *q,
 /* Gets an object's current row, or null if it was deleted. */
 static enum err
 current_value(struct state_view *view, const struct feed_row *feed_row,
-    const struct row_change_event *event, struct arena *arena, struct value *ret,
-    struct diag *diag)
+    const struct row_change_event *event, struct arena *arena, struct value *ret, struct diag *diag)
 {
 	struct state_key parts;
 	struct store_key key;
@@ -88,8 +85,7 @@ current_value(struct state_view *view, const struct feed_row *feed_row,
 
 	*ret = VALUE_NIL;
 	if (str_eq_c(event->kind, "data"))
-		return data_public(view->txn, feed_row->region, event->key, arena,
-		    ret, diag);
+		return data_public(view->txn, feed_row->region, event->key, arena, ret, diag);
 	if (str_eq_c(event->kind, "bundle")) {
 		e = active_get(view->txn, feed_row->region, arena, ret, diag);
 	} else if (str_eq_c(event->kind, "stop")) {
@@ -97,11 +93,11 @@ current_value(struct state_view *view, const struct feed_row *feed_row,
 	} else {
 		e = state_key_parse(event->key, &parts, diag);
 		if (e != OK)
-			return err_set(diag, ERR_CORRUPT,
-			    "change feed has an invalid object key");
+			return err_set(diag, ERR_CORRUPT, "change feed has an invalid object key");
 		key = key_from_object(&parts);
-		e = row_get(view->txn, str_eq_c(event->kind, "circuit") ?
-		    STORE_CIRCUIT : STORE_TARGET, &key, arena, ret, diag);
+		e = row_get(view->txn,
+		    str_eq_c(event->kind, "circuit") ? STORE_CIRCUIT : STORE_TARGET, &key, arena,
+		    ret, diag);
 	}
 	if (e == ERR_NOTFOUND)
 		*ret = VALUE_NIL;
@@ -114,13 +110,11 @@ struct changes {
 };
 
 static void
-changes_push(struct changes *changes, struct arena *arena,
-    const struct feed_row *feed_row, const struct row_change_event *event,
-    struct value current)
+changes_push(struct changes *changes, struct arena *arena, const struct feed_row *feed_row,
+    const struct row_change_event *event, struct value current)
 {
-	struct str name = str_from_c(arena_printf(arena,
-	    STR_FMT " " STR_FMT " " STR_FMT, STR_ARG(feed_row->region),
-	    STR_ARG(event->kind), STR_ARG(event->key)));
+	struct str name = str_from_c(arena_printf(arena, STR_FMT " " STR_FMT " " STR_FMT,
+	    STR_ARG(feed_row->region), STR_ARG(event->kind), STR_ARG(event->key)));
 	size_t *index = map_get(&changes->last, name);
 
 	if (index != NULL) {
@@ -130,12 +124,10 @@ changes_push(struct changes *changes, struct arena *arena,
 		IGNORE_RESULT(map_put(&changes->last, name, index));
 	}
 	*index = changes->v.n;
-	avec_push(arena, &changes->v, ROW_WRITE(arena, change_event,
-	    .revision = wire_u64(arena, feed_row->revision),
-	    .region = value_string(feed_row->region),
-	    .kind = value_string(event->kind),
-	    .key = value_string(event->key),
-	    .value = current));
+	avec_push(arena, &changes->v,
+	    ROW_WRITE(arena, change_event, .revision = wire_u64(arena, feed_row->revision),
+		.region = value_string(feed_row->region), .kind = value_string(event->kind),
+		.key = value_string(event->key), .value = current));
 }
 
 /* Returns the changes that were not superseded and frees the index. */
@@ -156,13 +148,14 @@ is_visible(const struct state_view *view, const struct row_change_event *event, 
 {
 	if (str_eq_c(event->kind, "stop"))
 		return state_access_overlaps(view->access, event->key);
-	return state_access_can_read(view->access, str_eq_c(event->kind, "target") ||
-	    str_eq_c(event->kind, "circuit") ? event->key : region);
+	return state_access_can_read(view->access,
+	    str_eq_c(event->kind, "target") || str_eq_c(event->kind, "circuit") ? event->key :
+										  region);
 }
 
 static enum err
-changes_add(struct state_view *view, const struct feed_row *feed_row,
-    struct arena *arena, struct changes *changes, struct diag *diag)
+changes_add(struct state_view *view, const struct feed_row *feed_row, struct arena *arena,
+    struct changes *changes, struct diag *diag)
 {
 	struct value list = feed_row->feed.changes;
 
@@ -187,8 +180,8 @@ changes_add(struct state_view *view, const struct feed_row *feed_row,
 }
 
 static enum err
-feed_row_read(struct arena *arena, struct str key, struct str bytes,
-    struct feed_row *ret, struct diag *diag)
+feed_row_read(struct arena *arena, struct str key, struct str bytes, struct feed_row *ret,
+    struct diag *diag)
 {
 	struct str region = STR("");
 	struct value row;
@@ -196,11 +189,9 @@ feed_row_read(struct arena *arena, struct str key, struct str bytes,
 
 	if (e != OK)
 		return e;
-	if (!store_key_read_u64(&key, &ret->revision) ||
-	    !store_key_read_str(&key, &region))
+	if (!store_key_read_u64(&key, &ret->revision) || !store_key_read_str(&key, &region))
 		return err_set(diag, ERR_CORRUPT, "change feed is corrupt");
-	ret->region = str_from(arena_strndup(arena, region.p, region.len),
-	    region.len);
+	ret->region = str_from(arena_strndup(arena, region.p, region.len), region.len);
 	row_feed_read(row, &ret->feed);
 	return OK;
 }
@@ -228,8 +219,8 @@ changes_read(struct state_view *view, const struct state_change_query *q,
 		last = feed_row.revision;
 		if (q->region.len != 0 && !str_eq(q->region, feed_row.region))
 			continue;
-		e = check_retained(view->txn, feed_row.region,
-		    feed_row.feed.previous, q->after, diag);
+		e = check_retained(view->txn, feed_row.region, feed_row.feed.previous, q->after,
+		    diag);
 		if (e == OK)
 			e = changes_add(view, &feed_row, arena, changes, diag);
 		if (e != OK)
@@ -240,9 +231,8 @@ changes_read(struct state_view *view, const struct state_change_query *q,
 }
 
 enum err
-state_changes(struct state_view *view, const struct state_change_query *q,
-    struct arena *arena, struct value *ret, uint64_t *ret_revision,
-    struct diag *diag)
+state_changes(struct state_view *view, const struct state_change_query *q, struct arena *arena,
+    struct value *ret, uint64_t *ret_revision, struct diag *diag)
 {
 	struct changes changes = { 0 };
 	struct value all;
@@ -252,8 +242,7 @@ state_changes(struct state_view *view, const struct state_change_query *q,
 
 	store_key_add_u64(&from, q->after + 1);
 	if (e == OK)
-		e = store_cursor_open(view->txn, STORE_FEED, NULL, &from, false,
-		    &cursor, diag);
+		e = store_cursor_open(view->txn, STORE_FEED, NULL, &from, false, &cursor, diag);
 	if (e != OK)
 		return e;
 	e = changes_read(view, q, cursor, arena, &changes, ret_revision, diag);

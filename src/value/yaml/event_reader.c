@@ -25,8 +25,8 @@ yaml_fail(struct yaml_reader *r, enum err e, const char *message)
 
 	if (r->go_compat)
 		return err_set(r->diag, e, "yaml: %s", message);
-	return err_at(r->diag, e, r->file, (unsigned)at.line + 1,
-	    (unsigned)at.column + 1, "%s", message);
+	return err_at(r->diag, e, r->file, (unsigned)at.line + 1, (unsigned)at.column + 1, "%s",
+	    message);
 }
 
 static enum err
@@ -42,15 +42,14 @@ static enum err
 fail_as_go(struct yaml_reader *r)
 {
 	const yaml_parser_t *p = &r->parser;
-	const char *message = p->problem == NULL ? "unknown problem parsing YAML "
-	    "content" : p->problem;
-	size_t line = p->context_mark.line != 0 ? p->context_mark.line :
-						  p->problem_mark.line;
+	const char *message = p->problem == NULL ? "unknown problem parsing YAML content" :
+						   p->problem;
+	size_t line = p->context_mark.line != 0 ? p->context_mark.line : p->problem_mark.line;
 
 	if (line != 0 && p->error == YAML_SCANNER_ERROR)
 		line++;
 	return line == 0 ? err_set(r->diag, ERR_SYNTAX, "yaml: %s", message) :
-	    err_set(r->diag, ERR_SYNTAX, "yaml: line %zu: %s", line, message);
+			   err_set(r->diag, ERR_SYNTAX, "yaml: line %zu: %s", line, message);
 }
 
 enum err
@@ -65,12 +64,9 @@ yaml_next(struct yaml_reader *r)
 		return OK;
 	if (r->go_compat)
 		return fail_as_go(r);
-	return err_at(r->diag, ERR_SYNTAX, r->file,
-	    (unsigned)p->problem_mark.line + 1,
-	    (unsigned)p->problem_mark.column + 1, "%s%s%s",
-	    p->context == NULL ? "" : p->context,
-	    p->context == NULL ? "" : ": ",
-	    p->problem == NULL ? "invalid YAML" : p->problem);
+	return err_at(r->diag, ERR_SYNTAX, r->file, (unsigned)p->problem_mark.line + 1,
+	    (unsigned)p->problem_mark.column + 1, "%s%s%s", p->context == NULL ? "" : p->context,
+	    p->context == NULL ? "" : ": ", p->problem == NULL ? "invalid YAML" : p->problem);
 }
 
 /* Returns the anchor of the current event, or NULL. */
@@ -95,8 +91,8 @@ yaml_is_merge(const struct yaml_reader *r)
 	const char *tag = (const char *)r->event.data.scalar.tag;
 
 	return r->go_compat && r->event.type == YAML_SCALAR_EVENT &&
-	    (tag == NULL ? r->event.data.scalar.style ==
-		YAML_PLAIN_SCALAR_STYLE : strcmp(tag, YAML_CORE "merge") == 0) &&
+	    (tag == NULL ? r->event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE :
+			   strcmp(tag, YAML_CORE "merge") == 0) &&
 	    strcmp((const char *)r->event.data.scalar.value, "<<") == 0;
 }
 
@@ -111,11 +107,11 @@ read_alias(struct yaml_reader *r, union yaml_result *ret)
 	name = (const char *)r->event.data.alias.anchor;
 	anchor = map_get(&r->anchors, str_from_c(name));
 	if (anchor == NULL)
-		return yaml_fail(r, ERR_SYNTAX, arena_printf(r->arena,
-		    "unknown anchor '%s' referenced", name));
+		return yaml_fail(r, ERR_SYNTAX,
+		    arena_printf(r->arena, "unknown anchor '%s' referenced", name));
 	if (!anchor->complete)
-		return yaml_fail(r, ERR_SYNTAX, arena_printf(r->arena,
-		    "anchor '%s' value contains itself", name));
+		return yaml_fail(r, ERR_SYNTAX,
+		    arena_printf(r->arena, "anchor '%s' value contains itself", name));
 	if (r->depth + anchor->height > YAML_DEPTH_MAX)
 		return fail_depth(r);
 	r->deepest = MAX(r->deepest, r->depth + anchor->height);
@@ -167,8 +163,7 @@ yaml_read(struct yaml_reader *r, union yaml_result *ret)
 	e = read_content(r, ret);
 	if (e != OK)
 		return e;
-	*anchor = (struct anchor){ true, *ret, r->n_nodes - before,
-		r->deepest - r->depth };
+	*anchor = (struct anchor){ true, *ret, r->n_nodes - before, r->deepest - r->depth };
 	r->deepest = MAX(deepest, r->deepest);
 	return OK;
 }

@@ -21,8 +21,7 @@ union yaml_result {
  * children with yaml_next() and yaml_read() up to the end event. */
 struct yaml_builder {
 	enum err (*scalar)(struct yaml_reader *r, union yaml_result *ret);
-	enum err (*collection)(struct yaml_reader *r, bool mapping,
-	    union yaml_result *ret);
+	enum err (*collection)(struct yaml_reader *r, bool mapping, union yaml_result *ret);
 };
 
 struct yaml_reader {
@@ -47,8 +46,7 @@ struct yaml_reader {
 
 /* Reads the first document, or leaves `*ret` unchanged if there is none.
  * Returns ERR_SYNTAX or ERR_LIMIT. */
-MUST_CHECK enum err yaml_read_text(struct yaml_reader *r, struct str text,
-    union yaml_result *ret);
+MUST_CHECK enum err yaml_read_text(struct yaml_reader *r, struct str text, union yaml_result *ret);
 
 /* Advances to the next event, or returns ERR_SYNTAX. */
 MUST_CHECK enum err yaml_next(struct yaml_reader *r);
@@ -57,8 +55,7 @@ MUST_CHECK enum err yaml_read(struct yaml_reader *r, union yaml_result *ret);
 /* Returns true if the current event is the merge key `<<`. */
 bool yaml_is_merge(const struct yaml_reader *r);
 /* Records an error at the current event and returns `e`. */
-MUST_CHECK enum err yaml_fail(struct yaml_reader *r, enum err e,
-    const char *message);
+MUST_CHECK enum err yaml_fail(struct yaml_reader *r, enum err e, const char *message);
 
 /* -- Scalar resolution ----------------------------------------------------- */
 

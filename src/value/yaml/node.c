@@ -36,13 +36,11 @@ build_scalar(struct yaml_reader *r, union yaml_result *ret)
 	if (e != OK)
 		return e;
 	if (!scalar.is_text && !value_defined(scalar.value))
-		return yaml_fail(r, ERR_SYNTAX,
-		    "infinity and NaN are not valid JSON numbers");
+		return yaml_fail(r, ERR_SYNTAX, "infinity and NaN are not valid JSON numbers");
 	node = node_new(r, YAML_KIND_SCALAR, scalar.tag);
-	node->text = str_from(arena_strndup(r->arena, scalar.text.p,
-	    scalar.text.len), scalar.text.len);
-	node->value = scalar.is_text ? value_string(node->text) :
-	    scalar.value;
+	node->text = str_from(arena_strndup(r->arena, scalar.text.p, scalar.text.len),
+	    scalar.text.len);
+	node->value = scalar.is_text ? value_string(node->text) : scalar.value;
 	ret->node = node;
 	return OK;
 }
@@ -51,16 +49,14 @@ build_scalar(struct yaml_reader *r, union yaml_result *ret)
 static const char *
 collection_tag(struct yaml_reader *r, bool mapping)
 {
-	const char *tag = mapping ?
-	    (const char *)r->event.data.mapping_start.tag :
-	    (const char *)r->event.data.sequence_start.tag;
+	const char *tag = mapping ? (const char *)r->event.data.mapping_start.tag :
+				    (const char *)r->event.data.sequence_start.tag;
 	size_t core = strlen(YAML_CORE);
 
 	if (tag == NULL || strcmp(tag, "!") == 0)
 		return mapping ? "!!map" : "!!seq";
-	return strncmp(tag, YAML_CORE, core) == 0 ?
-	    arena_printf(r->arena, "!!%s", tag + core) :
-	    arena_strdup(r->arena, tag);
+	return strncmp(tag, YAML_CORE, core) == 0 ? arena_printf(r->arena, "!!%s", tag + core) :
+						    arena_strdup(r->arena, tag);
 }
 
 struct nodes { /* Use with avec_push(). */
@@ -80,8 +76,7 @@ has_key(const struct nodes *nodes, struct str text)
 /* Adds the pairs of a mapping, or of a sequence of mappings, whose keys are not
  * yet in `to`. */
 static MUST_CHECK enum err
-merge(struct yaml_reader *r, const struct yaml_node *from, bool listed,
-    struct nodes *to)
+merge(struct yaml_reader *r, const struct yaml_node *from, bool listed, struct nodes *to)
 {
 	enum err e = OK;
 
@@ -91,8 +86,8 @@ merge(struct yaml_reader *r, const struct yaml_node *from, bool listed,
 		return e;
 	}
 	if (from->kind != YAML_KIND_MAPPING)
-		return yaml_fail(r, ERR_SYNTAX, "map merge requires map or "
-		    "sequence of maps as the value");
+		return yaml_fail(r, ERR_SYNTAX,
+		    "map merge requires map or sequence of maps as the value");
 	if (from->n + to->n > 2 * YAML_MERGED_PAIRS_MAX)
 		return yaml_fail(r, ERR_LIMIT, "too many merged keys");
 	for (size_t i = 0; i < from->n; i += 2) {
@@ -107,8 +102,7 @@ merge(struct yaml_reader *r, const struct yaml_node *from, bool listed,
 static MUST_CHECK enum err
 build_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
 {
-	yaml_event_type_t end = mapping ? YAML_MAPPING_END_EVENT :
-					  YAML_SEQUENCE_END_EVENT;
+	yaml_event_type_t end = mapping ? YAML_MAPPING_END_EVENT : YAML_SEQUENCE_END_EVENT;
 	struct nodes merges = { 0 };
 	union yaml_result item;
 	enum err e;
@@ -141,8 +135,8 @@ build_items(struct yaml_reader *r, bool mapping, struct nodes *ret)
 static enum err
 build_collection(struct yaml_reader *r, bool mapping, union yaml_result *ret)
 {
-	struct yaml_node *node = node_new(r, mapping ? YAML_KIND_MAPPING :
-	    YAML_KIND_SEQUENCE, collection_tag(r, mapping));
+	struct yaml_node *node = node_new(r, mapping ? YAML_KIND_MAPPING : YAML_KIND_SEQUENCE,
+	    collection_tag(r, mapping));
 	struct nodes items = { 0 };
 	enum err e = build_items(r, mapping, &items);
 
@@ -153,13 +147,16 @@ build_collection(struct yaml_reader *r, bool mapping, union yaml_result *ret)
 }
 
 enum err
-yaml_node_read(struct arena *arena, struct arena *scratch, struct str text,
-    struct yaml_node **ret, const char **ret_error)
+yaml_node_read(struct arena *arena, struct arena *scratch, struct str text, struct yaml_node **ret,
+    const char **ret_error)
 {
 	static const struct yaml_builder nodes = { build_scalar, build_collection };
 	struct diag diag = { 0 };
-	struct yaml_reader r = { .builder = &nodes, .arena = arena,
-		.nodes = scratch, .diag = &diag, .go_compat = true };
+	struct yaml_reader r = { .builder = &nodes,
+		.arena = arena,
+		.nodes = scratch,
+		.diag = &diag,
+		.go_compat = true };
 	union yaml_result result = { .node = NULL };
 	enum err e = yaml_read_text(&r, text, &result);
 
@@ -237,9 +234,10 @@ yaml_node_report_duplicates(const struct yaml_node *mapping, struct buf *errors)
 			continue;
 		}
 		value_to_rego(value_string(key->text), &quoted);
-		buf_printf(errors, "\n  line %u: mapping key %s already "
-		    "defined at line %u", key->line, buf_cstr(&quoted),
-		    first->line);
+		buf_printf(errors,
+		    "\n  line %u: mapping key %s already "
+		    "defined at line %u",
+		    key->line, buf_cstr(&quoted), first->line);
 		buf_fini(&quoted);
 		duplicates = true;
 	}
@@ -257,8 +255,8 @@ struct walk {
 	unsigned lenient; /* enclosing untyped mappings, where Go accepts any key */
 };
 
-static MUST_CHECK enum err walk_value(struct walk *w,
-    const struct yaml_node *node, struct value *ret);
+static MUST_CHECK enum err walk_value(struct walk *w, const struct yaml_node *node,
+    struct value *ret);
 
 static MUST_CHECK enum err
 walk_sequence(struct walk *w, const struct yaml_node *node, struct value *ret)
@@ -292,8 +290,7 @@ fail_key(struct walk *w)
 static MUST_CHECK enum err
 walk_mapping(struct walk *w, const struct yaml_node *node, struct value *ret)
 {
-	struct value_pair *pairs = arena_array(w->arena, node->n / 2,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(w->arena, node->n / 2, sizeof(*pairs));
 	bool typed = w->typed && w->depth == 1;
 	size_t n = 0;
 
@@ -305,8 +302,8 @@ walk_mapping(struct walk *w, const struct yaml_node *node, struct value *ret)
 		const struct yaml_node *key = node->items[i];
 		enum err e;
 
-		if (key->kind != YAML_KIND_SCALAR || (!typed &&
-		    w->lenient == 0 && key->value.tag != VALUE_STRING))
+		if (key->kind != YAML_KIND_SCALAR ||
+		    (!typed && w->lenient == 0 && key->value.tag != VALUE_STRING))
 			return fail_key(w);
 		if (typed && key->value.tag == VALUE_NULL)
 			continue;
@@ -341,8 +338,8 @@ walk_value(struct walk *w, const struct yaml_node *node, struct value *ret)
 }
 
 enum err
-yaml_node_value(struct arena *arena, const struct yaml_node *node, bool typed,
-    struct value *ret, struct buf *errors, const char **ret_error)
+yaml_node_value(struct arena *arena, const struct yaml_node *node, bool typed, struct value *ret,
+    struct buf *errors, const char **ret_error)
 {
 	struct walk w = { .arena = arena, .errors = errors, .typed = typed };
 	enum err e = walk_value(&w, node, ret);

@@ -14,11 +14,16 @@ static const struct keyword {
 	const char *tag;
 	uint8_t value; /* enum value_tag; VALUE_UNDEFINED for infinity and NaN */
 } keywords[] = {
-	{ "", "!!null", VALUE_NULL }, { "~", "!!null", VALUE_NULL },
-	{ "null", "!!null", VALUE_NULL }, { "Null", "!!null", VALUE_NULL },
-	{ "NULL", "!!null", VALUE_NULL }, { "true", "!!bool", VALUE_TRUE },
-	{ "True", "!!bool", VALUE_TRUE }, { "TRUE", "!!bool", VALUE_TRUE },
-	{ "false", "!!bool", VALUE_FALSE }, { "False", "!!bool", VALUE_FALSE },
+	{ "", "!!null", VALUE_NULL },
+	{ "~", "!!null", VALUE_NULL },
+	{ "null", "!!null", VALUE_NULL },
+	{ "Null", "!!null", VALUE_NULL },
+	{ "NULL", "!!null", VALUE_NULL },
+	{ "true", "!!bool", VALUE_TRUE },
+	{ "True", "!!bool", VALUE_TRUE },
+	{ "TRUE", "!!bool", VALUE_TRUE },
+	{ "false", "!!bool", VALUE_FALSE },
+	{ "False", "!!bool", VALUE_FALSE },
 	{ "FALSE", "!!bool", VALUE_FALSE },
 	{ ".nan", "!!float", VALUE_UNDEFINED },
 	{ ".NaN", "!!float", VALUE_UNDEFINED },
@@ -67,8 +72,7 @@ skip_digits(struct str s, size_t i)
 static bool
 core_radix(struct str s, struct value *ret)
 {
-	unsigned bits = s.len > 2 && s.p[0] == '0' ?
-	    s.p[1] == 'x' ? 4 : s.p[1] == 'o' ? 3 : 0 : 0;
+	unsigned bits = s.len > 2 && s.p[0] == '0' ? s.p[1] == 'x' ? 4 : s.p[1] == 'o' ? 3 : 0 : 0;
 	uint64_t u = 0;
 
 	if (bits == 0)
@@ -131,8 +135,7 @@ core_plain(struct yaml_reader *r, struct yaml_scalar *ret)
 	if (read_keyword(ret->text, ret) || core_radix(ret->text, &ret->value))
 		return OK;
 	if (core_number(ret->text, &text))
-		e = value_number_parse(r->arena, buf_str(&text), &ret->value,
-		    &diag);
+		e = value_number_parse(r->arena, buf_str(&text), &ret->value, &diag);
 	else
 		ret->is_text = true;
 	buf_fini(&text);
@@ -146,14 +149,10 @@ core_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 	bool plain = r->event.data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 
 	if (tag != NULL) {
-		plain = strcmp(tag, YAML_CORE "int") == 0 ||
-		    strcmp(tag, YAML_CORE "float") == 0 ||
-		    strcmp(tag, YAML_CORE "bool") == 0 ||
-		    strcmp(tag, YAML_CORE "null") == 0;
-		if (!plain && strcmp(tag, "!") != 0 &&
-		    strcmp(tag, YAML_CORE "str") != 0)
-			return yaml_fail(r, ERR_SYNTAX,
-			    "this tag is not supported");
+		plain = strcmp(tag, YAML_CORE "int") == 0 || strcmp(tag, YAML_CORE "float") == 0 ||
+		    strcmp(tag, YAML_CORE "bool") == 0 || strcmp(tag, YAML_CORE "null") == 0;
+		if (!plain && strcmp(tag, "!") != 0 && strcmp(tag, YAML_CORE "str") != 0)
+			return yaml_fail(r, ERR_SYNTAX, "this tag is not supported");
 	}
 	return plain ? core_plain(r, ret) : OK;
 }
@@ -181,11 +180,10 @@ go_int(struct arena *arena, const char *s, struct value *ret)
 		return false;
 	errno = 0;
 	u = strtoull(s, &end, base);
-	if (*end != '\0' || errno != 0 ||
-	    (negative && u > (unsigned long long)INT64_MAX + 1))
+	if (*end != '\0' || errno != 0 || (negative && u > (unsigned long long)INT64_MAX + 1))
 		return false;
 	*ret = !negative ? value_number_from_u64(arena, u) :
-	    value_int(u > INT64_MAX ? INT64_MIN : -(int64_t)u);
+			   value_int(u > INT64_MAX ? INT64_MIN : -(int64_t)u);
 	return true;
 }
 
@@ -215,8 +213,7 @@ go_double(struct arena *arena, double d)
 		len = snprintf(text, sizeof(text), "%s%.*s", digits, exp - n,
 		    "00000000000000000000");
 	}
-	MUST(value_number_parse(arena, str_from(text, (size_t)len), &v, NULL) ==
-	    OK);
+	MUST(value_number_parse(arena, str_from(text, (size_t)len), &v, NULL) == OK);
 	return v;
 }
 
@@ -235,8 +232,7 @@ go_float(struct arena *arena, struct str s, struct value *ret)
 	if (i < s.len && (s.p[i] | 0x20) == 'e') {
 		size_t digits = i + 1;
 
-		if (digits < s.len &&
-		    (s.p[digits] == '-' || s.p[digits] == '+'))
+		if (digits < s.len && (s.p[digits] == '-' || s.p[digits] == '+'))
 			digits++;
 		i = skip_digits(s, digits);
 		if (i == digits)
@@ -253,8 +249,7 @@ go_float(struct arena *arena, struct str s, struct value *ret)
 void
 yaml_key_text(const struct yaml_scalar *scalar, struct buf *out)
 {
-	double d = value_defined(scalar->value) ?
-	    value_to_double(scalar->value) : NAN;
+	double d = value_defined(scalar->value) ? value_to_double(scalar->value) : NAN;
 	float f = (float)d;
 	char digits[40];
 	int n = 0, exp;
@@ -264,8 +259,10 @@ yaml_key_text(const struct yaml_scalar *scalar, struct buf *out)
 		return;
 	}
 	if (isnan(f) || isinf(f)) {
-		buf_add_c(out, (scalar->text.p[1] | 0x20) == 'n' ? ".nan" :
-		    scalar->text.p[0] == '-' ? "-.inf" : ".inf");
+		buf_add_c(out,
+		    (scalar->text.p[1] | 0x20) == 'n' ? ".nan" :
+			scalar->text.p[0] == '-'      ? "-.inf" :
+							".inf");
 		return;
 	}
 	do
@@ -294,8 +291,8 @@ go_time(struct arena *arena, struct str text, struct value *ret)
 	if (s[end] != '\0') {
 		bool spaced = s[end] == ' ';
 
-		if (strchr("Tt ", s[end]) == NULL || sscanf(s + end + 1,
-		    "%2d:%2d:%2d%n", &hour, &minute, &second, &at) != 3)
+		if (strchr("Tt ", s[end]) == NULL ||
+		    sscanf(s + end + 1, "%2d:%2d:%2d%n", &hour, &minute, &second, &at) != 3)
 			return false;
 		end += 1 + at;
 		if (s[end] == '.') {
@@ -312,18 +309,17 @@ go_time(struct arena *arena, struct str text, struct value *ret)
 			end = (int)n;
 		}
 		if (!spaced && strcmp(s + end, "Z") != 0 &&
-		    (sscanf(s + end, "%7[-+0-9:]", zone) != 1 ||
-		    strlen(zone) != 6 || zone[3] != ':'))
+		    (sscanf(s + end, "%7[-+0-9:]", zone) != 1 || strlen(zone) != 6 ||
+			zone[3] != ':'))
 			return false;
 		if (spaced ? s[end] != '\0' : strlen(s + end) != strlen(zone))
 			return false;
 	}
-	if (month < 1 || month > 12 || day < 1 || day > 31 || hour > 23 ||
-	    minute > 59 || second > 59)
+	if (month < 1 || month > 12 || day < 1 || day > 31 || hour > 23 || minute > 59 ||
+	    second > 59)
 		return false;
-	*ret = value_string_c(arena_printf(arena,
-	    "%04d-%02d-%02dT%02d:%02d:%02d%s%s", year, month, day, hour, minute,
-	    second, fraction, zone));
+	*ret = value_string_c(arena_printf(arena, "%04d-%02d-%02dT%02d:%02d:%02d%s%s", year, month,
+	    day, hour, minute, second, fraction, zone));
 	return true;
 }
 
@@ -374,7 +370,7 @@ static MUST_CHECK enum err
 go_binary(struct yaml_reader *r, struct yaml_scalar *scalar)
 {
 	static const char letters[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-	    "abcdefghijklmnopqrstuvwxyz0123456789+/";
+				      "abcdefghijklmnopqrstuvwxyz0123456789+/";
 	struct buf out = { 0 };
 	struct str s = scalar->text;
 	unsigned bits = 0, n = 0, held = 0;
@@ -397,20 +393,17 @@ go_binary(struct yaml_reader *r, struct yaml_scalar *scalar)
 	for (; s.len > 0 && s.p[0] == '='; n++)
 		s = str_from(s.p + 1, s.len - 1);
 	ok = s.len == 0 && n % 4 == 0 && utf8_valid(buf_str(&out));
-	scalar->value = value_string(str_from(arena_memdup(r->arena, out.data,
-	    out.len), out.len));
+	scalar->value = value_string(str_from(arena_memdup(r->arena, out.data, out.len), out.len));
 	scalar->is_text = false;
 	buf_fini(&out);
-	return ok ? OK : yaml_fail(r, ERR_SYNTAX,
-	    "!!binary value contains invalid base64 data");
+	return ok ? OK : yaml_fail(r, ERR_SYNTAX, "!!binary value contains invalid base64 data");
 }
 
 /* Returns true if the scalar's text must match this tag. */
 static bool
 is_resolved(const char *tag)
 {
-	static const char *const tags[] = { "!!int", "!!float", "!!bool",
-		"!!null", "!!timestamp" };
+	static const char *const tags[] = { "!!int", "!!float", "!!bool", "!!null", "!!timestamp" };
 
 	for (size_t i = 0; i < ARRAY_LEN(tags); i++)
 		if (strcmp(tag, tags[i]) == 0)
@@ -430,9 +423,9 @@ go_tagged(struct yaml_reader *r, const char *tag, struct yaml_scalar *ret)
 	if (strcmp(tag, "!!float") == 0 && strcmp(ret->tag, "!!int") == 0)
 		ret->value = go_double(r->arena, value_to_double(ret->value));
 	else if (strcmp(tag, ret->tag) != 0)
-		return yaml_fail(r, ERR_SYNTAX, arena_printf(r->arena,
-		    "cannot decode %s `%s` as a %s", ret->tag, ret->text.p,
-		    tag));
+		return yaml_fail(r, ERR_SYNTAX,
+		    arena_printf(r->arena, "cannot decode %s `%s` as a %s", ret->tag, ret->text.p,
+			tag));
 	return OK;
 }
 
@@ -448,9 +441,8 @@ go_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 			go_plain(r->arena, ret);
 		return OK;
 	}
-	tag = strncmp(tag, YAML_CORE, core) == 0 ?
-	    arena_printf(r->arena, "!!%s", tag + core) :
-	    arena_strdup(r->arena, tag);
+	tag = strncmp(tag, YAML_CORE, core) == 0 ? arena_printf(r->arena, "!!%s", tag + core) :
+						   arena_strdup(r->arena, tag);
 	e = go_tagged(r, tag, ret);
 	ret->tag = tag;
 	ret->tagged = true;
@@ -460,7 +452,8 @@ go_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 enum err
 yaml_scalar(struct yaml_reader *r, struct yaml_scalar *ret)
 {
-	*ret = (struct yaml_scalar){ .tag = "!!str", .is_text = true,
+	*ret = (struct yaml_scalar){ .tag = "!!str",
+		.is_text = true,
 		.text = str_from((const char *)r->event.data.scalar.value,
 		    r->event.data.scalar.length) };
 	if (ret->text.len > UINT32_MAX || !arena_room(r->arena, ret->text.len))

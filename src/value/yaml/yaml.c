@@ -12,16 +12,15 @@
 static struct value
 text_value(struct yaml_reader *r, const struct yaml_scalar *scalar)
 {
-	return value_string(str_from(arena_memdup(r->arena, scalar->text.p,
-	    scalar->text.len), scalar->text.len));
+	return value_string(str_from(arena_memdup(r->arena, scalar->text.p, scalar->text.len),
+	    scalar->text.len));
 }
 
 /* Returns true for a string. An untagged timestamp stays a string. */
 static bool
 is_text(const struct yaml_scalar *scalar)
 {
-	return scalar->is_text ||
-	    (!scalar->tagged && strcmp(scalar->tag, "!!timestamp") == 0);
+	return scalar->is_text || (!scalar->tagged && strcmp(scalar->tag, "!!timestamp") == 0);
 }
 
 static enum err
@@ -35,8 +34,7 @@ build_scalar(struct yaml_reader *r, union yaml_result *ret)
 	if (is_text(&scalar))
 		ret->value = text_value(r, &scalar);
 	else if (!value_defined(scalar.value))
-		return yaml_fail(r, ERR_SYNTAX,
-		    "infinity and NaN are not valid JSON numbers");
+		return yaml_fail(r, ERR_SYNTAX, "infinity and NaN are not valid JSON numbers");
 	else
 		ret->value = scalar.value;
 	return OK;
@@ -47,7 +45,8 @@ build_scalar(struct yaml_reader *r, union yaml_result *ret)
 static MUST_CHECK enum err
 pop_items(struct yaml_reader *r, size_t base, void *ret_items)
 {
-	return value_stack_pop(r->arena, &r->stack, base, ret_items) ? OK :
+	return value_stack_pop(r->arena, &r->stack, base, ret_items) ?
+	    OK :
 	    yaml_fail(r, ERR_LIMIT, "the value needs too much memory");
 }
 
@@ -79,8 +78,7 @@ build_sequence(struct yaml_reader *r, struct value *ret)
 
 /* Converts a scalar key to a string. */
 static MUST_CHECK enum err
-key_value(struct yaml_reader *r, const struct yaml_scalar *scalar,
-    struct value *ret)
+key_value(struct yaml_reader *r, const struct yaml_scalar *scalar, struct value *ret)
 {
 	struct buf text = { 0 };
 
@@ -89,8 +87,7 @@ key_value(struct yaml_reader *r, const struct yaml_scalar *scalar,
 	if (r->go_compat && scalar->value.tag == VALUE_NULL)
 		return yaml_fail(r, ERR_SYNTAX, "a key must not be null");
 	if (!r->go_compat && !value_defined(scalar->value))
-		return yaml_fail(r, ERR_SYNTAX,
-		    "infinity and NaN are not valid JSON numbers");
+		return yaml_fail(r, ERR_SYNTAX, "infinity and NaN are not valid JSON numbers");
 	*ret = scalar->value;
 	if (ret->tag == VALUE_STRING)
 		return OK;
@@ -109,11 +106,9 @@ build_key(struct yaml_reader *r, struct value *ret)
 	union yaml_result result;
 	enum err e;
 
-	if (r->event.type == YAML_MAPPING_START_EVENT ||
-	    r->event.type == YAML_SEQUENCE_START_EVENT)
+	if (r->event.type == YAML_MAPPING_START_EVENT || r->event.type == YAML_SEQUENCE_START_EVENT)
 		return yaml_fail(r, ERR_SYNTAX, "a key must be a scalar");
-	if (r->event.type == YAML_SCALAR_EVENT &&
-	    r->event.data.scalar.anchor == NULL) {
+	if (r->event.type == YAML_SCALAR_EVENT && r->event.data.scalar.anchor == NULL) {
 		e = yaml_scalar(r, &scalar);
 		if (e == OK && is_text(&scalar))
 			scalar.value = text_value(r, &scalar);
@@ -137,8 +132,8 @@ add_merge(struct yaml_reader *r, struct value v, struct merges *merges)
 	if (v.tag == VALUE_ARRAY) {
 		for (uint32_t i = 0; i < v.len; i++) {
 			enum err e = v.items[i].tag == VALUE_ARRAY ?
-			    yaml_fail(r, ERR_SYNTAX, "map merge requires map or "
-				"sequence of maps as the value") :
+			    yaml_fail(r, ERR_SYNTAX,
+				"map merge requires map or sequence of maps as the value") :
 			    add_merge(r, v.items[i], merges);
 
 			if (e != OK)
@@ -147,8 +142,8 @@ add_merge(struct yaml_reader *r, struct value v, struct merges *merges)
 		return OK;
 	}
 	if (v.tag != VALUE_OBJECT)
-		return yaml_fail(r, ERR_SYNTAX, "map merge requires map or "
-		    "sequence of maps as the value");
+		return yaml_fail(r, ERR_SYNTAX,
+		    "map merge requires map or sequence of maps as the value");
 	if (merges->n == YAML_MERGED_MAX)
 		return yaml_fail(r, ERR_LIMIT, "too many mappings are merged");
 	merges->items[merges->n++] = v;
@@ -158,8 +153,8 @@ add_merge(struct yaml_reader *r, struct value v, struct merges *merges)
 /* Merges by placing the mapping's own `n` pairs last, because the last
  * duplicate key wins. */
 static MUST_CHECK enum err
-merge(struct yaml_reader *r, const struct merges *merges,
-    struct value_pair *pairs, size_t n, struct value *ret)
+merge(struct yaml_reader *r, const struct merges *merges, struct value_pair *pairs, size_t n,
+    struct value *ret)
 {
 	struct value_pair *all;
 	size_t total = n, at = 0;
@@ -229,8 +224,7 @@ build_mapping(struct yaml_reader *r, struct value *ret)
 	if (r->go_compat)
 		return merge(r, &merges, pairs, n, ret);
 	if (value_object_from_strict(pairs, n, ret) != OK)
-		return yaml_fail(r, ERR_SYNTAX,
-		    "duplicate key in this mapping");
+		return yaml_fail(r, ERR_SYNTAX, "duplicate key in this mapping");
 	return OK;
 }
 
@@ -247,14 +241,12 @@ check_tag(struct yaml_reader *r, const yaml_char_t *tag, const char *allowed)
 static enum err
 build_collection(struct yaml_reader *r, bool mapping, union yaml_result *ret)
 {
-	enum err e = mapping ?
-	    check_tag(r, r->event.data.mapping_start.tag, YAML_CORE "map") :
-	    check_tag(r, r->event.data.sequence_start.tag, YAML_CORE "seq");
+	enum err e = mapping ? check_tag(r, r->event.data.mapping_start.tag, YAML_CORE "map") :
+			       check_tag(r, r->event.data.sequence_start.tag, YAML_CORE "seq");
 
 	if (e != OK)
 		return e;
-	return mapping ? build_mapping(r, &ret->value) :
-			 build_sequence(r, &ret->value);
+	return mapping ? build_mapping(r, &ret->value) : build_sequence(r, &ret->value);
 }
 
 /* -- Documents ------------------------------------------------------------- */
@@ -276,8 +268,8 @@ read_value(struct yaml_reader *r, struct str text, struct value *ret)
 }
 
 enum err
-yaml_to_value(struct arena *arena, struct str text, const char *file,
-    struct value *ret, struct diag *diag)
+yaml_to_value(struct arena *arena, struct str text, const char *file, struct value *ret,
+    struct diag *diag)
 {
 	struct yaml_reader r = { .arena = arena, .file = file, .diag = diag };
 
@@ -285,18 +277,17 @@ yaml_to_value(struct arena *arena, struct str text, const char *file,
 }
 
 enum err
-yaml_to_documents(struct arena *arena, struct str text, struct value *ret,
-    struct diag *diag)
+yaml_to_documents(struct arena *arena, struct str text, struct value *ret, struct diag *diag)
 {
-	struct yaml_reader r = { .arena = arena, .diag = diag, .go_compat = true,
-		.all_documents = true };
+	struct yaml_reader r = {
+		.arena = arena, .diag = diag, .go_compat = true, .all_documents = true
+	};
 
 	return read_value(&r, text, ret);
 }
 
 enum err
-yaml_to_data(struct arena *arena, struct str text, struct value *ret,
-    struct diag *diag)
+yaml_to_data(struct arena *arena, struct str text, struct value *ret, struct diag *diag)
 {
 	struct yaml_reader r = { .arena = arena, .diag = diag, .go_compat = true };
 

@@ -161,11 +161,11 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	faults[index % ARRAY_LEN(faults)].draw(&d);
 	from_s = d.load < 3 ? 300 : 30;
 	to_s = log_uniform(&d, FAULT_MIN_S, 300);
-	to_s = from_s + floor(d.load < 3 ? FAULT_MAX_S :
-	    MAX(MIN(to_s, FAULT_CALLS_MAX / d.load), FAULT_MIN_S));
-	buf_printf(&json, "{\"about\": \"%s\", \"load\": %.4g, \"instances\": %u, \"agents\": %u, "
-	    "\"capacity\": %.4g, \"timeout\": \"%s\", "
-	    "\"slow_call_duration\": \"5s\", \"anonymous\": 1, ",
+	to_s = from_s +
+	    floor(d.load < 3 ? FAULT_MAX_S : MAX(MIN(to_s, FAULT_CALLS_MAX / d.load), FAULT_MIN_S));
+	buf_printf(&json,
+	    "{\"about\": \"%s\", \"load\": %.4g, \"instances\": %u, \"agents\": %u, \"capacity\": "
+	    "%.4g, \"timeout\": \"%s\", \"slow_call_duration\": \"5s\", \"anonymous\": 1, ",
 	    faults[index % ARRAY_LEN(faults)].name, d.load, d.instances, d.agents, capacity,
 	    DURATION_TEXT(rounded_ns(d.timeout_s, 3)));
 	buf_printf(&json, "\"max_queue_time\": \"%s\", ",
@@ -174,8 +174,9 @@ generate(struct arena *arena, uint64_t seed, uint64_t index)
 	buf_printf(&json, "\"tries\": %d, ", chance(&d, 0.4) ? 3 : 1);
 	buf_printf(&json, "\"retry_rejected\": %d, ", chance(&d, 0.5));
 	buf_printf(&json, "\"skew\": %d, ", chance(&d, 0.3));
-	buf_printf(&json, "\"circuit\": {%s}, \"from\": \"%.0fs\", \"to\": \"%.0fs\", "
-	    "\"duration\": \"%.0fs\", \"events\": [{\"from\": \"%.0fs\", \"to\": \"%.0fs\"%s}]}",
+	buf_printf(&json,
+	    "\"circuit\": {%s}, \"from\": \"%.0fs\", \"to\": \"%.0fs\", \"duration\": \"%.0fs\", "
+	    "\"events\": [{\"from\": \"%.0fs\", \"to\": \"%.0fs\"%s}]}",
 	    d.names_instances ? "\"each\": \"instance\"" : "", from_s,
 	    to_s + (d.is_dead ? 0 : RECOVERY_S), to_s + RECOVERY_S + ceil(d.timeout_s), from_s,
 	    to_s + (d.is_dead ? 2 * RECOVERY_S + d.timeout_s : 0), buf_cstr(&d.event));
@@ -217,9 +218,12 @@ try_dependency(struct arena *arena, const char *json, char **breakers, bool is_v
 	for (printf("{"); e == OK && *breakers != NULL; breakers++) {
 		struct run run = { &scenario, 0, is_verbose };
 		const struct sim_run_options options = { .seed = 1,
-			.policy = pipeline_default_policy(), .breaker = sim_breaker_find(*breakers),
-			.circuit = VALUE_UNDEF, .target = VALUE_UNDEF,
-			.second = on_second, .ctx = &run };
+			.policy = pipeline_default_policy(),
+			.breaker = sim_breaker_find(*breakers),
+			.circuit = VALUE_UNDEF,
+			.target = VALUE_UNDEF,
+			.second = on_second,
+			.ctx = &run };
 		struct sim_run_result r = { 0 };
 
 		if (options.breaker == NULL && strcmp(*breakers, "none") != 0)

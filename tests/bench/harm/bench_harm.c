@@ -59,11 +59,15 @@ decide_hpa(void *ctx, int64_t at_s, const struct sim_signals *signals, unsigned 
 static void
 play(const struct sim_scenario *scenario, bool is_regent, struct run *run)
 {
-	const struct sim_run_options options = { .seed = 1, .policy = pipeline_default_policy(),
+	const struct sim_run_options options = { .seed = 1,
+		.policy = pipeline_default_policy(),
 		.scaler = is_regent ? &scaler_regent : NULL,
 		.baseline = run->hpa != NULL ? decide_hpa : NULL,
-		.circuit = VALUE_UNDEF, .target = VALUE_UNDEF,
-		.second = on_second, .decided = on_decision, .ctx = run };
+		.circuit = VALUE_UNDEF,
+		.target = VALUE_UNDEF,
+		.second = on_second,
+		.decided = on_decision,
+		.ctx = run };
 	struct sim_run_result result;
 	struct diag diag = { 0 };
 
@@ -85,14 +89,16 @@ play_best_hpa(const struct sim_scenario *s, unsigned max, struct runs *runs)
 
 	runs->hpa_signal = NULL;
 	for (enum signal i = s->cpu == 0 ? SIGNAL_IN_SERVICE : SIGNAL_CPU; i < SIGNALS; i++) {
-		struct run run = { &t, sim_hpa_new((unsigned)s->instances, max,
-			HPA_STABILIZATION_S), i, HPA_TARGET * saturated[i], false };
+		struct run run = { &t,
+			sim_hpa_new((unsigned)s->instances, max, HPA_STABILIZATION_S), i,
+			HPA_TARGET * saturated[i], false };
 
 		play(s, false, &run);
 		sim_hpa_free(run.hpa);
-		if (runs->hpa_signal == NULL || (serves_load(&t) && serves_load(&runs->hpa) ?
-		    replica_hours(&t) < replica_hours(&runs->hpa) :
-		    failed_share(&t) < failed_share(&runs->hpa))) {
+		if (runs->hpa_signal == NULL ||
+		    (serves_load(&t) && serves_load(&runs->hpa) ?
+			    replica_hours(&t) < replica_hours(&runs->hpa) :
+			    failed_share(&t) < failed_share(&runs->hpa))) {
 			runs->hpa = t;
 			runs->hpa_signal = signal_names[i];
 		}
@@ -129,7 +135,7 @@ print_verdict(const char *name, const char *json, const struct runs *r, const st
 	for (size_t p = 0; p < PROPERTIES; p++)
 		printf("\"%s\": \"%s\", ", property_names[p], v->violations[p]);
 	printf("\"served\": %d, \"cost\": %.3f, \"fixed_cost\": %.3f, \"rise\": %d, \"pause\": %d, "
-	    "\"slow_dependency\": %d, \"failed\": [%.5f, %.5f, %.5f], \"scenario\": %s}\n",
+	       "\"slow_dependency\": %d, \"failed\": [%.5f, %.5f, %.5f], \"scenario\": %s}\n",
 	    v->is_served, v->cost, v->fixed_cost, v->has_rise, v->has_pause, v->has_slow_dependency,
 	    failed_share(&r->regent), failed_share(&r->fixed), failed_share(&r->hpa), json);
 }
@@ -144,8 +150,10 @@ write_scenario(struct arena *arena, const char *directory, const char *name, con
 		const char *text = arena_printf(arena, "# %s: %s\nscenarios:\n  %s: %s\n",
 		    property_names[p], v->violations[p], name, json);
 
-		if (v->violations[p][0] != '\0' && file_write(arena_printf(arena, "%s/%s-%s.yaml",
-		    directory, property_names[p], name), text, strlen(text), &diag) != OK) {
+		if (v->violations[p][0] != '\0' &&
+		    file_write(arena_printf(arena, "%s/%s-%s.yaml", directory, property_names[p],
+				   name),
+			text, strlen(text), &diag) != OK) {
 			fprintf(stderr, "bench_harm: %s\n", diag.text);
 			exit(EXIT_FAILURE);
 		}

@@ -107,8 +107,9 @@ draw_slo(struct service *s, struct arena *arena, double latency_s)
 
 	if (kind == ARRAY_LEN(factors))
 		return "";
-	return arena_printf(arena, ", \"slo\": {\"p99_latency\": \"%.0fms\"}", ceil(1000 *
-	    fmin(latency_s * log_uniform(s, factors[kind][0], factors[kind][1]), 3600)));
+	return arena_printf(arena, ", \"slo\": {\"p99_latency\": \"%.0fms\"}",
+	    ceil(1000 *
+		fmin(latency_s * log_uniform(s, factors[kind][0], factors[kind][1]), 3600)));
 }
 
 static void
@@ -172,8 +173,9 @@ add_events(struct service *s)
 			add_event(s, from_s);
 		if (chance(s, 0.05)) {
 			from_s += round(uniform(s, 0, 300));
-			buf_printf(&s->json, "{\"leaderless\": 1, \"from\": \"%.0fs\", "
-			    "\"to\": \"%.0fs\"}, ", from_s, from_s + BIN_S);
+			buf_printf(&s->json,
+			    "{\"leaderless\": 1, \"from\": \"%.0fs\", \"to\": \"%.0fs\"}, ", from_s,
+			    from_s + BIN_S);
 		}
 	}
 	if (s->json.data[s->json.len - 1] == ' ')

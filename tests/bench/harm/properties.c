@@ -167,8 +167,9 @@ check_harm(const struct sim_scenario *s, const struct runs *r, struct verdict *v
 	}
 	excess = (lost - allowed) / MAX(all + lost, 1);
 	if (excess > HARM_TOTAL || worst > HARM_MINUTE)
-		snprintf(v->violations[NO_HARM], sizeof(v->violations[0]), "%.2f points more calls "
-		    "failed than with the baseline, and %.0f more in a minute from %d s on",
+		snprintf(v->violations[NO_HARM], sizeof(v->violations[0]),
+		    "%.2f points more calls failed than with the baseline, and %.0f more in a "
+		    "minute from %d s on",
 		    100 * excess, 100 * worst, worst_bin * BIN_S);
 }
 
@@ -211,9 +212,9 @@ check_overloads(const struct sim_scenario *s, const struct runs *r, struct verdi
 		last = bin;
 		for (enum property p = RECOVERY; p <= NO_TRAP; p++)
 			if (lasted_s > recovery_s(s, start_s) +
-			    (p == NO_TRAP ? TRAP_S - RECOVERY_S + 2 * s->start_s : 0))
-				snprintf(v->violations[p], sizeof(v->violations[p]), "overload from "
-				    "%.0f s on lasted %.0f s", start_s, lasted_s);
+				(p == NO_TRAP ? TRAP_S - RECOVERY_S + 2 * s->start_s : 0))
+				snprintf(v->violations[p], sizeof(v->violations[p]),
+				    "overload from %.0f s on lasted %.0f s", start_s, lasted_s);
 	}
 }
 

@@ -93,7 +93,8 @@ complete_calls(struct fleet_object *o, const struct response *r, uint64_t n,
 {
 	static struct hist_pair pairs[HIST_BUCKETS];
 	unsigned last = hist_index(r->timeout_ms * 1000);
-	unsigned end = hist_index(r->fixed_ms * 1000) + (unsigned)rng_below(&o->rng, LATENCY_STRIDE);
+	unsigned end = hist_index(r->fixed_ms * 1000) +
+	    (unsigned)rng_below(&o->rng, LATENCY_STRIDE);
 	uint64_t left = n, timeouts = 0;
 	double above = 1;
 
@@ -106,8 +107,8 @@ complete_calls(struct fleet_object *o, const struct response *r, uint64_t n,
 
 		timeouts = slower;
 		if (count != 0)
-			pairs[bucket->n_latency++] =
-			    (struct hist_pair){ (uint16_t)middle, (uint32_t)count };
+			pairs[bucket->n_latency++] = (struct hist_pair){ (uint16_t)middle,
+				(uint32_t)count };
 		if (MIN(bounds_ms[middle], r->timeout_ms) > r->slow_ms)
 			bucket->sums.slow += count;
 		left -= count;
@@ -116,8 +117,8 @@ complete_calls(struct fleet_object *o, const struct response *r, uint64_t n,
 	bucket->sums.requests = n;
 	bucket->sums.errors = timeouts + draw_binomial(&o->rng, n - timeouts, r->errors);
 	/* The expected value keeps sampling noise out of the ground truth. */
-	o->totals.bad += (double)n * (1 - (1 - r->errors) *
-	    (1 - share_slower(r, MIN(r->timeout_ms, OBJECTIVE_MS))));
+	o->totals.bad += (double)n *
+	    (1 - (1 - r->errors) * (1 - share_slower(r, MIN(r->timeout_ms, OBJECTIVE_MS))));
 }
 
 static void
@@ -126,10 +127,15 @@ report(struct fleet *f, const struct fleet_object *o, size_t agent, struct metri
 	bucket->key = str_from_c(o->key);
 	bucket->instance = bucket->endpoint = STR("");
 	bucket->start_s = f->now_s;
-	MUST(window_store_add(f->windows, &(struct metric_report){
-	    .agent = str_from_c(agent_names[agent]), .region = STR(""), .zone = STR(""),
-	    .epoch = 1, .seq = ++f->reports, .buckets = bucket, .n_buckets = 1 },
-	    f->now_s + 1) == WINDOW_ACCEPTED);
+	MUST(window_store_add(f->windows,
+		 &(struct metric_report){ .agent = str_from_c(agent_names[agent]),
+		     .region = STR(""),
+		     .zone = STR(""),
+		     .epoch = 1,
+		     .seq = ++f->reports,
+		     .buckets = bucket,
+		     .n_buckets = 1 },
+		 f->now_s + 1) == WINDOW_ACCEPTED);
 }
 
 static void
@@ -200,9 +206,11 @@ record_probes(struct fleet *f, struct fleet_object *o, const struct row_circuit 
 	int64_t now_ns = f->now_s * NS_PER_S;
 
 	if (ok + failed != 0 && trip_record(trip, &o->settings, ok, failed, now_ns) &&
-	    may_trip(row) && pipeline_local_allows_trip(o->policy, &(struct pipeline_local){
-		.key = row->key, .spec = row->spec.raw, .errors = trip->run }, &o->settings,
-		now_ns, f->scratch))
+	    may_trip(row) &&
+	    pipeline_local_allows_trip(o->policy,
+		&(struct pipeline_local){
+		    .key = row->key, .spec = row->spec.raw, .errors = trip->run },
+		&o->settings, now_ns, f->scratch))
 		trip_open(trip, &o->settings, now_ns);
 	if (trip->breaker.state != ROW_CLOSED && trip->schedule.since_ns == 0) {
 		bucket->probe_generation = TRIP_GENERATION;
@@ -219,9 +227,13 @@ flow_from_sums(const struct metric_sums *sums)
 {
 	uint64_t failed = sums->errors - MIN(sums->errors, sums->slow);
 
-	return (struct metric_flow){ .admitted = sums->requests, .rejected = sums->rejected,
-		.good = sums->requests - failed - sums->slow, .failed = failed, .late = sums->slow,
-		.succeeded = sums->requests - sums->errors, .ended = sums->requests };
+	return (struct metric_flow){ .admitted = sums->requests,
+		.rejected = sums->rejected,
+		.good = sums->requests - failed - sums->slow,
+		.failed = failed,
+		.late = sums->slow,
+		.succeeded = sums->requests - sums->errors,
+		.ended = sums->requests };
 }
 
 static void
@@ -256,8 +268,9 @@ serve_circuit(struct fleet *f, struct fleet_object *o, double rate, struct respo
 	}
 	for (size_t i = 0; i < FLEET_AGENTS; i++) {
 		struct generation_flow flow = { .generation = row.generation };
-		struct metric_bucket bucket = { .sums.rejected = calls[i] - admitted[i],
-			.flows = &flow, .n_flows = 1 };
+		struct metric_bucket bucket = {
+			.sums.rejected = calls[i] - admitted[i], .flows = &flow, .n_flows = 1
+		};
 
 		complete_calls(o, &r, admitted[i], &bucket);
 		flow.flow = flow_from_sums(&bucket.sums);
@@ -271,7 +284,8 @@ fleet_serve(struct fleet *f)
 {
 	arena_reset(f->scratch);
 	for (struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
-		struct response r = { .timeout_ms = DEFAULT_TIMEOUT_MS, .slow_ms = DEFAULT_SLOW_MS };
+		struct response r = { .timeout_ms = DEFAULT_TIMEOUT_MS,
+			.slow_ms = DEFAULT_SLOW_MS };
 		double rate;
 
 		if (o->skipped)
@@ -283,7 +297,8 @@ fleet_serve(struct fleet *f)
 		rate = o->rate * o->conditions.load * exp(f->noise * o->load_noise);
 		r.mean_ms = o->latency_ms / 2 * exp(f->noise * o->health_noise);
 		r.fixed_ms = r.mean_ms + o->conditions.delay_ms;
-		r.errors = MAX(o->errors * exp(5 * f->noise * o->health_noise), o->conditions.errors);
+		r.errors = MAX(o->errors * exp(5 * f->noise * o->health_noise),
+		    o->conditions.errors);
 		(o->driver.kind == ROW_TARGET ? serve_target : serve_circuit)(f, o, rate, r);
 	}
 	f->now_s++;
@@ -346,22 +361,29 @@ fleet_init(struct fleet *f, struct value config, struct arena *arena)
 	MUST(objects.len <= FLEET_OBJECTS_MAX);
 	for (unsigned i = 0; i < HIST_BUCKETS; i++)
 		bounds_ms[i] = exp2((double)(i + 1) / (1 << HIST_SCALE)) / 1000;
-	*f = (struct fleet){ .scratch = arena_new(), .windows = window_store_new(),
-		.now_s = SIM_BEGIN_S, .noise = fleet_number(config, "noise"), .n = objects.len };
+	*f = (struct fleet){ .scratch = arena_new(),
+		.windows = window_store_new(),
+		.now_s = SIM_BEGIN_S,
+		.noise = fleet_number(config, "noise"),
+		.n = objects.len };
 	for (size_t i = 0; i < f->n; i++) {
 		struct value v = objects.items[i], row = wire_get(v, "row");
 		struct str key = value_str(wire_get(row, "key"));
 		unsigned replicas = (unsigned)fleet_number(row, "desired");
 
-		f->objects[i] = (struct fleet_object){
-			.key = arena_strndup(arena, key.p, key.len),
-			.rate = fleet_number(v, "rate"), .errors = fleet_number(v, "errors"),
+		f->objects[i] = (struct fleet_object){ .key = arena_strndup(arena, key.p, key.len),
+			.rate = fleet_number(v, "rate"),
+			.errors = fleet_number(v, "errors"),
 			.latency_ms = fleet_number(v, "latency_ms"),
 			.has_cpu = wire_get(v, "cpu").tag == VALUE_TRUE,
-			.seed = rng_mix((uint64_t)fleet_number(config, "seed") * FLEET_OBJECTS_MAX + i),
+			.seed = rng_mix((uint64_t)fleet_number(config, "seed") * FLEET_OBJECTS_MAX +
+			    i),
 			.service = trace_service_init(&service_options, 0),
-			.observed = { .known = true, .ready_known = true, .requested_known = true,
-			    .requested = replicas, .forecaster = forecaster_new() } };
+			.observed = { .known = true,
+			    .ready_known = true,
+			    .requested_known = true,
+			    .requested = replicas,
+			    .forecaster = forecaster_new() } };
 		f->objects[i].service.replicas = (struct replica_set){ replicas, replicas };
 		driver_init(&f->objects[i].driver, replicas != 0 ? ROW_TARGET : ROW_CIRCUIT, key,
 		    wire_get(row, "spec"), replicas);

@@ -36,8 +36,10 @@ struct player {
 };
 
 #define ROLLOUT_UPDATE(p, ...) \
-	row_rollout_read(value_copy((p)->arena, ROW_REWRITE((p)->fleet.scratch, (p)->rollout.raw, \
-	    rollout, __VA_ARGS__)), &(p)->rollout)
+	row_rollout_read(value_copy((p)->arena, \
+			     ROW_REWRITE((p)->fleet.scratch, (p)->rollout.raw, rollout, \
+				 __VA_ARGS__)), \
+	    &(p)->rollout)
 
 static const char *
 copy_text(struct arena *arena, struct value text)
@@ -51,8 +53,10 @@ compile(struct arena *arena, struct value v)
 {
 	struct value modules = wire_get(v, "modules");
 	struct rego_source *sources = arena_array(arena, modules.len, sizeof(*sources));
-	const struct bundle bundle = { .sources = sources, .n_sources = modules.len,
-		.n_policies = modules.len, .data = wire_get(v, "data"),
+	const struct bundle bundle = { .sources = sources,
+		.n_sources = modules.len,
+		.n_policies = modules.len,
+		.data = wire_get(v, "data"),
 		.scaling = copy_text(arena, wire_get(v, "scaling")),
 		.circuit = copy_text(arena, wire_get(v, "circuit")) };
 	struct rego_errors errors = { .arena = arena };
@@ -61,7 +65,8 @@ compile(struct arena *arena, struct value v)
 
 	for (uint32_t i = 0; i < modules.len; i++)
 		sources[i] = (struct rego_source){ .file = copy_text(arena, modules.pairs[i].key),
-			.text = value_str(modules.pairs[i].val), .version = rego_default_policy.version };
+			.text = value_str(modules.pairs[i].val),
+			.version = rego_default_policy.version };
 	return pipeline_policy_new(&bundle, &policy, &errors, &diag) == OK ? policy : NULL;
 }
 
@@ -109,7 +114,8 @@ set_conditions(struct fleet *f, struct value period, double at_s)
 		for (size_t i = 0; i < f->n; i++)
 			if (is_listed(wire_get(fault, "keys"), &f->objects[i]))
 				f->objects[i].conditions = (struct fleet_conditions){ load,
-					fleet_number(fault, "errors"), fleet_number(fault, "delay_ms"),
+					fleet_number(fault, "errors"),
+					fleet_number(fault, "delay_ms"),
 					fleet_number(fault, "capacity") };
 	}
 }
@@ -125,11 +131,13 @@ end_step(struct player *p, enum row_verdict verdict, const char *reason)
 		return;
 	}
 	ROLLOUT_UPDATE(p, .step = row_enum_value(ROW_ENUM_step, (int)p->rollout.step + 1),
-	    .since = value_int(p->fleet.now_s * NS_PER_S), .comparison = value_object_from(NULL, 0));
+	    .since = value_int(p->fleet.now_s * NS_PER_S),
+	    .comparison = value_object_from(NULL, 0));
 	if (p->rollout.step != ROW_STEP_ALL)
 		return;
 	ROLLOUT_UPDATE(p, .phase = row_enum_value(ROW_ENUM_phase, ROW_DONE),
-	    .watch_until = value_int(p->rollout.since + (int64_t)p->rollout.rules.watch_s * NS_PER_S));
+	    .watch_until = value_int(p->rollout.since +
+		(int64_t)p->rollout.rules.watch_s * NS_PER_S));
 	fleet_distribute(&p->fleet, p->candidate.policy);
 }
 
@@ -148,8 +156,9 @@ run_tick(struct player *p, enum row_object kind, int64_t period_s)
 	if (p->analysis != NULL)
 		rollout_analysis_sync(p->analysis, &p->rollout, &p->active, &p->candidate);
 	for (struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
-		struct rollout_subject subject = { .kind = kind, .row = o->driver.row,
-			.key = str_from_c(o->key) };
+		struct rollout_subject subject = {
+			.kind = kind, .row = o->driver.row, .key = str_from_c(o->key)
+		};
 		struct pipeline_result result;
 
 		if (o->skipped || o->driver.kind != kind)
@@ -177,8 +186,10 @@ record_history(struct player *p)
 	struct fleet *f = &p->fleet;
 	struct value tick = value_int(f->now_s * NS_PER_S), sizes = VALUE_UNDEF;
 
-	window_store_write_block(f->windows, &(struct block_span){ f->now_s - WINDOW_INTERVAL_S,
-	    WINDOW_INTERVAL_S, WINDOW_INTERVAL_S }, false, &p->blocks);
+	window_store_write_block(f->windows,
+	    &(struct block_span){
+		f->now_s - WINDOW_INTERVAL_S, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
+	    false, &p->blocks);
 	for (const struct fleet_object *o = f->objects; o < f->objects + f->n; o++) {
 		const struct value size[] = { value_int(o->service.replicas.size),
 			value_int(o->service.replicas.ready) };
@@ -186,14 +197,17 @@ record_history(struct player *p)
 
 		if (o->driver.kind != ROW_TARGET)
 			continue;
-		avec_push(p->arena, &p->history, ROW_WRITE(p->arena, decision, .key = key,
-		    .tick = tick, .before = size[0], .desired = value_int(o->observed.requested)));
+		avec_push(p->arena, &p->history,
+		    ROW_WRITE(p->arena, decision, .key = key, .tick = tick, .before = size[0],
+			.desired = value_int(o->observed.requested)));
 		sizes = value_object_with(p->arena, sizes, key,
 		    value_copy(p->arena, value_array(size, ARRAY_LEN(size))));
 	}
 	if (f->now_s % BLOCK_MINUTE_S == 0)
-		avec_push(p->arena, &p->history, ROW_WRITE(p->arena, history_entry, .checkpoint =
-		    ROW_WRITE(p->arena, checkpoint, .tick = tick, .observed = sizes)));
+		avec_push(p->arena, &p->history,
+		    ROW_WRITE(p->arena, history_entry,
+			.checkpoint = ROW_WRITE(p->arena, checkpoint, .tick = tick,
+			    .observed = sizes)));
 }
 
 static struct value
@@ -212,7 +226,8 @@ replay(struct player *p)
 {
 	const struct backtest_options options = { .to_s = p->fleet.now_s,
 		.from_s = p->fleet.now_s - (int64_t)p->rollout.rules.replay_s,
-		.period_s = WINDOW_INTERVAL_S, .rules = p->rollout.rules };
+		.period_s = WINDOW_INTERVAL_S,
+		.rules = p->rollout.rules };
 	struct backtest_verdict result;
 	struct backtest *backtest;
 
@@ -251,7 +266,8 @@ run_period(struct player *p, struct value period, void (*end_slot)(struct player
 	int64_t seconds = (int64_t)fleet_number(period, "seconds");
 
 	p->start_s = p->fleet.now_s;
-	for (int64_t at_s = 0; at_s < seconds && p->rollout.verdict == ROW_VERDICT_PENDING; at_s++) {
+	for (int64_t at_s = 0; at_s < seconds && p->rollout.verdict == ROW_VERDICT_PENDING;
+	     at_s++) {
 		set_conditions(&p->fleet, period, (double)at_s);
 		fleet_serve(&p->fleet);
 		run_tick(p, ROW_CIRCUIT, PIPELINE_CIRCUIT_S);
@@ -279,7 +295,8 @@ print_result(struct player *p)
 static void
 run_job(struct player *p, struct value job)
 {
-	p->candidate = (struct pipeline_active){ compile(p->arena, wire_get(job, "bundle")), 2, 2, "" };
+	p->candidate = (struct pipeline_active){ compile(p->arena, wire_get(job, "bundle")), 2, 2,
+		"" };
 	if (p->candidate.policy == NULL) {
 		puts("null");
 		return;
@@ -322,7 +339,8 @@ main(void)
 	p.arena = arena_new();
 	p.tick_scratch = arena_new();
 	config = parse_line(p.arena, line);
-	p.active = (struct pipeline_active){ compile(p.arena, wire_get(config, "bundle")), 1, 1, "" };
+	p.active = (struct pipeline_active){ compile(p.arena, wire_get(config, "bundle")), 1, 1,
+		"" };
 	MUST(p.active.policy != NULL);
 	fleet_init(&p.fleet, config, p.arena);
 	fleet_subscribe(&p.fleet, p.active.policy, p.active.policy);

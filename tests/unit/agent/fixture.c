@@ -13,8 +13,7 @@ fixture_json(struct fixture *fixture, const char *text)
 	struct value v;
 	struct diag diag = { 0 };
 
-	if (value_from_json(fixture->arena, str_from_c(text), NULL, &v, &diag) !=
-	    OK)
+	if (value_from_json(fixture->arena, str_from_c(text), NULL, &v, &diag) != OK)
 		fail_msg("%s: %s", text, diag.text);
 	return v;
 }
@@ -32,8 +31,7 @@ fixture_directory(struct fixture *fixture)
 /* -- Publications ----------------------------------------------------------- */
 
 static void
-fake_publish(struct fake_controller *fake, enum wire_type type,
-    const struct wire_field fields[])
+fake_publish(struct fake_controller *fake, enum wire_type type, const struct wire_field fields[])
 {
 	struct wire_field marked[16];
 	char name[SP_FEED_NAME_SIZE];
@@ -49,8 +47,9 @@ fake_publish(struct fake_controller *fake, enum wire_type type,
 		marked[n] = (struct wire_field){ "summary", value_bool(summary) };
 		if (wire_encode_fields(type, marked, str_from("", 0), &bytes, &diag) != OK)
 			fail_msg("%s", diag.text);
-		IGNORE_RESULT(sp_publish(fake->server, sp_feed_name(name,
-		    str_from_c(fake->fixture->config.region), summary), buf_str(&bytes)));
+		IGNORE_RESULT(sp_publish(fake->server,
+		    sp_feed_name(name, str_from_c(fake->fixture->config.region), summary),
+		    buf_str(&bytes)));
 		buf_fini(&bytes);
 	}
 }
@@ -60,72 +59,64 @@ fake_tick(struct fake_controller *fake)
 {
 	struct fixture *fixture = fake->fixture;
 
-	fake_publish(fake, WIRE_TICK, FIELDS(
-	    { "cluster", value_string_c(fixture->cluster) },
-	    { "timeline", value_int((int64_t)fixture->timeline) },
-	    { "region", value_string_c(fixture->stream) },
-	    { "revision", value_int((int64_t)fixture->revision) },
-	    { "member", value_int(1 + (fake - fixture->fakes)) },
-	    { "leader_ms", value_int(fake->leader_ms) },
-	    { "time", value_int(0) }));
+	fake_publish(fake, WIRE_TICK,
+	    FIELDS({ "cluster", value_string_c(fixture->cluster) },
+		{ "timeline", value_int((int64_t)fixture->timeline) },
+		{ "region", value_string_c(fixture->stream) },
+		{ "revision", value_int((int64_t)fixture->revision) },
+		{ "member", value_int(1 + (fake - fixture->fakes)) },
+		{ "leader_ms", value_int(fake->leader_ms) }, { "time", value_int(0) }));
 }
 
 void
-fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision,
-    const char *changes)
+fixture_publish(struct fixture *fixture, uint64_t previous, uint64_t revision, const char *changes)
 {
 	size_t i;
 
 	for (i = 0; i < fixture->n_fakes; i++)
 		fake_publish(&fixture->fakes[i], WIRE_PUBLISH,
-		    FIELDS(
-		    { "cluster", value_string_c(fixture->cluster) },
-		    { "timeline", value_int((int64_t)fixture->timeline) },
-		    { "region", value_string_c(fixture->stream) },
-		    { "revision", value_int((int64_t)revision) },
-		    { "previous", value_int((int64_t)previous) },
-		    { "changes", fixture_json(fixture, changes) },
-		    { "time", value_int(0) }));
+		    FIELDS({ "cluster", value_string_c(fixture->cluster) },
+			{ "timeline", value_int((int64_t)fixture->timeline) },
+			{ "region", value_string_c(fixture->stream) },
+			{ "revision", value_int((int64_t)revision) },
+			{ "previous", value_int((int64_t)previous) },
+			{ "changes", fixture_json(fixture, changes) }, { "time", value_int(0) }));
 }
 
 /* -- Request handlers ------------------------------------------------------- */
 
 static void
-fake_respond(struct sp_request *reply, enum wire_type type,
-    const struct wire_field fields[])
+fake_respond(struct sp_request *reply, enum wire_type type, const struct wire_field fields[])
 {
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
-	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) !=
-	    OK)
+	if (wire_encode_fields(type, fields, str_from("", 0), &bytes, &diag) != OK)
 		fail_msg("%s", diag.text);
 	sp_respond(reply, buf_str(&bytes));
 	buf_fini(&bytes);
 }
 
 static void
-handle_catch_up(struct fake_controller *fake, struct value request,
-    struct sp_request *reply)
+handle_catch_up(struct fake_controller *fake, struct value request, struct sp_request *reply)
 {
 	struct fixture *fixture = fake->fixture;
 	struct value rows = fixture_json(fixture, fixture->rows);
 	/* The continuation token is opaque to the agent. */
 	uint64_t part = wire_u64_or(wire_get(request, "cursor"), "part", 0);
-	struct value_pair next = { value_string_c("part"),
-		value_int((int64_t)part + 1) };
+	struct value_pair next = { value_string_c("part"), value_int((int64_t)part + 1) };
 	bool more = fixture->paginate && part + 1 < rows.len;
 
 	if (fixture->paginate)
 		rows = value_array(rows.items + part, 1);
-	fake_respond(reply, WIRE_CAUGHT_UP, FIELDS(
-	    { "code", value_string_c("OK") },
-	    { "cluster", value_string_c(fixture->cluster) },
-	    { "timeline", value_int((int64_t)fixture->timeline) },
-	    { "region", value_string_c(fixture->config.region) },
-	    { "revision", value_int((int64_t)fixture->revision) },
-	    { "snapshot", value_bool(true) }, { "changes", rows },
-	    { "cursor", more ? value_object_from(&next, 1) : VALUE_UNDEF }));
+	fake_respond(reply, WIRE_CAUGHT_UP,
+	    FIELDS({ "code", value_string_c("OK") },
+		{ "cluster", value_string_c(fixture->cluster) },
+		{ "timeline", value_int((int64_t)fixture->timeline) },
+		{ "region", value_string_c(fixture->config.region) },
+		{ "revision", value_int((int64_t)fixture->revision) },
+		{ "snapshot", value_bool(true) }, { "changes", rows },
+		{ "cursor", more ? value_object_from(&next, 1) : VALUE_UNDEF }));
 }
 
 static struct str
@@ -140,24 +131,21 @@ file_by_digest(const struct fixture *fixture, struct str sha256)
 }
 
 static void
-handle_fetch(struct fake_controller *fake, struct value request,
-    struct sp_request *reply)
+handle_fetch(struct fake_controller *fake, struct value request, struct sp_request *reply)
 {
-	struct str bundle = file_by_digest(fake->fixture,
-		       wire_str_or(request, "sha256", STR(""))),
+	struct str bundle = file_by_digest(fake->fixture, wire_str_or(request, "sha256", STR(""))),
 		   chunk;
 	uint64_t offset = wire_u64_or(request, "offset", 0);
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
 	assert_true(offset < bundle.len);
-	chunk = str_from(bundle.p + offset, MIN(bundle.len - offset,
-	    (size_t)FIXTURE_CHUNK));
-	if (wire_encode_fields(WIRE_FETCHED, FIELDS(
-	    { "code", value_string_c("OK") },
-	    { "sha256", wire_get(request, "sha256") },
-	    { "offset", value_int((int64_t)offset) },
-	    { "size", value_int((int64_t)bundle.len) }), chunk, &bytes, &diag) != OK)
+	chunk = str_from(bundle.p + offset, MIN(bundle.len - offset, (size_t)FIXTURE_CHUNK));
+	if (wire_encode_fields(WIRE_FETCHED,
+		FIELDS({ "code", value_string_c("OK") }, { "sha256", wire_get(request, "sha256") },
+		    { "offset", value_int((int64_t)offset) },
+		    { "size", value_int((int64_t)bundle.len) }),
+		chunk, &bytes, &diag) != OK)
 		fail_msg("%s", diag.text);
 	sp_respond(reply, buf_str(&bytes));
 	buf_fini(&bytes);
@@ -166,18 +154,18 @@ handle_fetch(struct fake_controller *fake, struct value request,
 static void
 handle_ack(struct fake_controller *fake, struct sp_request *reply)
 {
-	fake_respond(reply, WIRE_ACKED, FIELDS(
-	    { "code", value_string_c(fake->fixture->deleted ? "NOTFOUND" : "OK") }));
+	fake_respond(reply, WIRE_ACKED,
+	    FIELDS({ "code", value_string_c(fake->fixture->deleted ? "NOTFOUND" : "OK") }));
 }
 
 static void
 handle_registration(struct fake_controller *fake, struct sp_request *reply)
 {
 	fake->fixture->deleted = false;
-	fake_respond(reply, WIRE_ENROLLED, FIELDS(
-	    { "code", value_string_c("OK") },
-	    { "cluster", value_string_c(fake->fixture->cluster) },
-	    { "member", value_int(1) }, { "timeline", value_int(1) }));
+	fake_respond(reply, WIRE_ENROLLED,
+	    FIELDS({ "code", value_string_c("OK") },
+		{ "cluster", value_string_c(fake->fixture->cluster) }, { "member", value_int(1) },
+		{ "timeline", value_int(1) }));
 }
 
 /* Grants the agent ID and confirms all claims, unless the test has set `id_taken`. */
@@ -186,16 +174,15 @@ handle_lease(struct fake_controller *fake, struct value request, struct sp_reque
 {
 	const struct fixture *fixture = fake->fixture;
 
-	fake_respond(reply, WIRE_LEASED, FIELDS(
-	    { "code", value_string_c("OK") },
-	    { "leases", fixture->id_taken ? VALUE_UNDEF : wire_get(request, "leases") },
-	    { "held_by_duplicate", value_bool(fixture->id_taken) },
-	    { "holder_is_stale", value_bool(fixture->id_waits) }));
+	fake_respond(reply, WIRE_LEASED,
+	    FIELDS({ "code", value_string_c("OK") },
+		{ "leases", fixture->id_taken ? VALUE_UNDEF : wire_get(request, "leases") },
+		{ "held_by_duplicate", value_bool(fixture->id_taken) },
+		{ "holder_is_stale", value_bool(fixture->id_waits) }));
 }
 
 static void
-on_request(void *owner, struct sp_request *reply, const struct pki_identity *peer,
-    struct str bytes)
+on_request(void *owner, struct sp_request *reply, const struct pki_identity *peer, struct str bytes)
 {
 	struct fake_controller *fake = owner;
 	struct fixture *fixture = fake->fixture;
@@ -205,8 +192,7 @@ on_request(void *owner, struct sp_request *reply, const struct pki_identity *pee
 	struct str rejection;
 
 	UNUSED(peer);
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) !=
-	    OK)
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_AGENT, &message, &diag) != OK)
 		fail_msg("%s", diag.text);
 	fake->requests[message.type]++;
 	if (message.type == WIRE_CATCH_UP) {
@@ -225,8 +211,8 @@ on_request(void *owner, struct sp_request *reply, const struct pki_identity *pee
 		fixture->acked = wire_u64_or(message.fields, "revision", 0);
 		fixture->refused = wire_u64_or(message.fields, "rejected_revision", 0);
 		rejection = wire_str_or(message.fields, "reason", STR(""));
-		IGNORE_RESULT(snprintf(fixture->rejection,
-		    sizeof(fixture->rejection), STR_FMT, STR_ARG(rejection)));
+		IGNORE_RESULT(snprintf(fixture->rejection, sizeof(fixture->rejection), STR_FMT,
+		    STR_ARG(rejection)));
 	}
 	fixture->bye |= message.type == WIRE_BYE;
 	arena_free(arena);
@@ -242,17 +228,19 @@ acknowledge_report(struct fake_controller *fake, struct sp_request *reply, struc
 	if (body.len == 0 || fake->attached_check_ins++ == 0)
 		buf_add_c(&bytes, "OK");
 	else
-		assert_int_equal(wire_encode_fields(WIRE_CHECKED_IN, WIRE_FIELDS(checked_in,
-		    .cluster = value_string_c(fake->fixture->cluster), .member = member,
-		    .members = value_array(&member, 1), .version = value_int(0)), STR(""),
-		    &bytes, NULL), OK);
+		assert_int_equal(wire_encode_fields(WIRE_CHECKED_IN,
+				     WIRE_FIELDS(checked_in,
+					 .cluster = value_string_c(fake->fixture->cluster),
+					 .member = member, .members = value_array(&member, 1),
+					 .version = value_int(0)),
+				     STR(""), &bytes, NULL),
+		    OK);
 	sp_respond(reply, buf_str(&bytes));
 	buf_fini(&bytes);
 }
 
 static void
-on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer,
-    struct str bytes)
+on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer, struct str bytes)
 {
 	struct fake_controller *fake = owner;
 	struct fixture *fixture = fake->fixture;
@@ -263,8 +251,7 @@ on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer
 
 	UNUSED(peer);
 	/* Every report must pass the controller's parser. */
-	if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message,
-	    &diag) != OK)
+	if (wire_decode(arena, bytes, WIRE_CHANNEL_REPORT, &message, &diag) != OK)
 		fail_msg("%s", diag.text);
 	acknowledge_report(fake, reply, message.body);
 	if (message.type == WIRE_CHECK_IN) {
@@ -275,8 +262,7 @@ on_report(void *owner, struct sp_request *reply, const struct pki_identity *peer
 		fail_msg("%s", diag.text);
 	fake->reports++;
 	if (fake == fixture->fakes && fixture->n_reports < FIXTURE_REPORTS_MAX)
-		fixture->reports[fixture->n_reports++] = value_copy(fixture->arena,
-		    message.fields);
+		fixture->reports[fixture->n_reports++] = value_copy(fixture->arena, message.fields);
 	arena_free(arena);
 }
 
@@ -339,8 +325,8 @@ fixture_document(struct fixture *fixture, const char *text)
 	assert_true(fixture->n_documents < ARRAY_LEN(fixture->documents));
 	sha256_hex(text, strlen(text), hex);
 	fixture->documents[fixture->n_documents].sha256 = hex;
-	fixture->documents[fixture->n_documents++].text =
-	    str_from_c(arena_strdup(fixture->arena, text));
+	fixture->documents[fixture->n_documents++].text = str_from_c(arena_strdup(fixture->arena,
+	    text));
 	return hex;
 }
 
@@ -355,13 +341,12 @@ fixture_bundle(struct fixture *fixture, const char *policy)
 
 	assert_non_null(mkdtemp(dir));
 	buf_printf(&path, "%s/policy.rego", dir);
-	assert_int_equal(file_write_atomic(buf_cstr(&path), policy,
-	    strlen(policy), &diag), OK);
+	assert_int_equal(file_write_atomic(buf_cstr(&path), policy, strlen(policy), &diag), OK);
 	if (bundle_pack_path(dir, &pack_options, &archive, &diag) != OK)
 		fail_msg("%s", diag.text);
 	sha256_hex(archive.data, archive.len, hex);
-	fixture->bundle = str_from(arena_memdup(fixture->arena, archive.data,
-	    archive.len), archive.len);
+	fixture->bundle = str_from(arena_memdup(fixture->arena, archive.data, archive.len),
+	    archive.len);
 	assert_int_equal(file_remove_tree(dir, &diag), OK);
 	buf_fini(&path);
 	buf_fini(&archive);
@@ -373,8 +358,9 @@ fixture_bundle(struct fixture *fixture, const char *policy)
 void
 fake_controller_listen(struct fake_controller *fake, const char *address)
 {
-	const struct sp_server_config config = { .address = address,
-		.on_rpc = on_request, .on_report = on_report, .owner = fake };
+	const struct sp_server_config config = {
+		.address = address, .on_rpc = on_request, .on_report = on_report, .owner = fake
+	};
 	struct diag diag = { 0 };
 
 	if (sp_server_open(&fake->fixture->loop, &config, &fake->server, &diag) != OK)
@@ -394,15 +380,25 @@ fixture_start(struct fixture *fixture, size_t n_fakes)
 	const char **addresses;
 	size_t i;
 
-	*fixture = (struct fixture){ .arena = arena_new(), .cluster = "c0ffee",
-		.timeline = 1, .rows = "[]", .stream = "eu",
+	*fixture = (struct fixture){ .arena = arena_new(),
+		.cluster = "c0ffee",
+		.timeline = 1,
+		.rows = "[]",
+		.stream = "eu",
 		.n_fakes = n_fakes };
-	fixture->config = (struct agent_config){ .id = "a1", .region = "eu",
-		.data_dir = "", .http_address = "",
-		.grpc_address = "", .socket = "",
-		.on_disconnect = "hold", .log_format = "text",
-		.observe_ms = 100, .hook_ms = 5000, .controller_timeout_ms = 1000,
-		.disconnect_grace_ms = 300, .policy_timeout_us = 20000000 };
+	fixture->config = (struct agent_config){ .id = "a1",
+		.region = "eu",
+		.data_dir = "",
+		.http_address = "",
+		.grpc_address = "",
+		.socket = "",
+		.on_disconnect = "hold",
+		.log_format = "text",
+		.observe_ms = 100,
+		.hook_ms = 5000,
+		.controller_timeout_ms = 1000,
+		.disconnect_grace_ms = 300,
+		.policy_timeout_us = 20000000 };
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_true(signal(SIGPIPE, SIG_IGN) != SIG_ERR); /* As the daemons do. */
 	assert_int_equal(uv_loop_init(&fixture->loop), 0);
@@ -416,12 +412,10 @@ fixture_start(struct fixture *fixture, size_t n_fakes)
 		addresses[i] = arena_printf(fixture->arena, "127.0.0.1:%u",
 		    sp_server_port(fake->server));
 	}
-	fixture->config.controllers = (struct config_list){ addresses,
-		MAX(n_fakes, (size_t)1) };
+	fixture->config.controllers = (struct config_list){ addresses, MAX(n_fakes, (size_t)1) };
 	assert_int_equal(uv_timer_init(&fixture->loop, &fixture->step), 0);
 	fixture->step.data = fixture;
-	uv_timer_start(&fixture->step, fixture_step, FIXTURE_STEP_MS,
-	    FIXTURE_STEP_MS);
+	uv_timer_start(&fixture->step, fixture_step, FIXTURE_STEP_MS, FIXTURE_STEP_MS);
 }
 
 static void
@@ -455,32 +449,28 @@ on_poll(void *arg)
 enum err
 fixture_try_open(struct fixture *fixture, struct diag *diag)
 {
-	enum err e = agent_runtime_open(&fixture->loop, &fixture->config,
-	    &fixture->runtime, diag);
+	enum err e = agent_runtime_open(&fixture->loop, &fixture->config, &fixture->runtime, diag);
 	const struct agent_runtime *runtime = fixture->runtime;
 
 	if (e == OK)
 		e = agent_state_open(runtime, &fixture->state, diag);
 	if (e == OK)
-		e = breakers_open(runtime, fixture->state, &fixture->breakers,
-		    diag);
+		e = breakers_open(runtime, fixture->state, &fixture->breakers, diag);
 	if (e == OK)
 		fixture->actuator = actuator_open(runtime, fixture->state, NULL, NULL);
 	if (e == OK)
-		e = agent_ingest_open(runtime, fixture->state, fixture->breakers,
-		    fixture->actuator, &fixture->ingest, diag);
+		e = agent_ingest_open(runtime, fixture->state, fixture->breakers, fixture->actuator,
+		    &fixture->ingest, diag);
 	if (e == OK)
-		e = agent_api_open(runtime, fixture->state, fixture->breakers,
-		    &fixture->api, diag);
+		e = agent_api_open(runtime, fixture->state, fixture->breakers, &fixture->api, diag);
 	if (e != OK)
 		return e;
-	fixture->envoy = envoy_new(runtime, fixture->state, fixture->breakers,
-	    fixture->ingest, fixture->api);
+	fixture->envoy = envoy_new(runtime, fixture->state, fixture->breakers, fixture->ingest,
+	    fixture->api);
 	fixture->sync = agent_sync_open(runtime, fixture->state, fixture->breakers,
 	    fixture->actuator, on_state_changed, fixture);
-	e = agent_listeners_open(runtime, fixture->state, fixture->breakers,
-	    fixture->ingest, fixture->api, fixture->envoy, fixture->sync,
-	    &fixture->listeners, diag);
+	e = agent_listeners_open(runtime, fixture->state, fixture->breakers, fixture->ingest,
+	    fixture->api, fixture->envoy, fixture->sync, &fixture->listeners, diag);
 	if (e != OK)
 		return e;
 	fixture->cache = agent_state_cache(fixture->state);
@@ -544,8 +534,8 @@ fixture_set_state(struct fixture *fixture, uint64_t revision, const char *change
 
 	fixture->revision = revision;
 	if (state_cache_apply_catch_up(fixture->cache, str_from_c(fixture->cluster),
-	    fixture->timeline, revision, true, fixture_json(fixture, changes),
-	    &diag) != STATE_CACHE_APPLIED)
+		fixture->timeline, revision, true, fixture_json(fixture, changes),
+		&diag) != STATE_CACHE_APPLIED)
 		fail_msg("%s", diag.text);
 }
 
@@ -555,8 +545,7 @@ fixture_close(struct fixture *fixture)
 	uv_timer_stop(&fixture->step);
 	drain_loop(fixture); /* Otherwise nng may hang on close. */
 	close_components(fixture);
-	uv_timer_start(&fixture->step, fixture_step, FIXTURE_STEP_MS,
-	    FIXTURE_STEP_MS);
+	uv_timer_start(&fixture->step, fixture_step, FIXTURE_STEP_MS, FIXTURE_STEP_MS);
 	fixture_run_for(fixture, 1); /* Let the loop free the closed handles. */
 }
 
@@ -573,8 +562,7 @@ fixture_stop(struct fixture *fixture)
 	uv_run(&fixture->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&fixture->loop), 0);
 	if (fixture->config.data_dir[0] != '\0')
-		assert_int_equal(file_remove_tree(fixture->config.data_dir,
-		    &diag), OK);
+		assert_int_equal(file_remove_tree(fixture->config.data_dir, &diag), OK);
 	arena_free(fixture->arena);
 }
 

@@ -57,7 +57,10 @@ struct fixture {
 	uint64_t timeline, revision;
 	struct str bundle; /* The archive that the agent downloads. */
 	/* Data documents, which the agent downloads by digest. */
-	struct { const char *sha256; struct str text; } documents[4];
+	struct {
+		const char *sha256;
+		struct str text;
+	} documents[4];
 	size_t n_documents;
 	bool paginate; /* Send catch-up responses with one change per page. */
 	bool no_leader; /* Do not respond to registration requests. */
@@ -86,8 +89,7 @@ void fixture_close(struct fixture *fixture);
 /* Closes everything and removes the temporary directory. */
 void fixture_stop(struct fixture *fixture);
 /* Runs the loop until `until` returns true. Fails the test after FIXTURE_WAIT_MS. */
-void fixture_run_until(struct fixture *fixture,
-    bool (*until)(struct fixture *fixture));
+void fixture_run_until(struct fixture *fixture, bool (*until)(struct fixture *fixture));
 /* Runs the loop for `ms` milliseconds. */
 void fixture_run_for(struct fixture *fixture, unsigned ms);
 
@@ -99,8 +101,7 @@ void fake_controller_listen(struct fake_controller *fake, const char *address);
 /* Closes a controller's port and connections. */
 void fake_controller_stop(struct fake_controller *fake);
 /* Replaces the state cache with the JSON `changes`, without notifying any component. */
-void fixture_set_state(struct fixture *fixture, uint64_t revision,
-    const char *changes);
+void fixture_set_state(struct fixture *fixture, uint64_t revision, const char *changes);
 
 /* Reports a queue and then timeouts for the circuit `key`, and returns the resulting limit. */
 uint32_t fixture_overload(struct fixture *fixture, const char *key);

@@ -11,7 +11,8 @@
 
 #define CIRCUIT "eu/shop/circuit/payments"
 
-static const char *const rows = "["
+static const char *const rows =
+    "["
     "{\"kind\":\"circuit\",\"key\":\"" CIRCUIT "\",\"value\":{\"state\":"
     "\"open\",\"mode\":\"forced_open\",\"generation\":3}},"
     "{\"kind\":\"target\",\"key\":\"eu/shop/deployment/web\",\"value\":{"
@@ -34,15 +35,15 @@ write_config(struct program *p)
 
 	p->config = arena_printf(p->fixture.arena, "%s/agent.yaml", p->dir);
 	p->socket = arena_printf(p->fixture.arena, "%s/http", p->dir);
-	buf_printf(&text, "id: a1\nregion: eu\ndata-dir: %s/state\n"
+	buf_printf(&text,
+	    "id: a1\nregion: eu\ndata-dir: %s/state\n"
 	    "http-address: ''\nsocket: %s\nshm-dir: %s/circuits\n"
-	    "controller-timeout: 1s\ncontrollers:\n", p->dir, p->socket, p->dir);
+	    "controller-timeout: 1s\ncontrollers:\n",
+	    p->dir, p->socket, p->dir);
 	for (i = 0; i < p->fixture.config.controllers.n; i++)
-		buf_printf(&text, "  - %s\n",
-		    p->fixture.config.controllers.items[i]);
+		buf_printf(&text, "  - %s\n", p->fixture.config.controllers.items[i]);
 	buf_printf(&text, "scale-command: [sh, -c, 'cat >> %s/runs']\n", p->dir);
-	assert_int_equal(file_write_atomic(p->config, text.data, text.len,
-	    NULL), OK);
+	assert_int_equal(file_write_atomic(p->config, text.data, text.len, NULL), OK);
 	buf_fini(&text);
 }
 
@@ -97,10 +98,8 @@ http_request_json(struct program *p, const char *request)
 	ssize_t n;
 	int fd = socket(AF_UNIX, SOCK_STREAM, 0);
 
-	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%s",
-	    p->socket));
-	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout,
-	    sizeof(timeout)), 0);
+	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%s", p->socket));
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)), 0);
 	if (connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 &&
 	    file_write_all(fd, request, strlen(request), NULL) == OK)
 		while ((n = read(fd, chunk, sizeof(chunk))) > 0)
@@ -108,8 +107,9 @@ http_request_json(struct program *p, const char *request)
 	close(fd);
 	body = str_find(buf_str(&response), STR("\r\n\r\n"), 0);
 	if (body >= 0)
-		v = fixture_json(&p->fixture, arena_strndup(p->fixture.arena,
-		    response.data + body + 4, response.len - (size_t)body - 4));
+		v = fixture_json(&p->fixture,
+		    arena_strndup(p->fixture.arena, response.data + body + 4,
+			response.len - (size_t)body - 4));
 	buf_fini(&response);
 	return v;
 }
@@ -138,8 +138,8 @@ count_runs(struct program *p)
 	struct buf text = { 0 };
 	size_t i, n = 0;
 
-	if (file_read(arena_printf(p->fixture.arena, "%s/runs", p->dir),
-	    1 << 16, &text, NULL) == OK)
+	if (file_read(arena_printf(p->fixture.arena, "%s/runs", p->dir), 1 << 16, &text, NULL) ==
+	    OK)
 		for (i = 0; i < text.len; i++)
 			n += text.data[i] == '\n';
 	buf_fini(&text);
@@ -166,7 +166,8 @@ TEST(agent_enforces_state_and_shuts_down_gracefully)
 	assert_false(wire_bool_or(json, "allow", true));
 	json = http_request_json(&p, GET("/health"));
 	assert_true(wire_bool_or(json, "healthy", false));
-	json = http_request_json(&p, "POST /v1/outcomes HTTP/1.1\r\nHost: x\r\n"
+	json = http_request_json(&p,
+	    "POST /v1/outcomes HTTP/1.1\r\nHost: x\r\n"
 	    "Connection: close\r\nContent-Length: 53\r\n\r\n"
 	    "{\"outcomes\":[{\"circuit\":\"payments\",\"error\":true}]}\r\n\r\n");
 	assert_int_equal(wire_u64_or(json, "accepted", 0), 1);
@@ -223,8 +224,7 @@ TEST(invalid_config_exits_with_usage_error)
 	begin(&p);
 	assert_int_equal(kill(p.pid, SIGKILL), 0);
 	fixture_run_until(&p.fixture, has_ended);
-	assert_int_equal(file_write_atomic(p.config, "regoin: eu\n", 11, NULL),
-	    OK);
+	assert_int_equal(file_write_atomic(p.config, "regoin: eu\n", 11, NULL), OK);
 	start(&p);
 	fixture_run_until(&p.fixture, has_ended);
 	assert_true(WIFEXITED(p.status) && WEXITSTATUS(p.status) == 2);
@@ -237,8 +237,7 @@ TEST(example_config_matches_key_table)
 	const char *top = getenv("srcdir");
 	struct buf path = { 0 }, actual = { 0 }, expected = { 0 };
 
-	buf_printf(&path, "%s/contrib/examples/agent.yaml",
-	    top == NULL ? "." : top);
+	buf_printf(&path, "%s/contrib/examples/agent.yaml", top == NULL ? "." : top);
 	assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &actual, NULL), OK);
 	config_example(&agent_program, &expected);
 	assert_string_equal(buf_cstr(&actual), buf_cstr(&expected));

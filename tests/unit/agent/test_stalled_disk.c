@@ -8,8 +8,8 @@
 #include "api/node_status.h"
 
 #define TARGET(revision, desired) \
-	"[{\"kind\":\"target\",\"key\":\"eu/shop/deployment/web\",\"value\":{\"revision\":" \
-	#revision ",\"desired\":" #desired ",\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]"
+	"[{\"kind\":\"target\",\"key\":\"eu/shop/deployment/web\",\"value\":{\"revision\":" #revision \
+	",\"desired\":" #desired ",\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]"
 
 enum err __real_file_write_atomic(const char *path, const void *p, size_t len, struct diag *diag);
 enum err __wrap_file_write_atomic(const char *path, const void *p, size_t len, struct diag *diag);
@@ -47,15 +47,15 @@ file_has(const char *path, const char *part)
 static bool
 has_scaled(struct fixture *fixture)
 {
-	return metric_value(fixture->runtime->metrics, METRIC_HOOK_RUNS,
-	    "eu/shop/deployment/web", "ok") >= 1;
+	return metric_value(fixture->runtime->metrics, METRIC_HOOK_RUNS, "eu/shop/deployment/web",
+		   "ok") >= 1;
 }
 
 static bool
 reports_a_wait(struct fixture *fixture)
 {
-	return node_status_parse(agent_state_host_status(fixture->state,
-	    fixture->arena)).disk_wait_s >= 1;
+	return node_status_parse(agent_state_host_status(fixture->state, fixture->arena))
+		   .disk_wait_s >= 1;
 }
 
 TEST(scaling_continues_and_files_catch_up)
@@ -85,10 +85,12 @@ TEST(scaling_continues_and_files_catch_up)
 	fixture_open(&fixture);
 	assert_int_equal(state_cache_revision(fixture.cache), 5);
 	/* The journal has the revision that ran. */
-	assert_true(actuator_record_replicas(fixture.actuator, STR("eu/shop/deployment/web"),
-	    7, 7, 7));
-	assert_int_equal(wire_u64_or(actuator_observations(fixture.actuator,
-	    fixture.arena).items[0], "revision", 0), 4);
+	assert_true(actuator_record_replicas(fixture.actuator, STR("eu/shop/deployment/web"), 7, 7,
+	    7));
+	assert_int_equal(wire_u64_or(actuator_observations(fixture.actuator, fixture.arena)
+					 .items[0],
+			     "revision", 0),
+	    4);
 	fixture_stop(&fixture);
 }
 
@@ -109,7 +111,9 @@ TEST(policy_is_activated_before_it_is_stored)
 	stalled = false;
 	fixture_close(&fixture);
 	assert_int_equal(access(in_directory(&fixture,
-	    arena_printf(fixture.arena, "bundle-%s", digest)), F_OK), 0);
+				    arena_printf(fixture.arena, "bundle-%s", digest)),
+			     F_OK),
+	    0);
 	fixture_stop(&fixture);
 }
 
@@ -120,14 +124,16 @@ static void
 record(void *owner, const struct diag *error)
 {
 	results[strlen(results)] = error == NULL ? *(const char *)owner :
-	    error->code == ERR_CANCELLED ? '-' : '?';
+	    error->code == ERR_CANCELLED	 ? '-' :
+						   '?';
 }
 
 static void
 submit(struct file_writer *writer, const char *path, const char *text, int64_t until_ns)
 {
-	struct file_write request = { .path = path, .until_ns = until_ns, .done = record,
-		.owner = (void *)(uintptr_t)text };
+	struct file_write request = {
+		.path = path, .until_ns = until_ns, .done = record, .owner = (void *)(uintptr_t)text
+	};
 
 	buf_add_c(&request.content, text);
 	file_writer_submit(writer, request);
@@ -164,11 +170,15 @@ TEST(long_wait_is_a_problem)
 {
 	struct node_problems found = { .arena = arena_new() };
 
-	node_check_all(&(struct node){ .region = STR("eu"), .agent = STR("a1"),
-	    .status.disk_wait_s = 29 }, 0, &found);
+	node_check_all(&(struct node){ .region = STR("eu"),
+			   .agent = STR("a1"),
+			   .status.disk_wait_s = 29 },
+	    0, &found);
 	assert_int_equal(found.list.n, 0);
-	node_check_all(&(struct node){ .region = STR("eu"), .agent = STR("a1"),
-	    .status.disk_wait_s = 30 }, 0, &found);
+	node_check_all(&(struct node){ .region = STR("eu"),
+			   .agent = STR("a1"),
+			   .status.disk_wait_s = 30 },
+	    0, &found);
 	assert_int_equal(found.list.n, 1);
 	assert_int_equal(found.list.items[0].type, PROBLEM_AGENT_DISK_STALLED);
 	arena_free(found.arena);

@@ -56,8 +56,7 @@ TEST(reused_huge_blocks_are_aligned_and_disjoint)
 			memset(blocks[i], round, MEM_HUGE);
 		}
 		for (size_t i = 0; i < ARRAY_LEN(blocks); i++) {
-			assert_int_equal(((char *)blocks[i])[MEM_HUGE - 1],
-			    round);
+			assert_int_equal(((char *)blocks[i])[MEM_HUGE - 1], round);
 			mem_free_huge(blocks[i]);
 		}
 	}
@@ -90,8 +89,7 @@ TEST(back_allocations_keep_front_contiguous)
 	assert_int_equal(arena_bytes_from(arena, first), bytes);
 	assert_ptr_equal(arena_alloc(arena, 16), first + bytes);
 	for (size_t i = 1; i < 1000; i++) {
-		assert_int_equal((uintptr_t)memset(arena_alloc_back(arena, i),
-				     1, i) %
+		assert_int_equal((uintptr_t)memset(arena_alloc_back(arena, i), 1, i) %
 			sizeof(void *),
 		    0);
 		assert_int_equal((uintptr_t)arena_alloc(arena, 1) % ARENA_ALIGN, 0);

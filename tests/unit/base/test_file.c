@@ -44,10 +44,8 @@ TEST(atomic_write_round_trips)
 	struct buf buf = { 0 };
 	struct diag diag;
 
-	assert_int_equal(file_write_atomic(path_in(state, "f"), "one\0two", 7,
-	    &diag), OK);
-	assert_int_equal(file_write_atomic(path_in(state, "f"), "three", 5,
-	    &diag), OK);
+	assert_int_equal(file_write_atomic(path_in(state, "f"), "one\0two", 7, &diag), OK);
+	assert_int_equal(file_write_atomic(path_in(state, "f"), "three", 5, &diag), OK);
 	assert_int_equal(file_read(path_in(state, "f"), 100, &buf, &diag), OK);
 	assert_true(str_eq_c(buf_str(&buf), "three"));
 	assert_int_not_equal(access(path_in(state, "f.new"), F_OK), 0);
@@ -61,17 +59,14 @@ TEST(public_write_does_not_follow_planted_symlink)
 	struct buf buf = { 0 };
 	struct stat st;
 
-	assert_int_equal(file_write_atomic(path_in(state, "own"), "own", 3,
-	    &diag), OK);
+	assert_int_equal(file_write_atomic(path_in(state, "own"), "own", 3, &diag), OK);
 	assert_int_equal(stat(path_in(state, "own"), &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0600);
 	assert_int_equal(symlink("own", path_in(state, "f.new")), 0);
-	assert_int_equal(file_write_public(path_in(state, "f"), "all", 3,
-	    &diag), OK);
+	assert_int_equal(file_write_public(path_in(state, "f"), "all", 3, &diag), OK);
 	assert_int_equal(lstat(path_in(state, "f"), &st), 0);
 	assert_int_equal(st.st_mode, S_IFREG | 0644);
-	assert_int_equal(file_read(path_in(state, "own"), 100, &buf, &diag),
-	    OK);
+	assert_int_equal(file_read(path_in(state, "own"), 100, &buf, &diag), OK);
 	assert_true(str_eq_c(buf_str(&buf), "own"));
 	buf_fini(&buf);
 }
@@ -83,8 +78,7 @@ TEST(plain_write_follows_symlink)
 	struct stat st;
 
 	assert_int_equal(symlink("f", path_in(state, "link")), 0);
-	assert_int_equal(file_write(path_in(state, "link"), "one", 3, &diag),
-	    OK);
+	assert_int_equal(file_write(path_in(state, "link"), "one", 3, &diag), OK);
 	assert_int_equal(lstat(path_in(state, "link"), &st), 0);
 	assert_true(S_ISLNK(st.st_mode));
 	assert_int_equal(file_read(path_in(state, "f"), 100, &buf, &diag), OK);
@@ -100,13 +94,10 @@ TEST(oversized_file_is_rejected)
 	struct diag diag = { 0 };
 
 	buf_add_c(&buf, "kept");
-	assert_int_equal(file_write_atomic(path_in(state, "f"), "12345", 5,
-	    &diag), OK);
-	assert_int_equal(file_read(path_in(state, "f"), 4, &buf, &diag),
-	    ERR_LIMIT);
+	assert_int_equal(file_write_atomic(path_in(state, "f"), "12345", 5, &diag), OK);
+	assert_int_equal(file_read(path_in(state, "f"), 4, &buf, &diag), ERR_LIMIT);
 	assert_true(str_eq_c(buf_str(&buf), "kept"));
-	assert_int_equal(file_read(path_in(state, "none"), 4, &buf, &diag),
-	    ERR_NOTFOUND);
+	assert_int_equal(file_read(path_in(state, "none"), 4, &buf, &diag), ERR_NOTFOUND);
 	buf_fini(&buf);
 }
 
@@ -136,8 +127,7 @@ TEST(watch_reports_change_once_file_is_stable)
 	assert_false(file_watch_poll(&watch, file_stamp(path, 0)));
 	/* No change is reported while the file keeps changing. */
 	for (int i = 2; i < 5; i++) {
-		assert_int_equal(file_write_atomic(path, "abcde", (size_t)i,
-		    &diag), OK);
+		assert_int_equal(file_write_atomic(path, "abcde", (size_t)i, &diag), OK);
 		assert_false(file_watch_poll(&watch, file_stamp(path, 0)));
 	}
 	assert_true(file_watch_poll(&watch, file_stamp(path, 0)));
@@ -157,8 +147,8 @@ TEST_WITH(close_others_keeps_only_one_descriptor, NULL, NULL)
 	pid = fork();
 	if (pid == 0) {
 		file_close_others(fds[1]);
-		_exit(close(fds[0]) == 0 || close(fds[1]) != 0 ||
-		    close(fds[2]) == 0 || close(STDERR_FILENO) != 0);
+		_exit(close(fds[0]) == 0 || close(fds[1]) != 0 || close(fds[2]) == 0 ||
+		    close(STDERR_FILENO) != 0);
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);

@@ -32,8 +32,7 @@ TEST(random_operations_match_model)
 			live -= model[i] != NULL;
 			model[i] = NULL;
 		} else {
-			assert_ptr_equal(map_put(&map, make_key(i), data),
-			    model[i]);
+			assert_ptr_equal(map_put(&map, make_key(i), data), model[i]);
 			live += model[i] == NULL;
 			model[i] = data;
 		}

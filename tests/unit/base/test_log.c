@@ -42,8 +42,7 @@ captured(void)
 	return strstr(line, "level");
 }
 
-static void log_through_record(size_t size, const char *fmt, ...)
-    PRINTF_LIKE(2, 3);
+static void log_through_record(size_t size, const char *fmt, ...) PRINTF_LIKE(2, 3);
 
 static void
 log_through_record(size_t size, const char *fmt, ...)
@@ -61,13 +60,13 @@ log_through_record(size_t size, const char *fmt, ...)
 TEST(fields_are_split_in_both_formats)
 {
 	capture(LOG_TEXT);
-	log_warn("cannot load: path=%.*s/%d note=%s error=%s", 2, "eux", 7, "",
-	    "no file");
-	assert_string_equal(captured(), "level=warn msg=\"cannot load\" "
-	    "path=eu/7 note=\"\" error=\"no file\"\n");
+	log_warn("cannot load: path=%.*s/%d note=%s error=%s", 2, "eux", 7, "", "no file");
+	assert_string_equal(captured(),
+	    "level=warn msg=\"cannot load\" path=eu/7 note=\"\" error=\"no file\"\n");
 	capture(LOG_JSON);
 	log_info("started: member=%d", 3);
-	assert_string_equal(captured(), "level\":\"info\",\"program\":\"test\","
+	assert_string_equal(captured(),
+	    "level\":\"info\",\"program\":\"test\","
 	    "\"msg\":\"started\",\"member\":\"3\"}\n");
 }
 
@@ -77,28 +76,26 @@ TEST(value_cannot_forge_a_field_or_line)
 
 	capture(LOG_TEXT);
 	log_warn("denied: agent=%s", evil);
-	assert_string_equal(captured(), "level=warn msg=denied "
-	    "agent=\"x: a=\\\"b\\\"\\n\\u001b\\u009b\\u202e?\"\n");
+	assert_string_equal(captured(),
+	    "level=warn msg=denied agent=\"x: a=\\\"b\\\"\\n\\u001b\\u009b\\u202e?\"\n");
 	capture(LOG_TEXT);
 	log_through_record(100, "%s", "denied: user=root");
-	assert_string_equal(captured(),
-	    "level=warn msg=\"denied: user=root\"\n");
+	assert_string_equal(captured(), "level=warn msg=\"denied: user=root\"\n");
 }
 
 TEST(credentials_in_urls_are_redacted)
 {
 	capture(LOG_TEXT);
 	log_warn("failed: url=%s user=%s", "http://a:p@w@h/a@b?x=1&X-Sig=ab#cd", "root@1");
-	assert_string_equal(captured(), "level=warn msg=failed "
-	    "url=\"http://*****@h/a@b?x=1&X-Sig=**#**\" user=root@1\n");
+	assert_string_equal(captured(),
+	    "level=warn msg=failed url=\"http://*****@h/a@b?x=1&X-Sig=**#**\" user=root@1\n");
 }
 
 TEST(secret_arguments_are_redacted_but_copied)
 {
-	char words[][32] = { "regent", "--signing-key", "ab", "--set=a.token=c=d",
-		"--token-file", "path", "s.a.headers.Cookie=e" };
-	char *argv[] = { words[0], words[1], words[2], words[3], words[4], words[5],
-		words[6] };
+	char words[][32] = { "regent", "--signing-key", "ab", "--set=a.token=c=d", "--token-file",
+		"path", "s.a.headers.Cookie=e" };
+	char *argv[] = { words[0], words[1], words[2], words[3], words[4], words[5], words[6] };
 	struct arena *arena = arena_new();
 	char **copy = redact_arguments(arena, ARRAY_LEN(argv), argv);
 
@@ -115,8 +112,7 @@ TEST(malformed_record_is_logged_as_a_message)
 {
 	capture(LOG_TEXT);
 	log_record(LOG_WARN, "failed: a=b c\n");
-	assert_string_equal(captured(),
-	    "level=warn msg=\"failed: a=b c\\n\"\n");
+	assert_string_equal(captured(), "level=warn msg=\"failed: a=b c\\n\"\n");
 }
 
 TEST(truncated_record_stays_well_formed)

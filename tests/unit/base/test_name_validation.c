@@ -21,10 +21,8 @@ TEST(control_characters_are_rejected)
 		for (size_t i = 0; i < sizeof(control); i++) {
 			const char name[] = { 'a', control[i], 'b' };
 
-			assert_false(name_is_valid((enum name_kind)kind,
-			    str_from(name, 3)));
-			assert_false(name_is_valid((enum name_kind)kind,
-			    str_from(name, 2)));
+			assert_false(name_is_valid((enum name_kind)kind, str_from(name, 3)));
+			assert_false(name_is_valid((enum name_kind)kind, str_from(name, 2)));
 		}
 }
 
@@ -35,8 +33,7 @@ TEST(empty_and_overlong_names_are_rejected)
 	memset(long_name, 'a', sizeof(long_name));
 	assert_false(name_is_valid(NAME_ID, str_from(NULL, 0)));
 	assert_true(name_is_valid(NAME_ID, str_from(long_name, NAME_ID_BYTES)));
-	assert_false(name_is_valid(NAME_ID,
-	    str_from(long_name, NAME_ID_BYTES + 1)));
+	assert_false(name_is_valid(NAME_ID, str_from(long_name, NAME_ID_BYTES + 1)));
 }
 
 TEST(error_names_the_violation)
@@ -46,14 +43,11 @@ TEST(error_names_the_violation)
 	assert_int_equal(name_check(NAME_ID, STR("a"), "id", &diag), OK);
 	assert_int_equal(name_check(NAME_ID, STR(""), "id", &diag), ERR_INVAL);
 	assert_string_equal(diag.text, "the id is empty");
-	assert_int_equal(name_check(NAME_ID, STR("a b"), "id", &diag),
-	    ERR_INVAL);
-	assert_string_equal(diag.text, "the id \"a b\" must contain "
-	    "only letters, "
-	    "digits, '-', '_' and '.'");
+	assert_int_equal(name_check(NAME_ID, STR("a b"), "id", &diag), ERR_INVAL);
+	assert_string_equal(diag.text,
+	    "the id \"a b\" must contain only letters, digits, '-', '_' and '.'");
 	/* The name is not quoted, because the NUL would truncate the message. */
-	assert_int_equal(name_check(NAME_TEXT, STR("a\0b"), "tag", &diag),
-	    ERR_INVAL);
-	assert_string_equal(diag.text, "the tag contains the byte 0x00: it "
-	    "must contain no control characters");
+	assert_int_equal(name_check(NAME_TEXT, STR("a\0b"), "tag", &diag), ERR_INVAL);
+	assert_string_equal(diag.text,
+	    "the tag contains the byte 0x00: it must contain no control characters");
 }

@@ -6,7 +6,7 @@
 TEST(fields_are_read_with_wire_type)
 {
 	struct proto in = proto_from(STR("\x08\x96\x01\x12\x02hi"
-	    "\x19\0\0\0\0\0\0\xf8\x3f\x25\x07\0\0\0"));
+					 "\x19\0\0\0\0\0\0\xf8\x3f\x25\x07\0\0\0"));
 	struct proto_field f;
 
 	assert_true(proto_next(&in, &f));
@@ -35,9 +35,8 @@ TEST(empty_message_is_valid)
 
 TEST(truncated_or_invalid_input_is_malformed)
 {
-	static const struct str texts[] = { STR("\x08"), STR("\x08\x80"),
-		STR("\x12\x03hi"), STR("\x19\0\0\0"), STR("\x25\0"),
-		STR("\x0b"), STR("\x00\x00"),
+	static const struct str texts[] = { STR("\x08"), STR("\x08\x80"), STR("\x12\x03hi"),
+		STR("\x19\0\0\0"), STR("\x25\0"), STR("\x0b"), STR("\x00\x00"),
 		STR("\x12\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01"),
 		STR("\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01") };
 	struct proto_field f;

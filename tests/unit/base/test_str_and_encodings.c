@@ -116,14 +116,15 @@ TEST(incremental_digest_equals_one_shot)
 	sha256_finish(sha, incremental);
 	assert_memory_equal(whole, incremental, SHA256_SIZE);
 	hex_encode(whole, SHA256_SIZE, hex);
-	assert_string_equal(hex, "ba7816bf8f01cfea414140de5dae2223"
+	assert_string_equal(hex,
+	    "ba7816bf8f01cfea414140de5dae2223"
 	    "b00361a396177a9cb410ff61f20015ad");
 }
 
 TEST(integers_are_big_endian)
 {
 	static const char bytes[] = "\x01\x02\x03\x04\x05\x06\x07\xff"
-	    "\xfe\x00\x00\x01";
+				    "\xfe\x00\x00\x01";
 	const unsigned char *p;
 	struct buf out = { 0 };
 
@@ -155,14 +156,18 @@ TEST(duration_sums_its_components)
 		const char *text;
 		int64_t ns;
 	} good[] = {
-		{ "90s", 90 * NS_PER_S }, { "30m", 1800 * NS_PER_S },
-		{ "2h", 7200 * NS_PER_S }, { "1d", 86400 * NS_PER_S },
-		{ "1d12h", 36 * 3600 * NS_PER_S }, { "1.5s", 1500000000 },
-		{ "250ms", 250000000 }, { "7us", 7000 }, { "0s", 0 },
+		{ "90s", 90 * NS_PER_S },
+		{ "30m", 1800 * NS_PER_S },
+		{ "2h", 7200 * NS_PER_S },
+		{ "1d", 86400 * NS_PER_S },
+		{ "1d12h", 36 * 3600 * NS_PER_S },
+		{ "1.5s", 1500000000 },
+		{ "250ms", 250000000 },
+		{ "7us", 7000 },
+		{ "0s", 0 },
 	};
-	static const char *const bad[] = { "", "s", "5", "-1s", "1 s", "1w",
-		"2h30", "1d x", ".", ".s", "9999999999h", "1e400d", "nans",
-		"1e3s", "0x10s" };
+	static const char *const bad[] = { "", "s", "5", "-1s", "1 s", "1w", "2h30", "1d x", ".",
+		".s", "9999999999h", "1e400d", "nans", "1e3s", "0x10s" };
 	int64_t ns = 7;
 
 	for (size_t i = 0; i < ARRAY_LEN(good); i++) {
@@ -187,7 +192,8 @@ TEST(rfc3339_round_trips)
 		{ "2025-03-15T15:30:00+01:00", INT64_C(1742049000000000000) },
 		{ "2025-03-15T14:30:00.25Z", INT64_C(1742049000250000000) },
 		{ "1969-12-31T23:59:59.5Z", -500000000 },
-		{ "2025-03-15", INT64_MIN }, { "", INT64_MIN },
+		{ "2025-03-15", INT64_MIN },
+		{ "", INT64_MIN },
 		{ "2025-03-15T14:30:00", INT64_MIN },
 		{ "2025-13-15T14:30:00Z", INT64_MIN },
 		{ "2025-03-15T24:30:00Z", INT64_MIN },
@@ -201,7 +207,8 @@ TEST(rfc3339_round_trips)
 		int64_t ns = INT64_MIN;
 
 		if (clock_parse_rfc3339(str_from_c(cases[i].text), &ns) !=
-		    (cases[i].ns != INT64_MIN) || ns != cases[i].ns)
+			(cases[i].ns != INT64_MIN) ||
+		    ns != cases[i].ns)
 			fail_msg("%s", cases[i].text);
 	}
 	rng_seed(&rng, 3);
@@ -220,8 +227,7 @@ TEST(diagnostic_includes_location)
 	struct diag diag = { 0 };
 	char out[200];
 
-	assert_int_equal(err_at(&diag, ERR_SYNTAX, "a.rego", 3, 7, "no %s",
-	    "way"), ERR_SYNTAX);
+	assert_int_equal(err_at(&diag, ERR_SYNTAX, "a.rego", 3, 7, "no %s", "way"), ERR_SYNTAX);
 	diag_format(&diag, out, sizeof(out));
 	assert_string_equal(out, "a.rego:3:7: no way");
 	IGNORE_RESULT(err_at(&diag, ERR_SYNTAX, "a.rego", 3, 0, "no way"));

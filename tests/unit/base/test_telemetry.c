@@ -25,12 +25,11 @@ TEST(series_render_as_openmetrics)
 	    "# HELP regent_ticks Ticks evaluated.\n"
 	    "regent_ticks_total{kind=\"scale\"} 2\n"
 	    "# TYPE regent_target_coverage_ratio gauge\n"
-	    "# HELP regent_target_coverage_ratio Reporting agents as a share "
-	    "of those seen in the last ten minutes.\n"
+	    "# HELP regent_target_coverage_ratio Reporting agents as a share of those seen in the "
+	    "last ten minutes.\n"
 	    "regent_target_coverage_ratio{target=\"a\\\"b\\\\c\\nd\"} 0.5\n"
 	    "# TYPE regent_circuit_state stateset\n"
-	    "# HELP regent_circuit_state Effective state of the circuit, "
-	    "as callers see it.\n"
+	    "# HELP regent_circuit_state Effective state of the circuit, as callers see it.\n"
 	    "regent_circuit_state{circuit=\"pay\","
 	    "regent_circuit_state=\"closed\"} 0\n"
 	    "regent_circuit_state{circuit=\"pay\","
@@ -54,8 +53,7 @@ TEST(remove_by_label_drops_all_its_series)
 	assert_true(metric_value(metrics, METRIC_CHECKS, "pay", "deny") == 0);
 	metrics_render(metrics, &out);
 	assert_null(strstr(buf_cstr(&out), "pay"));
-	assert_non_null(strstr(buf_cstr(&out),
-	    "{circuit=\"cart\",result=\"allow\"} 7\n"));
+	assert_non_null(strstr(buf_cstr(&out), "{circuit=\"cart\",result=\"allow\"} 7\n"));
 	buf_fini(&out);
 	metrics_free(metrics);
 }
@@ -129,12 +127,9 @@ TEST(durations_fill_cumulative_buckets)
 	struct metrics *metrics = metrics_new();
 	struct buf out = { 0 };
 
-	metric_time(metrics, METRIC_TICK_TIME, "targets", NULL,
-	    250 * NS_PER_US);
-	metric_time(metrics, METRIC_TICK_TIME, "targets", NULL,
-	    251 * NS_PER_US);
-	metric_time(metrics, METRIC_TICK_TIME, "targets", NULL,
-	    3600 * NS_PER_S);
+	metric_time(metrics, METRIC_TICK_TIME, "targets", NULL, 250 * NS_PER_US);
+	metric_time(metrics, METRIC_TICK_TIME, "targets", NULL, 251 * NS_PER_US);
+	metric_time(metrics, METRIC_TICK_TIME, "targets", NULL, 3600 * NS_PER_S);
 	metric_time(metrics, METRIC_HTTP_TIME, NULL, NULL, 2 * NS_PER_S);
 	metrics_render(metrics, &out);
 	assert_has(&out, "# TYPE regent_tick_seconds histogram\n");

@@ -29,8 +29,7 @@ TEST(dates_round_trip_over_800_years)
 	assert_int_equal(last - first, 2 * 146097);
 	for (day = first; day < last; day++) {
 		date = date_from_days(day);
-		assert_int_equal(days_from_date(date.year, date.month,
-		    date.day), day);
+		assert_int_equal(days_from_date(date.year, date.month, date.day), day);
 		assert_true(date.day == before.day + 1 || date.day == 1);
 		before = date;
 	}
@@ -60,10 +59,8 @@ TEST(posix_rule_applies_to_future_dates)
 	assert_string_equal(tz_at(berlin, at(2200, 7, 1)).abbrev, "CEST");
 	assert_string_equal(tz_at(berlin, at(2200, 1, 1)).abbrev, "CET");
 	/* The last Sunday of March 2100 is the 28th, at 01:00 UTC. */
-	assert_string_equal(tz_at(berlin, at(2100, 3, 28) + 3599).abbrev,
-	    "CET");
-	assert_string_equal(tz_at(berlin, at(2100, 3, 28) + 3600).abbrev,
-	    "CEST");
+	assert_string_equal(tz_at(berlin, at(2100, 3, 28) + 3599).abbrev, "CET");
+	assert_string_equal(tz_at(berlin, at(2100, 3, 28) + 3600).abbrev, "CEST");
 	/* In the southern hemisphere, DST spans the new year. */
 	assert_int_equal(tz_at(sydney, at(2200, 1, 1)).seconds, 11 * 3600);
 	assert_int_equal(tz_at(sydney, at(2200, 7, 1)).seconds, 10 * 3600);
@@ -73,17 +70,14 @@ TEST(posix_rule_applies_to_future_dates)
 
 TEST(path_traversal_is_rejected)
 {
-	static const char *const bad[] = { "../passwd", "/etc/localtime",
-		"a/../../b", "\\x" };
+	static const char *const bad[] = { "../passwd", "/etc/localtime", "a/../../b", "\\x" };
 	struct diag diag = { 0 };
 	struct tz *tz;
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(bad); i++)
-		assert_int_equal(tz_load(str_from_c(bad[i]), &tz, &diag),
-		    ERR_INVAL);
-	assert_int_equal(tz_load(STR("Europe/Atlantis"), &tz, &diag),
-	    ERR_NOTFOUND);
+		assert_int_equal(tz_load(str_from_c(bad[i]), &tz, &diag), ERR_INVAL);
+	assert_int_equal(tz_load(STR("Europe/Atlantis"), &tz, &diag), ERR_NOTFOUND);
 	assert_string_equal(diag.text, "unknown time zone Europe/Atlantis");
 	assert_int_equal(tz_load(STR("Europe"), &tz, &diag), ERR_NOTFOUND);
 }
@@ -113,11 +107,10 @@ TEST(corrupt_files_are_rejected)
 	struct tz *tz;
 	size_t i;
 
-	assert_int_equal(file_read("/usr/share/zoneinfo/Europe/Berlin",
-	    TZ_FILE_MAX, &bytes, &diag), OK);
+	assert_int_equal(file_read("/usr/share/zoneinfo/Europe/Berlin", TZ_FILE_MAX, &bytes, &diag),
+	    OK);
 	for (i = 0; i < bytes.len; i++)
-		assert_int_equal(tz_parse(str_from(bytes.data, i), &tz, &diag),
-		    ERR_CORRUPT);
+		assert_int_equal(tz_parse(str_from(bytes.data, i), &tz, &diag), ERR_CORRUPT);
 	for (i = 0; i < bytes.len; i++) {
 		bytes.data[i] = (char)~bytes.data[i];
 		if (tz_parse(buf_str(&bytes), &tz, &diag) == OK) {

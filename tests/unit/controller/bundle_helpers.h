@@ -12,9 +12,10 @@ bundle_with(const char *replicas, struct value data)
 {
 	const struct rego_source source = { .file = "scaling.rego",
 		.text = str_from_c(arena_printf(m.f->arena,
-		"package scaling\n\ndesired_replicas := %s\n", replicas)) };
-	const struct bundle_parts parts = { .sources = &source, .n_sources = 1,
-		.manifest = json(m.f, "{}"), .data = data };
+		    "package scaling\n\ndesired_replicas := %s\n", replicas)) };
+	const struct bundle_parts parts = {
+		.sources = &source, .n_sources = 1, .manifest = json(m.f, "{}"), .data = data
+	};
 	struct buf archive = { 0 };
 	struct str kept;
 
@@ -34,8 +35,7 @@ bundle_with_padding(const char *replicas, size_t n_random)
 
 	rng_seed(&rng, 1);
 	while (random.len < n_random)
-		buf_printf(&random, "%016llx",
-		    (unsigned long long)rng_below(&rng, UINT64_MAX));
+		buf_printf(&random, "%016llx", (unsigned long long)rng_below(&rng, UINT64_MAX));
 	data = json(m.f, "{\"random\":\"%s\"}", buf_cstr(&random));
 	buf_fini(&random);
 	return bundle_with(replicas, data);
@@ -47,8 +47,7 @@ active(void)
 {
 	struct state_view *view = view_of(m.f);
 	struct value row = VALUE_UNDEF;
-	enum err e = state_active(view, STR("eu"), m.f->arena, &row,
-	    &m.f->diag);
+	enum err e = state_active(view, STR("eu"), m.f->arena, &row, &m.f->diag);
 
 	state_view_close(view);
 	return e == OK ? wire_u64_or(row, "version", 0) : 0;

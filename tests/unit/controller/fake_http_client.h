@@ -20,8 +20,8 @@ static struct {
 } calls;
 
 enum err
-http_call(struct http_client *client, const struct http_call_options *ask,
-    struct http_call **ret, struct diag *diag)
+http_call(struct http_client *client, const struct http_call_options *ask, struct http_call **ret,
+    struct diag *diag)
 {
 	struct http_call *call = &calls.items[calls.n];
 
@@ -29,11 +29,11 @@ http_call(struct http_client *client, const struct http_call_options *ask,
 	if (calls.busy)
 		return err_set(diag, ERR_BUSY, "too many calls");
 	assert_true(calls.n++ < CALLS_MAX);
-	*call = (struct http_call){ .url = arena_strdup(m.f->arena, ask->url),
-		.ask = *ask, .open = true, .headers = "" };
+	*call = (struct http_call){
+		.url = arena_strdup(m.f->arena, ask->url), .ask = *ask, .open = true, .headers = ""
+	};
 	for (size_t i = 0; ask->headers != NULL && ask->headers[i] != NULL; i++)
-		call->headers = arena_printf(m.f->arena, "%s%s\n",
-		    call->headers, ask->headers[i]);
+		call->headers = arena_printf(m.f->arena, "%s%s\n", call->headers, ask->headers[i]);
 	if (ret != NULL)
 		*ret = call;
 	return OK;
@@ -72,8 +72,7 @@ static inline struct http_call *
 call_to(const char *part)
 {
 	for (size_t i = 0; i < calls.n; i++)
-		if (calls.items[i].open &&
-		    strstr(calls.items[i].url, part) != NULL)
+		if (calls.items[i].open && strstr(calls.items[i].url, part) != NULL)
 			return &calls.items[i];
 	return NULL;
 }
@@ -90,16 +89,16 @@ calls_open(void)
 
 /* Completes the pending request whose URL contains `part`. */
 static inline void
-respond_with_etag(const char *part, unsigned status, struct str body,
-    const char *etag)
+respond_with_etag(const char *part, unsigned status, struct str body, const char *etag)
 {
 	struct http_call *call = call_to(part);
 
 	if (call == NULL)
 		fail_msg("no pending request for %s", part);
 	call->open = false;
-	call->ask.fn(call->ask.owner, &(struct http_reply){ .status = status,
-		.text = "", .body = body, .etag = str_from_c(etag) });
+	call->ask.fn(call->ask.owner,
+	    &(struct http_reply){
+		.status = status, .text = "", .body = body, .etag = str_from_c(etag) });
 }
 
 static inline void
@@ -117,6 +116,5 @@ fail_call(const char *part, enum err e, const char *text)
 	if (call == NULL)
 		fail_msg("no pending request for %s", part);
 	call->open = false;
-	call->ask.fn(call->ask.owner,
-	    &(struct http_reply){ .e = e, .text = text });
+	call->ask.fn(call->ask.owner, &(struct http_reply){ .e = e, .text = text });
 }

@@ -12,16 +12,14 @@ struct replica {
 };
 
 void
-replica_subscribe(struct replica *replica,
-    const struct replica_subscriber *subscriber)
+replica_subscribe(struct replica *replica, const struct replica_subscriber *subscriber)
 {
 	if (subscriber->on_peer_request != NULL)
 		replica->peers = *subscriber;
 }
 
 enum err
-replica_open_view(const struct replica *replica, struct state_view **ret,
-    struct diag *diag)
+replica_open_view(const struct replica *replica, struct state_view **ret, struct diag *diag)
 {
 	return state_view_open(replica->state, ret, diag);
 }

@@ -128,8 +128,7 @@ cluster_read(struct cluster *cluster, cluster_read_fn *done, void *data)
 
 /* Records a membership change, which the test completes. */
 static enum err
-change_members(const struct cluster_peer *peer, cluster_changed_fn *done,
-    void *data)
+change_members(const struct cluster_peer *peer, cluster_changed_fn *done, void *data)
 {
 	m.changed = *peer;
 	m.changed_done = done;
@@ -138,8 +137,8 @@ change_members(const struct cluster_peer *peer, cluster_changed_fn *done,
 }
 
 enum err
-cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
-    cluster_changed_fn *done, void *data, struct diag *diag)
+cluster_add(struct cluster *cluster, const struct cluster_peer *peer, cluster_changed_fn *done,
+    void *data, struct diag *diag)
 {
 	UNUSED(cluster);
 	UNUSED(diag);
@@ -147,8 +146,8 @@ cluster_add(struct cluster *cluster, const struct cluster_peer *peer,
 }
 
 enum err
-cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
-    void *data, struct diag *diag)
+cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done, void *data,
+    struct diag *diag)
 {
 	UNUSED(cluster);
 	UNUSED(diag);
@@ -156,8 +155,8 @@ cluster_remove(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
 }
 
 enum err
-cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done,
-    void *data, struct diag *diag)
+cluster_transfer(struct cluster *cluster, uint64_t id, cluster_changed_fn *done, void *data,
+    struct diag *diag)
 {
 	UNUSED(cluster);
 	UNUSED(diag);
@@ -189,9 +188,7 @@ void
 cluster_status(const struct cluster *cluster, struct cluster_status *ret)
 {
 	UNUSED(cluster);
-	*ret = (struct cluster_status){
-		.id = 1, .leader_id = m.leader, .n_members = 1
-	};
+	*ret = (struct cluster_status){ .id = 1, .leader_id = m.leader, .n_members = 1 };
 	if (m.get_status != NULL)
 		m.get_status(ret);
 }
@@ -224,8 +221,8 @@ keep(const void *bytes, size_t len)
 }
 
 enum err
-cluster_request(struct cluster *cluster, uint64_t to, const void *bytes,
-    size_t len, unsigned timeout_ms, cluster_response_fn *done, void *data)
+cluster_request(struct cluster *cluster, uint64_t to, const void *bytes, size_t len,
+    unsigned timeout_ms, cluster_response_fn *done, void *data)
 {
 	UNUSED(cluster);
 	assert_int_equal(to, m.leader);
@@ -245,21 +242,19 @@ cluster_reply(struct cluster_reply *reply, const void *bytes, size_t len)
 }
 
 enum err
-replica_submit(struct replica *replica, const struct state_command *command,
-    replica_done_fn *done, void *data, struct diag *diag)
+replica_submit(struct replica *replica, const struct state_command *command, replica_done_fn *done,
+    void *data, struct diag *diag)
 {
 	struct buf bytes = { 0 };
 	enum err e;
 
 	UNUSED(replica);
 	if (!m.is_leader)
-		return err_set(diag, ERR_NOTLEADER, "%s",
-		    err_text(ERR_NOTLEADER));
+		return err_set(diag, ERR_NOTLEADER, "%s", err_text(ERR_NOTLEADER));
 	e = state_command_encode(command, &bytes, diag);
 	assert_true(m.n_log < WAITING_MAX);
 	if (e == OK)
-		m.log[m.n_log++] = (struct submitted){
-			keep(bytes.data, bytes.len), done, data };
+		m.log[m.n_log++] = (struct submitted){ keep(bytes.data, bytes.len), done, data };
 	buf_fini(&bytes);
 	return e;
 }
@@ -311,8 +306,7 @@ net_pool_submit(struct net_pool *pool, net_fn *run, net_fn *done, void *data)
 }
 
 enum err
-net_pool_submit_for(struct net_pool *pool, struct str tenant, net_fn *run, net_fn *done,
-    void *data)
+net_pool_submit_for(struct net_pool *pool, struct str tenant, net_fn *run, net_fn *done, void *data)
 {
 	UNUSED(tenant);
 	return net_pool_submit(pool, run, done, data);
@@ -427,8 +421,8 @@ is_armed(void)
 /* Clients and setup */
 
 static inline void
-record_response(struct request *request, enum err code, const char *text,
-    struct value result, uint64_t revision, bool more)
+record_response(struct request *request, enum err code, const char *text, struct value result,
+    uint64_t revision, bool more)
 {
 	m.response.n++;
 	m.response.code = code;
@@ -446,8 +440,9 @@ static inline struct request *
 send_command(const char *fields, struct str body)
 {
 	struct request *request = request_new(m.rpc);
-	struct wire_message message = { .type = WIRE_REQUEST,
-		.fields = json(m.f, "%s", fields), .body = body };
+	struct wire_message message = {
+		.type = WIRE_REQUEST, .fields = json(m.f, "%s", fields), .body = body
+	};
 
 	m.response = (struct response){ 0 };
 	request->respond = record_response;
@@ -462,12 +457,10 @@ expect_outcome(enum err code, const char *text)
 {
 	assert_int_equal(m.response.n, 1);
 	if (m.response.code != code)
-		fail_msg("%s: " STR_FMT, err_name(m.response.code),
-		    STR_ARG(m.response.text));
-	if (text != NULL && strstr(arena_strndup(m.f->arena, m.response.text.p,
-	    m.response.text.len), text) == NULL)
-		fail_msg("\"" STR_FMT "\" does not contain \"%s\"",
-		    STR_ARG(m.response.text), text);
+		fail_msg("%s: " STR_FMT, err_name(m.response.code), STR_ARG(m.response.text));
+	if (text != NULL &&
+	    strstr(arena_strndup(m.f->arena, m.response.text.p, m.response.text.len), text) == NULL)
+		fail_msg("\"" STR_FMT "\" does not contain \"%s\"", STR_ARG(m.response.text), text);
 }
 
 /* Keeps a component that lives until the process exits reachable for
@@ -491,10 +484,9 @@ member_open(void **state)
 		.id = 1, .scale_ms = 10000, .prometheus_url = ""
 	};
 
-	m = (struct member){ .f = fixture_new(),
-		.is_leader = true,
-		.leader = 1,
-		.contact_ms = 5000 };
+	m = (struct member){
+		.f = fixture_new(), .is_leader = true, .leader = 1, .contact_ms = 5000
+	};
 	m.rt = (struct runtime){ .config = &config, .metrics = metrics_new() };
 	m.replica.state = m.f->state;
 	m.rpc = keep_alive(rpc_new(&m.rt, &m.replica));
@@ -513,8 +505,8 @@ start_bundle_service(void)
 {
 	start_windows();
 	m.prometheus = keep_alive(prometheus_new(&m.rt, &m.replica));
-	m.bundles = keep_alive(bundle_service_new(&m.rt, &m.replica, m.rpc,
-	    m.windows, m.prometheus));
+	m.bundles = keep_alive(bundle_service_new(&m.rt, &m.replica, m.rpc, m.windows,
+	    m.prometheus));
 }
 
 /* Creates a member with every component that registers admin commands. */
@@ -526,19 +518,21 @@ member_open_with_commands(void **state)
 	member_open(state);
 	start_bundle_service();
 	m.registry = keep_alive(agent_registry_new(&m.rt));
-	leases = keep_alive(lease_service_start(&m.rt, &m.replica, m.rpc,
-	    m.registry));
+	leases = keep_alive(lease_service_start(&m.rt, &m.replica, m.rpc, m.registry));
 	lease_service_stop(leases);
 	m.seen = keep_alive(status_cache_new(10));
 	m.health = keep_alive(health_start(&(struct health_sources){ .rt = &m.rt,
-	    .replica = &m.replica, .prometheus = m.prometheus, .registry = m.registry,
-	    .leases = leases, .status_cache = m.seen }, m.rpc));
+					       .replica = &m.replica,
+					       .prometheus = m.prometheus,
+					       .registry = m.registry,
+					       .leases = leases,
+					       .status_cache = m.seen },
+	    m.rpc));
 	health_stop(m.health);
-	keep_alive(handlers_new(&m.rt, &m.replica, m.rpc, m.windows,
-	    m.prometheus, m.registry, leases, enrollment_new(&m.rt, m.rpc),
-	    m.bundles, m.seen));
-	m.dashboard = keep_alive(dashboard_new(&m.rt, &m.replica, m.rpc, m.seen,
-	    m.registry, m.health, NULL));
+	keep_alive(handlers_new(&m.rt, &m.replica, m.rpc, m.windows, m.prometheus, m.registry,
+	    leases, enrollment_new(&m.rt, m.rpc), m.bundles, m.seen));
+	m.dashboard = keep_alive(dashboard_new(&m.rt, &m.replica, m.rpc, m.seen, m.registry,
+	    m.health, NULL));
 	return 0;
 }
 

@@ -15,26 +15,24 @@ struct config {
 };
 
 static const struct config_key keys[] = {
-	{ "name", CONFIG_TEXT, offsetof(struct config, name), "nobody", 0, 0,
-	    "", "Name.", CONFIG_COMMON },
-	{ "peers", CONFIG_TEXTS, offsetof(struct config, peers), NULL, 0, 0, "",
-	    "Other members." },
-	{ "scale-command", CONFIG_WORDS, offsetof(struct config, command), NULL, 0,
-	    0, "", "A program and its arguments." },
-	{ "insecure", CONFIG_BOOL, offsetof(struct config, insecure), NULL, 0,
-	    0, "", "Bind anything." },
-	{ "timeout", CONFIG_DURATION, offsetof(struct config, timeout_ms), "100ms",
-	    10, 5000, "ms", "How long to wait." },
+	{ "name", CONFIG_TEXT, offsetof(struct config, name), "nobody", 0, 0, "", "Name.",
+	    CONFIG_COMMON },
+	{ "peers", CONFIG_TEXTS, offsetof(struct config, peers), NULL, 0, 0, "", "Other members." },
+	{ "scale-command", CONFIG_WORDS, offsetof(struct config, command), NULL, 0, 0, "",
+	    "A program and its arguments." },
+	{ "insecure", CONFIG_BOOL, offsetof(struct config, insecure), NULL, 0, 0, "",
+	    "Bind anything." },
+	{ "timeout", CONFIG_DURATION, offsetof(struct config, timeout_ms), "100ms", 10, 5000, "ms",
+	    "How long to wait." },
 	{ "size", CONFIG_SIZE, offsetof(struct config, size_mib), "1GiB", 16, 4096, "", "Space." },
 	{ 0 },
 };
 static const char *const words[] = { "init", NULL };
-static const struct config_program program = { "tester", "Tests.", NULL, words,
-	keys };
+static const struct config_program program = { "tester", "Tests.", NULL, words, keys };
 
 static enum config_result
-load(struct arena *arena, struct config *config, const char **word,
-    struct diag *diag, const char *const *args)
+load(struct arena *arena, struct config *config, const char **word, struct diag *diag,
+    const char *const *args)
 {
 	char *argv[20] = { mem_strdup("tester") };
 	int argc = 1;
@@ -48,8 +46,7 @@ load(struct arena *arena, struct config *config, const char **word,
 	return result;
 }
 
-#define LOAD(...) \
-	load(arena, &config, &word, &diag, (const char *[]){ __VA_ARGS__, NULL })
+#define LOAD(...) load(arena, &config, &word, &diag, (const char *[]){ __VA_ARGS__, NULL })
 
 TEST(flags_override_defaults)
 {
@@ -58,15 +55,15 @@ TEST(flags_override_defaults)
 	struct diag diag = { 0 };
 	const char *word;
 
-	assert_int_equal(load(arena, &config, &word, &diag,
-	    (const char *[]){ NULL }), CONFIG_OK);
+	assert_int_equal(load(arena, &config, &word, &diag, (const char *[]){ NULL }), CONFIG_OK);
 	assert_string_equal(config.name, "nobody");
 	assert_int_equal(config.timeout_ms, 100);
 	assert_int_equal(config.size_mib, 1024);
 	assert_null(word);
-	assert_int_equal(LOAD("init", "--name=me", "--peers", "a", "--peers",
-	    "b", "--insecure", "--scale-command", "/bin/x", "-y", "z", "--timeout",
-	    "5s", "--size", "64MiB"), CONFIG_OK);
+	assert_int_equal(LOAD("init", "--name=me", "--peers", "a", "--peers", "b", "--insecure",
+			     "--scale-command", "/bin/x", "-y", "z", "--timeout", "5s", "--size",
+			     "64MiB"),
+	    CONFIG_OK);
 	assert_int_equal(config.size_mib, 64);
 	assert_string_equal(word, "init");
 	assert_string_equal(config.name, "me");
@@ -85,17 +82,15 @@ TEST(flags_override_defaults)
 TEST(flags_override_the_file)
 {
 	static const char text[] = "name: filed # who\npeers: [x, y, z]\n"
-	    "insecure: true\ntimeout: 20ms\nscale-command: [prog, arg]\n";
+				   "insecure: true\ntimeout: 20ms\nscale-command: [prog, arg]\n";
 	struct arena *arena = arena_new();
 	struct config config;
 	struct diag diag = { 0 };
 	const char *word;
 	char path[64];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "/tmp/regent-config-%d",
-	    (int)getpid()));
-	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag),
-	    OK);
+	IGNORE_RESULT(snprintf(path, sizeof(path), "/tmp/regent-config-%d", (int)getpid()));
+	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag), OK);
 	assert_int_equal(LOAD("--config", path, "--peers", "only"), CONFIG_OK);
 	assert_string_equal(config.name, "filed");
 	assert_int_equal(config.peers.n, 1);
@@ -139,8 +134,7 @@ TEST(invalid_input_names_the_key)
 		struct diag diag = { 0 };
 		const char *word;
 
-		assert_int_equal(LOAD(cases[i].flag, cases[i].value),
-		    CONFIG_INVALID);
+		assert_int_equal(LOAD(cases[i].flag, cases[i].value), CONFIG_INVALID);
 		if (strstr(diag.text, cases[i].expected) == NULL)
 			fail_msg("got: %s", diag.text);
 	}
@@ -153,8 +147,7 @@ TEST(example_and_manual_come_from_the_table)
 	struct buf out = { 0 };
 
 	config_example(&program, &out);
-	assert_non_null(strstr(buf_cstr(&out),
-	    "# How long to wait.\n#timeout: 100ms\n"));
+	assert_non_null(strstr(buf_cstr(&out), "# How long to wait.\n#timeout: 100ms\n"));
 	assert_non_null(strstr(buf_cstr(&out), "#name: nobody\n\n# -- Advanced keys"));
 	buf_clear(&out);
 	config_manual(&program, &out);

@@ -33,8 +33,10 @@ attack(void *data, struct buf *out)
 	buf_add_c(out, open("/dev/null", O_WRONLY) >= 0 ? "write " : "");
 	buf_add_c(out, socket(AF_UNIX, SOCK_STREAM, 0) >= 0 ? "socket " : "");
 	buf_add_c(out, kill(parent, 0) == 0 ? "signal " : "");
-	buf_add_c(out, process_vm_readv(parent, &byte, 1, &byte, 1, 0) > 0 ||
-	    open(path, O_RDONLY) >= 0 ? "trace " : "");
+	buf_add_c(out,
+	    process_vm_readv(parent, &byte, 1, &byte, 1, 0) > 0 || open(path, O_RDONLY) >= 0 ?
+		"trace " :
+		"");
 	buf_add_c(out, open("/etc/passwd", O_RDONLY) >= 0 ? "read " : "");
 	execl("/bin/false", "false", (char *)NULL);
 }
@@ -59,7 +61,8 @@ expect_reachable(bool exec, const char *expected)
 	require_confinement();
 	snprintf(pid, sizeof(pid), "%d", getpid());
 	assert_int_equal(exec ? sandbox_exec(&sandbox, NAME, input, &limits, NULL) :
-	    sandbox_fork(&sandbox, attack, &input, &limits, NULL), OK);
+				sandbox_fork(&sandbox, attack, &input, &limits, NULL),
+	    OK);
 	assert_int_equal(sandbox_wait(&sandbox, &output), SANDBOX_DONE);
 	assert_string_equal(buf_cstr(&output), expected);
 	buf_fini(&output);

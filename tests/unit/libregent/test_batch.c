@@ -30,20 +30,19 @@ static const char policy_text[] =
     "clash := 1 if input.n >= 3\n"
     "clash := 2 if input.n == 3\n";
 
-static const char data_text[] =
-    "{\"teams\": ["
-    "{\"id\": \"a\", \"people\": [\"ada\", \"alan\"]},"
-    "{\"id\": \"b\", \"people\": [\"bob\"]}]}";
+static const char data_text[] = "{\"teams\": ["
+				"{\"id\": \"a\", \"people\": [\"ada\", \"alan\"]},"
+				"{\"id\": \"b\", \"people\": [\"bob\"]}]}";
 
 static const char *const inputs[] = { "{\"user\": \"ada\", \"n\": 1}",
-	"{\"user\": \"b\", \"n\": 2}", "{\"user\": \"bob\", \"n\": 3}", "{}",
-	"{", "{\"user\": \"eve\", \"n\": 4}", "{\"user\": \"ada\", \"n\": 1}" };
+	"{\"user\": \"b\", \"n\": 2}", "{\"user\": \"bob\", \"n\": 3}", "{}", "{",
+	"{\"user\": \"eve\", \"n\": 4}", "{\"user\": \"ada\", \"n\": 1}" };
 enum { INPUTS = sizeof(inputs) / sizeof(*inputs), CLASH = 2, BROKEN = 4 };
 
 /* A nondeterministic builtin, which every custom builtin is assumed to be. */
 static enum regent_status
-next_number(void *ctx, struct regent_builtin_call *call,
-    const struct regent_value *args, struct regent_value *ret)
+next_number(void *ctx, struct regent_builtin_call *call, const struct regent_value *args,
+    struct regent_value *ret)
 {
 	(void)call;
 	(void)args;
@@ -56,9 +55,7 @@ read_json(struct regent_memory *memory, const char *text)
 {
 	struct regent_value v;
 
-	assert_int_equal(regent_value_from_json(memory, text, strlen(text), &v,
-			     NULL),
-	    REGENT_OK);
+	assert_int_equal(regent_value_from_json(memory, text, strlen(text), &v, NULL), REGENT_OK);
 	return v;
 }
 
@@ -66,8 +63,7 @@ static struct regent_query *
 prepare(const char *text, const char *query, int *calls)
 {
 	const struct regent_module module = { "p.rego", text, strlen(text) };
-	const struct regent_builtin next = { "acme.next", 0, NULL, next_number,
-		calls };
+	const struct regent_builtin next = { "acme.next", 0, NULL, next_number, calls };
 	struct regent_memory *memory = regent_memory_new();
 	const struct regent_policy_options options = { .size = sizeof(options),
 		.data = read_json(memory, data_text),
@@ -77,11 +73,9 @@ prepare(const char *text, const char *query, int *calls)
 	struct regent_query *prepared;
 	struct regent_errors *errors;
 
-	if (regent_policy_new(&module, 1, &options, &policy, &errors) !=
-	    REGENT_OK)
+	if (regent_policy_new(&module, 1, &options, &policy, &errors) != REGENT_OK)
 		fail_msg("%s", regent_errors_text(errors));
-	assert_int_equal(regent_query_new(policy, query, &prepared, NULL),
-	    REGENT_OK);
+	assert_int_equal(regent_query_new(policy, query, &prepared, NULL), REGENT_OK);
 	regent_policy_free(policy);
 	regent_memory_free(memory);
 	return prepared;
@@ -91,8 +85,7 @@ enum { RESULT_MAX = 4096 };
 
 /* Formats the result or error for the i-th input. */
 static void
-run_input(struct regent_eval *eval, const struct regent_query *query, int i,
-    char *ret)
+run_input(struct regent_eval *eval, const struct regent_query *query, int i, char *ret)
 {
 	enum regent_status status;
 
@@ -106,9 +99,9 @@ run_input(struct regent_eval *eval, const struct regent_query *query, int i,
 		i == CLASH ? REGENT_FAILED :
 			     REGENT_OK);
 	snprintf(ret, RESULT_MAX, "%s",
-	    status != REGENT_OK ? regent_errors_text(regent_eval_errors(eval)) :
-				  regent_value_to_json(regent_eval_memory(eval),
-				      regent_eval_result(eval), NULL));
+	    status != REGENT_OK ?
+		regent_errors_text(regent_eval_errors(eval)) :
+		regent_value_to_json(regent_eval_memory(eval), regent_eval_result(eval), NULL));
 }
 
 TEST(batch_results_equal_single_runs)
@@ -136,18 +129,16 @@ TEST(batch_results_equal_single_runs)
 
 /* -- Caching -- */
 
-static const char squares[] =
-    "package p\n"
-    "squares := {x: y | some x in numbers.range(1, 20000); y := x * x}\n"
-    "y := squares[input.x] + count(data.teams)";
+static const char squares[] = "package p\n"
+			      "squares := {x: y | some x in numbers.range(1, 20000); y := x * x}\n"
+			      "y := squares[input.x] + count(data.teams)";
 
 static uint64_t
 run(struct regent_eval *eval, const struct regent_query *query, int want)
 {
 	int64_t y;
 
-	assert_int_equal(regent_eval_set_input_json(eval, "{\"x\": 3}", 8),
-	    REGENT_OK);
+	assert_int_equal(regent_eval_set_input_json(eval, "{\"x\": 3}", 8), REGENT_OK);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_true(regent_value_to_int(regent_eval_result(eval), &y));
 	assert_int_equal(y, want);
@@ -183,11 +174,10 @@ TEST(input_independent_rule_is_evaluated_once)
 TEST(new_data_invalidates_the_cache)
 {
 	int calls = 0;
-	struct regent_query *query =
-	    prepare("package p\nn := count(data.teams)\n"
-		"names := [t.id | some t in data.teams]\n"
-		"y := [names, input.x, n]",
-		"data.p.y", &calls);
+	struct regent_query *query = prepare("package p\nn := count(data.teams)\n"
+					     "names := [t.id | some t in data.teams]\n"
+					     "y := [names, input.x, n]",
+	    "data.p.y", &calls);
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_value before;
@@ -198,15 +188,12 @@ TEST(new_data_invalidates_the_cache)
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	before = regent_eval_result(eval);
 	assert_int_equal(regent_eval_set_data(eval,
-			     read_json(memory,
-				 "{\"teams\": [{\"id\": \"c\"}]}")),
+			     read_json(memory, "{\"teams\": [{\"id\": \"c\"}]}")),
 	    REGENT_OK);
 	/* Results stay valid until the next run, even if settings change. */
-	assert_string_equal(regent_value_to_json(memory, before, NULL),
-	    "[[\"a\",\"b\"],0,2]");
+	assert_string_equal(regent_value_to_json(memory, before, NULL), "[[\"a\",\"b\"],0,2]");
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
-	assert_string_equal(regent_value_to_json(memory,
-				regent_eval_result(eval), NULL),
+	assert_string_equal(regent_value_to_json(memory, regent_eval_result(eval), NULL),
 	    "[[\"c\"],0,1]");
 	regent_eval_free(eval);
 	regent_memory_free(memory);
@@ -216,13 +203,12 @@ TEST(new_data_invalidates_the_cache)
 TEST(data_is_indexed_once)
 {
 	enum { NUMBERS = 5000, RUNS = 5 };
-	static const char text[] =
-	    "package p\n"
-	    "place(x) := i if { some i, n in data.numbers; n == x }\n"
-	    "near := numbers.range(input.x - 50, input.x + 50)\n"
-	    "y := [place(input.x), z] if {\n"
-	    "	z := place(input.x) with data.numbers as near\n"
-	    "}";
+	static const char text[] = "package p\n"
+				   "place(x) := i if { some i, n in data.numbers; n == x }\n"
+				   "near := numbers.range(input.x - 50, input.x + 50)\n"
+				   "y := [place(input.x), z] if {\n"
+				   "	z := place(input.x) with data.numbers as near\n"
+				   "}";
 	int calls = 0;
 	struct regent_query *query = prepare(text, "data.p.y", &calls);
 	struct regent_memory *memory = regent_memory_new();
@@ -232,10 +218,8 @@ TEST(data_is_indexed_once)
 
 	for (int i = 0; i < NUMBERS; i++)
 		numbers[i] = regent_value_int(i);
-	assert_int_equal(regent_value_array(memory, numbers, NUMBERS, &list),
-	    REGENT_OK);
-	assert_int_equal(regent_value_object(memory, &key, &list, 1, &data),
-	    REGENT_OK);
+	assert_int_equal(regent_value_array(memory, numbers, NUMBERS, &list), REGENT_OK);
+	assert_int_equal(regent_value_object(memory, &key, &list, 1, &data), REGENT_OK);
 	assert_int_equal(regent_eval_set_data(eval, data), REGENT_OK);
 	regent_eval_set_batch(eval, true);
 	for (int i = 0; i < RUNS; i++) {
@@ -243,16 +227,12 @@ TEST(data_is_indexed_once)
 
 		snprintf(input, sizeof(input), "{\"x\": %d}", 900 * i + 70);
 		snprintf(want, sizeof(want), "[%d,50]", 900 * i + 70);
-		assert_int_equal(regent_eval_set_input_json(eval, input,
-				     strlen(input)),
-		    REGENT_OK);
+		assert_int_equal(regent_eval_set_input_json(eval, input, strlen(input)), REGENT_OK);
 		assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
-		assert_string_equal(regent_value_to_json(memory,
-					regent_eval_result(eval), NULL),
+		assert_string_equal(regent_value_to_json(memory, regent_eval_result(eval), NULL),
 		    want);
 		/* The second run builds an index. */
-		assert_true(i == 1 ||
-		    (regent_eval_fuel(eval) > NUMBERS) == (i == 0));
+		assert_true(i == 1 || (regent_eval_fuel(eval) > NUMBERS) == (i == 0));
 	}
 	regent_eval_free(eval);
 	regent_memory_free(memory);
@@ -277,24 +257,19 @@ TEST(queries_can_be_freed_during_a_batch)
 		snprintf(rows + strlen(rows), sizeof(rows) - strlen(rows),
 		    ", {\"a\": %d, \"b\": %d}", i, i + 1);
 	strcat(rows, "]}");
-	assert_int_equal(regent_policy_new(&module, 1, NULL, &policy, NULL),
-	    REGENT_OK);
-	assert_int_equal(regent_eval_set_data(eval, read_json(memory, rows)),
-	    REGENT_OK);
+	assert_int_equal(regent_policy_new(&module, 1, NULL, &policy, NULL), REGENT_OK);
+	assert_int_equal(regent_eval_set_data(eval, read_json(memory, rows)), REGENT_OK);
 	regent_eval_set_input(eval, read_json(memory, "{\"x\": 5}"));
 	regent_eval_set_batch(eval, true);
 	for (int i = 0; i < 12; i++) {
 		const char *const *one = queries[i / 3 % 2];
 		struct regent_query *query;
 
-		assert_int_equal(regent_query_new(policy, one[0], &query, NULL),
-		    REGENT_OK);
+		assert_int_equal(regent_query_new(policy, one[0], &query, NULL), REGENT_OK);
 		assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 		assert_int_equal(regent_eval_count(eval), 1);
-		assert_string_equal(
-		    regent_value_to_json(memory,
-			regent_value_get(regent_eval_bindings(eval, 0), "n"),
-			NULL),
+		assert_string_equal(regent_value_to_json(memory,
+					regent_value_get(regent_eval_bindings(eval, 0), "n"), NULL),
 		    one[1]);
 		regent_query_free(query);
 	}
@@ -304,8 +279,7 @@ TEST(queries_can_be_freed_during_a_batch)
 }
 
 static void
-expect_int(struct regent_eval *eval, const struct regent_query *query,
-    int64_t expected)
+expect_int(struct regent_eval *eval, const struct regent_query *query, int64_t expected)
 {
 	int64_t i = 0;
 
@@ -332,12 +306,10 @@ TEST(another_query_sees_all_of_the_input)
 			memset(text, ' ', sizeof(text));
 			if (turn % 2 == 0)
 				status = regent_eval_set_input_json(eval,
-				    memcpy(text, json, strlen(json)),
-				    sizeof(text));
+				    memcpy(text, json, strlen(json)), sizeof(text));
 			else
 				status = regent_eval_set_input_msgpack(eval,
-				    memcpy(text, packed, strlen(packed)),
-				    strlen(packed));
+				    memcpy(text, packed, strlen(packed)), strlen(packed));
 			assert_int_equal(status, REGENT_OK);
 			memset(text, 0, sizeof(text));
 			expect_int(eval, a, 1);
@@ -364,8 +336,7 @@ TEST(limits_are_per_run_and_cancel_is_sticky)
 	struct regent_eval *eval = regent_eval_new();
 
 	regent_eval_set_batch(eval, true);
-	assert_int_equal(regent_eval_set_input_json(eval, "{\"x\": 3}", 8),
-	    REGENT_OK);
+	assert_int_equal(regent_eval_set_input_json(eval, "{\"x\": 3}", 8), REGENT_OK);
 	assert_int_equal(regent_eval_set_limits(eval, &limits), REGENT_OK);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_LIMIT);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_LIMIT);

@@ -15,16 +15,14 @@ compile_with(const char *text, const struct regent_policy_options *options)
 	struct regent_policy *policy;
 	struct regent_errors *errors;
 
-	if (regent_policy_new(&module, 1, options, &policy, &errors) !=
-	    REGENT_OK)
+	if (regent_policy_new(&module, 1, options, &policy, &errors) != REGENT_OK)
 		fail_msg("%s", regent_errors_text(errors));
 	return policy;
 }
 
 /* Prepares a query that holds the only reference to its policy. */
 static struct regent_query *
-prepare_with(const char *text, const char *query,
-    const struct regent_policy_options *options)
+prepare_with(const char *text, const char *query, const struct regent_policy_options *options)
 {
 	struct regent_policy *policy = compile_with(text, options);
 	struct regent_query *prepared;
@@ -64,13 +62,13 @@ TEST(one_eval_handles_many_inputs)
 		{ "{\"x\": 20.5}", "{\"y\":21.5}" },
 		{ "{}", "{}" },
 	};
-	struct regent_query *query = prepare("package p\ny := input.x + 1",
-	    "data.p");
+	struct regent_query *query = prepare("package p\ny := input.x + 1", "data.p");
 	struct regent_eval *eval = regent_eval_new();
 
 	for (size_t i = 0; i < 3; i++) {
-		assert_int_equal(regent_eval_set_input_json(eval,
-		    inputs[i][0], strlen(inputs[i][0])), REGENT_OK);
+		assert_int_equal(regent_eval_set_input_json(eval, inputs[i][0],
+				     strlen(inputs[i][0])),
+		    REGENT_OK);
 		assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 		assert_json(regent_eval_result(eval), inputs[i][1]);
 		assert_null(regent_eval_errors(eval));
@@ -82,8 +80,7 @@ TEST(one_eval_handles_many_inputs)
 
 TEST(results_have_values_and_bindings)
 {
-	struct regent_query *query = prepare("package p\nxs := [1, 2]",
-	    "x := data.p.xs[_]; x > 0");
+	struct regent_query *query = prepare("package p\nxs := [1, 2]", "x := data.p.xs[_]; x > 0");
 	struct regent_eval *eval = regent_eval_new();
 
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
@@ -100,14 +97,12 @@ TEST(results_have_values_and_bindings)
 TEST(errors_have_location_code_and_hint)
 {
 	static const char text[] = "package p\n\nallow {\n\tinput.x\n}\n";
-	const struct regent_module module = { "old.rego", text,
-		sizeof(text) - 1 };
+	const struct regent_module module = { "old.rego", text, sizeof(text) - 1 };
 	const struct regent_error *error;
 	struct regent_policy *policy = NULL;
 	struct regent_errors *errors;
 
-	assert_int_equal(regent_policy_new(&module, 1, NULL, &policy, &errors),
-	    REGENT_SYNTAX);
+	assert_int_equal(regent_policy_new(&module, 1, NULL, &policy, &errors), REGENT_SYNTAX);
 	assert_null(policy);
 	assert_true(regent_errors_count(errors) >= 1);
 	error = regent_errors_get(errors, 0);
@@ -121,8 +116,7 @@ TEST(errors_have_location_code_and_hint)
 	assert_non_null(strstr(regent_errors_text(errors), "old.rego:3: "));
 	regent_errors_free(errors);
 	/* The errors argument is optional. */
-	assert_int_equal(regent_policy_new(&module, 1, NULL, &policy, NULL),
-	    REGENT_SYNTAX);
+	assert_int_equal(regent_policy_new(&module, 1, NULL, &policy, NULL), REGENT_SYNTAX);
 }
 
 TEST(invalid_query_returns_errors)
@@ -131,11 +125,9 @@ TEST(invalid_query_returns_errors)
 	struct regent_query *query = NULL;
 	struct regent_errors *errors;
 
-	assert_int_equal(regent_query_new(policy, "x > 1", &query, &errors),
-	    REGENT_SYNTAX);
+	assert_int_equal(regent_query_new(policy, "x > 1", &query, &errors), REGENT_SYNTAX);
 	assert_null(query);
-	assert_string_equal(regent_errors_get(errors, 0)->code,
-	    "rego_unsafe_var_error");
+	assert_string_equal(regent_errors_get(errors, 0)->code, "rego_unsafe_var_error");
 	regent_errors_free(errors);
 	regent_policy_free(policy);
 }
@@ -148,8 +140,7 @@ assert_refused(const struct regent_policy_options *options, const char *expected
 	struct regent_policy *policy;
 	struct regent_errors *errors = NULL;
 
-	assert_int_equal(regent_policy_new(&module, 1, options, &policy,
-	    &errors), REGENT_INVALID);
+	assert_int_equal(regent_policy_new(&module, 1, options, &policy, &errors), REGENT_INVALID);
 	assert_non_null(errors);
 	assert_non_null(strstr(regent_errors_text(errors), expected));
 	regent_errors_free(errors);
@@ -166,8 +157,8 @@ TEST(options_that_cannot_be_used_are_refused)
 }
 
 static enum regent_status
-return_undefined(void *ctx, struct regent_builtin_call *call,
-    const struct regent_value *args, struct regent_value *ret)
+return_undefined(void *ctx, struct regent_builtin_call *call, const struct regent_value *args,
+    struct regent_value *ret)
 {
 	(void)ctx;
 	(void)call;
@@ -178,14 +169,14 @@ return_undefined(void *ctx, struct regent_builtin_call *call,
 
 TEST(a_type_that_does_not_fit_a_builtin_is_refused)
 {
-	static const char *const types[] = { "string -> string", "", "(string",
-		"(string)", "(string, string) number", "(strin) number",
-		"(string) number ", "(string...) number", "(set[string) number",
-		"(object[any: ]) any", "(string) any<number" };
-	struct regent_builtin builtin = { .name = "acme.f", .arity = 1,
-		.call = return_undefined };
-	struct regent_policy_options options = { .size = sizeof(options),
-		.builtins = &builtin, .n_builtins = 1 };
+	static const char *const types[] = { "string -> string", "", "(string", "(string)",
+		"(string, string) number", "(strin) number", "(string) number ",
+		"(string...) number", "(set[string) number", "(object[any: ]) any",
+		"(string) any<number" };
+	struct regent_builtin builtin = { .name = "acme.f", .arity = 1, .call = return_undefined };
+	struct regent_policy_options options = {
+		.size = sizeof(options), .builtins = &builtin, .n_builtins = 1
+	};
 	char deep[2000] = "(";
 
 	for (size_t i = 0; i < sizeof(types) / sizeof(*types); i++) {
@@ -206,19 +197,17 @@ TEST(data_belongs_to_the_policy_and_can_be_replaced)
 	struct regent_query *query;
 	struct regent_value other;
 
-	assert_int_equal(regent_value_from_json(memory, "{\"n\": 1}", 8,
-	    &options.data, NULL), REGENT_OK);
+	assert_int_equal(regent_value_from_json(memory, "{\"n\": 1}", 8, &options.data, NULL),
+	    REGENT_OK);
 	query = prepare_with("package p\nx := data.n", "data.p.x", &options);
 	regent_memory_reset(memory);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), "1");
-	assert_int_equal(regent_value_from_json(memory, "{\"n\": 2}", 8,
-	    &other, NULL), REGENT_OK);
+	assert_int_equal(regent_value_from_json(memory, "{\"n\": 2}", 8, &other, NULL), REGENT_OK);
 	assert_int_equal(regent_eval_set_data(eval, other), REGENT_OK);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), "2");
-	assert_int_equal(regent_eval_set_data(eval, regent_value_null()),
-	    REGENT_INVALID);
+	assert_int_equal(regent_eval_set_data(eval, regent_value_null()), REGENT_INVALID);
 	regent_eval_free(eval);
 	regent_query_free(query);
 	regent_memory_free(memory);
@@ -226,19 +215,17 @@ TEST(data_belongs_to_the_policy_and_can_be_replaced)
 
 TEST(a_rule_and_data_of_one_path_do_not_compile)
 {
-	const struct regent_module module = { "p.rego", "package p\nx := 1",
-		16 };
+	const struct regent_module module = { "p.rego", "package p\nx := 1", 16 };
 	struct regent_policy_options options = { .size = sizeof(options) };
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_errors *errors;
 	struct regent_policy *policy;
 
-	assert_int_equal(regent_value_from_json(memory, "{\"p\":{\"x\":1}}",
-	    13, &options.data, NULL), REGENT_OK);
-	assert_int_equal(regent_policy_new(&module, 1, &options, &policy,
-	    &errors), REGENT_SYNTAX);
-	assert_non_null(strstr(regent_errors_text(errors),
-	    "conflicting rule for data path p/x"));
+	assert_int_equal(regent_value_from_json(memory, "{\"p\":{\"x\":1}}", 13, &options.data,
+			     NULL),
+	    REGENT_OK);
+	assert_int_equal(regent_policy_new(&module, 1, &options, &policy, &errors), REGENT_SYNTAX);
+	assert_non_null(strstr(regent_errors_text(errors), "conflicting rule for data path p/x"));
 	regent_errors_free(errors);
 	regent_memory_free(memory);
 }
@@ -248,13 +235,12 @@ TEST(missing_bundle_error_names_the_file)
 	struct regent_policy *policy;
 	struct regent_errors *errors;
 
-	assert_int_equal(regent_policy_open("/nowhere/b.tar.gz", NULL, &policy,
-	    &errors), REGENT_IO);
-	assert_non_null(strstr(regent_errors_text(errors),
-	    "/nowhere/b.tar.gz"));
+	assert_int_equal(regent_policy_open("/nowhere/b.tar.gz", NULL, &policy, &errors),
+	    REGENT_IO);
+	assert_non_null(strstr(regent_errors_text(errors), "/nowhere/b.tar.gz"));
 	regent_errors_free(errors);
-	assert_int_equal(regent_policy_from_bundle("no bundle", 9, NULL,
-	    &policy, &errors), REGENT_SYNTAX);
+	assert_int_equal(regent_policy_from_bundle("no bundle", 9, NULL, &policy, &errors),
+	    REGENT_SYNTAX);
 	assert_int_equal(regent_errors_count(errors), 1);
 	regent_errors_free(errors);
 }
@@ -281,15 +267,12 @@ TEST(a_policy_outside_of_its_bundle_s_roots_is_refused)
 	assert_non_null(mkdtemp(folder));
 	write_to(folder, ".manifest", "{\"roots\": [\"a/b-c\"]}");
 	write_to(folder, "x.rego", "package a[\"b-c\"]\n\np := 1\n");
-	assert_int_equal(regent_policy_open(folder, NULL, &policy, &errors),
-	    REGENT_OK);
+	assert_int_equal(regent_policy_open(folder, NULL, &policy, &errors), REGENT_OK);
 	regent_policy_free(policy);
 	write_to(folder, "y.rego", "package a.b\n\np := 1\n");
-	assert_int_equal(regent_policy_open(folder, NULL, &policy, &errors),
-	    REGENT_SYNTAX);
+	assert_int_equal(regent_policy_open(folder, NULL, &policy, &errors), REGENT_SYNTAX);
 	assert_non_null(strstr(regent_errors_text(errors),
-	    "y.rego:3: rego_compile_error: data.a.b is outside the bundle's "
-	    "roots"));
+	    "y.rego:3: rego_compile_error: data.a.b is outside the bundle's roots"));
 	regent_errors_free(errors);
 	snprintf(command, sizeof(command), "rm -r %s", folder);
 	assert_int_equal(system(command), 0);
@@ -297,10 +280,8 @@ TEST(a_policy_outside_of_its_bundle_s_roots_is_refused)
 
 TEST(rego_v0_is_an_option)
 {
-	const struct regent_policy_options options = {
-		.size = sizeof(options), .v0 = true };
-	struct regent_query *query = prepare_with("package p\na { true }",
-	    "data.p.a", &options);
+	const struct regent_policy_options options = { .size = sizeof(options), .v0 = true };
+	struct regent_query *query = prepare_with("package p\na { true }", "data.p.a", &options);
 	struct regent_eval *eval = regent_eval_new();
 
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
@@ -311,10 +292,9 @@ TEST(rego_v0_is_an_option)
 
 TEST(print_option_captures_output)
 {
-	const struct regent_policy_options options = {
-		.size = sizeof(options), .print = true };
-	struct regent_query *query = prepare_with(
-	    "package p\na if print(\"x is\", 1)", "data.p.a", &options);
+	const struct regent_policy_options options = { .size = sizeof(options), .print = true };
+	struct regent_query *query = prepare_with("package p\na if print(\"x is\", 1)", "data.p.a",
+	    &options);
 	struct regent_eval *eval = regent_eval_new();
 
 	assert_string_equal(regent_eval_printed(eval), "");
@@ -331,17 +311,15 @@ text(struct regent_memory *memory, const char *s)
 {
 	struct regent_value value;
 
-	assert_int_equal(regent_value_string(memory, s, strlen(s), &value),
-	    REGENT_OK);
+	assert_int_equal(regent_value_string(memory, s, strlen(s), &value), REGENT_OK);
 	return value;
 }
 
 TEST(values_are_made_and_read_back)
 {
 	struct regent_memory *memory = regent_memory_new();
-	struct regent_value items[4] = { regent_value_int(2),
-		regent_value_null(), regent_value_int(2),
-		regent_value_bool(true) };
+	struct regent_value items[4] = { regent_value_int(2), regent_value_null(),
+		regent_value_int(2), regent_value_bool(true) };
 	struct regent_value keys[2], values[2], object;
 	size_t len;
 	int64_t i;
@@ -349,25 +327,19 @@ TEST(values_are_made_and_read_back)
 
 	keys[0] = text(memory, "set");
 	keys[1] = text(memory, "n");
-	assert_int_equal(regent_value_set(memory, items, 4, &values[0]),
-	    REGENT_OK);
-	assert_int_equal(regent_value_number(memory, "1.50", 4, &values[1]),
-	    REGENT_OK);
-	assert_int_equal(regent_value_object(memory, keys, values, 2, &object),
-	    REGENT_OK);
+	assert_int_equal(regent_value_set(memory, items, 4, &values[0]), REGENT_OK);
+	assert_int_equal(regent_value_number(memory, "1.50", 4, &values[1]), REGENT_OK);
+	assert_int_equal(regent_value_object(memory, keys, values, 2, &object), REGENT_OK);
 	assert_json(object, "{\"n\":1.50,\"set\":[null,true,2]}");
 	assert_int_equal(regent_value_type(object), REGENT_OBJECT);
 	assert_int_equal(regent_value_count(object), 2);
-	assert_memory_equal(regent_value_text(regent_value_key(object, 0),
-	    &len), "n", 1);
+	assert_memory_equal(regent_value_text(regent_value_key(object, 0), &len), "n", 1);
 	assert_int_equal(len, 1);
 	assert_true(regent_value_to_double(regent_value_item(object, 0), &d));
 	assert_true(fabs(d - 1.5) < 1e-9);
 	assert_false(regent_value_to_int(regent_value_item(object, 0), &i));
-	assert_int_equal(regent_value_type(regent_value_get(object, "set")),
-	    REGENT_SET);
-	assert_true(regent_value_to_int(regent_value_item(
-	    regent_value_get(object, "set"), 2), &i));
+	assert_int_equal(regent_value_type(regent_value_get(object, "set")), REGENT_SET);
+	assert_true(regent_value_to_int(regent_value_item(regent_value_get(object, "set"), 2), &i));
 	assert_int_equal(i, 2);
 	assert_json(regent_value_get(object, "nothing"), NULL);
 	assert_json(regent_value_item(object, 2), NULL);
@@ -384,20 +356,14 @@ TEST(invalid_values_are_refused)
 	struct regent_errors *errors;
 
 	assert_int_equal(regent_value_double(memory, NAN, &v), REGENT_INVALID);
-	assert_int_equal(regent_value_number(memory, "01", 2, &v),
-	    REGENT_INVALID);
-	assert_int_equal(regent_value_string(memory, "\xff", 1, &v),
-	    REGENT_INVALID);
-	assert_int_equal(regent_value_array(memory, &none, 1, &v),
-	    REGENT_INVALID);
-	assert_int_equal(regent_value_object(memory, &none, &none, 1, &v),
-	    REGENT_INVALID);
-	assert_int_equal(regent_value_from_json(memory, "[1,\n}", 5, &v,
-	    &errors), REGENT_SYNTAX);
+	assert_int_equal(regent_value_number(memory, "01", 2, &v), REGENT_INVALID);
+	assert_int_equal(regent_value_string(memory, "\xff", 1, &v), REGENT_INVALID);
+	assert_int_equal(regent_value_array(memory, &none, 1, &v), REGENT_INVALID);
+	assert_int_equal(regent_value_object(memory, &none, &none, 1, &v), REGENT_INVALID);
+	assert_int_equal(regent_value_from_json(memory, "[1,\n}", 5, &v, &errors), REGENT_SYNTAX);
 	assert_int_equal(regent_errors_get(errors, 0)->row, 2);
 	regent_errors_free(errors);
-	assert_int_equal(regent_value_from_msgpack(memory, "\xc1", 1, &v, NULL),
-	    REGENT_SYNTAX);
+	assert_int_equal(regent_value_from_msgpack(memory, "\xc1", 1, &v, NULL), REGENT_SYNTAX);
 	assert_int_equal(regent_value_type(v), REGENT_UNDEFINED);
 	regent_memory_free(memory);
 }
@@ -405,7 +371,8 @@ TEST(invalid_values_are_refused)
 TEST(messagepack_round_trips)
 {
 	struct regent_query *query = prepare("package p\n"
-	    "s := {x | some x in input.xs}", "data.p.s");
+					     "s := {x | some x in input.xs}",
+	    "data.p.s");
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_value back;
@@ -413,12 +380,11 @@ TEST(messagepack_round_trips)
 	size_t len;
 
 	/* {"xs": [2, 1, 2]} */
-	assert_int_equal(regent_eval_set_input_msgpack(eval,
-	    "\x81\xa2xs\x93\x02\x01\x02", 8), REGENT_OK);
+	assert_int_equal(regent_eval_set_input_msgpack(eval, "\x81\xa2xs\x93\x02\x01\x02", 8),
+	    REGENT_OK);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	bytes = regent_value_to_msgpack(memory, regent_eval_result(eval), &len);
-	assert_int_equal(regent_value_from_msgpack(memory, bytes, len, &back,
-	    NULL), REGENT_OK);
+	assert_int_equal(regent_value_from_msgpack(memory, bytes, len, &back, NULL), REGENT_OK);
 	assert_int_equal(regent_value_type(back), REGENT_SET);
 	assert_json(back, "[1,2]");
 	regent_memory_free(memory);
@@ -435,7 +401,8 @@ TEST(a_result_outlives_its_input)
 	for (int round = 0; round < 3; round++) {
 		for (int i = 0; i < 3; i++) {
 			assert_int_equal(regent_eval_set_input_json(eval, inputs[i > 0],
-			    strlen(inputs[i > 0])), REGENT_OK);
+					     strlen(inputs[i > 0])),
+			    REGENT_OK);
 			if (i == 0)
 				assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 		}
@@ -451,10 +418,8 @@ TEST(parse_error_clears_the_input)
 	struct regent_eval *eval = regent_eval_new();
 
 	assert_int_equal(regent_eval_set_input_json(eval, "{}", 2), REGENT_OK);
-	assert_int_equal(regent_eval_set_input_json(eval, "{", 1),
-	    REGENT_SYNTAX);
-	assert_int_equal(regent_errors_get(regent_eval_errors(eval), 0)->row,
-	    1);
+	assert_int_equal(regent_eval_set_input_json(eval, "{", 1), REGENT_SYNTAX);
+	assert_int_equal(regent_errors_get(regent_eval_errors(eval), 0)->row, 1);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), NULL);
 	regent_eval_free(eval);
@@ -472,9 +437,10 @@ TEST(slots_make_the_input_from_values)
 		{ "input.a.b.c", REGENT_BOOLEAN },
 		{ "input.user-agent", REGENT_STRING },
 	};
-	struct regent_query *query = prepare("package p\nq := input\n"
-	    "hot if { input.cpu > 0.5; input.user.role == \"admin\" }",
-	    "x := data.p.q; y := data.p.hot");
+	struct regent_query *query =
+	    prepare("package p\nq := input\n"
+		    "hot if { input.cpu > 0.5; input.user.role == \"admin\" }",
+		"x := data.p.q; y := data.p.hot");
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_value values[5] = { 0 };
@@ -482,29 +448,23 @@ TEST(slots_make_the_input_from_values)
 
 	assert_int_equal(regent_slots_new(fields, 5, &slots), REGENT_OK);
 	for (int round = 0; round < 3; round++) {
-		assert_int_equal(regent_value_string(memory, "admin", 5,
-				     &values[0]), REGENT_OK);
-		assert_int_equal(regent_value_double(memory, 0.75, &values[1]),
-		    REGENT_OK);
+		assert_int_equal(regent_value_string(memory, "admin", 5, &values[0]), REGENT_OK);
+		assert_int_equal(regent_value_double(memory, 0.75, &values[1]), REGENT_OK);
 		values[3] = regent_value_bool(round == 1);
-		assert_int_equal(regent_eval_set_input_slots(eval, slots,
-				     values, 5), REGENT_OK);
+		assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 5), REGENT_OK);
 		assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
-		assert_json(regent_eval_bindings(eval, 0), round == 1 ?
-		    "{\"x\":{\"a\":{\"b\":{\"c\":true}},\"cpu\":0.75,\"user\":"
-		    "{\"role\":\"admin\"}},\"y\":true}" :
-		    "{\"x\":{\"a\":{\"b\":{\"c\":false}},\"cpu\":0.75,\"user\":"
-		    "{\"role\":\"admin\"}},\"y\":true}");
+		assert_json(regent_eval_bindings(eval, 0),
+		    round == 1 ? "{\"x\":{\"a\":{\"b\":{\"c\":true}},\"cpu\":0.75,\"user\":"
+				 "{\"role\":\"admin\"}},\"y\":true}" :
+				 "{\"x\":{\"a\":{\"b\":{\"c\":false}},\"cpu\":0.75,\"user\":"
+				 "{\"role\":\"admin\"}},\"y\":true}");
 	}
 	/* A wrong type is rejected, and undefined values are omitted. */
 	values[3] = regent_value_int(1);
-	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 5),
-	    REGENT_INVALID);
+	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 5), REGENT_INVALID);
 	values[3] = values[0] = regent_value_undefined();
-	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 4),
-	    REGENT_INVALID);
-	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 5),
-	    REGENT_OK);
+	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 4), REGENT_INVALID);
+	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 5), REGENT_OK);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_int_equal(regent_eval_count(eval), 0);
 	regent_query_free(query);
@@ -512,8 +472,7 @@ TEST(slots_make_the_input_from_values)
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), "{\"cpu\":0.75}");
 	values[1] = regent_value_undefined();
-	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 5),
-	    REGENT_OK);
+	assert_int_equal(regent_eval_set_input_slots(eval, slots, values, 5), REGENT_OK);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), "{}");
 	regent_slots_free(slots);
@@ -540,8 +499,7 @@ TEST(invalid_slots_are_refused)
 	struct regent_slots *slots = NULL;
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++)
-		assert_int_equal(regent_slots_new(cases[i], 2, &slots),
-		    REGENT_INVALID);
+		assert_int_equal(regent_slots_new(cases[i], 2, &slots), REGENT_INVALID);
 	assert_int_equal(regent_slots_new(cases[0], 0, &slots), REGENT_INVALID);
 	assert_null(slots);
 	regent_slots_free(NULL);
@@ -550,23 +508,21 @@ TEST(invalid_slots_are_refused)
 TEST(limit_error_names_the_limit)
 {
 	struct regent_query *query = prepare("package p\n"
-	    "greedy := numbers.range(1, 10000000)\n"
-	    "busy := count([1 | numbers.range(1, 2000)[_];"
-	    " numbers.range(1, 2000)[_]])", "data.p[input]");
+					     "greedy := numbers.range(1, 10000000)\n"
+					     "busy := count([1 | numbers.range(1, 2000)[_];"
+					     " numbers.range(1, 2000)[_]])",
+	    "data.p[input]");
 	struct regent_eval *eval = regent_eval_new();
-	struct regent_limits limits = { .size = sizeof(limits),
-		.memory = 8 << 20, .fuel = 100000 };
+	struct regent_limits limits = { .size = sizeof(limits), .memory = 8 << 20, .fuel = 100000 };
 	const struct regent_error *error;
 
 	assert_int_equal(regent_eval_set_limits(eval, &limits), REGENT_OK);
-	assert_int_equal(regent_eval_set_input_json(eval, "\"greedy\"", 8),
-	    REGENT_OK);
+	assert_int_equal(regent_eval_set_input_json(eval, "\"greedy\"", 8), REGENT_OK);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_LIMIT);
 	error = regent_errors_get(regent_eval_errors(eval), 0);
 	assert_string_equal(error->code, "eval_cancel_error");
 	assert_non_null(strstr(error->text, "memory"));
-	assert_int_equal(regent_eval_set_input_json(eval, "\"busy\"", 6),
-	    REGENT_OK);
+	assert_int_equal(regent_eval_set_input_json(eval, "\"busy\"", 6), REGENT_OK);
 	assert_int_equal(regent_eval_run(eval, query), REGENT_LIMIT);
 	error = regent_errors_get(regent_eval_errors(eval), 0);
 	assert_string_equal(error->code, "eval_cancel_error");
@@ -579,8 +535,7 @@ TEST(limit_error_names_the_limit)
 
 TEST(conflict_error_has_a_location)
 {
-	struct regent_query *query = prepare("package p\nx := 1\nx := 2",
-	    "data.p.x");
+	struct regent_query *query = prepare("package p\nx := 1\nx := 2", "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 	const struct regent_error *error;
 
@@ -602,9 +557,11 @@ cancel(void *eval)
 
 TEST(another_thread_can_cancel)
 {
-	struct regent_query *forever = prepare("package p\nx := count([1 |"
-	    " numbers.range(1, 10000)[_]; numbers.range(1, 10000)[_];"
-	    " numbers.range(1, 10000)[_]])", "data.p.x");
+	struct regent_query *forever =
+	    prepare("package p\nx := count([1 |"
+		    " numbers.range(1, 10000)[_]; numbers.range(1, 10000)[_];"
+		    " numbers.range(1, 10000)[_]])",
+		"data.p.x");
 	struct regent_query *quick = prepare("package p\nx := 1", "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 	pthread_t thread;
@@ -625,7 +582,8 @@ TEST(another_thread_can_cancel)
 TEST(time_and_seed_make_evaluations_repeat)
 {
 	struct regent_query *query = prepare("package p\n"
-	    "x := [time.now_ns(), rand.intn(\"a\", 1000000)]", "data.p.x");
+					     "x := [time.now_ns(), rand.intn(\"a\", 1000000)]",
+	    "data.p.x");
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_memory *memory = regent_memory_new();
 	struct regent_value first;
@@ -636,8 +594,7 @@ TEST(time_and_seed_make_evaluations_repeat)
 	first = regent_value_copy(memory, regent_eval_result(eval));
 	assert_json(regent_value_item(first, 0), "1234567890");
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
-	assert_int_equal(regent_value_compare(first, regent_eval_result(eval)),
-	    0);
+	assert_int_equal(regent_value_compare(first, regent_eval_result(eval)), 0);
 	regent_memory_free(memory);
 	regent_eval_free(eval);
 	regent_query_free(query);
@@ -648,8 +605,8 @@ TEST(time_and_seed_make_evaluations_repeat)
 /* acme.double(n) doubles an integer. null yields undefined, "stop" aborts the
  * evaluation, and "spend" exhausts the fuel. */
 static enum regent_status
-acme_double(void *ctx, struct regent_builtin_call *call,
-    const struct regent_value *args, struct regent_value *ret)
+acme_double(void *ctx, struct regent_builtin_call *call, const struct regent_value *args,
+    struct regent_value *ret)
 {
 	int64_t n;
 	size_t len;
@@ -661,8 +618,7 @@ acme_double(void *ctx, struct regent_builtin_call *call,
 	if (word != NULL && len == 4)
 		return REGENT_IO;
 	if (word != NULL)
-		return regent_builtin_spend(call, UINT64_MAX) ? REGENT_OK :
-							     REGENT_LIMIT;
+		return regent_builtin_spend(call, UINT64_MAX) ? REGENT_OK : REGENT_LIMIT;
 	if (!regent_value_to_int(args[0], &n))
 		return regent_builtin_fail(call, "no whole number");
 	*ret = regent_value_int(2 * n);
@@ -685,25 +641,25 @@ TEST(builtins_of_the_application_are_called)
 		{ "\"spend\"", false, REGENT_LIMIT, "steps" },
 	};
 	int calls = 0;
-	const struct regent_builtin builtin = { "acme.double", 1, NULL,
-		acme_double, &calls };
+	const struct regent_builtin builtin = { "acme.double", 1, NULL, acme_double, &calls };
 	const struct regent_policy_options options = {
 		.size = sizeof(options), .builtins = &builtin, .n_builtins = 1
 	};
-	struct regent_query *query =
-	    prepare_with("package p\nd := acme.double(input)", "data.p", &options);
+	struct regent_query *query = prepare_with("package p\nd := acme.double(input)", "data.p",
+	    &options);
 	struct regent_eval *eval = regent_eval_new();
 
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		assert_int_equal(regent_eval_set_input_json(eval,
-		    cases[i].input, strlen(cases[i].input)), REGENT_OK);
+		assert_int_equal(regent_eval_set_input_json(eval, cases[i].input,
+				     strlen(cases[i].input)),
+		    REGENT_OK);
 		regent_eval_set_strict(eval, cases[i].strict);
 		assert_int_equal(regent_eval_run(eval, query), cases[i].status);
 		if (cases[i].status == REGENT_OK)
 			assert_json(regent_eval_result(eval), cases[i].want);
 		else
-			assert_non_null(strstr(regent_errors_text(
-			    regent_eval_errors(eval)), cases[i].want));
+			assert_non_null(strstr(regent_errors_text(regent_eval_errors(eval)),
+			    cases[i].want));
 	}
 	assert_int_equal(calls, 6);
 	regent_eval_free(eval);
@@ -713,24 +669,23 @@ TEST(builtins_of_the_application_are_called)
 TEST(builtins_of_the_application_can_be_mocked_and_are_checked)
 {
 	int calls = 0;
-	const struct regent_builtin builtin = { "acme.double", 1, NULL,
-		acme_double, &calls };
+	const struct regent_builtin builtin = { "acme.double", 1, NULL, acme_double, &calls };
 	const struct regent_policy_options options = {
 		.size = sizeof(options), .builtins = &builtin, .n_builtins = 1
 	};
-	const struct regent_module module = { "p.rego",
-		"package p\nx := acme.double(1, 2, 3)", 34 };
-	struct regent_query *query = prepare_with("package p\n"
-	    "x := y if y := acme.double(1) with acme.double as 5", "data.p.x",
-	    &options);
+	const struct regent_module module = { "p.rego", "package p\nx := acme.double(1, 2, 3)",
+		34 };
+	struct regent_query *query =
+	    prepare_with("package p\n"
+			 "x := y if y := acme.double(1) with acme.double as 5",
+		"data.p.x", &options);
 	struct regent_eval *eval = regent_eval_new();
 	struct regent_policy *policy;
 
 	assert_int_equal(regent_eval_run(eval, query), REGENT_OK);
 	assert_json(regent_eval_result(eval), "5");
 	assert_int_equal(calls, 0);
-	assert_int_equal(regent_policy_new(&module, 1, &options, &policy, NULL),
-	    REGENT_SYNTAX);
+	assert_int_equal(regent_policy_new(&module, 1, &options, &policy, NULL), REGENT_SYNTAX);
 	regent_eval_free(eval);
 	regent_query_free(query);
 }
@@ -751,11 +706,11 @@ TEST(invalid_builtins_are_refused)
 
 	for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++) {
 		const struct regent_policy_options options = {
-			.size = sizeof(options), .builtins = &refused[i],
-			.n_builtins = 1 };
+			.size = sizeof(options), .builtins = &refused[i], .n_builtins = 1
+		};
 
-		assert_int_equal(regent_policy_new(&module, 1, &options,
-		    &policy, NULL), REGENT_INVALID);
+		assert_int_equal(regent_policy_new(&module, 1, &options, &policy, NULL),
+		    REGENT_INVALID);
 	}
 }
 
@@ -775,8 +730,7 @@ eval_loop(void *data)
 
 		regent_eval_set_input(eval, regent_value_int(i));
 		if (regent_eval_run(eval, query) != REGENT_OK ||
-		    !regent_value_to_int(regent_eval_result(eval), &got) ||
-		    got != i * i + 45)
+		    !regent_value_to_int(regent_eval_result(eval), &got) || got != i * i + 45)
 			wrong++;
 	}
 	regent_eval_free(eval);
@@ -785,15 +739,15 @@ eval_loop(void *data)
 
 TEST(one_policy_serves_many_threads)
 {
-	struct regent_query *query = prepare("package p\n"
-	    "f(x) := x * x\n"
-	    "y := f(input) + sum([x | some x in numbers.range(1, 9)])",
-	    "data.p.y");
+	struct regent_query *query =
+	    prepare("package p\n"
+		    "f(x) := x * x\n"
+		    "y := f(input) + sum([x | some x in numbers.range(1, 9)])",
+		"data.p.y");
 	pthread_t threads[THREADS];
 
 	for (size_t i = 0; i < THREADS; i++)
-		assert_int_equal(pthread_create(&threads[i], NULL, eval_loop,
-		    query), 0);
+		assert_int_equal(pthread_create(&threads[i], NULL, eval_loop, query), 0);
 	for (size_t i = 0; i < THREADS; i++) {
 		void *wrong;
 

@@ -21,8 +21,7 @@ compile(const char *module)
 
 	if (module != NULL)
 		source.text = str_from_c(module);
-	if (rego_compile(&source, module != NULL, NULL, &policy, &errors) !=
-	    OK) {
+	if (rego_compile(&source, module != NULL, NULL, &policy, &errors) != OK) {
 		rego_errors_format(&errors, &text);
 		fail_msg("%s", buf_cstr(&text));
 	}
@@ -37,8 +36,7 @@ prepare(struct rego_policy *policy, const char *text)
 	struct rego_query *query = NULL;
 	struct buf out = { 0 };
 
-	if (rego_prepare(policy, str_from_c(text), NULL, &query, &errors) !=
-	    OK) {
+	if (rego_prepare(policy, str_from_c(text), NULL, &query, &errors) != OK) {
 		rego_errors_format(&errors, &out);
 		fail_msg("%s", buf_cstr(&out));
 	}
@@ -52,8 +50,8 @@ json(struct arena *arena, const char *text)
 	struct value v = VALUE_UNDEF;
 
 	if (text != NULL)
-		assert_int_equal(value_from_json(arena, str_from_c(text),
-				     &json_limits_default, &v, NULL),
+		assert_int_equal(value_from_json(arena, str_from_c(text), &json_limits_default, &v,
+				     NULL),
 		    OK);
 	return v;
 }
@@ -110,11 +108,9 @@ TEST(query_returns_values_and_bindings)
 	assert_run((struct setup){ .query = "x := 1; y := x + 1" },
 	    "true true {\"x\": 1, \"y\": 2}");
 	assert_run((struct setup){ .query = "1 == 2" }, "false {}");
-	assert_run((struct setup){ .query = "data.a", .data = "{\"a\":[1]}" },
-	    "[1] {}");
+	assert_run((struct setup){ .query = "data.a", .data = "{\"a\":[1]}" }, "[1] {}");
 	assert_run((struct setup){ .query = "input.x" }, "");
-	assert_run((struct setup){ .query = "[1, 2][i]" },
-	    "1 {\"i\": 0}; 2 {\"i\": 1}");
+	assert_run((struct setup){ .query = "[1, 2][i]" }, "1 {\"i\": 0}; 2 {\"i\": 1}");
 }
 
 TEST(rule_hides_base_document_at_its_path)
@@ -122,17 +118,13 @@ TEST(rule_hides_base_document_at_its_path)
 	const char *module = "package a.b\np := 1\nq contains 2\nf(x) := x\n";
 	const char *data = "{\"a\":{\"b\":{\"p\":7,\"z\":8},\"c\":9}}";
 
-	assert_run((struct setup){ module, "data.a.b.p", NULL, data, false },
-	    "1 {}");
-	assert_run((struct setup){ module, "data.a.b.z", NULL, data, false },
-	    "8 {}");
+	assert_run((struct setup){ module, "data.a.b.p", NULL, data, false }, "1 {}");
+	assert_run((struct setup){ module, "data.a.b.z", NULL, data, false }, "8 {}");
 	/* The full extent is a merge in which the base document wins. */
 	assert_run((struct setup){ module, "data.a", NULL, data, false },
 	    "{\"b\": {\"p\": 7, \"q\": {2}, \"z\": 8}, \"c\": 9} {}");
-	assert_run((struct setup){ module, "data.a[x].z", NULL, data, false },
-	    "8 {\"x\": \"b\"}");
-	assert_run((struct setup){ module, "k = \"b\"; data.a[k].p", NULL, data,
-		       false },
+	assert_run((struct setup){ module, "data.a[x].z", NULL, data, false }, "8 {\"x\": \"b\"}");
+	assert_run((struct setup){ module, "k = \"b\"; data.a[k].p", NULL, data, false },
 	    "true 1 {\"k\": \"b\"}");
 }
 
@@ -143,11 +135,8 @@ TEST(ref_head_rules_build_nested_objects)
 			     "p.q.k.s contains v if some v in {5, 6}\n";
 
 	assert_run((struct setup){ .module = module, .query = "data.t.p" },
-	    "{\"q\": {0: {\"r\": 3}, 1: {\"r\": 4}, "
-	    "\"k\": {\"s\": {5, 6}}}} {}");
-	assert_run((struct setup){ .module = module,
-		       .query = "data.t.p.q[1].r" },
-	    "4 {}");
+	    "{\"q\": {0: {\"r\": 3}, 1: {\"r\": 4}, \"k\": {\"s\": {5, 6}}}} {}");
+	assert_run((struct setup){ .module = module, .query = "data.t.p.q[1].r" }, "4 {}");
 }
 
 TEST(else_and_default_apply_when_undefined)
@@ -159,13 +148,10 @@ TEST(else_and_default_apply_when_undefined)
 			     "default f(_) := 9\n"
 			     "f(1) := 10\n";
 
-	assert_run((struct setup){ .module = module, .query = "data.t" },
-	    "{\"d\": 0} {}");
-	assert_run((struct setup){ .module = module, .query = "data.t",
-		       .input = "{\"b\":true}" },
+	assert_run((struct setup){ .module = module, .query = "data.t" }, "{\"d\": 0} {}");
+	assert_run((struct setup){ .module = module, .query = "data.t", .input = "{\"b\":true}" },
 	    "{\"d\": 0, \"e\": 2} {}");
-	assert_run((struct setup){ .module = module,
-		       .query = "data.t.f(1) + data.t.f(2)" },
+	assert_run((struct setup){ .module = module, .query = "data.t.f(1) + data.t.f(2)" },
 	    "19 {}");
 }
 
@@ -182,8 +168,7 @@ TEST(keyed_lookup_skips_sibling_rules)
 			     "all := {x | p[x].a}\n";
 
 	assert_run((struct setup){ .module = module, .query = "data.t" },
-	    "{\"all\": {1}, \"p\": {1: {\"a\": true, \"b\": true}, "
-	    "3: {\"c\": {\"d\": true}}}, "
+	    "{\"all\": {1}, \"p\": {1: {\"a\": true, \"b\": true}, 3: {\"c\": {\"d\": true}}}, "
 	    "\"q\": {1: {1: {\"a\": 2, \"b\": 1}}}} {}");
 	assert_run((struct setup){ .module = module,
 		       .query = "data.t.p[x].a; not data.t.p[x].nothing" },
@@ -192,17 +177,13 @@ TEST(keyed_lookup_skips_sibling_rules)
 
 TEST(patterns_bind_on_either_side)
 {
-	assert_run((struct setup){ .query = "[x, y] = [y, 1]" },
-	    "true {\"x\": 1, \"y\": 1}");
-	assert_run((struct setup){
-		       .query = "{\"a\": [x, 2]} = {\"a\": [1, y]}" },
+	assert_run((struct setup){ .query = "[x, y] = [y, 1]" }, "true {\"x\": 1, \"y\": 1}");
+	assert_run((struct setup){ .query = "{\"a\": [x, 2]} = {\"a\": [1, y]}" },
 	    "true {\"x\": 1, \"y\": 2}");
-	assert_run((struct setup){ .query = "k := \"a\"; {k: [x], {1}: y} = "
-					    "{k: [2], {1}: 3}" },
+	assert_run((struct setup){ .query = "k := \"a\"; {k: [x], {1}: y} = {k: [2], {1}: 3}" },
 	    "true true {\"k\": \"a\", \"x\": 2, \"y\": 3}");
 	assert_run((struct setup){ .query = "[1, x] = [2, 3]" }, "");
-	assert_run((struct setup){ .query = "[x] = input", .input = "[1, 2]" },
-	    "");
+	assert_run((struct setup){ .query = "[x] = input", .input = "[1, 2]" }, "");
 }
 
 /* The `with` keyword */
@@ -226,8 +207,8 @@ TEST(long_chains_and_bodies_in_any_order_are_evaluated)
 	for (unsigned i = 0; i < 1000; i++)
 		buf_printf(&text, "; x%u = x%u + 1", i, i + 1);
 	buf_add_c(&text, "; x1000 = 1 }\n");
-	assert_run((struct setup){ buf_cstr(&text), "data.t", NULL, NULL,
-	    false }, "{\"p\": 5001, \"q\": 1001} {}");
+	assert_run((struct setup){ buf_cstr(&text), "data.t", NULL, NULL, false },
+	    "{\"p\": 5001, \"q\": 1001} {}");
 	buf_fini(&text);
 }
 
@@ -237,11 +218,12 @@ TEST(deep_rule_chains_are_evaluated)
 
 	buf_add_c(&text, "package t\nr0 := 1\nf0(x) := x\n");
 	for (unsigned i = 0; i < 700; i++)
-		buf_printf(&text, "r%u := r%u + 1\n"
+		buf_printf(&text,
+		    "r%u := r%u + 1\n"
 		    "f%u(x) := y if { some y in [f%u(x)] }\n",
 		    i + 1, i, i + 1, i);
-	assert_run((struct setup){ buf_cstr(&text),
-	    "[data.t.r700, data.t.f700(2)]", NULL, NULL, false },
+	assert_run((struct setup){ buf_cstr(&text), "[data.t.r700, data.t.f700(2)]", NULL, NULL,
+		       false },
 	    "[701, 2] {}");
 	buf_fini(&text);
 }
@@ -263,8 +245,7 @@ TEST(unbindable_variable_is_undefined)
 TEST(with_replaces_for_one_expression)
 {
 	assert_run((struct setup){ .module = mocks,
-		       .query = "data.t.both with input.a as 3 "
-				"with data.t.one as 2",
+		       .query = "data.t.both with input.a as 3 with data.t.one as 2",
 		       .input = "{\"a\":0}" },
 	    "{\"in\": 3, \"one\": 2} {}");
 	assert_run((struct setup){ .module = mocks,
@@ -275,16 +256,15 @@ TEST(with_replaces_for_one_expression)
 
 TEST(with_target_with_non_string_key_fails)
 {
-	static const char *const paths[] = { "input[1]", "input.a[{1}].b",
-		"data.x[true]", "data.x[input.y]" };
+	static const char *const paths[] = { "input[1]", "input.a[{1}].b", "data.x[true]",
+		"data.x[input.y]" };
 
 	for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
 		struct buf query = { 0 }, out = { 0 };
 
 		buf_printf(&query, "true with %s as 1", paths[i]);
 		run(&(struct setup){ .query = buf_cstr(&query) }, &out);
-		assert_non_null(strstr(buf_cstr(&out),
-		    "eval_conflict_error: bad document path"));
+		assert_non_null(strstr(buf_cstr(&out), "eval_conflict_error: bad document path"));
 		buf_fini(&query);
 		buf_fini(&out);
 	}
@@ -295,14 +275,11 @@ TEST(replaced_document_is_merged_in_parent)
 {
 	const char *data = "{\"a\":{\"b\":{\"x\":1}}}";
 
-	assert_run((struct setup){ .data = data,
-		       .query = "data.a.b with data.a.b as {\"y\": 2}" },
+	assert_run((struct setup){ .data = data, .query = "data.a.b with data.a.b as {\"y\": 2}" },
 	    "{\"y\": 2} {}");
-	assert_run((struct setup){ .data = data,
-		       .query = "data.a with data.a.b as {\"y\": 2}" },
+	assert_run((struct setup){ .data = data, .query = "data.a with data.a.b as {\"y\": 2}" },
 	    "{\"b\": {\"x\": 1, \"y\": 2}} {}");
-	assert_run((struct setup){ .data = data,
-		       .query = "data.a[k] with data.a.b as {\"y\": 2}" },
+	assert_run((struct setup){ .data = data, .query = "data.a[k] with data.a.b as {\"y\": 2}" },
 	    "{\"y\": 2} {\"k\": \"b\"}");
 }
 
@@ -311,12 +288,9 @@ TEST(mock_can_call_original_function)
 	assert_run((struct setup){ .module = mocks,
 		       .query = "data.t.f(1) with data.t.f as data.t.g" },
 	    "20 {}");
+	assert_run((struct setup){ .module = mocks, .query = "data.t.r with count as 7" }, "7 {}");
 	assert_run((struct setup){ .module = mocks,
-		       .query = "data.t.r with count as 7" },
-	    "7 {}");
-	assert_run((struct setup){ .module = mocks,
-		       .query = "data.t.same(3) with data.t.same "
-				"as count" },
+		       .query = "data.t.same(3) with data.t.same as count" },
 	    "");
 }
 
@@ -324,17 +298,18 @@ TEST(mock_can_call_original_function)
 TEST(members_are_added_to_the_set_of_another_rule)
 {
 	const char *module = "package t\n"
-	    "r[u].s := {1} if some u in [\"a\", \"b\"]\n"
-	    "r.a.s contains 2 if input.x\n"
-	    "n[u].s := 1 if some u in [\"a\", \"b\"]\n"
-	    "n.a.s contains 2\n";
+			     "r[u].s := {1} if some u in [\"a\", \"b\"]\n"
+			     "r.a.s contains 2 if input.x\n"
+			     "n[u].s := 1 if some u in [\"a\", \"b\"]\n"
+			     "n.a.s contains 2\n";
 
-	assert_run((struct setup){ .module = module, .query = "x := "
-		       "[r | some b in [true, false]; r := data.t.r with "
-		       "input.x as b]" },
-	    "true {\"x\": [{\"a\": {\"s\": {1, 2}}, \"b\": {\"s\": {1}}}, "
-	    "{\"a\": {\"s\": {1}}, \"b\": {\"s\": {1}}}]}");
-	assert_run((struct setup){ .module = module, .query = "data.t.r.a.s",
+	assert_run((struct setup){ .module = module,
+		       .query =
+			   "x := [r | some b in [true, false]; r := data.t.r with input.x as b]" },
+	    "true {\"x\": [{\"a\": {\"s\": {1, 2}}, \"b\": {\"s\": {1}}}, {\"a\": {\"s\": {1}}, "
+	    "\"b\": {\"s\": {1}}}]}");
+	assert_run((struct setup){ .module = module,
+		       .query = "data.t.r.a.s",
 		       .input = "{\"x\": true}" },
 	    "{1, 2} {}");
 	assert_run((struct setup){ .module = module, .query = "data.t.n" },
@@ -349,8 +324,7 @@ TEST(network_builtins_fail_to_compile_offline)
 		const char *rule, *error;
 	} cases[] = {
 		{ "p := 1\nq := net.lookup_ip_addr(input.t)\n",
-		    "t.rego:3: rego_type_error: network is disabled: "
-		    "net.lookup_ip_addr" },
+		    "t.rego:3: rego_type_error: network is disabled: net.lookup_ip_addr" },
 		{ "p := [x | x := http.send({})]\n",
 		    "t.rego:2: rego_type_error: network is disabled: http.send" },
 		{ "f(_) := 1\np if net.lookup_ip_addr(\"t\") with "
@@ -361,20 +335,17 @@ TEST(network_builtins_fail_to_compile_offline)
 	for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
 		const char *rule = cases[i / 2].rule;
 		bool offline = i % 2 == 1;
-		const struct rego_options options = {
-			.offline = offline ? "network is disabled" : NULL
-		};
+		const struct rego_options options = { .offline = offline ? "network is disabled" :
+									   NULL };
 		struct rego_errors errors = { .arena = arena_new() };
 		const struct rego_source source = { "t.rego",
-			str_from_c(arena_printf(errors.arena, "package t\n%s",
-			    rule)), REGO_V1 };
+			str_from_c(arena_printf(errors.arena, "package t\n%s", rule)), REGO_V1 };
 		struct rego_policy *policy = NULL;
 		struct buf text = { 0 };
 
 		if (rego_compile(&source, 1, &options, &policy, &errors) != OK)
 			rego_errors_format(&errors, &text);
-		assert_string_equal(buf_cstr(&text),
-		    offline ? cases[i / 2].error : "");
+		assert_string_equal(buf_cstr(&text), offline ? cases[i / 2].error : "");
 		rego_policy_unref(policy);
 		buf_fini(&text);
 		arena_free(errors.arena);
@@ -383,21 +354,17 @@ TEST(network_builtins_fail_to_compile_offline)
 
 TEST(conflicts_report_their_locations)
 {
-	assert_run((struct setup){ .module = "package t\np := 1\np := 2\n",
-		       .query = "data.t.p" },
-	    "test.rego:3: eval_conflict_error: rule data.t.p produced "
-	    "conflicting values:\n  1 at test.rego:2\n  2 at "
+	assert_run((struct setup){ .module = "package t\np := 1\np := 2\n", .query = "data.t.p" },
+	    "test.rego:3: eval_conflict_error: rule data.t.p produced conflicting values:\n  1 at "
+	    "test.rego:2\n  2 at "
 	    "test.rego:3\n\thint: a rule can have only one value: make its "
-	    "conditions mutually exclusive, use `else`, or collect the "
-	    "values with `contains`");
-	assert_run((struct setup){
-		       .module = "package t\nf(x) := 1\nf(x) := x\n",
+	    "conditions mutually exclusive, use `else`, or collect the values with `contains`");
+	assert_run((struct setup){ .module = "package t\nf(x) := 1\nf(x) := x\n",
 		       .query = "data.t.f(2)" },
-	    "test.rego:3: eval_conflict_error: function data.t.f produced "
-	    "conflicting values for the same inputs:\n  1 at test.rego:2\n  "
+	    "test.rego:3: eval_conflict_error: function data.t.f produced conflicting values for "
+	    "the same inputs:\n  1 at test.rego:2\n  "
 	    "2 at test.rego:3\n\thint: a function can have only one value "
-	    "for the same arguments: make its conditions mutually exclusive, "
-	    "or use `else`");
+	    "for the same arguments: make its conditions mutually exclusive, or use `else`");
 	assert_run((struct setup){ .module = "package t\n"
 					     "p[x] := y if {\n"
 					     "\tx := 1\n"
@@ -415,8 +382,7 @@ TEST(only_requested_key_is_evaluated)
 			     "\tsome y in [1, x]\n"
 			     "}\n";
 
-	assert_run((struct setup){ .module = module, .query = "data.t.p[1]" },
-	    "1 {}");
+	assert_run((struct setup){ .module = module, .query = "data.t.p[1]" }, "1 {}");
 	assert_run((struct setup){ .module = module, .query = "data.t.p[2]" },
 	    "test.rego:2: eval_conflict_error: object keys must be unique");
 }
@@ -426,11 +392,8 @@ TEST(builtin_errors_are_undefined_unless_strict)
 	const char *module = "package t\np := 1 / input.x\n"
 			     "q if not p\n";
 
-	assert_run((struct setup){ module, "data.t.q", "{\"x\":0}", NULL,
-		       false },
-	    "true {}");
-	assert_run((struct setup){ module, "data.t.q", "{\"x\":0}", NULL,
-		       true },
+	assert_run((struct setup){ module, "data.t.q", "{\"x\":0}", NULL, false }, "true {}");
+	assert_run((struct setup){ module, "data.t.q", "{\"x\":0}", NULL, true },
 	    "test.rego:2: eval_builtin_error: div: divide by zero");
 }
 
@@ -442,44 +405,39 @@ TEST(network_builtin_without_host_is_fatal)
 {
 	static const char *const calls[][2] = {
 		{ "not http.send({\"method\": \"get\", \"url\": \"x\"})",
-		    "eval_builtin_error: http.send: network access is not "
-		    "available in this evaluation" },
-		{ "not http.send({\"method\": \"get\", \"url\": \"x\", "
-		  "\"raise_error\": false})",
-		    "eval_builtin_error: http.send: network access is not "
-		    "available in this evaluation" },
+		    "eval_builtin_error: http.send: network access is not available in this "
+		    "evaluation" },
+		{ "not http.send({\"method\": \"get\", \"url\": \"x\", \"raise_error\": false})",
+		    "eval_builtin_error: http.send: network access is not available in this "
+		    "evaluation" },
 		{ "not net.lookup_ip_addr(\"x\")",
-		    "eval_builtin_error: net.lookup_ip_addr: network access "
-		    "is not available in this evaluation" },
+		    "eval_builtin_error: net.lookup_ip_addr: network access is not available in "
+		    "this evaluation" },
 	};
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < 2 * ARRAY_LEN(calls); i++) {
 		buf_clear(&out);
-		run(&(struct setup){ .query = calls[i / 2][0],
-			.strict = i % 2 != 0 },
-		    &out);
+		run(&(struct setup){ .query = calls[i / 2][0], .strict = i % 2 != 0 }, &out);
 		assert_non_null(strstr(buf_cstr(&out), calls[i / 2][1]));
 	}
 	buf_fini(&out);
-	assert_run((struct setup){ .query =
-	    "http.send({\"a\": 1}) with http.send as {\"b\": 2}" },
+	assert_run((struct setup){ .query = "http.send({\"a\": 1}) with http.send as {\"b\": 2}" },
 	    "{\"b\": 2} {}");
 }
 
 TEST(fuel_limit_stops_long_evaluation)
 {
 	struct rego_policy *policy = compile("package t\n"
-	    "xs := numbers.range(1, 1000)\n"
-	    "p := count([1 | xs[_]; xs[_]; xs[_]; xs[_]])\n");
+					     "xs := numbers.range(1, 1000)\n"
+					     "p := count([1 | xs[_]; xs[_]; xs[_]; xs[_]])\n");
 	struct rego_query *query = prepare(policy, "data.t.p");
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	struct rego_eval eval = { .limits = { .fuel = 1000000 } };
 	struct value v;
 
-	assert_int_equal(rego_eval_value(query, &eval, arena, &v, &errors),
-	    ERR_LIMIT);
+	assert_int_equal(rego_eval_value(query, &eval, arena, &v, &errors), ERR_LIMIT);
 	assert_int_equal(errors.list.items[0].code, REGO_EVAL_CANCEL);
 	rego_query_free(query);
 	rego_policy_unref(policy);
@@ -491,16 +449,15 @@ TEST(fuel_may_end_at_any_step_of_a_builtin)
 {
 	struct rego_policy *policy = compile(NULL);
 	struct rego_query *query = prepare(policy,
-	    "graphql.is_valid(\"subscription { a b: a }\", "
-	    "\"type Query { a: Int } type Subscription { a: Int }\"); 1 / 0");
+	    "graphql.is_valid(\"subscription { a b: a }\", \"type Query { a: Int } type "
+	    "Subscription { a: Int }\"); 1 / 0");
 	struct arena *arena = arena_new();
 	enum err e = ERR_LIMIT;
 	uint64_t fuel = 0;
 
 	while (e == ERR_LIMIT) {
 		struct rego_errors errors = { .arena = arena };
-		struct rego_eval eval = { .strict_errors = true,
-			.limits = { .fuel = ++fuel } };
+		struct rego_eval eval = { .strict_errors = true, .limits = { .fuel = ++fuel } };
 		struct value v;
 
 		e = rego_eval_value(query, &eval, arena, &v, &errors);
@@ -516,8 +473,7 @@ TEST(fuel_may_end_at_any_step_of_a_builtin)
 /* Asserts that a module of `head`, `n` copies of `part` and `tail` is rejected,
  * with and without `only_check`. */
 static void
-assert_refused(const char *head, const char *part, int n, const char *tail,
-    const char *want)
+assert_refused(const char *head, const char *part, int n, const char *tail, const char *want)
 {
 	struct rego_errors errors = { .arena = arena_new() };
 	struct rego_source source = { "test.rego", STR(""), REGO_V1 };
@@ -533,8 +489,7 @@ assert_refused(const char *head, const char *part, int n, const char *tail,
 		const struct rego_options options = { .only_check = only_check };
 
 		errors = (struct rego_errors){ .arena = errors.arena };
-		assert_int_equal(rego_compile(&source, 1, &options, &policy,
-		    &errors), ERR_SYNTAX);
+		assert_int_equal(rego_compile(&source, 1, &options, &policy, &errors), ERR_SYNTAX);
 		assert_string_equal(errors.list.items[0].text, want);
 	}
 	buf_fini(&text);
@@ -543,8 +498,7 @@ assert_refused(const char *head, const char *part, int n, const char *tail,
 
 TEST(oversized_modules_are_rejected)
 {
-	assert_refused("package a", ".a", 100000, "\np := 1\n",
-	    "path has more than 500 parts");
+	assert_refused("package a", ".a", 100000, "\np := 1\n", "path has more than 500 parts");
 	assert_refused("package a\np if {", "input.x;", 100000, "true}\n",
 	    "body has more than 10000 expressions");
 	assert_refused("package a\np := 1", "+1", 20001, "\n",
@@ -572,8 +526,7 @@ evaluate_often(void *arg)
 		struct value v;
 		int64_t n = 0;
 
-		if (rego_eval_value(shared->query, &eval, arena, &v, &errors) ==
-			OK &&
+		if (rego_eval_value(shared->query, &eval, arena, &v, &errors) == OK &&
 		    value_to_int64(v, &n))
 			shared->sum += n;
 		arena_reset(arena);
@@ -585,8 +538,8 @@ evaluate_often(void *arg)
 TEST(threads_share_a_policy)
 {
 	struct rego_policy *policy = compile("package t\n"
-	    "double(x) := 2 * x\n"
-	    "p := sum([double(y) | some y in [input, 1]])\n");
+					     "double(x) := 2 * x\n"
+					     "p := sum([double(y) | some y in [input, 1]])\n");
 	struct rego_query *query = prepare(policy, "data.t.p");
 	struct shared shared[4];
 	pthread_t threads[4];
@@ -594,9 +547,7 @@ TEST(threads_share_a_policy)
 	rego_policy_unref(policy); /* The query keeps a reference. */
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++) {
 		shared[i] = (struct shared){ query, 0 };
-		assert_int_equal(pthread_create(&threads[i], NULL,
-				     evaluate_often, &shared[i]),
-		    0);
+		assert_int_equal(pthread_create(&threads[i], NULL, evaluate_often, &shared[i]), 0);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++) {
 		assert_int_equal(pthread_join(threads[i], NULL), 0);
@@ -610,7 +561,7 @@ TEST(threads_share_a_policy)
 TEST(rules_are_listed_with_locations)
 {
 	struct rego_policy *policy = compile("package a.b\n"
-	    "test_x if true\nq[1] := 2\np[x] := 3 if x := 4\n");
+					     "test_x if true\nq[1] := 2\np[x] := 3 if x := 4\n");
 	struct rego_rule_info info;
 
 	assert_int_equal(rego_policy_n_rules(policy), 3);
@@ -630,31 +581,33 @@ TEST(rules_are_listed_with_locations)
 
 TEST(base_document_at_rule_path_is_a_conflict)
 {
-	const struct rego_source source = { "test.rego",
-		STR("package a.b\nq := 1\np := 2\n"), REGO_V1 };
+	const struct rego_source source = { "test.rego", STR("package a.b\nq := 1\np := 2\n"),
+		REGO_V1 };
 	static const char *const good[] = { "{}", "{\"a\":{\"c\":1}}",
 		"{\"a\":{\"b\":{\"r\":1}}}" };
-	static const char *const bad[] = { "{\"a\":1}",
-		"{\"a\":{\"b\":{\"q\":1,\"p\":2}}}" };
+	static const char *const bad[] = { "{\"a\":1}", "{\"a\":{\"b\":{\"q\":1,\"p\":2}}}" };
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(good) + ARRAY_LEN(bad); i++) {
 		bool clashes = i >= ARRAY_LEN(good);
 		struct rego_errors errors = { .arena = arena_new() };
-		const struct rego_options options = { .data = json(errors.arena,
-		    clashes ? bad[i - ARRAY_LEN(good)] : good[i]) };
+		const struct rego_options options = {
+			.data = json(errors.arena, clashes ? bad[i - ARRAY_LEN(good)] : good[i])
+		};
 		struct rego_policy *policy = NULL;
 
-		assert_int_equal(rego_compile(&source, 1, &options, &policy,
-		    &errors), clashes ? ERR_SYNTAX : OK);
+		assert_int_equal(rego_compile(&source, 1, &options, &policy, &errors),
+		    clashes ? ERR_SYNTAX : OK);
 		buf_clear(&out);
 		rego_errors_format(&errors, &out);
-		assert_string_equal(buf_cstr(&out), !clashes ? "" :
-		    "2 errors occurred:\n"
-		    "test.rego:2: rego_compile_error: conflicting rule for "
-		    "data path a/b/q found\n"
-		    "test.rego:3: rego_compile_error: conflicting rule for "
-		    "data path a/b/p found");
+		assert_string_equal(buf_cstr(&out),
+		    !clashes ?
+			"" :
+			"2 errors occurred:\n"
+			"test.rego:2: rego_compile_error: conflicting rule for data path a/b/q "
+			"found\n"
+			"test.rego:3: rego_compile_error: conflicting rule for data path a/b/p "
+			"found");
 		rego_policy_unref(policy);
 		arena_free(errors.arena);
 	}
@@ -679,9 +632,10 @@ print_and_evaluate(struct rego_query *query, struct buf *out)
 
 TEST(prepare_rule_matches_prepare_by_path)
 {
-	struct rego_policy *policy = compile("package t[\"a-b\"]\n"
-	    "a := 1\nb if false\nc := 1\nc := 2\nd contains 1\ne[x] := 1 if x := 2\n"
-	    "f.g.h := 3\ni[1] := 2\ndefault j := 4\nk[x] := 1 if x := \"y\"\nk.z := 2");
+	struct rego_policy *policy =
+	    compile("package t[\"a-b\"]\n"
+		    "a := 1\nb if false\nc := 1\nc := 2\nd contains 1\ne[x] := 1 if x := 2\n"
+		    "f.g.h := 3\ni[1] := 2\ndefault j := 4\nk[x] := 1 if x := \"y\"\nk.z := 2");
 	struct rego_errors errors = { .arena = arena_new() };
 
 	for (size_t i = 0; i < rego_policy_n_rules(policy); i++) {
@@ -690,9 +644,7 @@ TEST(prepare_rule_matches_prepare_by_path)
 
 		assert_int_equal(rego_prepare_rule(policy, i, &query, &errors), OK);
 		print_and_evaluate(query, &got);
-		print_and_evaluate(prepare(policy,
-				       rego_policy_rule(policy, i).path),
-		    &want);
+		print_and_evaluate(prepare(policy, rego_policy_rule(policy, i).path), &want);
 		assert_string_equal(buf_cstr(&got), buf_cstr(&want));
 		buf_fini(&got);
 		buf_fini(&want);
@@ -709,22 +661,24 @@ TEST(rules_with_colliding_hashes_are_found)
 	buf_add_c(&module, "package t\n");
 	for (int i = 10; i < 60; i++)
 		buf_printf(&module, "same%d_in_the_middle_and_end := %d\n", i, i);
-	assert_run((struct setup){ .module = buf_cstr(&module),
-	    .query = "[data.t.same10_in_the_middle_and_end, "
-		     "data.t.same59_in_the_middle_and_end, "
-		     "sum([data.t[sprintf(`same%d_in_the_middle_and_end`, [i])] | "
-		     "i := numbers.range(0, 99)[_]])]" }, "[10, 59, 1725] {}");
+	assert_run(
+	    (struct setup){ .module = buf_cstr(&module),
+		.query =
+		    "[data.t.same10_in_the_middle_and_end, data.t.same59_in_the_middle_and_end, "
+		    "sum([data.t[sprintf(`same%d_in_the_middle_and_end`, [i])] | i := "
+		    "numbers.range(0, 99)[_]])]" },
+	    "[10, 59, 1725] {}");
 	buf_fini(&module);
 }
 
 TEST(a_plan_prints_as_text)
 {
 	struct rego_policy *policy = compile("package t\n"
-	    "p contains x if {\n"
-	    "\tsome x in input.xs\n"
-	    "\tnot q(x)\n"
-	    "}\n"
-	    "q(1) := true\n");
+					     "p contains x if {\n"
+					     "\tsome x in input.xs\n"
+					     "\tnot q(x)\n"
+					     "}\n"
+					     "q(1) := true\n");
 	struct buf out = { 0 };
 
 	rego_policy_print(policy, &out);
@@ -770,14 +724,12 @@ TEST(terms_are_parsed_as_values)
 	struct value v;
 	struct buf out = { 0 };
 
-	assert_int_equal(rego_parse_value(arena,
-			     STR("{{1, 2}: [true, null], 3: set()}"), &v,
+	assert_int_equal(rego_parse_value(arena, STR("{{1, 2}: [true, null], 3: set()}"), &v,
 			     &errors),
 	    OK);
 	value_to_rego(v, &out);
 	assert_string_equal(buf_cstr(&out), "{3: set(), {1, 2}: [true, null]}");
-	assert_int_equal(rego_parse_value(arena, STR("[x]"), &v, &errors),
-	    ERR_SYNTAX);
+	assert_int_equal(rego_parse_value(arena, STR("[x]"), &v, &errors), ERR_SYNTAX);
 	buf_fini(&out);
 	arena_free(arena);
 }
@@ -788,8 +740,9 @@ eval_with_nondet(struct arena *arena, const struct rego_query *query, int64_t no
     struct value nondet, struct value *ret_used)
 {
 	struct rego_errors errors = { .arena = arena };
-	struct rego_eval eval = { .now_ns = now, .seed = (uint64_t)now,
-		.nondet = nondet, .nondet_used = ret_used };
+	struct rego_eval eval = {
+		.now_ns = now, .seed = (uint64_t)now, .nondet = nondet, .nondet_used = ret_used
+	};
 	struct value v;
 
 	assert_int_equal(rego_eval_value(query, &eval, arena, &v, &errors), OK);
@@ -799,9 +752,10 @@ eval_with_nondet(struct arena *arena, const struct rego_query *query, int64_t no
 TEST(nondet_cache_replays_results)
 {
 	struct arena *arena = arena_new();
-	struct rego_policy *policy = compile("package t\n"
-	    "p := [time.now_ns(), rand.intn(\"a\", 1000000),\n"
-	    "	rand.intn(\"b\", 1000000), uuid.rfc4122(\"k\")]\n");
+	struct rego_policy *policy =
+	    compile("package t\n"
+		    "p := [time.now_ns(), rand.intn(\"a\", 1000000),\n"
+		    "	rand.intn(\"b\", 1000000), uuid.rfc4122(\"k\")]\n");
 	struct rego_query *query = prepare(policy, "data.t.p");
 	struct value used = VALUE_UNDEF, again = VALUE_UNDEF, first, second;
 	const struct value *rand;
@@ -831,8 +785,7 @@ TEST(deterministic_query_leaves_nondet_cache_empty)
 	struct rego_query *query = prepare(policy, "1 + 1");
 	struct value used = VALUE_UNDEF;
 
-	IGNORE_RESULT(!value_defined(eval_with_nondet(arena, query, 1,
-	    VALUE_UNDEF, &used)));
+	IGNORE_RESULT(!value_defined(eval_with_nondet(arena, query, 1, VALUE_UNDEF, &used)));
 	assert_int_equal(used.tag, VALUE_OBJECT);
 	assert_int_equal(used.len, 0);
 	rego_query_free(query);

@@ -32,8 +32,7 @@ random_string(struct json_generator *d)
 		{ "a key of twenty-nine bytes .!", "a key of twenty-nine bytes .!" },
 		{ "a key of twenty-nine bytes ...", "a key of twenty-nine bytes ..." } };
 	size_t i = rng_below(&d->rng, 8 * ARRAY_LEN(odd));
-	const char *name = arena_printf(d->arena, "k%u",
-	    (unsigned)rng_below(&d->rng, d->names));
+	const char *name = arena_printf(d->arena, "k%u", (unsigned)rng_below(&d->rng, d->names));
 
 	buf_printf(&d->text, "\"%s\"", i < ARRAY_LEN(odd) ? odd[i][0] : name);
 	return value_string_c(i < ARRAY_LEN(odd) ? odd[i][1] : name);
@@ -42,8 +41,8 @@ random_string(struct json_generator *d)
 static inline struct value
 random_number(struct json_generator *d)
 {
-	static const char *const ends[] = { "", "", "", ".5", ".000", ".123456789012",
-		"e2", ".25E-3", "00", "e+1000" };
+	static const char *const ends[] = { "", "", "", ".5", ".000", ".123456789012", "e2",
+		".25E-3", "00", "e+1000" };
 	const char *sign = rng_below(&d->rng, 8) == 0 ? "-" : "";
 	const char *end = ends[rng_below(&d->rng, ARRAY_LEN(ends))];
 	uint64_t u = rng_below(&d->rng, UINT64_MAX);
@@ -79,8 +78,7 @@ random_collection(struct json_generator *d, unsigned depth, bool object)
 		items[at++] = random_value(d, depth + 1);
 	}
 	buf_add_byte(&d->text, object ? '}' : ']');
-	return object ? value_object_from((void *)items, n) :
-			value_array(items, n);
+	return object ? value_object_from((void *)items, n) : value_array(items, n);
 }
 
 /* Generates a value and appends its JSON text. */

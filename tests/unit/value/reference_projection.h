@@ -5,8 +5,7 @@
 #include "value/projection.h"
 
 static inline struct value
-apply_projection(struct arena *arena, struct value v,
-    const struct projection *parts)
+apply_projection(struct arena *arena, struct value v, const struct projection *parts)
 {
 	struct value_pair *pairs;
 	struct value *items;
@@ -26,13 +25,11 @@ apply_projection(struct arena *arena, struct value v,
 		struct value key = v.pairs[i].key;
 		uint32_t k = 0;
 
-		while (k < parts->n &&
-		    !value_eq(key, value_string(parts->members[k].key)))
+		while (k < parts->n && !value_eq(key, value_string(parts->members[k].key)))
 			k++;
 		if (k < parts->n || parts->others)
 			pairs[n++] = (struct value_pair){ key,
-				apply_projection(arena, v.pairs[i].val,
-				    parts->members[k].parts) };
+				apply_projection(arena, v.pairs[i].val, parts->members[k].parts) };
 	}
 	return value_object_sorted(pairs, n);
 }
@@ -40,8 +37,7 @@ apply_projection(struct arena *arena, struct value v,
 /* Returns true if each slot matches `v`. A slot may be unknown only where the
  * decoder cannot locate the member. */
 static inline bool
-slots_match(const struct value *slots, struct value v,
-    const struct projection *parts, bool known)
+slots_match(const struct value *slots, struct value v, const struct projection *parts, bool known)
 {
 	for (uint32_t i = 0; parts != NULL && i < parts->n; i++) {
 		const struct projection_member *member = &parts->members[i];
@@ -52,9 +48,8 @@ slots_match(const struct value *slots, struct value v,
 
 		if (member->slot == VALUE_NO_SLOT)
 			continue;
-		if (value_defined(slot) || value_is_missing(slot) ?
-			!value_eq(slot, want) :
-			must_be_known)
+		if (value_defined(slot) || value_is_missing(slot) ? !value_eq(slot, want) :
+								    must_be_known)
 			return false;
 		if (!slots_match(slots, want, member->parts, must_be_known))
 			return false;

@@ -25,15 +25,13 @@ number(struct arena *arena, const char *text)
 {
 	struct value v = VALUE_UNDEF;
 
-	assert_int_equal(value_number_parse(arena, str_from_c(text), &v, NULL),
-	    OK);
+	assert_int_equal(value_number_parse(arena, str_from_c(text), &v, NULL), OK);
 	return v;
 }
 
 /* Checks `a op b`. If `expected` starts with "=", the rest is an error message. */
 static void
-expect(struct arena *arena, const char *a, char op, const char *b,
-    const char *expected)
+expect(struct arena *arena, const char *a, char op, const char *b, const char *expected)
 {
 	static const char ops[] = "+-*/%";
 	struct value v = VALUE_UNDEF;
@@ -41,8 +39,8 @@ expect(struct arena *arena, const char *a, char op, const char *b,
 	char scratch[VALUE_NUMBER_TEXT];
 	enum err e;
 
-	e = value_arith(arena, (enum value_arith)(strchr(ops, op) - ops),
-	    number(arena, a), number(arena, b), &v, &diag);
+	e = value_arith(arena, (enum value_arith)(strchr(ops, op) - ops), number(arena, a),
+	    number(arena, b), &v, &diag);
 	if (expected[0] == '=') {
 		assert_int_not_equal(e, OK);
 		assert_string_equal(diag.text, expected + 1);
@@ -60,8 +58,7 @@ TEST(integers_are_exact)
 	expect(*state, "1e30", '+', "1", "1000000000000000000000000000001");
 	expect(*state, "9223372036854775807", '+', "1", "9223372036854775808");
 	expect(*state, "9223372036854775808", '-', "1", "9223372036854775807");
-	expect(*state, "-9223372036854775808", '*', "-1",
-	    "9223372036854775808");
+	expect(*state, "-9223372036854775808", '*', "-1", "9223372036854775808");
 	expect(*state, "-7", '%', "3", "-1");
 	expect(*state, "7", '%', "-3", "1");
 	expect(*state, "5.0", '%', "3", "2");
@@ -77,13 +74,11 @@ TEST(fractions_have_a_mantissa_of_64_bits)
 	expect(*state, "1", '/', "3", "0.33333333333333333334");
 	expect(*state, "2", '/', "3", "0.6666666666666666667");
 	expect(*state, "4", '/', "2", "2");
-	expect(*state, "18446744073709551617", '/', "1",
-	    "18446744073709551616");
+	expect(*state, "18446744073709551617", '/', "1", "18446744073709551616");
 	expect(*state, "1e30", '*', "1.5", "1500000000000000000000000000000");
 	expect(*state, "0.0", '*', "-1.5", "-0");
 	expect(*state, "0", '/', "-5", "-0");
-	expect(*state, "-9223372036854775808", '/', "-1",
-	    "9223372036854775808");
+	expect(*state, "-9223372036854775808", '/', "-1", "9223372036854775808");
 }
 
 TEST(the_exponent_form_starts_at_six_digits)
@@ -130,31 +125,27 @@ TEST(large_result_round_trips_through_json)
 	assert_int_equal(value_arith(*state, VALUE_MUL, v, v, &w, NULL), OK);
 	value_to_json(w, JSON_COMPACT, &text);
 	assert_int_equal(text.len, 60001);
-	assert_int_equal(value_from_json(*state, buf_str(&text), NULL, &v,
-	    NULL), OK);
+	assert_int_equal(value_from_json(*state, buf_str(&text), NULL, &v, NULL), OK);
 	assert_true(value_eq(v, w));
 	buf_fini(&text);
 }
 
 TEST(rounding_follows_opa)
 {
-	static const char *const cases[][5] = { /* abs ceil floor round */
+	static const char *const cases[][5] = {
+		/* abs ceil floor round */
 		{ "-5", "5", "-5", "-5", "-5" },
 		{ "1.0", "1", "1", "1", "1" },
 		{ "-1.5", "1.5", "-1", "-2", "-2" },
 		{ "2.5", "2.5", "3", "2", "3" },
 		{ "-0.3", "0.3", "0", "-1", "0" },
 		{ "0.49999999999999999999", "0.5", "1", "0", "1" },
-		{ "-9223372036854775808", "9223372036854775808",
-		    "-9223372036854775808", "-9223372036854775808",
-		    "-9223372036854775808" },
-		{ "18446744073709551615", "18446744073709551615",
-		    "18446744073709551615", "18446744073709551615",
-		    "18446744073709551616" },
-		{ "1e30", "1000000000000000000000000000000",
-		    "1000000000000000000024696061952",
-		    "1000000000000000000024696061952",
-		    "1000000000000000000024696061952" },
+		{ "-9223372036854775808", "9223372036854775808", "-9223372036854775808",
+		    "-9223372036854775808", "-9223372036854775808" },
+		{ "18446744073709551615", "18446744073709551615", "18446744073709551615",
+		    "18446744073709551615", "18446744073709551616" },
+		{ "1e30", "1000000000000000000000000000000", "1000000000000000000024696061952",
+		    "1000000000000000000024696061952", "1000000000000000000024696061952" },
 	};
 	char scratch[VALUE_NUMBER_TEXT];
 
@@ -162,11 +153,10 @@ TEST(rounding_follows_opa)
 		for (int op = VALUE_ABS; op <= VALUE_ROUND; op++) {
 			struct value v;
 
-			assert_int_equal(value_round(*state,
-			    (enum value_rounding)op,
-			    number(*state, cases[i][0]), &v, NULL), OK);
-			if (!str_eq_c(value_number_text(v, scratch),
-			    cases[i][op + 1]))
+			assert_int_equal(value_round(*state, (enum value_rounding)op,
+					     number(*state, cases[i][0]), &v, NULL),
+			    OK);
+			if (!str_eq_c(value_number_text(v, scratch), cases[i][op + 1]))
 				fail_msg("%d of %s: " STR_FMT, op, cases[i][0],
 				    STR_ARG(value_number_text(v, scratch)));
 		}
@@ -186,46 +176,41 @@ TEST(adding_zero_preserves_float_result)
 
 		for (int k = 0; k < 2; k++)
 			snprintf(text[k], sizeof(text[k]), "%llu.%llue%d",
-			    (unsigned long long)rng_u64(&rng) >>
-			    rng_below(&rng, 64),
-			    (unsigned long long)rng_u64(&rng),
-			    (int)rng_below(&rng, 60) - 30);
+			    (unsigned long long)rng_u64(&rng) >> rng_below(&rng, 64),
+			    (unsigned long long)rng_u64(&rng), (int)rng_below(&rng, 60) - 30);
 		a = number(*state, text[0]);
 		b = number(*state, text[1]);
-		assert_int_equal(value_arith(*state,
-		    (enum value_arith)rng_below(&rng, 4), a, b, &v, NULL), OK);
+		assert_int_equal(value_arith(*state, (enum value_arith)rng_below(&rng, 4), a, b, &v,
+				     NULL),
+		    OK);
 		if (value_is_integral(v))
 			continue;
-		assert_int_equal(value_arith(*state, VALUE_ADD, v, zero, &w,
-		    NULL), OK);
-		assert_true(str_eq(value_number_text(v, x),
-		    value_number_text(w, y)));
+		assert_int_equal(value_arith(*state, VALUE_ADD, v, zero, &w, NULL), OK);
+		assert_true(str_eq(value_number_text(v, x), value_number_text(w, y)));
 	}
 }
 
 /* A fold must equal applying the operation step by step. */
 TEST(folds_equal_their_steps)
 {
-	static const char *const texts[] = { "1", "-3", "0", "2.0", "1e3",
-		"9223372036854775807", "-9223372036854775808",
-		"123456789012345678901234567890" };
+	static const char *const texts[] = { "1", "-3", "0", "2.0", "1e3", "9223372036854775807",
+		"-9223372036854775808", "123456789012345678901234567890" };
 	struct rng rng;
 
 	rng_seed(&rng, 11);
 	for (int i = 0; i < 2000; i++) {
-		enum value_arith op = rng_below(&rng, 2) ? VALUE_ADD :
-							  VALUE_MUL;
+		enum value_arith op = rng_below(&rng, 2) ? VALUE_ADD : VALUE_MUL;
 		struct value numbers[12], step = value_int(3), fold;
 		size_t n = rng_below(&rng, ARRAY_LEN(numbers));
 
 		for (size_t k = 0; k < n; k++) {
-			numbers[k] = number(*state,
-			    texts[rng_below(&rng, ARRAY_LEN(texts))]);
-			assert_int_equal(value_arith(*state, op, step,
-			    numbers[k], &step, NULL), OK);
+			numbers[k] = number(*state, texts[rng_below(&rng, ARRAY_LEN(texts))]);
+			assert_int_equal(value_arith(*state, op, step, numbers[k], &step, NULL),
+			    OK);
 		}
-		assert_int_equal(value_integer_fold(*state, op, value_int(3),
-		    numbers, n, &fold, NULL), OK);
+		assert_int_equal(value_integer_fold(*state, op, value_int(3), numbers, n, &fold,
+				     NULL),
+		    OK);
 		assert_true(value_eq(step, fold));
 	}
 }
@@ -237,8 +222,8 @@ TEST(fold_stops_at_digit_limit)
 
 	memset(text, '9', sizeof(text) - 1);
 	numbers[0] = numbers[1] = number(*state, text);
-	assert_int_equal(value_integer_fold(*state, VALUE_MUL, value_int(1),
-	    numbers, 2, &v, NULL), ERR_LIMIT);
-	assert_int_equal(value_integer_fold(*state, VALUE_ADD, value_int(1),
-	    numbers, 2, &v, NULL), OK);
+	assert_int_equal(value_integer_fold(*state, VALUE_MUL, value_int(1), numbers, 2, &v, NULL),
+	    ERR_LIMIT);
+	assert_int_equal(value_integer_fold(*state, VALUE_ADD, value_int(1), numbers, 2, &v, NULL),
+	    OK);
 }

@@ -23,8 +23,7 @@ read_json(struct arena *arena, const char *text)
 {
 	struct value v = VALUE_UNDEF;
 
-	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v,
-	    NULL), OK);
+	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v, NULL), OK);
 	return v;
 }
 
@@ -41,6 +40,7 @@ expect(struct value v, const char *text)
 TEST(types_are_ordered_as_in_opa)
 {
 	struct value one[] = { value_int(1) };
+	/* clang-format off */
 	struct value ascending[] = {
 		VALUE_NIL, value_bool(false), value_bool(true), value_int(-1),
 		read_json(*state, "0.5"), value_int(7), value_string_c(""),
@@ -53,6 +53,7 @@ TEST(types_are_ordered_as_in_opa)
 		read_json(*state, "{\"a\":2}"), read_json(*state, "{\"b\":0}"),
 		value_set_from(NULL, 0), value_set_from(one, 1),
 	};
+	/* clang-format on */
 
 	for (size_t i = 0; i < ARRAY_LEN(ascending); i++)
 		for (size_t j = 0; j < ARRAY_LEN(ascending); j++) {
@@ -65,8 +66,11 @@ TEST(types_are_ordered_as_in_opa)
 TEST(sets_are_sorted_and_keep_first_duplicate)
 {
 	struct value items[] = {
-		value_int(3), read_json(*state, "1.0"), value_int(1),
-		read_json(*state, "3e0"), VALUE_NIL,
+		value_int(3),
+		read_json(*state, "1.0"),
+		value_int(1),
+		read_json(*state, "3e0"),
+		VALUE_NIL,
 	};
 	struct value set = value_set_from(items, ARRAY_LEN(items));
 
@@ -89,8 +93,7 @@ TEST(large_sets_have_each_member_once)
 
 		for (unsigned i = 0; i < N; i++)
 			items[i] = i < size && i % 3 == 0 ?
-			    read_json(*state,
-				arena_printf(*state, "%u.0", i * 7 % size)) :
+			    read_json(*state, arena_printf(*state, "%u.0", i * 7 % size)) :
 			    value_int(i * 7 % size);
 		set = value_set_from(items, N);
 		assert_int_equal(set.len, size);
@@ -125,8 +128,7 @@ TEST(large_objects_sort_stably_and_the_last_value_wins)
 	}
 	object = value_object_from(pairs, N);
 	for (size_t i = 0; i < KEYS; i++) {
-		const struct value *v = value_object_get(object,
-		    value_int((int64_t)i));
+		const struct value *v = value_object_get(object, value_int((int64_t)i));
 
 		if (last[i] < 0) {
 			assert_null(v);
@@ -137,8 +139,7 @@ TEST(large_objects_sort_stably_and_the_last_value_wins)
 	}
 	assert_int_equal(object.len, n);
 	for (uint32_t i = 1; i < object.len; i++)
-		assert_true(value_cmp(object.pairs[i - 1].key,
-		    object.pairs[i].key) < 0);
+		assert_true(value_cmp(object.pairs[i - 1].key, object.pairs[i].key) < 0);
 }
 
 /* Returns a string with a `common`-byte prefix, or an integer if `common` is
@@ -190,26 +191,21 @@ TEST(radix_sort_orders_and_deduplicates_keys)
 	for (int round = 0; round < 60; round++) {
 		size_t n = 20 + rng_below(&rng, 3000), last = 0;
 		struct value *keys = arena_array(*state, n, sizeof(*keys));
-		struct value_pair *pairs = arena_array(*state, n,
-		    sizeof(*pairs));
+		struct value_pair *pairs = arena_array(*state, n, sizeof(*pairs));
 		struct value object, set;
 
 		for (size_t i = 0; i < n; i++) {
 			keys[i] = random_key(*state, &rng, round % 4 * 6 - 6,
 			    round % 5 == 0 ? 100 : UINT64_MAX);
-			pairs[i] = (struct value_pair){ keys[i],
-				value_int((int64_t)i) };
+			pairs[i] = (struct value_pair){ keys[i], value_int((int64_t)i) };
 		}
 		object = value_object_from(pairs, n);
-		set = value_set_from(arena_memdup(*state, keys,
-					 n * sizeof(*keys)),
-		    n);
+		set = value_set_from(arena_memdup(*state, keys, n * sizeof(*keys)), n);
 		assert_int_equal(set.len, object.len);
 		for (uint32_t i = 0; i < set.len; i++) {
 			assert_true(value_eq(set.items[i], pairs[i].key));
 			assert_int_equal(set.items[i].tag, pairs[i].key.tag);
-			assert_true(i == 0 ||
-			    value_cmp(set.items[i - 1], set.items[i]) < 0);
+			assert_true(i == 0 || value_cmp(set.items[i - 1], set.items[i]) < 0);
 		}
 		for (size_t i = 0; i < n; i++) {
 			struct value v = value_get(object, keys[i]);
@@ -256,13 +252,11 @@ TEST(get_follows_each_kind_of_collection)
 
 TEST(merge_is_recursive_and_the_first_wins)
 {
-	struct value a = read_json(*state,
-	    "{\"a\":{\"x\":1,\"y\":2},\"b\":1,\"d\":{}}");
-	struct value b = read_json(*state,
-	    "{\"a\":{\"y\":3,\"z\":4},\"b\":{\"q\":1},\"c\":5}");
+	struct value a = read_json(*state, "{\"a\":{\"x\":1,\"y\":2},\"b\":1,\"d\":{}}");
+	struct value b = read_json(*state, "{\"a\":{\"y\":3,\"z\":4},\"b\":{\"q\":1},\"c\":5}");
 
-	expect(value_merge(*state, a, b), "{\"a\": {\"x\": 1, \"y\": 2, "
-	    "\"z\": 4}, \"b\": 1, \"c\": 5, \"d\": {}}");
+	expect(value_merge(*state, a, b),
+	    "{\"a\": {\"x\": 1, \"y\": 2, \"z\": 4}, \"b\": 1, \"c\": 5, \"d\": {}}");
 }
 
 TEST(object_with_replaces_or_inserts)
@@ -277,8 +271,7 @@ TEST(object_with_replaces_or_inserts)
 	    "{\"b\": 1, \"c\": null, \"d\": 2}");
 	expect(value_object_with(*state, v, value_string_c("e"), VALUE_NIL),
 	    "{\"b\": 1, \"d\": 2, \"e\": null}");
-	expect(value_object_with(*state, VALUE_UNDEF, value_int(1), VALUE_NIL),
-	    "{1: null}");
+	expect(value_object_with(*state, VALUE_UNDEF, value_int(1), VALUE_NIL), "{1: null}");
 }
 
 TEST(copy_outlives_source_arena)
@@ -294,8 +287,7 @@ TEST(copy_outlives_source_arena)
 /* Without sharing, the size is the sum over all levels. */
 TEST(size_and_depth_cover_all_children)
 {
-	struct value v = read_json(*state, "[1, \"sixteen bytes...\", [[]], "
-	    "{\"a\": null}]");
+	struct value v = read_json(*state, "[1, \"sixteen bytes...\", [[]], {\"a\": null}]");
 
 	assert_int_equal(value_depth(v), 3);
 	assert_int_equal(value_total_size(v), 1 + 1 + 2 + 2 + 3);
@@ -317,8 +309,7 @@ TEST(size_is_upper_bound_and_saturates)
 		assert_true(value_total_size(v) >= exact);
 		assert_true(value_total_size(v) <= exact + exact / 100 * level ||
 		    value_total_size(v) == VALUE_SIZE_MAX);
-		assert_in_range(value_depth(v), level,
-		    level <= 1500 ? level : VALUE_NESTED_MAX);
+		assert_in_range(value_depth(v), level, level <= 1500 ? level : VALUE_NESTED_MAX);
 	}
 	assert_true(value_total_size(v) == VALUE_SIZE_MAX);
 }
@@ -347,8 +338,7 @@ TEST(extended_array_has_extent_of_new_array)
 					  value_int(1);
 		array = value_array_extend(array, items);
 		assert_int_equal(array.len, n);
-		assert_int_equal(value_total_size(array),
-		    value_total_size(value_array(items, n)));
+		assert_int_equal(value_total_size(array), value_total_size(value_array(items, n)));
 		assert_int_equal(value_depth(array), value_depth(value_array(items, n)));
 	}
 }
@@ -365,8 +355,7 @@ TEST(deep_json_has_tight_extent)
 		buf_add_byte(&text, ']');
 	v = read_json(*state, buf_cstr(&text));
 	assert_in_range(value_depth(v), JSON_DEPTH_MAX, JSON_DEPTH_MAX + 20);
-	assert_in_range(value_total_size(v), 2 * JSON_DEPTH_MAX,
-	    6 * JSON_DEPTH_MAX);
+	assert_in_range(value_total_size(v), 2 * JSON_DEPTH_MAX, 6 * JSON_DEPTH_MAX);
 	assert_true(value_eq(v, value_copy(*state, v)));
 	buf_fini(&text);
 }

@@ -32,8 +32,7 @@ read_json(struct arena *arena, const char *text)
 }
 
 static void
-expect(struct arena *arena, const char *text, unsigned flags,
-    const char *expected)
+expect(struct arena *arena, const char *text, unsigned flags, const char *expected)
 {
 	struct buf out = { 0 };
 
@@ -43,14 +42,12 @@ expect(struct arena *arena, const char *text, unsigned flags,
 }
 
 static void
-expect_error(struct arena *arena, const char *text, enum err e, unsigned row,
-    unsigned col)
+expect_error(struct arena *arena, const char *text, enum err e, unsigned row, unsigned col)
 {
 	struct value v = value_int(42);
 	struct diag diag = { 0 };
 
-	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v,
-	    &diag), e);
+	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v, &diag), e);
 	assert_int_equal(v.i, 42);
 	assert_int_equal(diag.row, row);
 	assert_int_equal(diag.col, col);
@@ -59,6 +56,7 @@ expect_error(struct arena *arena, const char *text, enum err e, unsigned row,
 
 TEST(canonical_json_round_trips)
 {
+	/* clang-format off */
 	static const char *const texts[] = {
 		"null", "true", "false", "0", "-1", "1.0", "1e2", "0.10",
 		"-0", "9223372036854775807", "-9223372036854775808",
@@ -66,6 +64,7 @@ TEST(canonical_json_round_trips)
 		"[1,[2,[3]],{}]", "{\"a\":1,\"b\":[null]}",
 		"\"\\\"\\\\\\b\\f\\n\\r\\t\\u0001/\xc3\xa4\xf0\x9f\x98\x80\"",
 	};
+	/* clang-format on */
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		expect(*state, texts[i], JSON_COMPACT, texts[i]);
@@ -73,25 +72,23 @@ TEST(canonical_json_round_trips)
 
 TEST(keys_are_sorted_and_the_last_duplicate_wins)
 {
-	expect(*state, " { \"b\" : 1 ,\t\"a\":2,\r\n\"b\":3 } ", 0,
-	    "{\"a\":2,\"b\":3}");
+	expect(*state, " { \"b\" : 1 ,\t\"a\":2,\r\n\"b\":3 } ", 0, "{\"a\":2,\"b\":3}");
 }
 
 TEST(escapes_are_decoded)
 {
-	struct value v = read_json(*state,
-	    "\"\\u0041\\u00e4\\ud83d\\ude00\\u0000\\/\\n\"");
+	struct value v = read_json(*state, "\"\\u0041\\u00e4\\ud83d\\ude00\\u0000\\/\\n\"");
 
-	assert_true(str_eq(value_str(v),
-	    STR("A\xc3\xa4\xf0\x9f\x98\x80\0/\n")));
+	assert_true(str_eq(value_str(v), STR("A\xc3\xa4\xf0\x9f\x98\x80\0/\n")));
 }
 
 TEST(invalid_unicode_becomes_replacement_character)
 {
 	expect(*state, "\"\\ud83d\"", 0, "\"\xef\xbf\xbd\"");
-	expect(*state, "\"\\ude00x\\ud83d\\n\"", 0,
-	    "\"\xef\xbf\xbdx\xef\xbf\xbd\\n\"");
-	expect(*state, "\"\\ud83d\\u0041\"", 0, "\"\xef\xbf\xbd" "A\"");
+	expect(*state, "\"\\ude00x\\ud83d\\n\"", 0, "\"\xef\xbf\xbdx\xef\xbf\xbd\\n\"");
+	expect(*state, "\"\\ud83d\\u0041\"", 0,
+	    "\"\xef\xbf\xbd"
+	    "A\"");
 	expect(*state, "\"\xff\xff\xff\xff\xffzz\\t\xc3\"", 0,
 	    "\"\xef\xbf\xbd\xef\xbf\xbd\xef\xbf\xbd\xef\xbf\xbd\xef\xbf\xbd"
 	    "zz\\t\xef\xbf\xbd\"");
@@ -107,18 +104,19 @@ TEST(errors_have_row_and_column)
 
 TEST(invalid_json_is_rejected)
 {
+	/* clang-format off */
 	static const char *const texts[] = {
 		"tru", "nul", "[1,]", "{\"a\":1,}", "{a:1}", "{\"a\" 1}",
 		"{1:2}", "'a'", "\"a", "\"\\", "\"\\u12", "\"\\x\"", "\"\n\"",
 		"01", "+1", ".5", "1.", "1e", "1e+", "-", "[", "{", "[1 2]",
 		"\"\x01\"", "Infinity", "NaN", "[1]]", "/**/1", ("\xef\xbb\xbf" "1"),
 	};
+	/* clang-format on */
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
 		struct value v;
 
-		if (value_from_json(*state, str_from_c(texts[i]), NULL, &v,
-		    NULL) != ERR_SYNTAX)
+		if (value_from_json(*state, str_from_c(texts[i]), NULL, &v, NULL) != ERR_SYNTAX)
 			fail_msg("accepted: %s", texts[i]);
 	}
 }
@@ -127,10 +125,8 @@ TEST(embedded_nul_is_syntax_error)
 {
 	struct value v;
 
-	assert_int_equal(value_from_json(*state, STR("1\0"), NULL, &v, NULL),
-	    ERR_SYNTAX);
-	assert_int_equal(value_from_json(*state, STR("\"a\0b\""), NULL, &v,
-	    NULL), ERR_SYNTAX);
+	assert_int_equal(value_from_json(*state, STR("1\0"), NULL, &v, NULL), ERR_SYNTAX);
+	assert_int_equal(value_from_json(*state, STR("\"a\0b\""), NULL, &v, NULL), ERR_SYNTAX);
 }
 
 TEST(nesting_is_limited)
@@ -140,18 +136,15 @@ TEST(nesting_is_limited)
 	struct diag diag;
 	struct value v;
 
-	assert_int_equal(value_from_json(*state, STR("[[[1]]]"), &limits, &v,
-	    &diag), OK);
-	assert_int_equal(value_from_json(*state, STR("[[{\"a\":[]}]]"),
-	    &limits, &v, &diag), ERR_LIMIT);
+	assert_int_equal(value_from_json(*state, STR("[[[1]]]"), &limits, &v, &diag), OK);
+	assert_int_equal(value_from_json(*state, STR("[[{\"a\":[]}]]"), &limits, &v, &diag),
+	    ERR_LIMIT);
 	for (int i = 0; i < 100000; i++)
 		buf_add_byte(&text, '[');
-	assert_int_equal(value_from_json(*state, buf_str(&text), NULL, &v,
-	    &diag), ERR_LIMIT);
+	assert_int_equal(value_from_json(*state, buf_str(&text), NULL, &v, &diag), ERR_LIMIT);
 	assert_int_equal(diag.col, JSON_DEPTH_MAX + 1);
 	limits.bytes = 3;
-	assert_int_equal(value_from_json(*state, STR("1234"), &limits, &v,
-	    &diag), ERR_LIMIT);
+	assert_int_equal(value_from_json(*state, STR("1234"), &limits, &v, &diag), ERR_LIMIT);
 	buf_fini(&text);
 }
 
@@ -160,8 +153,9 @@ TEST(arena_budget_is_enforced)
 	struct value v;
 
 	arena_set_budget(*state, 100);
-	assert_int_equal(value_from_json(*state,
-	    STR("[0,0,0,0,0,0,0,0,0,0,0,0,0,0]"), NULL, &v, NULL), ERR_LIMIT);
+	assert_int_equal(value_from_json(*state, STR("[0,0,0,0,0,0,0,0,0,0,0,0,0,0]"), NULL, &v,
+			     NULL),
+	    ERR_LIMIT);
 }
 
 TEST(huge_exponents_are_rejected)
@@ -173,10 +167,9 @@ TEST(huge_exponents_are_rejected)
 
 TEST(html_and_separators_are_escaped_as_go_does)
 {
-	expect(*state, "\"<&>\xe2\x80\xa8\xe2\x80\xa9\xe2\x80\xaa\x7f\"",
-	    JSON_COMPACT, "\"<&>\\u2028\\u2029\xe2\x80\xaa\x7f\"");
-	expect(*state, "\"<&>\"", JSON_HTML_ESCAPE,
-	    "\"\\u003c\\u0026\\u003e\"");
+	expect(*state, "\"<&>\xe2\x80\xa8\xe2\x80\xa9\xe2\x80\xaa\x7f\"", JSON_COMPACT,
+	    "\"<&>\\u2028\\u2029\xe2\x80\xaa\x7f\"");
+	expect(*state, "\"<&>\"", JSON_HTML_ESCAPE, "\"\\u003c\\u0026\\u003e\"");
 }
 
 /* Covers every position in strings of every length. */
@@ -191,12 +184,11 @@ TEST(single_special_byte_is_escaped)
 	for (int n = 1; n <= LENGTH_MAX; n++)
 		for (int at = 0; at < n; at++) {
 			memset(text, 'a', sizeof(text));
-			snprintf(expected, sizeof(expected), "\"%.*s%s%.*s\"",
-			    at, text, escapes[at % 3], n - at - 1, text);
+			snprintf(expected, sizeof(expected), "\"%.*s%s%.*s\"", at, text,
+			    escapes[at % 3], n - at - 1, text);
 			text[at] = specials[at % 3];
 			buf_clear(&out);
-			value_to_json(value_string(str_from(text, (size_t)n)),
-			    JSON_COMPACT, &out);
+			value_to_json(value_string(str_from(text, (size_t)n)), JSON_COMPACT, &out);
 			assert_string_equal(buf_cstr(&out), expected);
 		}
 	buf_fini(&out);
@@ -221,16 +213,13 @@ TEST(sets_and_other_keys_become_json)
 	struct buf out = { 0 };
 
 	value_to_json(v, JSON_COMPACT, &out);
-	assert_string_equal(buf_cstr(&out),
-	    "{\"1\":null,\"10\":true,\"9\":[1,2]}");
+	assert_string_equal(buf_cstr(&out), "{\"1\":null,\"10\":true,\"9\":[1,2]}");
 	buf_clear(&out);
 	value_to_json(value_to_json_value(*state, v), JSON_COMPACT, &out);
-	assert_string_equal(buf_cstr(&out),
-	    "{\"1\":null,\"10\":true,\"9\":[1,2]}");
+	assert_string_equal(buf_cstr(&out), "{\"1\":null,\"10\":true,\"9\":[1,2]}");
 	buf_clear(&out);
 	value_to_rego(v, &out);
-	assert_string_equal(buf_cstr(&out),
-	    "{9: {1, 2}, 10: true, \"1\": null}");
+	assert_string_equal(buf_cstr(&out), "{9: {1, 2}, 10: true, \"1\": null}");
 	buf_fini(&out);
 }
 

@@ -9,14 +9,12 @@ enum { TEXTS = 200000, LEN_MAX = 70 };
 static char *
 random_text(struct rng *rng, const char *kind, char text[LEN_MAX + JSON_PAD])
 {
-	static const char others[] =
-	    "\"\\ \n\r\t,:.eE+-019az\x01\x1f\x7f\x80\xff";
+	static const char others[] = "\"\\ \n\r\t,:.eE+-019az\x01\x1f\x7f\x80\xff";
 	size_t len = rng_below(rng, LEN_MAX);
 
 	for (size_t i = 0; i < len; i++)
-		text[i] = rng_below(rng, 16) > 0 ?
-		    kind[rng_below(rng, strlen(kind))] :
-		    others[rng_below(rng, sizeof(others) - 1)];
+		text[i] = rng_below(rng, 16) > 0 ? kind[rng_below(rng, strlen(kind))] :
+						   others[rng_below(rng, sizeof(others) - 1)];
 	memset(text + len, 0, LEN_MAX + JSON_PAD - len);
 	return text;
 }
@@ -31,8 +29,7 @@ TEST(string_scanners_agree)
 		char *p = random_text(&rng, "abcxyz !#[]^_~09", text);
 
 		assert_ptr_equal(json_text_end(p), json_text_end_plain(p));
-		assert_true(json_special_block(p) ==
-		    json_special_block_plain(p));
+		assert_true(json_special_block(p) == json_special_block_plain(p));
 	}
 }
 
@@ -59,8 +56,7 @@ TEST(digit_scanners_agree)
 		char *p = random_text(&rng, "0123456789", text);
 		uint64_t a = rng_below(&rng, 1000), b = a;
 
-		assert_ptr_equal(json_digits_end(p, &a),
-		    json_digits_end_plain(p, &b));
+		assert_ptr_equal(json_digits_end(p, &a), json_digits_end_plain(p, &b));
 		assert_true(a == b);
 	}
 }
@@ -70,18 +66,14 @@ TEST(special_bytes_are_detected_at_any_offset)
 	for (unsigned at = 0; at < 16; at++) {
 		for (unsigned c = 0; c < 256; c++) {
 			char text[16 + JSON_PAD] = "aaaaaaaaaaaaaaaa";
-			bool special = c < ' ' || c > 127 || c == '"' ||
-			    c == '\\';
+			bool special = c < ' ' || c > 127 || c == '"' || c == '\\';
 			uint64_t x[2];
 
 			text[at] = (char)c;
 			memcpy(x, text, sizeof(x));
-			assert_int_equal(json_has_specials(x[0], x[1]),
-			    special);
-			assert_int_equal(json_has_specials_plain(x[0], x[1]),
-			    special);
-			assert_ptr_equal(json_text_end(text),
-			    text + (special ? at : 16));
+			assert_int_equal(json_has_specials(x[0], x[1]), special);
+			assert_int_equal(json_has_specials_plain(x[0], x[1]), special);
+			assert_ptr_equal(json_text_end(text), text + (special ? at : 16));
 		}
 	}
 }
@@ -95,8 +87,7 @@ TEST(prefix_comparison_ignores_later_bytes)
 
 			b[at] = 1;
 			assert_int_equal(json_same(a, b, bits), at >= len);
-			assert_int_equal(json_same_plain(a, b, bits),
-			    at >= len);
+			assert_int_equal(json_same_plain(a, b, bits), at >= len);
 		}
 	}
 }

@@ -71,8 +71,7 @@ TEST(shape_is_cached_once)
 	read_text(arena, STR("[{\"b\":1,\"a\":2},{\"b\":3,\"c\":4}]"));
 	/* The cache holds three keys and two sort orders. */
 	assert_int_equal(get_shapes(arena)->n, 5);
-	read_text(arena,
-	    STR("[{\"b\":\"x\",\"a\":[]},{\"b\":null,\"c\":0.5}]"));
+	read_text(arena, STR("[{\"b\":\"x\",\"a\":[]},{\"b\":null,\"c\":0.5}]"));
 	assert_int_equal(get_shapes(arena)->n, 5);
 	arena_free(arena);
 }

@@ -23,14 +23,12 @@ TEST_FIXTURE(setup, teardown);
 
 /* Decodes with the default limits. */
 static enum err
-decode(struct arena *arena, struct str bytes, struct value *ret,
-    struct diag *diag)
+decode(struct arena *arena, struct str bytes, struct value *ret, struct diag *diag)
 {
 	return value_from_msgpack(arena, bytes, NULL, ret, diag);
 }
 
-static struct value random_value(struct arena *arena, struct rng *rng,
-    unsigned depth);
+static struct value random_value(struct arena *arena, struct rng *rng, unsigned depth);
 
 static struct value
 random_scalar(struct arena *arena, struct rng *rng)
@@ -50,14 +48,12 @@ random_scalar(struct arena *arena, struct rng *rng)
 	case 2:
 		return value_int((int64_t)(a % 2 == 0 ? u : ~u));
 	case 3:
-		snprintf(text, sizeof(text), "%llu.%llue%d",
-		    (unsigned long long)a, (unsigned long long)u, (int)b - 30);
-		assert_int_equal(value_number_parse(arena, str_from_c(text),
-		    &v, NULL), OK);
+		snprintf(text, sizeof(text), "%llu.%llue%d", (unsigned long long)a,
+		    (unsigned long long)u, (int)b - 30);
+		assert_int_equal(value_number_parse(arena, str_from_c(text), &v, NULL), OK);
 		return v;
 	default:
-		snprintf(text, sizeof(text), "%0*d", 1 + (int)(b % 40),
-		    (int)(a % 9));
+		snprintf(text, sizeof(text), "%0*d", 1 + (int)(b % 40), (int)(a % 9));
 		return value_string_c(arena_strdup(arena, text));
 	}
 }
@@ -152,7 +148,9 @@ make_with_length(struct arena *arena, enum value_tag tag, size_t n)
 
 TEST(lengths_use_shortest_prefix)
 {
+/* clang-format off */
 #define HEAD(text) { text, sizeof(text) - 1 }
+	/* clang-format on */
 	static const struct {
 		enum value_tag tag;
 		size_t n;
@@ -190,8 +188,7 @@ TEST(lengths_use_shortest_prefix)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf out = { 0 };
 
-		value_to_msgpack(make_with_length(*state, cases[i].tag, cases[i].n),
-		    &out);
+		value_to_msgpack(make_with_length(*state, cases[i].tag, cases[i].n), &out);
 		if (!str_starts_with(buf_str(&out), cases[i].head))
 			fail_msg("case %zu has the wrong prefix", i);
 		buf_fini(&out);
@@ -206,12 +203,10 @@ TEST(encoding_ignores_insertion_order)
 
 	rng_seed(&rng, 4);
 	for (int round = 0; round < ROUNDS; round++) {
-		struct value_pair *pairs = arena_array(*state, N,
-		    sizeof(*pairs));
+		struct value_pair *pairs = arena_array(*state, N, sizeof(*pairs));
 
 		for (size_t i = 0; i < N; i++)
-			pairs[i] = (struct value_pair){ value_int((int64_t)i),
-			    VALUE_NIL };
+			pairs[i] = (struct value_pair){ value_int((int64_t)i), VALUE_NIL };
 		for (size_t i = N - 1; i > 0; i--) {
 			size_t j = rng_below(&rng, i + 1);
 			struct value_pair t = pairs[i];
@@ -235,12 +230,16 @@ TEST(integers_take_their_shortest_form)
 		int64_t i;
 		struct str bytes;
 	} cases[] = {
-		{ 0, { "\x00", 1 } }, { 127, { "\x7f", 1 } },
-		{ 128, { "\xcc\x80", 2 } }, { 256, { "\xcd\x01\x00", 3 } },
+		{ 0, { "\x00", 1 } },
+		{ 127, { "\x7f", 1 } },
+		{ 128, { "\xcc\x80", 2 } },
+		{ 256, { "\xcd\x01\x00", 3 } },
 		{ 65536, { "\xce\x00\x01\x00\x00", 5 } },
 		{ INT64_C(1) << 32, { "\xcf\0\0\0\1\0\0\0\0", 9 } },
-		{ -1, { "\xff", 1 } }, { -32, { "\xe0", 1 } },
-		{ -33, { "\xd0\xdf", 2 } }, { -128, { "\xd0\x80", 2 } },
+		{ -1, { "\xff", 1 } },
+		{ -32, { "\xe0", 1 } },
+		{ -33, { "\xd0\xdf", 2 } },
+		{ -128, { "\xd0\x80", 2 } },
 		{ -129, { "\xd1\xff\x7f", 3 } },
 		{ -32769, { "\xd2\xff\xff\x7f\xff", 5 } },
 		{ INT64_MIN, { "\xd3\x80\0\0\0\0\0\0\0", 9 } },
@@ -252,8 +251,7 @@ TEST(integers_take_their_shortest_form)
 
 		value_to_msgpack(value_int(cases[i].i), &out);
 		assert_true(str_eq(buf_str(&out), cases[i].bytes));
-		assert_int_equal(decode(*state, cases[i].bytes, &v, NULL),
-		    OK);
+		assert_int_equal(decode(*state, cases[i].bytes, &v, NULL), OK);
 		assert_true(v.i == cases[i].i);
 		buf_fini(&out);
 	}
@@ -261,13 +259,11 @@ TEST(integers_take_their_shortest_form)
 
 TEST(long_strings_and_arrays_round_trip)
 {
-	static const size_t lengths[] = { 0, 15, 16, 31, 32, 255, 256, 65535,
-	    65536 };
+	static const size_t lengths[] = { 0, 15, 16, 31, 32, 255, 256, 65535, 65536 };
 
 	for (size_t i = 0; i < ARRAY_LEN(lengths); i++) {
 		size_t n = lengths[i];
-		struct value *items = arena_array(*state, n + 1,
-		    sizeof(*items));
+		struct value *items = arena_array(*state, n + 1, sizeof(*items));
 		char *text = arena_alloc(*state, n + 1);
 		struct buf out = { 0 };
 		struct value v;
@@ -277,13 +273,11 @@ TEST(long_strings_and_arrays_round_trip)
 			items[k] = value_int((int64_t)k);
 		items[n] = value_string(str_from(text, n));
 		value_to_msgpack(value_array(items, n + 1), &out);
-		assert_int_equal(decode(*state, buf_str(&out), &v, NULL),
-		    OK);
+		assert_int_equal(decode(*state, buf_str(&out), &v, NULL), OK);
 		assert_true(value_eq(v, value_array(items, n + 1)));
 		buf_clear(&out);
 		value_to_msgpack(value_set_from(items, n), &out);
-		assert_int_equal(decode(*state, buf_str(&out), &v, NULL),
-		    OK);
+		assert_int_equal(decode(*state, buf_str(&out), &v, NULL), OK);
 		assert_true(value_eq(v, value_set_from(items, n)));
 		buf_fini(&out);
 	}
@@ -300,8 +294,8 @@ assert_text(struct value v, const char *expected)
 /* The stored bytes must not depend on a number's internal representation. */
 TEST(a_fraction_is_written_as_its_text)
 {
-	static const char *const texts[] = { "0.410", "-12.5", "1.0", "-0.0",
-		"1e3", "0.33333333333333333334" };
+	static const char *const texts[] = { "0.410", "-12.5", "1.0", "-0.0", "1e3",
+		"0.33333333333333333334" };
 	struct buf out = { 0 }, expected = { 0 };
 	struct value v;
 
@@ -310,9 +304,7 @@ TEST(a_fraction_is_written_as_its_text)
 
 		buf_clear(&out);
 		buf_clear(&expected);
-		assert_int_equal(value_number_parse(*state,
-				     str_from_c(texts[i]), &v, NULL),
-		    OK);
+		assert_int_equal(value_number_parse(*state, str_from_c(texts[i]), &v, NULL), OK);
 		value_to_msgpack(v, &out);
 		if (len == 4) {
 			buf_add(&expected, "\xd6\x02", 2);
@@ -323,8 +315,7 @@ TEST(a_fraction_is_written_as_its_text)
 		}
 		buf_add(&expected, texts[i], len);
 		assert_true(str_eq(buf_str(&out), buf_str(&expected)));
-		assert_int_equal(decode(*state, buf_str(&out), &v, NULL),
-		    OK);
+		assert_int_equal(decode(*state, buf_str(&out), &v, NULL), OK);
 		assert_text(v, texts[i]);
 	}
 	buf_fini(&out);
@@ -335,14 +326,11 @@ TEST(native_floats_and_uint64_are_decoded)
 {
 	struct value v;
 
-	assert_int_equal(decode(*state,
-	    STR("\xcb\x3f\xf8\0\0\0\0\0\0"), &v, NULL), OK);
+	assert_int_equal(decode(*state, STR("\xcb\x3f\xf8\0\0\0\0\0\0"), &v, NULL), OK);
 	assert_text(v, "1.5");
-	assert_int_equal(decode(*state, STR("\xca\x40\0\0\0"), &v, NULL),
-	    OK);
+	assert_int_equal(decode(*state, STR("\xca\x40\0\0\0"), &v, NULL), OK);
 	assert_int_equal(v.i, 2);
-	assert_int_equal(decode(*state,
-	    STR("\xcf\xff\xff\xff\xff\xff\xff\xff\xff"), &v, NULL), OK);
+	assert_int_equal(decode(*state, STR("\xcf\xff\xff\xff\xff\xff\xff\xff\xff"), &v, NULL), OK);
 	assert_text(v, "18446744073709551615");
 	assert_int_equal(decode(*state, STR("\xd1\xff\xfe"), &v, NULL), OK);
 	assert_int_equal(v.i, -2);
@@ -354,10 +342,8 @@ TEST(malformed_input_is_rejected)
 		{ "", 0 }, { "\x92\x01", 2 }, /* truncated */
 		{ "\x01\x01", 2 }, /* trailing value */
 		{ "\xdd\xff\xff\xff\xff", 5 }, /* counts beyond the input */
-		{ "\xdf\x7f\xff\xff\xff\x01\x01", 7 },
-		{ "\xdb\xff\xff\xff\xff", 5 },
-		{ "\xc9\xff\xff\xff\xff\x01", 6 },
-		{ "\xc9\xff\xff\xff\xfe\x01", 6 },
+		{ "\xdf\x7f\xff\xff\xff\x01\x01", 7 }, { "\xdb\xff\xff\xff\xff", 5 },
+		{ "\xc9\xff\xff\xff\xff\x01", 6 }, { "\xc9\xff\xff\xff\xfe\x01", 6 },
 		{ "\xc7\x00\x01", 3 }, { "\xc7\x00\x02", 3 }, /* empty extensions */
 		{ "\xa2\xff\xfe", 3 }, /* not UTF-8 */
 		{ "\xc1", 1 }, { "\xc4\x00", 2 }, /* reserved byte, bin */
@@ -368,8 +354,12 @@ TEST(malformed_input_is_rejected)
 		{ "\xd6\x01\x91\x01\x01\x01", 6 }, /* set length too long */
 		{ "\xd4\x01\x80", 3 }, /* set payload is not an array */
 		{ "\xc7\x03\x01\x92\x01\x01", 6 }, /* duplicate set element */
-		{ "\xd5\x02" "01", 4 }, /* invalid number text */
-		{ "\xd4\x03" "1", 3 }, /* an unknown extension */
+		{ "\xd5\x02"
+		  "01",
+		    4 }, /* invalid number text */
+		{ "\xd4\x03"
+		  "1",
+		    3 }, /* an unknown extension */
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -389,18 +379,17 @@ TEST(limits_are_enforced)
 	struct buf deep = { 0 };
 	struct value v;
 
-	assert_int_equal(value_from_msgpack(*state, STR("\x92\x91\x01\x02"),
-	    &limits, &v, NULL), OK);
-	assert_int_equal(value_from_msgpack(*state, STR("\x91\x91\x91\x01"),
-	    &limits, &v, NULL), ERR_LIMIT);
-	assert_int_equal(value_from_msgpack(*state, STR("\x95\1\1\1\1\1"),
-	    &limits, &v, NULL), ERR_LIMIT);
-	assert_int_equal(value_from_msgpack(*state, STR("\xabxxxxxxxxxxx"),
-	    &limits, &v, NULL), ERR_LIMIT);
+	assert_int_equal(value_from_msgpack(*state, STR("\x92\x91\x01\x02"), &limits, &v, NULL),
+	    OK);
+	assert_int_equal(value_from_msgpack(*state, STR("\x91\x91\x91\x01"), &limits, &v, NULL),
+	    ERR_LIMIT);
+	assert_int_equal(value_from_msgpack(*state, STR("\x95\1\1\1\1\1"), &limits, &v, NULL),
+	    ERR_LIMIT);
+	assert_int_equal(value_from_msgpack(*state, STR("\xabxxxxxxxxxxx"), &limits, &v, NULL),
+	    ERR_LIMIT);
 	for (int i = 0; i < 200000; i++)
 		buf_add_byte(&deep, (char)0x91);
-	assert_int_equal(decode(*state, buf_str(&deep), &v, NULL),
-	    ERR_LIMIT);
+	assert_int_equal(decode(*state, buf_str(&deep), &v, NULL), ERR_LIMIT);
 	buf_fini(&deep);
 }
 
@@ -417,8 +406,7 @@ TEST(directly_nested_set_payloads_are_rejected)
 		buf_add_byte(&deep, 1);
 	}
 	buf_add_byte(&deep, (char)0x90);
-	assert_int_equal(decode(*state, buf_str(&deep), &v, NULL),
-	    ERR_SYNTAX);
+	assert_int_equal(decode(*state, buf_str(&deep), &v, NULL), ERR_SYNTAX);
 	buf_fini(&deep);
 }
 
@@ -434,8 +422,7 @@ TEST(values_nest_as_deep_as_the_limit)
 		for (unsigned depth = 1; depth <= VALUE_DEPTH_MAX + 1; depth++) {
 			struct value *item = arena_memdup(*state, &v, sizeof(v));
 
-			v = tags[i] == VALUE_SET ? value_set_from(item, 1) :
-			    value_array(item, 1);
+			v = tags[i] == VALUE_SET ? value_set_from(item, 1) : value_array(item, 1);
 			if (depth < VALUE_DEPTH_MAX)
 				continue;
 			buf_clear(&out);
@@ -468,7 +455,7 @@ TEST(error_inside_a_set_gives_its_offset)
 	struct diag diag = { 0 };
 	struct value v;
 
-	assert_int_equal(decode(*state, STR("\x91\xd6\x01\x93\x01\xc1\x02"), &v,
-	    &diag), ERR_SYNTAX);
+	assert_int_equal(decode(*state, STR("\x91\xd6\x01\x93\x01\xc1\x02"), &v, &diag),
+	    ERR_SYNTAX);
 	assert_non_null(strstr(diag.text, "byte 5:"));
 }

@@ -38,6 +38,7 @@ number(struct arena *arena, const char *text)
 TEST(numbers_are_ordered_exactly)
 {
 	/* Rows are in ascending order, and the numbers in a row are equal. */
+	/* clang-format off */
 	static const char *const lines[][4] = {
 		{ "-1e30000" }, { "-9223372036854775809" },
 		{ "-9223372036854775808", "-9223372036854775808.0" },
@@ -51,6 +52,7 @@ TEST(numbers_are_ordered_exactly)
 		{ "9223372036854775808", "9223372036854775808.0" },
 		{ "1e30000", "10e29999" }, { "1.1e30000" },
 	};
+	/* clang-format on */
 
 	for (size_t i = 0; i < ARRAY_LEN(lines); i++)
 		for (size_t j = 0; j < ARRAY_LEN(lines); j++)
@@ -108,8 +110,8 @@ TEST(invalid_numbers_are_rejected)
 		struct diag diag = { 0 };
 		struct value v;
 
-		assert_int_equal(value_number_parse(*state,
-		    str_from_c(cases[i].text), &v, &diag), cases[i].e);
+		assert_int_equal(value_number_parse(*state, str_from_c(cases[i].text), &v, &diag),
+		    cases[i].e);
 		assert_string_equal(diag.text, cases[i].message);
 	}
 }
@@ -120,8 +122,7 @@ TEST(integral_numbers_convert_to_int64)
 
 	assert_true(value_to_int64(number(*state, "1e3"), &i));
 	assert_int_equal(i, 1000);
-	assert_true(value_to_int64(number(*state, "-9223372036854775808.0"),
-	    &i));
+	assert_true(value_to_int64(number(*state, "-9223372036854775808.0"), &i));
 	assert_true(i == INT64_MIN);
 	assert_false(value_to_int64(number(*state, "9223372036854775808"), &i));
 	assert_false(value_to_int64(number(*state, "1.5"), &i));
@@ -131,10 +132,12 @@ TEST(integral_numbers_convert_to_int64)
 
 TEST(doubles_round_trip)
 {
+	/* clang-format off */
 	static const double doubles[] = {
 		0, 1, -1.5, 0.1, 1.0 / 3, 1e15, 1e22, 123456789012345680.0,
 		DBL_MAX, DBL_MIN, 5e-324, 1e-7, 0x1p53 + 2,
 	};
+	/* clang-format on */
 
 	for (size_t i = 0; i < ARRAY_LEN(doubles); i++) {
 		struct value v = value_number_from_double(*state, doubles[i]);
@@ -167,8 +170,7 @@ TEST(doubles_have_their_shortest_text)
 	rng_seed(&rng, 3);
 	for (int i = 0; i < 20000; i++) {
 		int places = (int)rng_below(&rng, 20);
-		double d = (rng_double(&rng) - 0.5) *
-		    pow(10, (double)rng_below(&rng, 24) - 6);
+		double d = (rng_double(&rng) - 0.5) * pow(10, (double)rng_below(&rng, 24) - 6);
 
 		if (i % 4 != 0) { /* few decimal places */
 			snprintf(text, sizeof(text), "%.*f", places, d);
@@ -177,9 +179,7 @@ TEST(doubles_have_their_shortest_text)
 		if (d == 0)
 			continue;
 		shortest_text(d, text);
-		if (!str_eq_c(value_number_text(value_number_from_double(*state,
-						    d),
-				  scratch),
+		if (!str_eq_c(value_number_text(value_number_from_double(*state, d), scratch),
 			text))
 			fail_msg("%s", text);
 	}
@@ -190,8 +190,8 @@ TEST(unsigned_numbers_past_int64_are_text)
 	char scratch[VALUE_NUMBER_TEXT];
 
 	assert_int_equal(value_number_from_u64(*state, 7).i, 7);
-	assert_true(str_eq_c(value_number_text(value_number_from_u64(*state,
-	    UINT64_MAX), scratch), "18446744073709551615"));
+	assert_true(str_eq_c(value_number_text(value_number_from_u64(*state, UINT64_MAX), scratch),
+	    "18446744073709551615"));
 	assert_true(str_eq_c(value_number_text(value_int(INT64_MIN), scratch),
 	    "-9223372036854775808"));
 }
@@ -203,21 +203,21 @@ TEST(integers_of_each_length_are_written)
 	for (int64_t unit = 1; unit <= INT64_MAX / 10; unit *= 10)
 		for (int64_t i = unit * 10 - 1; i <= unit * 10; i++) {
 			snprintf(text, sizeof(text), "%lld", (long long)i);
-			assert_true(str_eq_c(value_number_text(value_int(i),
-						 scratch),
-			    text));
+			assert_true(str_eq_c(value_number_text(value_int(i), scratch), text));
 			snprintf(text, sizeof(text), "%lld", (long long)-i);
-			assert_true(str_eq_c(value_number_text(value_int(-i),
-						 scratch),
-			    text));
+			assert_true(str_eq_c(value_number_text(value_int(-i), scratch), text));
 		}
 }
 
 TEST(durations_need_a_unit_and_are_written_exactly)
 {
 	static const char *const cases[][2] = {
-		{ "0", "0s" }, { "\"0\"", "0s" }, { "\"4.1s\"", "4100ms" }, { "\"1m30s\"", "90s" },
-		{ "\"3600s\"", "1h" }, { "2000", "t: 2000 needs a unit, as in 2000ms" },
+		{ "0", "0s" },
+		{ "\"0\"", "0s" },
+		{ "\"4.1s\"", "4100ms" },
+		{ "\"1m30s\"", "90s" },
+		{ "\"3600s\"", "1h" },
+		{ "2000", "t: 2000 needs a unit, as in 2000ms" },
 		{ "\"2\"", "t: expected a duration such as 500ms, 30s or 5m" },
 		{ "true", "t: expected a duration such as 500ms, 30s or 5m, got boolean" },
 		{ "\"1.5ms\"", "t: 1500us is not a multiple of 1ms" },
@@ -229,7 +229,8 @@ TEST(durations_need_a_unit_and_are_written_exactly)
 		struct value v;
 		int64_t ms;
 
-		assert_int_equal(value_from_json(*state, str_from_c(cases[i][0]), NULL, &v, NULL), OK);
+		assert_int_equal(value_from_json(*state, str_from_c(cases[i][0]), NULL, &v, NULL),
+		    OK);
 		if (duration_read(v, "t", NS_PER_MS, 0, 3600000, &ms, &diag) == OK)
 			assert_string_equal(DURATION_TEXT(ms * NS_PER_MS), cases[i][1]);
 		else

@@ -16,8 +16,8 @@ struct fixture {
 static const struct projection *
 random_projection(struct fixture *f, unsigned depth, bool slotted)
 {
-	static const char *const keys[] = { "k3", "k0", "k1", "", "k4",
-		"\xc3\xa4", "a key of twenty-nine bytes ..." };
+	static const char *const keys[] = { "k3", "k0", "k1", "", "k4", "\xc3\xa4",
+		"a key of twenty-nine bytes ..." };
 	struct projection_member members[ARRAY_LEN(keys)], others = { 0 };
 	size_t n = 0;
 
@@ -27,12 +27,8 @@ random_projection(struct fixture *f, unsigned depth, bool slotted)
 		uint8_t slot = slotted && i != 2 ? ++f->last_slot : VALUE_NO_SLOT;
 
 		if (rng_below(&f->d.rng, 3) == 0)
-			members[n++] = (struct projection_member){
-				str_from_c(keys[i]),
-				random_projection(f, depth + 1,
-				    slot != VALUE_NO_SLOT),
-				slot
-			};
+			members[n++] = (struct projection_member){ str_from_c(keys[i]),
+				random_projection(f, depth + 1, slot != VALUE_NO_SLOT), slot };
 	}
 	others.parts = random_projection(f, depth + 1, false);
 	return projection_new(f->tree_arena, members, n,
@@ -97,16 +93,13 @@ TEST(result_contains_exactly_the_projection)
 		struct value whole = random_text(&f->d), v;
 
 		for (int k = 0; k < 4; k++) {
-			const struct projection *parts = k == 3 ?
-			    NULL :
-			    f->trees[(i + k / 2) % TREES];
-			struct value wanted = apply_projection(f->d.arena, whole,
-			    parts);
+			const struct projection *parts = k == 3 ? NULL :
+								  f->trees[(i + k / 2) % TREES];
+			struct value wanted = apply_projection(f->d.arena, whole, parts);
 
 			arena_reset(f->arena);
-			assert_int_equal(projection_from_json(f->arena,
-					     buf_str(&f->d.text), NULL, parts,
-					     &v, f->slots, NULL),
+			assert_int_equal(projection_from_json(f->arena, buf_str(&f->d.text), NULL,
+					     parts, &v, f->slots, NULL),
 			    OK);
 			expect_same(v, wanted);
 			assert_true(slots_match(f->slots, v, parts, true));
@@ -141,10 +134,9 @@ TEST(errors_match_full_decoder)
 		random_text(&f->d);
 		corrupt(&f->d.rng, &f->d.text);
 		arena_reset(f->arena);
-		rejected += value_from_json(f->arena, buf_str(&f->d.text), &json,
-			       &v, &all) != OK;
-		IGNORE_RESULT(projection_from_json(f->arena, buf_str(&f->d.text),
-		    &json, parts, &w, NULL, &some));
+		rejected += value_from_json(f->arena, buf_str(&f->d.text), &json, &v, &all) != OK;
+		IGNORE_RESULT(projection_from_json(f->arena, buf_str(&f->d.text), &json, parts, &w,
+		    NULL, &some));
 		expect_same_diag(&all, &some);
 		assert_true(value_eq(apply_projection(f->arena, v, parts),
 		    apply_projection(f->arena, w, parts)));
@@ -155,21 +147,19 @@ TEST(errors_match_full_decoder)
 TEST(unusual_input_falls_back_to_full_decoder)
 {
 	struct fixture *f = *state;
-	const struct projection *none = projection_new(f->tree_arena, NULL, 0,
-	    NULL);
+	const struct projection *none = projection_new(f->tree_arena, NULL, 0, NULL);
 	struct buf deep = { 0 };
 	struct value v;
 
-	assert_int_equal(projection_from_json(f->arena, STR("[1e00001]"), NULL,
-			     none, &v, NULL, NULL),
+	assert_int_equal(projection_from_json(f->arena, STR("[1e00001]"), NULL, none, &v, NULL,
+			     NULL),
 	    OK);
-	assert_int_equal(projection_from_json(f->arena, STR("[1e99999]"), NULL,
-			     none, &v, NULL, NULL),
+	assert_int_equal(projection_from_json(f->arena, STR("[1e99999]"), NULL, none, &v, NULL,
+			     NULL),
 	    ERR_SYNTAX);
 	for (int i = 0; i < 200; i++)
 		buf_add_byte(&deep, i < 100 ? '[' : ']');
-	assert_int_equal(projection_from_json(f->arena, buf_str(&deep), NULL,
-			     none, &v, NULL, NULL),
+	assert_int_equal(projection_from_json(f->arena, buf_str(&deep), NULL, none, &v, NULL, NULL),
 	    OK);
 	buf_fini(&deep);
 }

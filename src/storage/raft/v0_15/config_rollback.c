@@ -26,15 +26,13 @@ conf_start(const struct conf *conf, struct raft *raft)
 }
 
 raft_index
-conf_truncation_index(const struct raft *raft,
-    const struct raft_append_entries *append)
+conf_truncation_index(const struct raft *raft, const struct raft_append_entries *append)
 {
 	raft_index newest = raft->configuration_uncommitted_index;
 
-	if (newest == 0 || append->term < raft->current_term ||
-	    libraft_is_installing(raft) || (append->prev_log_index != 0 &&
-	    shim_term_at(raft, append->prev_log_index) !=
-	    append->prev_log_term))
+	if (newest == 0 || append->term < raft->current_term || libraft_is_installing(raft) ||
+	    (append->prev_log_index != 0 &&
+		shim_term_at(raft, append->prev_log_index) != append->prev_log_term))
 		return 0;
 	for (unsigned i = 0; i < append->n_entries; i++) {
 		raft_index index = append->prev_log_index + 1 + i;

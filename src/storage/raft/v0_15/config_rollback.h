@@ -15,10 +15,8 @@
 void conf_start(const struct conf *conf, struct raft *raft);
 /* Returns the index at which `append` will truncate the log if that removes an
  * uncommitted configuration, or 0. */
-raft_index conf_truncation_index(const struct raft *raft,
-    const struct raft_append_entries *append);
+raft_index conf_truncation_index(const struct raft *raft, const struct raft_append_entries *append);
 /* Reinstates the latest configuration before `truncate_at`. */
-void conf_rollback(const struct conf *conf, struct raft *raft,
-    raft_index truncate_at);
+void conf_rollback(const struct conf *conf, struct raft *raft, raft_index truncate_at);
 /* Returns true if libraft considers an already applied configuration uncommitted. */
 bool conf_is_stuck(const struct raft *raft);

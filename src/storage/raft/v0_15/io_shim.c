@@ -3,8 +3,7 @@
 #include "storage/raft/v0_15/config_rollback.h"
 
 static bool
-filter_install_snapshot(struct raft_shim *shim,
-    const struct raft_install_snapshot *install)
+filter_install_snapshot(struct raft_shim *shim, const struct raft_install_snapshot *install)
 {
 	const struct raft *raft = shim_core(shim);
 
@@ -12,8 +11,9 @@ filter_install_snapshot(struct raft_shim *shim,
 	    shim_term_at(raft, install->last_index) <= install->last_term ||
 	    !shim_rule_fires(shim, GUARD_SNAPSHOT_TERM))
 		return false;
-	shim_diverged(shim, "the leader's snapshot conflicts with a newer entry "
-	    "of this member's log, which was never committed");
+	shim_diverged(shim,
+	    "the leader's snapshot conflicts with a newer entry of this member's log, which was "
+	    "never committed");
 	return true;
 }
 
@@ -54,8 +54,7 @@ shim_version_event(struct raft_shim *shim, enum shim_event event)
 }
 
 static int
-io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
-    raft_io_recv_cb recv)
+io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
 	struct raft_shim *shim = io->impl;
 
@@ -64,16 +63,15 @@ io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
 }
 
 static int
-io_send(struct raft_io *io, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	struct raft_shim *shim = io->impl;
 	const struct raft *raft = shim_core(shim);
 	struct raft_message copy = *message;
 	struct raft_request_vote *vote = &copy.request_vote;
 
-	if (copy.type == RAFT_REQUEST_VOTE &&
-	    vote->last_log_index != raft->last_stored &&
+	if (copy.type == RAFT_REQUEST_VOTE && vote->last_log_index != raft->last_stored &&
 	    shim_rule_fires(shim, GUARD_STORED_VOTE)) {
 		vote->last_log_index = raft->last_stored;
 		vote->last_log_term = shim_term_at(raft, raft->last_stored);
@@ -82,8 +80,7 @@ io_send(struct raft_io *io, struct raft_io_send *req,
 }
 
 static int
-io_async_work(struct raft_io *io, struct raft_io_async_work *req,
-    raft_io_async_work_cb cb)
+io_async_work(struct raft_io *io, struct raft_io_async_work *req, raft_io_async_work_cb cb)
 {
 	struct raft_shim *shim = io->impl;
 

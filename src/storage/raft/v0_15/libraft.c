@@ -19,15 +19,13 @@ bool
 libraft_is_installing(const struct raft *raft)
 {
 	/* `pending.term` is set only while the member takes its own snapshot. */
-	return raft->snapshot.put.data != NULL &&
-	    raft->snapshot.pending.term == 0;
+	return raft->snapshot.put.data != NULL && raft->snapshot.pending.term == 0;
 }
 
 bool
 libraft_is_writing_snapshot(const struct raft *raft)
 {
-	return raft->snapshot.put.data != NULL ||
-	    raft->snapshot.pending.term != 0;
+	return raft->snapshot.put.data != NULL || raft->snapshot.pending.term != 0;
 }
 
 bool
@@ -48,6 +46,5 @@ disk_version_init(struct disk *disk, uv_loop_t *loop, const char *dir)
 	int status = raft_uv_init(&disk->io, loop, dir, &disk->transport);
 
 	/* The LZ4 frame gives a snapshot its checksum. */
-	return status != 0 ? status :
-	    raft_uv_set_snapshot_compression(&disk->io, true);
+	return status != 0 ? status : raft_uv_set_snapshot_compression(&disk->io, true);
 }

@@ -34,14 +34,15 @@ compress_snapshot(struct raft_io_async_work *work)
 {
 	struct compression *job = CONTAINER_OF(work, struct compression, work);
 	const struct raft_buffer *data = &job->snapshot.bufs[0];
-	const LZ4F_preferences_t preferences = { .frameInfo = {
-		.contentChecksumFlag = LZ4F_contentChecksumEnabled,
-		.contentSize = data->len } };
+	const LZ4F_preferences_t preferences = {
+		.frameInfo = { .contentChecksumFlag = LZ4F_contentChecksumEnabled,
+		    .contentSize = data->len }
+	};
 	size_t max = LZ4F_compressFrameBound(data->len, &preferences);
 
 	job->frame.base = mem_alloc(max);
-	job->frame.len = LZ4F_compressFrame(job->frame.base, max, data->base,
-	    data->len, &preferences);
+	job->frame.len = LZ4F_compressFrame(job->frame.base, max, data->base, data->len,
+	    &preferences);
 	job->snapshot.bufs = &job->frame;
 	return LZ4F_isError(job->frame.len) ? RAFT_IOERR : 0;
 }
@@ -62,24 +63,26 @@ on_compressed(struct raft_io_async_work *work, int status)
 	struct compression *job = CONTAINER_OF(work, struct compression, work);
 
 	if (status == 0)
-		status = job->disk->snapshot_put(&job->disk->io, job->trailing,
-		    &job->put, &job->snapshot, on_put);
+		status = job->disk->snapshot_put(&job->disk->io, job->trailing, &job->put,
+		    &job->snapshot, on_put);
 	if (status != 0)
 		on_put(&job->put, status);
 }
 
 static int
-snapshot_put(struct raft_io *io, unsigned trailing,
-    struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
-    raft_io_snapshot_put_cb cb)
+snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
+    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
 	struct compression *job = mem_alloc(sizeof(*job));
 	int status;
 
 	assert(snapshot->n_bufs == 1);
 	*job = (struct compression){ .work.work = compress_snapshot,
-		.disk = CONTAINER_OF(io, struct disk, io), .trailing = trailing,
-		.snapshot = *snapshot, .core_req = req, .cb = cb };
+		.disk = CONTAINER_OF(io, struct disk, io),
+		.trailing = trailing,
+		.snapshot = *snapshot,
+		.core_req = req,
+		.cb = cb };
 	status = disk_async_work(io, &job->work, on_compressed);
 	if (status != 0)
 		mem_free(job);
@@ -113,8 +116,7 @@ disk_version_init(struct disk *disk, uv_loop_t *loop, const char *dir)
 		return status;
 	disk->snapshot_put = disk->io.snapshot_put;
 	disk->io.snapshot_put = snapshot_put;
-	disk->tracer = (struct raft_tracer){ .impl = disk, .version = 2,
-		.emit = on_trace };
+	disk->tracer = (struct raft_tracer){ .impl = disk, .version = 2, .emit = on_trace };
 	raft_uv_set_tracer(&disk->io, &disk->tracer);
 	raft_uv_set_disk_retry(&disk->io, RETRY_MS);
 	return 0;

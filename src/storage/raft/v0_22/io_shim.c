@@ -72,15 +72,14 @@ filter_append_entries(struct raft_shim *shim, struct raft_append_entries *append
 	struct shim_version *version = shim->version;
 	const struct raft *raft = shim_core(shim);
 	raft_index conflict = first_conflict(raft, append);
-	raft_index stored = MIN(raft->last_stored,
-	    append->prev_log_index + append->n_entries);
+	raft_index stored = MIN(raft->last_stored, append->prev_log_index + append->n_entries);
 
 	if (append->term < raft->current_term)
 		return false;
 	/* The core would free the entries twice and continue. */
 	if (conflict != 0 && conflict <= raft->commit_index) {
-		shim_diverged(shim, "the leader's log differs from this member's "
-		    "committed entries");
+		shim_diverged(shim,
+		    "the leader's log differs from this member's committed entries");
 		return true;
 	}
 	if (conflict > append->prev_log_index) {
@@ -114,11 +113,10 @@ reload_configuration(struct raft_shim *shim)
 	if (raft->state != RAFT_FOLLOWER || libraft_is_installing(raft) ||
 	    !shim_rule_fires(shim, GUARD_LOG_CONF))
 		return;
-	at = conf_load(&shim->conf, raft, raft_last_index(raft) + 1,
-	    &raft->configuration);
+	at = conf_load(&shim->conf, raft, raft_last_index(raft) + 1, &raft->configuration);
 	raft->configuration_uncommitted_index = at > raft->commit_index ? at : 0;
-	raft->configuration_committed_index = conf_load(&shim->conf, raft,
-	    raft->commit_index + 1, &raft->configuration_committed);
+	raft->configuration_committed_index = conf_load(&shim->conf, raft, raft->commit_index + 1,
+	    &raft->configuration_committed);
 }
 
 /* Leaders */
@@ -139,8 +137,7 @@ save_early_ack(struct early_acks *acks, struct early_ack ack)
 }
 
 static void
-correct_result(struct raft_shim *shim, raft_id from,
-    struct raft_append_entries_result *result)
+correct_result(struct raft_shim *shim, raft_id from, struct raft_append_entries_result *result)
 {
 	const struct raft *raft = shim_core(shim);
 
@@ -171,8 +168,7 @@ replay_early_acks(struct raft_shim *shim)
 			.type = RAFT_APPEND_ENTRIES_RESULT,
 			.server_id = ack.from,
 			.server_address = "",
-			.append_entries_result = { .term = ack.term,
-				.last_log_index = ack.index },
+			.append_entries_result = { .term = ack.term, .last_log_index = ack.index },
 		};
 
 		shim_receive(shim, &message);
@@ -210,8 +206,7 @@ shim_version_filter(struct raft_shim *shim, struct raft_message *message)
 	case RAFT_APPEND_ENTRIES:
 		return filter_append_entries(shim, &message->append_entries);
 	case RAFT_APPEND_ENTRIES_RESULT:
-		correct_result(shim, message->server_id,
-		    &message->append_entries_result);
+		correct_result(shim, message->server_id, &message->append_entries_result);
 		return false;
 	case RAFT_REQUEST_VOTE_RESULT:
 		/* The core would read the candidate's member of a union. */
@@ -251,8 +246,7 @@ shim_version_event(struct raft_shim *shim, enum shim_event event)
  * placeholder, and the shim reads the snapshot once it knows the receiver. */
 
 static int
-io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
-    raft_io_snapshot_get_cb cb)
+io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
 {
 	struct raft_snapshot *placeholder = raft_calloc(1, sizeof(*placeholder));
 
@@ -266,8 +260,7 @@ io_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
 static void
 transfer_end(struct raft_io_send *send, int status)
 {
-	struct snapshot_transfer *transfer = CONTAINER_OF(send,
-	    struct snapshot_transfer, send);
+	struct snapshot_transfer *transfer = CONTAINER_OF(send, struct snapshot_transfer, send);
 	struct snapshot_transfer **at = &transfer->shim->version->transfers;
 
 	UNUSED(status);
@@ -280,11 +273,9 @@ transfer_end(struct raft_io_send *send, int status)
 }
 
 static void
-on_snapshot_read(struct raft_io_snapshot_get *get, struct raft_snapshot *snapshot,
-    int status)
+on_snapshot_read(struct raft_io_snapshot_get *get, struct raft_snapshot *snapshot, int status)
 {
-	struct snapshot_transfer *transfer = CONTAINER_OF(get,
-	    struct snapshot_transfer, get);
+	struct snapshot_transfer *transfer = CONTAINER_OF(get, struct snapshot_transfer, get);
 	struct raft_install_snapshot *install = &transfer->message.install_snapshot;
 	struct raft_shim *shim = transfer->shim;
 
@@ -298,8 +289,7 @@ on_snapshot_read(struct raft_io_snapshot_get *get, struct raft_snapshot *snapsho
 		raft_free(snapshot);
 	}
 	if (status != 0 || install->term != shim_core(shim)->current_term ||
-	    shim->common.send(&shim->io, &transfer->send, &transfer->message,
-		transfer_end) != 0)
+	    shim->common.send(&shim->io, &transfer->send, &transfer->message, transfer_end) != 0)
 		transfer_end(&transfer->send, status);
 }
 
@@ -316,18 +306,19 @@ transfer_start(struct raft_shim *shim, raft_id to, raft_term term)
 	*transfer = (struct snapshot_transfer){
 		.next = shim->version->transfers,
 		.shim = shim,
-		.message = { .type = RAFT_INSTALL_SNAPSHOT, .server_id = to,
-			.server_address = "", .install_snapshot.term = term },
+		.message = { .type = RAFT_INSTALL_SNAPSHOT,
+		    .server_id = to,
+		    .server_address = "",
+		    .install_snapshot.term = term },
 	};
 	shim->version->transfers = transfer;
-	if (shim->common.snapshot_get(&shim->io, &transfer->get,
-		on_snapshot_read) != 0)
+	if (shim->common.snapshot_get(&shim->io, &transfer->get, on_snapshot_read) != 0)
 		transfer_end(&transfer->send, RAFT_IOERR);
 }
 
 static int
-io_send(struct raft_io *io, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	struct raft_shim *shim = io->impl;
 	struct raft_message copy = *message;
@@ -378,9 +369,8 @@ on_serialized(struct raft_io_async_work *work, int status)
 }
 
 static int
-io_snapshot_put(struct raft_io *io, unsigned trailing,
-    struct raft_io_snapshot_put *req, const struct raft_snapshot *snapshot,
-    raft_io_snapshot_put_cb cb)
+io_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
+    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
 	struct raft_shim *shim = io->impl;
 	struct shim_version *version = shim->version;
@@ -392,21 +382,19 @@ io_snapshot_put(struct raft_io *io, unsigned trailing,
 	version->local.req = req;
 	version->local.snapshot = *snapshot;
 	version->local.cb = cb;
-	return shim->options.async_work(shim->backend, &version->local.work,
-	    on_serialized);
+	return shim->options.async_work(shim->backend, &version->local.work, on_serialized);
 }
 
 /* Storage */
 
 static int
-io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
-    struct raft_snapshot **snapshot, raft_index *start_index,
-    struct raft_entry *entries[], size_t *n_entries)
+io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
+    raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
 {
 	struct raft_shim *shim = io->impl;
 	struct raft *raft = shim_core(shim);
-	int status = shim->common.load(io, term, voted_for, snapshot, start_index,
-	    entries, n_entries);
+	int status = shim->common.load(io, term, voted_for, snapshot, start_index, entries,
+	    n_entries);
 
 	if (status != 0)
 		return status;
@@ -421,8 +409,7 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 }
 
 static int
-io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
-    raft_io_recv_cb recv)
+io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
 	struct raft_shim *shim = io->impl;
 
@@ -463,8 +450,7 @@ io_truncate(struct raft_io *io, raft_index index)
 {
 	struct raft_shim *shim = io->impl;
 
-	return index != shim->version->truncate_at ? 0 :
-	    shim->common.truncate(io, index);
+	return index != shim->version->truncate_at ? 0 : shim->common.truncate(io, index);
 }
 
 void

@@ -42,8 +42,7 @@ audit_sum_add(unsigned char sum[SHA256_SIZE], struct str hash, int sign)
 }
 
 enum err
-state_audit_chain_add(struct state_audit_chain *chain, struct value record,
-    struct diag *diag)
+state_audit_chain_add(struct state_audit_chain *chain, struct value record, struct diag *diag)
 {
 	char hash[SHA256_HEX_SIZE], sum[SHA256_HEX_SIZE];
 	unsigned char digest[SHA256_SIZE];
@@ -55,16 +54,17 @@ state_audit_chain_add(struct state_audit_chain *chain, struct value record,
 	audit_hash(record, digest);
 	hex_encode(digest, SHA256_SIZE, hash);
 	if (!str_eq_c(row.hash, hash))
-		return err_set(diag, ERR_CORRUPT, "audit record %llu was altered: "
-		    "it does not match its hash", (unsigned long long)row.number);
+		return err_set(diag, ERR_CORRUPT,
+		    "audit record %llu was altered: it does not match its hash",
+		    (unsigned long long)row.number);
 	if (strcmp(hash, chain->hash) == 0)
 		return OK;
 	if (chain->n == 0)
 		chain->first = row.number;
-	else if (row.number <= chain->last || (row.number == chain->last + 1 &&
-	    !str_eq_c(row.previous, chain->hash)))
-		return err_set(diag, ERR_CORRUPT, "audit record %llu does not "
-		    "follow record %llu: one of them was replaced",
+	else if (row.number <= chain->last ||
+	    (row.number == chain->last + 1 && !str_eq_c(row.previous, chain->hash)))
+		return err_set(diag, ERR_CORRUPT,
+		    "audit record %llu does not follow record %llu: one of them was replaced",
 		    (unsigned long long)row.number, (unsigned long long)chain->last);
 	else if (row.number != chain->last + 1 && chain->missing == 0)
 		chain->missing = chain->last + 1;

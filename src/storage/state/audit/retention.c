@@ -191,7 +191,8 @@ audit_flush(struct apply *a)
 		struct store_key value = record_key(usage->used);
 
 		if (usage->used != usage->stored)
-			e = usage->used != 0 ? index_put(a, key, &value) :
+			e = usage->used != 0 ?
+			    index_put(a, key, &value) :
 			    store_delete(a->txn, STORE_AUDIT_INDEX, &key, a->diag);
 	}
 	return e;
@@ -210,8 +211,8 @@ oldest_get(struct apply *a, const struct account *account, struct record *ret)
 
 	if (account != NULL)
 		prefix = key_from_pair(STR("queue"), account->name);
-	e = store_cursor_open(a->txn, account == NULL ? STORE_AUDIT :
-	    STORE_AUDIT_INDEX, &prefix, NULL, false, &cursor, a->diag);
+	e = store_cursor_open(a->txn, account == NULL ? STORE_AUDIT : STORE_AUDIT_INDEX, &prefix,
+	    NULL, false, &cursor, a->diag);
 	if (e == OK)
 		e = store_cursor_next(cursor, &key, &bytes, a->diag);
 	if (e == OK && account != NULL) {
@@ -274,11 +275,13 @@ account_of(struct apply *a, const struct state_command *c)
 		account.name = account_name(a, account.region, "/:resources/", space);
 	} else if (!c->rbac_enforced && is_automatic(c)) {
 		account.kind = ACCOUNT_AUTOMATIC;
-		account.name = account_name(a, account.region, "/:", common.event.len != 0 ?
-		    common.event : str_from_c(state_command_name(c->kind)));
+		account.name = account_name(a, account.region, "/:",
+		    common.event.len != 0 ? common.event : str_from_c(state_command_name(c->kind)));
 	} else {
-		account.name = account_name(a, !c->namespaced ? account.region :
-		    account_name(a, account.region, NAMESPACE_MARK, space), "/", c->principal);
+		account.name = account_name(a,
+		    !c->namespaced ? account.region :
+				     account_name(a, account.region, NAMESPACE_MARK, space),
+		    "/", c->principal);
 	}
 	return account;
 }
@@ -307,11 +310,12 @@ charge(struct apply *a, const struct record *record, int sign)
 
 	audit_sum_add(a->audit.sum, record->row.hash, sign);
 	queue = queue_key(&record->row);
-	bytes = sign * (int64_t)(store_row_size(sizeof(uint64_t), record->size) +
-	    store_row_size(queue.len, 0));
+	bytes = sign *
+	    (int64_t)(store_row_size(sizeof(uint64_t), record->size) +
+		store_row_size(queue.len, 0));
 	a->audit.bytes += (uint64_t)bytes;
 	e = sign > 0 ? store_put(a->txn, STORE_AUDIT_INDEX, &queue, STR(""), a->diag) :
-	    store_delete(a->txn, STORE_AUDIT_INDEX, &queue, a->diag);
+		       store_delete(a->txn, STORE_AUDIT_INDEX, &queue, a->diag);
 	if (e == OK)
 		e = usage_add(a, account, bytes);
 	if (e == OK)
@@ -351,8 +355,7 @@ verify_records(struct store_txn *txn, struct state_audit_chain *chain, struct st
 	struct arena *arena;
 	struct str key, bytes;
 	struct value record;
-	enum err e = store_cursor_open(txn, STORE_AUDIT, NULL, NULL, false,
-	    &cursor, diag);
+	enum err e = store_cursor_open(txn, STORE_AUDIT, NULL, NULL, false, &cursor, diag);
 
 	if (e != OK)
 		return e;
@@ -377,8 +380,8 @@ state_audit_next(const struct state_view *view)
 }
 
 enum err
-state_audit_verify(struct state_view *view, struct str anchor,
-    struct state_audit_chain *ret, struct diag *diag)
+state_audit_verify(struct state_view *view, struct str anchor, struct state_audit_chain *ret,
+    struct diag *diag)
 {
 	struct state_audit_chain chain = { 0 };
 	uint64_t next = state_audit_next(view);
@@ -389,15 +392,17 @@ state_audit_verify(struct state_view *view, struct str anchor,
 		return e;
 	hex_encode(view->counters.audit_hash, SHA256_SIZE, newest);
 	if (next != 0 && strcmp(chain.hash, newest) != 0)
-		return err_set(diag, ERR_CORRUPT, "the audit log was truncated: "
-		    "record %llu is missing or was replaced",
+		return err_set(diag, ERR_CORRUPT,
+		    "the audit log was truncated: record %llu is missing or was replaced",
 		    (unsigned long long)next - 1);
 	if (chain.n != 0 && !chain.complete)
-		return err_set(diag, ERR_CORRUPT, "audit records were removed "
-		    "before they expired: compare the log with another member's");
+		return err_set(diag, ERR_CORRUPT,
+		    "audit records were removed before they expired: compare the log with another "
+		    "member's");
 	if (anchor.len != 0)
-		return err_set(diag, ERR_CORRUPT, "no audit record has the hash of "
-		    "the anchor: the log was rewritten, or that record has expired");
+		return err_set(diag, ERR_CORRUPT,
+		    "no audit record has the hash of the anchor: the log was rewritten, or that "
+		    "record has expired");
 	*ret = chain;
 	return OK;
 }
@@ -418,7 +423,7 @@ has_space(const struct apply *a, enum state_command_kind kind, const struct acco
 	/* An agent can invent namespaces, so they have no guaranteed minimum. */
 	bool reserve = (used.own < ACCOUNT_MIN_BYTES && account->kind != ACCOUNT_RESOURCES) ||
 	    (command_frees_space(kind) && !is_override[kind] &&
-	    used.region * 100 < pool * RESERVE_PERCENT);
+		used.region * 100 < pool * RESERVE_PERCENT);
 
 	if (reserve && (revokes || used.space * 100 < pool * NAMESPACE_RESERVE_PERCENT))
 		return available > 0;
@@ -450,12 +455,15 @@ check_space(struct apply *a, const struct state_command *c, struct diag *diag)
 	e = oldest_get(a, &account, &oldest);
 	if (e != OK || (oldest.row.known && is_expired(a, oldest.row.uptime_ms)))
 		return e;
-	return err_set(diag, ERR_LIMIT, "the audit log has no space for "
-	    STR_FMT " in region " STR_FMT " (the user has %llu KiB, %sthe region "
-	    "%llu KiB): wait until records expire, or lower --audit-retention",
+	return err_set(diag, ERR_LIMIT,
+	    "the audit log has no space for " STR_FMT " in region " STR_FMT
+	    " (the user has %llu KiB, %sthe region %llu KiB): wait until records expire, or lower "
+	    "--audit-retention",
 	    STR_ARG(c->principal), STR_ARG(account.region), (unsigned long long)used.own >> 10,
-	    used.space == 0 ? "" : arena_printf(a->arena, "the namespace %llu KiB, ",
-	    (unsigned long long)used.space >> 10), (unsigned long long)used.region >> 10);
+	    used.space == 0 ? "" :
+			      arena_printf(a->arena, "the namespace %llu KiB, ",
+				  (unsigned long long)used.space >> 10),
+	    (unsigned long long)used.region >> 10);
 }
 
 enum err
@@ -466,8 +474,8 @@ audit_admit(struct apply *a, const struct state_command *c)
 
 	ledger->retention_s = c->audit_retention_s;
 	ledger->uptime_ms += c->audit_elapsed_ms;
-	return e == OK && c->rbac_enforced && !is_override[c->kind] ?
-	    check_space(a, c, a->diag) : e;
+	return e == OK && c->rbac_enforced && !is_override[c->kind] ? check_space(a, c, a->diag) :
+								      e;
 }
 
 /* Appending */
@@ -478,8 +486,10 @@ must_replace(const struct apply *a, const struct account *account, uint64_t own)
 {
 	if (account->kind == ACCOUNT_OVERRIDES)
 		return own > ACCOUNT_MIN_BYTES || unreserved_bytes(a) == 0;
-	return own > ACCOUNT_MIN_BYTES && (quota_is_critical(a) || free_bytes(a) <=
-	    own * (account->kind == ACCOUNT_USER ? WEIGHT_USER : WEIGHT_AUTOMATIC));
+	return own > ACCOUNT_MIN_BYTES &&
+	    (quota_is_critical(a) ||
+		free_bytes(a) <=
+		    own * (account->kind == ACCOUNT_USER ? WEIGHT_USER : WEIGHT_AUTOMATIC));
 }
 
 /* Deletes the oldest records of an account, or of the log if `account` is NULL,
@@ -564,14 +574,16 @@ audit_append(struct apply *a, const struct state_command *c, struct value record
 	}
 	e = delete_oldest(a, NULL, false);
 	if (e == OK)
-		e = delete_oldest(a, &account, !c->rbac_enforced ||
-		    account.kind == ACCOUNT_RESOURCES || account.kind == ACCOUNT_OVERRIDES);
+		e = delete_oldest(a, &account,
+		    !c->rbac_enforced || account.kind == ACCOUNT_RESOURCES ||
+			account.kind == ACCOUNT_OVERRIDES);
 	if (e == OK)
-		e = link_record(a, record, (struct row_audit_values){
-		    .region = value_string(account.region),
-		    .account = value_string(account.name),
-		    .uptime_ms = wire_u64(a->arena, a->audit.uptime_ms),
-		    .retained = hex_value(a, a->audit.sum) }, &stored);
+		e = link_record(a, record,
+		    (struct row_audit_values){ .region = value_string(account.region),
+			.account = value_string(account.name),
+			.uptime_ms = wire_u64(a->arena, a->audit.uptime_ms),
+			.retained = hex_value(a, a->audit.sum) },
+		    &stored);
 	if (e == OK)
 		e = charge(a, &stored, 1);
 	return e == ERR_NOTFOUND ? ERR_CORRUPT : e;

@@ -15,8 +15,11 @@ receiver_get(struct apply *a, struct str region, struct str name, struct value *
 	const struct store_key key = key_from_pair(region, name);
 	enum err e = row_get(a->txn, STORE_RECEIVER, &key, a->arena, ret, a->diag);
 
-	return e != ERR_NOTFOUND ? e : err_set(a->diag, e, "there is no receiver " STR_FMT
-	    " in region " STR_FMT ": see `regent notify list`", STR_ARG(name), STR_ARG(region));
+	return e != ERR_NOTFOUND ?
+	    e :
+	    err_set(a->diag, e,
+		"there is no receiver " STR_FMT " in region " STR_FMT ": see `regent notify list`",
+		STR_ARG(name), STR_ARG(region));
 }
 
 static struct value
@@ -45,11 +48,11 @@ apply_add_receiver(struct apply *a, const struct state_command *c, struct value 
 	if (e != OK)
 		return e;
 	receiver_row_read(row, &old);
-	row = value_merge(a->arena, c->args, OBJECT(a->arena,
-	    { "created", wire_u64(a->arena, old.created != 0 ? old.created : a->revision) },
-	    { "revision", wire_u64(a->arena, a->revision) },
-	    { "user", value_string(a->principal) },
-	    { "time", value_int(a->time) }));
+	row = value_merge(a->arena, c->args,
+	    OBJECT(a->arena,
+		{ "created", wire_u64(a->arena, old.created != 0 ? old.created : a->revision) },
+		{ "revision", wire_u64(a->arena, a->revision) },
+		{ "user", value_string(a->principal) }, { "time", value_int(a->time) }));
 	e = row_put(a->txn, STORE_RECEIVER, &key, row, a->diag);
 	a->changed = e == OK;
 	*ret = receiver_result(a, row);
@@ -159,17 +162,17 @@ incidents_delete_orphans(struct apply *a)
 enum err
 incidents_end_lost(struct apply *a, const struct store_key *receiver)
 {
-	struct value problem = OBJECT(a->arena,
-	    { "id", value_string_c(INCIDENTS_LOST_TYPE) },
-	    { "type", value_string_c(INCIDENTS_LOST_TYPE) },
-	    { "severity", value_string_c("info") },
-	    { "summary", value_string_c("The cluster was restored or recovered. Earlier incidents "
-		"that regent status does not list are over") },
+	struct value problem = OBJECT(a->arena, { "id", value_string_c(INCIDENTS_LOST_TYPE) },
+	    { "type", value_string_c(INCIDENTS_LOST_TYPE) }, { "severity", value_string_c("info") },
+	    { "summary",
+		value_string_c(
+		    "The cluster was restored or recovered. Earlier incidents that regent status "
+		    "does not list are over") },
 	    { "command", value_string_c("regent status") });
-	enum err e = incident_write(a, *receiver, OBJECT(a->arena,
-	    { "number", value_int(0) }, { "problem", problem },
-	    { "started", value_int(a->time) }, { "ended", value_int(a->time) },
-	    { "announced", value_bool(true) }));
+	enum err e = incident_write(a, *receiver,
+	    OBJECT(a->arena, { "number", value_int(0) }, { "problem", problem },
+		{ "started", value_int(a->time) }, { "ended", value_int(a->time) },
+		{ "announced", value_bool(true) }));
 
 	return e == ERR_LIMIT ? OK : e;
 }
@@ -189,8 +192,8 @@ receiver_check(struct value row, struct diag *diag)
 }
 
 enum err
-state_incidents(struct state_view *view, const struct receiver_row *receiver,
-    struct arena *arena, struct value *ret, struct diag *diag)
+state_incidents(struct state_view *view, const struct receiver_row *receiver, struct arena *arena,
+    struct value *ret, struct diag *diag)
 {
 	const struct store_key prefix = key_from_pair(receiver->region, receiver->name);
 	struct store_cursor *cursor = NULL;

@@ -50,8 +50,9 @@ command_key_check(const struct state_command *c, enum row_object kind, struct di
 		return state_object_key(pin.key, kind, &parts, diag);
 	args_override_circuit_read(c->args, &force);
 	if (pin.replicas != UINT64_MAX || str_eq_c(force.state, "open"))
-		return err_set(diag, ERR_INVAL, "an emergency stop can only pause targets or "
-		    "force circuits closed: name one object");
+		return err_set(diag, ERR_INVAL,
+		    "an emergency stop can only pause targets or force circuits closed: name one "
+		    "object");
 	if (pin.if_revision != UINT64_MAX)
 		return err_set(diag, ERR_INVAL, "if_revision applies only to one object");
 	return stop_key_check(pin.key, diag);
@@ -89,8 +90,7 @@ find_covering(struct store_txn *txn, struct str key, struct arena *arena, struct
 }
 
 enum err
-stop_add_to_object(struct store_txn *txn, struct arena *arena, struct value *row,
-    struct diag *diag)
+stop_add_to_object(struct store_txn *txn, struct arena *arena, struct value *row, struct diag *diag)
 {
 	struct value stop;
 	enum err e = find_covering(txn, wire_str_or(*row, "key", STR("")), arena, &stop, diag);
@@ -121,9 +121,12 @@ describe_covering(struct apply *a, struct str key, const char **ret)
 	enum err e = find_covering(a->txn, key, a->arena, &row, a->diag);
 
 	row_override_read(row, &stop);
-	*ret = !stop.known ? "" : arena_printf(a->arena, "the emergency stop of %s by " STR_FMT
-	    " takes precedence until it ends (`%s`)", stop_scope_text(a->arena, stop.key),
-	    STR_ARG(stop.user), stop_end_command(a->arena, stop.key));
+	*ret = !stop.known ?
+	    "" :
+	    arena_printf(a->arena,
+		"the emergency stop of %s by " STR_FMT " takes precedence until it ends (`%s`)",
+		stop_scope_text(a->arena, stop.key), STR_ARG(stop.user),
+		stop_end_command(a->arena, stop.key));
 	return e;
 }
 
@@ -134,7 +137,8 @@ result_with_warning(struct apply *a, struct str key, const char *warning)
 
 	return ROW_WRITE(a->arena, result, .key = value_string(key),
 	    .revision = wire_u64(a->arena, a->revision),
-	    .warnings = warning[0] == '\0' ? VALUE_UNDEF :
+	    .warnings = warning[0] == '\0' ?
+		VALUE_UNDEF :
 		value_array(arena_memdup(a->arena, &text, sizeof(text)), 1));
 }
 
@@ -155,8 +159,9 @@ refuse_as(struct apply *a, enum err code, struct str key, const char *reason)
 	const char *covering;
 	enum err e = describe_covering(a, key, &covering);
 
-	return e != OK ? e : err_set(a->diag, covering[0] == '\0' ? code : ERR_REFUSED, "%s%s%s",
-	    reason, covering[0] == '\0' ? "" : "; ", covering);
+	return e != OK ? e :
+			 err_set(a->diag, covering[0] == '\0' ? code : ERR_REFUSED, "%s%s%s",
+			     reason, covering[0] == '\0' ? "" : "; ", covering);
 }
 
 enum err
@@ -181,11 +186,13 @@ check_share(struct apply *a, struct str region)
 
 	if (e == OK)
 		e = stop_list(a->txn, region, a->arena, &own, a->diag);
-	if (e == OK && own.len >= fair_share(STATE_NAMESPACE_STOPS_MAX, n - own.len,
-	    FAIR_ANY_NUMBER))
-		return err_set(a->diag, ERR_LIMIT, "region " STR_FMT " has used its share of the "
-		    "%d emergency stops: end one, or stop the whole region", STR_ARG(region),
-		    STATE_NAMESPACE_STOPS_MAX);
+	if (e == OK &&
+	    own.len >= fair_share(STATE_NAMESPACE_STOPS_MAX, n - own.len, FAIR_ANY_NUMBER))
+		return err_set(a->diag, ERR_LIMIT,
+		    "region " STR_FMT
+		    " has used its share of the %d emergency stops: end one, or stop the whole "
+		    "region",
+		    STR_ARG(region), STATE_NAMESPACE_STOPS_MAX);
 	return e;
 }
 
@@ -227,8 +234,10 @@ admit(struct apply *a, const struct state_key *scope)
 	if (str_eq_c(scope->region, "*")) /* That stream serves regions that have none yet. */
 		return ensure_stream(a, scope->region);
 	e = store_get(a->txn, STORE_STREAM, &stream, &bytes, a->diag);
-	return e != ERR_NOTFOUND ? e : err_set(a->diag, e, "there is no region " STR_FMT
-	    ": see `regent cluster region list`", STR_ARG(scope->region));
+	return e != ERR_NOTFOUND ?
+	    e :
+	    err_set(a->diag, e, "there is no region " STR_FMT ": see `regent cluster region list`",
+		STR_ARG(scope->region));
 }
 
 enum err
@@ -245,13 +254,13 @@ stop_put(struct apply *a, struct str key, struct value override, struct value *r
 	if (e == OK)
 		e = scope_has_object(a, stop_kind(key), &scope, &covers);
 	if (e == OK)
-		e = row_put(a->txn, STORE_STOP, &stored, ROW_REWRITE(a->arena, override, override,
-		    .key = value_string(key)), a->diag);
+		e = row_put(a->txn, STORE_STOP, &stored,
+		    ROW_REWRITE(a->arena, override, override, .key = value_string(key)), a->diag);
 	if (e != OK)
 		return e;
 	publish(a, key);
-	*ret = result_with_warning(a, key, covers ? "" :
-	    "no object is in this scope yet: check the names");
+	*ret = result_with_warning(a, key,
+	    covers ? "" : "no object is in this scope yet: check the names");
 	return OK;
 }
 
@@ -272,8 +281,9 @@ stop_end(struct apply *a, struct str key, struct value *ret)
 	enum err e = stop_remove(a, key);
 
 	if (e == ERR_NOTFOUND)
-		return refuse_as(a, e, key, arena_printf(a->arena, "there is no emergency "
-		    "stop of %s (see `regent status`)", stop_scope_text(a->arena, key)));
+		return refuse_as(a, e, key,
+		    arena_printf(a->arena, "there is no emergency stop of %s (see `regent status`)",
+			stop_scope_text(a->arena, key)));
 	return e == OK ? override_result(a, key, ret) : e;
 }
 

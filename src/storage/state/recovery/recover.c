@@ -24,11 +24,13 @@ fence_target(struct apply *a, const struct store_key *key, struct str bytes, str
 	if (e != OK)
 		return e;
 	row_target_read(row, &target);
-	return row_put(a->txn, STORE_TARGET, key, ROW_REWRITE(arena, row, target,
-	    .revision = revision, .fence = revision, .last_actuation = VALUE_NIL,
-	    .restore = VALUE_NIL,
-	    .lease = !target.lease.known ? VALUE_UNDEF : ROW_REWRITE(arena, target.lease.raw,
-		lease, .token = revision, .since = value_int(a->time))), a->diag);
+	return row_put(a->txn, STORE_TARGET, key,
+	    ROW_REWRITE(arena, row, target, .revision = revision, .fence = revision,
+		.last_actuation = VALUE_NIL, .restore = VALUE_NIL,
+		.lease = !target.lease.known ? VALUE_UNDEF :
+					       ROW_REWRITE(arena, target.lease.raw, lease,
+						   .token = revision, .since = value_int(a->time))),
+	    a->diag);
 }
 
 static enum err

@@ -28,8 +28,7 @@ begin(struct fixture *fixture, const char *then)
 	fixture_start(fixture, 0);
 	fixture_directory(fixture);
 	fixture->config.scale_command = shell(fixture, scale_argv,
-	    arena_printf(fixture->arena, "cat >>%s/runs; %s",
-	    fixture->config.data_dir, then));
+	    arena_printf(fixture->arena, "cat >>%s/runs; %s", fixture->config.data_dir, then));
 	fixture_open(fixture);
 }
 
@@ -39,9 +38,8 @@ confirm(struct fixture *fixture, uint64_t token, int64_t ago_ms)
 {
 	actuator_confirm_leases(fixture->actuator,
 	    fixture_json(fixture,
-		arena_printf(fixture->arena,
-		    "[{\"key\":\"" KEY "\",\"token\":%d,\"fence\":%d}]", (int)token,
-		    (int)token + FENCE)),
+		arena_printf(fixture->arena, "[{\"key\":\"" KEY "\",\"token\":%d,\"fence\":%d}]",
+		    (int)token, (int)token + FENCE)),
 	    clock_boot_ns() - ago_ms * NS_PER_MS);
 }
 
@@ -54,20 +52,19 @@ refresh_with_lease(struct fixture *fixture)
 }
 
 static inline void
-publish(struct fixture *fixture, uint64_t revision, uint64_t desired,
-    const char *spec)
+publish(struct fixture *fixture, uint64_t revision, uint64_t desired, const char *spec)
 {
-	fixture_set_state(fixture, revision, arena_printf(fixture->arena,
-	    "[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
-	    "\"desired\":%d,\"revision\":%d,\"reason\":\"busy\","
-	    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}%s}}}]", (int)desired,
-	    (int)revision, spec));
+	fixture_set_state(fixture, revision,
+	    arena_printf(fixture->arena,
+		"[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
+		"\"desired\":%d,\"revision\":%d,\"reason\":\"busy\","
+		"\"spec\":{\"actuator\":{\"agent\":\"a1\"}%s}}}]",
+		(int)desired, (int)revision, spec));
 	actuator_refresh(fixture->actuator);
 }
 
 static inline void
-decide(struct fixture *fixture, uint64_t revision, uint64_t desired,
-    const char *spec)
+decide(struct fixture *fixture, uint64_t revision, uint64_t desired, const char *spec)
 {
 	publish(fixture, revision, desired, spec);
 	refresh_with_lease(fixture);
@@ -78,8 +75,7 @@ static inline size_t
 runs(struct fixture *fixture, struct value items[16])
 {
 	struct buf text = { 0 };
-	const char *path = arena_printf(fixture->arena, "%s/runs",
-	    fixture->config.data_dir);
+	const char *path = arena_printf(fixture->arena, "%s/runs", fixture->config.data_dir);
 	size_t n = 0, from = 0;
 	ptrdiff_t end;
 
@@ -117,8 +113,7 @@ wait_runs(struct fixture *fixture, size_t n, struct value items[16])
 static inline uint64_t
 claimed_revision(struct fixture *fixture)
 {
-	struct value list = actuator_lease_claims(fixture->actuator, false,
-	    fixture->arena);
+	struct value list = actuator_lease_claims(fixture->actuator, false, fixture->arena);
 
 	assert_int_equal(list.len, 1);
 	return wire_u64_or(list.items[0], "revision", 99);

@@ -28,15 +28,17 @@ capture(void *owner, const struct hook_result *run_result)
 
 /* Runs a shell script until it ends. */
 static struct captured
-run_until(const char *script, struct str input, unsigned timeout_ms,
-    int64_t until_ns)
+run_until(const char *script, struct str input, unsigned timeout_ms, int64_t until_ns)
 {
 	char sh[] = "/bin/sh", c[] = "-c", *text = mem_strdup(script);
 	char *argv[] = { sh, c, text, NULL };
 	struct captured captured = { 0 };
-	struct hook_config config = { .argv = argv, .input = input,
-		.timeout_ms = timeout_ms, .until_ns = until_ns,
-		.fn = capture, .owner = &captured };
+	struct hook_config config = { .argv = argv,
+		.input = input,
+		.timeout_ms = timeout_ms,
+		.until_ns = until_ns,
+		.fn = capture,
+		.owner = &captured };
 	struct hook *hook;
 	struct diag diag;
 	uv_loop_t loop;
@@ -65,8 +67,7 @@ captured_fini(struct captured *captured)
 
 TEST(input_goes_in_and_output_comes_out)
 {
-	struct captured captured = run("cat; echo bad >&2",
-	    STR("{\"replicas\":3}"), 0);
+	struct captured captured = run("cat; echo bad >&2", STR("{\"replicas\":3}"), 0);
 
 	assert_int_equal(captured.e, OK);
 	assert_string_equal(buf_cstr(&captured.output), "{\"replicas\":3}");
@@ -108,8 +109,8 @@ TEST(a_grandchild_does_not_hold_the_run_open)
 
 TEST(only_the_end_of_the_errors_is_kept)
 {
-	struct captured captured = run("i=0; while [ $i -lt 2000 ]; do "
-	    "echo line $i >&2; i=$((i + 1)); done", STR(""), 0);
+	struct captured captured =
+	    run("i=0; while [ $i -lt 2000 ]; do echo line $i >&2; i=$((i + 1)); done", STR(""), 0);
 
 	assert_int_equal(captured.errors.len, HOOK_ERRORS_MAX);
 	assert_non_null(strstr(buf_cstr(&captured.errors), "line 1999\n"));
@@ -118,10 +119,8 @@ TEST(only_the_end_of_the_errors_is_kept)
 
 TEST(endless_output_ends_the_run)
 {
-	struct captured captured =
-	    run("while :; do echo aaaaaaaaaaaaaaaaaaaaaaaaaaaa; "
-		"done",
-		STR(""), 0);
+	struct captured captured = run("while :; do echo aaaaaaaaaaaaaaaaaaaaaaaaaaaa; done",
+	    STR(""), 0);
 
 	assert_int_equal(captured.e, ERR_LIMIT);
 	assert_true(captured.output.len <= HOOK_OUTPUT_MAX);
@@ -150,8 +149,7 @@ TEST(input_is_complete_before_start)
 	char sh[] = "/bin/sh", c[] = "-c", script[] = "wc -c";
 	char *argv[] = { sh, c, script, NULL };
 	struct captured captured = { 0 };
-	struct hook_config config = { .argv = argv, .fn = capture,
-		.owner = &captured };
+	struct hook_config config = { .argv = argv, .fn = capture, .owner = &captured };
 	struct hook *hook;
 	struct diag diag;
 	siginfo_t info;
@@ -168,8 +166,7 @@ TEST(input_is_complete_before_start)
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	assert_int_equal(captured.e, OK);
-	assert_int_equal(strtol(buf_cstr(&captured.output), NULL, 10),
-	    HOOK_INPUT_MAX);
+	assert_int_equal(strtol(buf_cstr(&captured.output), NULL, 10), HOOK_INPUT_MAX);
 	buf_fini(&input);
 	captured_fini(&captured);
 }
@@ -184,14 +181,12 @@ TEST(input_is_read_only)
 
 TEST(command_does_not_start_after_deadline)
 {
-	struct captured captured = run_until("echo ran", STR(""), 0,
-	    clock_boot_ns() - 1);
+	struct captured captured = run_until("echo ran", STR(""), 0, clock_boot_ns() - 1);
 
 	assert_int_equal(captured.e, ERR_CANCELLED);
 	assert_int_equal(captured.output.len, 0);
 	captured_fini(&captured);
-	captured = run_until("echo ran; exit 1", STR(""), 0,
-	    clock_boot_ns() + 600 * NS_PER_S);
+	captured = run_until("echo ran; exit 1", STR(""), 0, clock_boot_ns() + 600 * NS_PER_S);
 	assert_int_equal(captured.e, ERR_REFUSED);
 	assert_string_equal(buf_cstr(&captured.output), "ran\n");
 	captured_fini(&captured);
@@ -206,8 +201,7 @@ TEST(missing_program_fails_synchronously)
 	char name[] = "/no/such/program";
 	char *argv[] = { name, NULL };
 	struct captured captured = { 0 };
-	struct hook_config config = { .argv = argv, .fn = capture,
-		.owner = &captured };
+	struct hook_config config = { .argv = argv, .fn = capture, .owner = &captured };
 	struct hook *hook;
 	struct diag diag = { 0 };
 	uv_loop_t loop;

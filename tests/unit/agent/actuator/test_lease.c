@@ -59,10 +59,11 @@ TEST(size_set_without_lease_starts_a_takeover)
 	assert_int_not_equal(id, first);
 	decide(&fixture, 5, 6, ""); /* This decision does not start from 15. */
 	assert_int_equal(wire_u64_or(observe_counts(&fixture, 15, 15), "takeover", 0), id);
-	fixture_set_state(&fixture, 6, arena_printf(fixture.arena,
-	    "[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{\"desired\":16,"
-	    "\"revision\":6,\"takeover\":%d,\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]",
-	    (int)id));
+	fixture_set_state(&fixture, 6,
+	    arena_printf(fixture.arena,
+		"[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{\"desired\":16,"
+		"\"revision\":6,\"takeover\":%d,\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]",
+		(int)id));
 	refresh_with_lease(&fixture);
 	wait_runs(&fixture, 2, items);
 	assert_int_equal(wire_u64_or(items[1], "desired", 0), 16);
@@ -109,8 +110,7 @@ TEST(gained_lease_waits_for_an_observation)
 	struct value items[16];
 
 	begin_without_lease(&fixture);
-	fixture.config.observe_command = shell(&fixture, observe_argv,
-	    "echo '{\"replicas\":15}'");
+	fixture.config.observe_command = shell(&fixture, observe_argv, "echo '{\"replicas\":15}'");
 	decide(&fixture, 5, 6, "");
 	fixture_run_until(&fixture, was_observed);
 	fixture_run_for(&fixture, 100);
@@ -132,7 +132,8 @@ TEST(former_holder_settles_when_its_run_has_ended)
 	decide(&fixture, 4, 7, "");
 	wanted = 1;
 	fixture_run_until(&fixture, has_wanted_runs);
-	fixture_set_state(&fixture, 5, "[{\"kind\":\"target\",\"key\":\"" KEY "\","
+	fixture_set_state(&fixture, 5,
+	    "[{\"kind\":\"target\",\"key\":\"" KEY "\","
 	    "\"value\":{\"desired\":3,\"revision\":5,\"fence\":5,\"spec\":{"
 	    "\"actuator\":{\"agent\":\"a2\"}}}}]");
 	actuator_refresh(fixture.actuator);
@@ -151,7 +152,8 @@ TEST(claims_beyond_one_message_take_turns)
 	fixture_start(&fixture, 0);
 	fixture_open(&fixture);
 	for (int i = 0; i < WIRE_LEASES_MAX + 3; i++)
-		buf_printf(&rows, "%c{\"kind\":\"target\",\"key\":\"" KEY "%d\",\"value\":{"
+		buf_printf(&rows,
+		    "%c{\"kind\":\"target\",\"key\":\"" KEY "%d\",\"value\":{"
 		    "\"desired\":1,\"revision\":1,\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}",
 		    i == 0 ? '[' : ',', i);
 	buf_add_byte(&rows, ']');

@@ -24,9 +24,7 @@ TEST(the_hook_gets_the_decision)
 	assert_false(value_defined(wire_get(items[0], "previous")));
 	/* The desired count must not be presented as observed. */
 	assert_false(value_defined(wire_get(items[0], "observed")));
-	assert_int_equal(actuator_observations(fixture.actuator, fixture.arena)
-			     .len,
-	    0);
+	assert_int_equal(actuator_observations(fixture.actuator, fixture.arena).len, 0);
 	decide(&fixture, 6, 9, "");
 	wait_runs(&fixture, 2, items);
 	assert_int_equal(wire_u64_or(items[1], "previous", 0), 7);
@@ -37,10 +35,12 @@ TEST(the_hook_gets_the_decision)
 static void
 publish_size(struct fixture *fixture, int revision, const char *size)
 {
-	fixture_set_state(fixture, (uint64_t)revision, arena_printf(fixture->arena,
-	    "[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
-	    "\"desired\":2,\"revision\":%d,\"size\":\"%s\","
-	    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]", revision, size));
+	fixture_set_state(fixture, (uint64_t)revision,
+	    arena_printf(fixture->arena,
+		"[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
+		"\"desired\":2,\"revision\":%d,\"size\":\"%s\","
+		"\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]",
+		revision, size));
 	refresh_with_lease(fixture);
 }
 
@@ -92,8 +92,10 @@ TEST(provisional_count_gives_way_to_an_observation)
 	    "echo '{\"replicas\":2,\"requested\":9}'");
 	publish_size(&fixture, 4, "provisional");
 	fixture_run_until(&fixture, was_observed);
-	assert_int_equal(wire_u64_or(actuator_observations(fixture.actuator,
-	    fixture.arena).items[0], "requested", 0), 9);
+	assert_int_equal(wire_u64_or(actuator_observations(fixture.actuator, fixture.arena)
+					 .items[0],
+			     "requested", 0),
+	    9);
 	publish_size(&fixture, 5, "confirmed");
 	wait_runs(&fixture, 1, items);
 	assert_int_equal(wire_u64_or(items[0], "revision", 0), 5);
@@ -152,8 +154,7 @@ TEST(failed_run_forces_next_run)
 	/* The next run fails halfway, and the decision then returns to the old
 	 * count. */
 	fixture.config.scale_command = shell(&fixture, scale_argv,
-	    arena_printf(fixture.arena, "cat >>%s/runs; exit 1",
-	    fixture.config.data_dir));
+	    arena_printf(fixture.arena, "cat >>%s/runs; exit 1", fixture.config.data_dir));
 	decide(&fixture, 5, 9, "");
 	wanted = 2;
 	fixture_run_until(&fixture, has_wanted_runs);
@@ -185,8 +186,8 @@ TEST(failure_backs_off_but_new_decision_runs)
 	decide(&fixture, 5, 8, "");
 	wait_runs(&fixture, 3, items); /* A new decision runs at once. */
 	assert_int_equal(wire_u64_or(items[2], "desired", 0), 8);
-	assert_int_equal((int)metric_value(fixture.runtime->metrics,
-	    METRIC_HOOK_RUNS, KEY, "exit"), 3);
+	assert_int_equal((int)metric_value(fixture.runtime->metrics, METRIC_HOOK_RUNS, KEY, "exit"),
+	    3);
 	fixture_stop(&fixture);
 }
 
@@ -200,29 +201,24 @@ TEST(run_result_is_reported)
 	decide(&fixture, 4, 7, "");
 	wait_runs(&fixture, 1, items);
 	fixture_run_for(&fixture, 200);
-	while ((failed = metric_value(fixture.runtime->metrics, METRIC_HOOK_RUNS,
-	    KEY, "exit")) < 1)
+	while ((failed = metric_value(fixture.runtime->metrics, METRIC_HOOK_RUNS, KEY, "exit")) < 1)
 		fixture_run_for(&fixture, 50);
 	hooks = actuator_collect_results(fixture.actuator, fixture.arena);
 	assert_int_equal(hooks.len, 1);
-	assert_true(str_eq_c(wire_str_or(hooks.items[0], "result", STR("")),
-	    "exit"));
+	assert_true(str_eq_c(wire_str_or(hooks.items[0], "result", STR("")), "exit"));
 	assert_int_equal(wire_i64_or(hooks.items[0], "status", 0), 3);
 	assert_int_equal(wire_u64_or(hooks.items[0], "revision", 0), 4);
-	assert_true(str_starts_with(wire_str_or(hooks.items[0], "errors",
-	    STR("")), STR("no such ")));
+	assert_true(str_starts_with(wire_str_or(hooks.items[0], "errors", STR("")),
+	    STR("no such ")));
 	/* The result is reported only once. */
-	assert_int_equal(actuator_collect_results(fixture.actuator, fixture.arena)
-			     .len,
-	    0);
+	assert_int_equal(actuator_collect_results(fixture.actuator, fixture.arena).len, 0);
 	fixture_stop(&fixture);
 }
 
 static struct value
 only_result(struct fixture *fixture)
 {
-	struct value hooks = actuator_collect_results(fixture->actuator,
-	    fixture->arena);
+	struct value hooks = actuator_collect_results(fixture->actuator, fixture->arena);
 
 	assert_int_equal(hooks.len, 1);
 	return hooks.items[0];
@@ -241,8 +237,8 @@ has_ended(struct fixture *fixture)
 	double n = 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
-		n += MAX(metric_value(fixture->runtime->metrics, METRIC_HOOK_RUNS,
-		    KEY, results[i]), 0);
+		n += MAX(metric_value(fixture->runtime->metrics, METRIC_HOOK_RUNS, KEY, results[i]),
+		    0);
 	return n >= 1;
 }
 
@@ -306,19 +302,17 @@ TEST(start_failure_is_reported)
 	struct value hook;
 
 	fixture_start(&fixture, 0);
-	fixture.config.scale_command = (struct config_list){
-		(const char **)(uintptr_t)missing, 1 };
+	fixture.config.scale_command = (struct config_list){ (const char **)(uintptr_t)missing, 1 };
 	fixture_directory(&fixture);
 	fixture_open(&fixture);
 	decide(&fixture, 4, 7, "");
 	fixture_run_until(&fixture, failed_to_start);
 	hook = only_result(&fixture);
-	assert_true(str_eq_c(wire_str_or(hook, "result", STR("")),
-	    "not_started"));
+	assert_true(str_eq_c(wire_str_or(hook, "result", STR("")), "not_started"));
 	assert_int_equal(wire_u64_or(hook, "failures", 0), 1);
 	assert_int_equal(wire_u64_or(hook, "desired", 0), 7);
-	assert_true(str_find(wire_str_or(hook, "errors", STR("")),
-	    STR("/no/such/program"), 0) >= 0);
+	assert_true(str_find(wire_str_or(hook, "errors", STR("")), STR("/no/such/program"), 0) >=
+	    0);
 	fixture_stop(&fixture);
 }
 
@@ -330,8 +324,7 @@ TEST(scale_command_output_is_unlimited)
 	begin(&fixture, "head -c 300000 /dev/zero");
 	decide(&fixture, 4, 7, "");
 	fixture_run_until(&fixture, has_ended);
-	assert_true(str_eq_c(wire_str_or(only_result(&fixture), "result", STR("")),
-	    "ok"));
+	assert_true(str_eq_c(wire_str_or(only_result(&fixture), "result", STR("")), "ok"));
 	fixture_stop(&fixture);
 }
 
@@ -353,8 +346,10 @@ TEST(decision_is_written_to_scale_directory)
 	decide(&fixture, 6, 8, "");
 	wanted = 2;
 	fixture_run_until(&fixture, has_wanted_successes);
-	assert_int_equal(file_read(arena_printf(fixture.arena, "%s/" KEY
-	    ".json", fixture.config.scale_directory), 4096, &text, &diag), OK);
+	assert_int_equal(file_read(arena_printf(fixture.arena, "%s/" KEY ".json",
+				       fixture.config.scale_directory),
+			     4096, &text, &diag),
+	    OK);
 	v = fixture_json(&fixture, buf_cstr(&text));
 	assert_int_equal(wire_u64_or(v, "desired", 0), 8);
 	assert_int_equal(wire_u64_or(v, "previous", 0), 7);
@@ -386,7 +381,8 @@ TEST(only_targets_that_name_this_agent_and_enforce_are_set)
 
 	begin(&fixture, "true");
 	decide(&fixture, 4, 7, ",\"mode\":\"observe\"");
-	fixture_set_state(&fixture, 5, "[{\"kind\":\"target\",\"key\":\"" KEY "\","
+	fixture_set_state(&fixture, 5,
+	    "[{\"kind\":\"target\",\"key\":\"" KEY "\","
 	    "\"value\":{\"desired\":3,\"revision\":5,\"spec\":{"
 	    "\"actuator\":{\"agent\":\"a2\"}}}}]");
 	actuator_refresh(fixture.actuator);
@@ -398,15 +394,16 @@ TEST(only_targets_that_name_this_agent_and_enforce_are_set)
 /* -- Leases ----------------------------------------------------------------- */
 
 static void
-lease(struct fixture *fixture, uint64_t revision, uint64_t desired,
-    const char *agent, uint64_t token, const char *more)
+lease(struct fixture *fixture, uint64_t revision, uint64_t desired, const char *agent,
+    uint64_t token, const char *more)
 {
-	fixture_set_state(fixture, revision + token, arena_printf(fixture->arena,
-	    "[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
-	    "\"desired\":%d,\"revision\":%d,\"spec\":{\"actuator\":{"
-	    "\"labels\":{\"role\":\"x\"}}},\"lease\":{\"agent\":\"%s\","
-	    "\"token\":%d,\"since\":1,\"hold_ms\":10000}%s}}]",
-	    (int)desired, (int)revision, agent, (int)token, more));
+	fixture_set_state(fixture, revision + token,
+	    arena_printf(fixture->arena,
+		"[{\"kind\":\"target\",\"key\":\"" KEY "\",\"value\":{"
+		"\"desired\":%d,\"revision\":%d,\"spec\":{\"actuator\":{"
+		"\"labels\":{\"role\":\"x\"}}},\"lease\":{\"agent\":\"%s\","
+		"\"token\":%d,\"since\":1,\"hold_ms\":10000}%s}}]",
+		(int)desired, (int)revision, agent, (int)token, more));
 	actuator_refresh(fixture->actuator);
 }
 
@@ -431,9 +428,7 @@ TEST(no_run_starts_without_valid_lease)
 	confirm(&fixture, 20, 0);
 	fixture_run_for(&fixture, 300);
 	assert_int_equal(runs(&fixture, items), 1);
-	assert_int_equal(actuator_lease_claims(fixture.actuator, false, fixture.arena)
-			     .len,
-	    0);
+	assert_int_equal(actuator_lease_claims(fixture.actuator, false, fixture.arena).len, 0);
 	/* Confirmations of older tokens do not validate a new lease. */
 	lease(&fixture, 5, 8, "a1", 22, "");
 	confirm(&fixture, 20, 0);
@@ -451,8 +446,7 @@ TEST(no_run_starts_without_valid_lease)
 static bool
 no_runs_overlapped(struct fixture *fixture)
 {
-	return access(arena_printf(fixture->arena, "%s/two",
-	    fixture->config.data_dir), F_OK) != 0;
+	return access(arena_printf(fixture->arena, "%s/two", fixture->config.data_dir), F_OK) != 0;
 }
 
 TEST(regained_lease_waits_for_running_command)
@@ -466,7 +460,8 @@ TEST(regained_lease_waits_for_running_command)
 	wanted = 1;
 	fixture_run_until(&fixture, has_wanted_runs);
 	lease(&fixture, 4, 7, "a2", 21, "");
-	lease(&fixture, 5, 7, "a1", 22, ",\"last_actuation\":{\"revision\":4,"
+	lease(&fixture, 5, 7, "a1", 22,
+	    ",\"last_actuation\":{\"revision\":4,"
 	    "\"desired\":7,\"agent\":\"a2\",\"token\":21}");
 	confirm(&fixture, 22, 0);
 	/* The count is unchanged, but another holder may have scaled the target
@@ -503,7 +498,8 @@ TEST(previous_holders_run_is_not_repeated)
 	struct value items[16];
 
 	begin(&fixture, "true");
-	lease(&fixture, 4, 7, "a1", 20, ",\"last_actuation\":{\"revision\":4,"
+	lease(&fixture, 4, 7, "a1", 20,
+	    ",\"last_actuation\":{\"revision\":4,"
 	    "\"desired\":7,\"agent\":\"a2\",\"token\":9}");
 	confirm(&fixture, 20, 0);
 	fixture_run_for(&fixture, 300);
@@ -545,13 +541,11 @@ TEST(observation_is_reported_instead_of_desired)
 	struct value items[16], observation;
 
 	begin(&fixture, "true");
-	fixture.config.observe_command = shell(&fixture, observe_argv,
-	    "echo '{\"replicas\":5}'");
+	fixture.config.observe_command = shell(&fixture, observe_argv, "echo '{\"replicas\":5}'");
 	decide(&fixture, 4, 7, "");
 	wait_runs(&fixture, 1, items);
 	fixture_run_until(&fixture, was_observed);
-	observation =
-	    actuator_observations(fixture.actuator, fixture.arena).items[0];
+	observation = actuator_observations(fixture.actuator, fixture.arena).items[0];
 	assert_true(str_eq_c(wire_str_or(observation, "key", STR("")), KEY));
 	assert_int_equal(wire_u64_or(observation, "replicas", 0), 5);
 	assert_int_equal(wire_u64_or(observation, "revision", 0), 4);
@@ -567,16 +561,14 @@ TEST(out_of_range_observation_is_ignored)
 	fixture_start(&fixture, 0);
 	fixture_directory(&fixture);
 	fixture.config.observe_command = shell(&fixture, observe_argv,
-	    "cd \"$0\"; echo >>looks; case $(($(wc -l <looks))) in "
-	    "1) echo '{\"replicas\":1000000000}';; "
-	    "2) echo '{\"replicas\":4,\"ready\":1000000000}';; "
-	    "*) echo '{\"replicas\":3}';; esac");
+	    "cd \"$0\"; echo >>looks; case $(($(wc -l <looks))) in 1) echo "
+	    "'{\"replicas\":1000000000}';; 2) echo '{\"replicas\":4,\"ready\":1000000000}';; *) "
+	    "echo '{\"replicas\":3}';; esac");
 	fixture.config.observe_ms = 300;
 	fixture_open(&fixture);
 	decide(&fixture, 4, 7, "");
 	fixture_run_until(&fixture, was_observed);
-	observation =
-	    actuator_observations(fixture.actuator, fixture.arena).items[0];
+	observation = actuator_observations(fixture.actuator, fixture.arena).items[0];
 	assert_int_equal(wire_u64_or(observation, "replicas", 0), 3);
 	fixture_stop(&fixture);
 }
@@ -608,15 +600,18 @@ begin_pool(struct fixture *fixture, unsigned n)
 	fixture->config.observe_ms = 100;
 	fixture_close(fixture);
 	IGNORE_RESULT(file_write_atomic(arena_printf(fixture->arena, "%s/pool",
-	    fixture->config.data_dir), n == 7 ? "7" : "2", 1, NULL));
+					    fixture->config.data_dir),
+	    n == 7 ? "7" : "2", 1, NULL));
 	fixture_open(fixture);
 }
 
 static void
 set_pool_size(struct fixture *fixture, const char *n)
 {
-	assert_int_equal(file_write_atomic(arena_printf(fixture->arena,
-	    "%s/pool", fixture->config.data_dir), n, 1, NULL), OK);
+	assert_int_equal(file_write_atomic(arena_printf(fixture->arena, "%s/pool",
+					       fixture->config.data_dir),
+			     n, 1, NULL),
+	    OK);
 }
 
 #define QUICK ",\"settings\":{\"progress_deadline\":\"1s\"}"
@@ -666,8 +661,7 @@ TEST(drift_is_corrected_after_restart)
 static bool
 claim_reports_drift(struct fixture *fixture)
 {
-	struct value list = actuator_lease_claims(fixture->actuator, false,
-	    fixture->arena);
+	struct value list = actuator_lease_claims(fixture->actuator, false, fixture->arena);
 
 	return list.len == 1 && wire_bool_or(list.items[0], "lost", false);
 }
@@ -678,12 +672,14 @@ TEST(new_holder_corrects_drift_under_new_revision)
 	struct value items[16];
 
 	begin_pool(&fixture, 2);
-	lease(&fixture, 4, 7, "a1", 20, ",\"last_actuation\":{\"revision\":4,"
+	lease(&fixture, 4, 7, "a1", 20,
+	    ",\"last_actuation\":{\"revision\":4,"
 	    "\"desired\":7,\"agent\":\"a2\",\"token\":9}");
 	confirm(&fixture, 20, 0);
 	fixture_run_until(&fixture, claim_reports_drift);
 	assert_int_equal(runs(&fixture, items), 0);
-	lease(&fixture, 30, 7, "a1", 20, ",\"last_actuation\":{\"revision\":4,"
+	lease(&fixture, 30, 7, "a1", 20,
+	    ",\"last_actuation\":{\"revision\":4,"
 	    "\"desired\":7,\"agent\":\"a2\",\"token\":9}");
 	confirm(&fixture, 20, 0);
 	wait_runs(&fixture, 1, items);
@@ -694,7 +690,8 @@ TEST(new_holder_corrects_drift_under_new_revision)
 
 TEST(override_with_applied_count_runs_once)
 {
-	static const char override_row[] = "[{\"kind\":\"target\",\"key\":\"" KEY
+	static const char override_row[] =
+	    "[{\"kind\":\"target\",\"key\":\"" KEY
 	    "\",\"value\":{\"desired\":7,\"revision\":%d,\"override\":{"
 	    "\"kind\":\"set\",\"replicas\":7},\"changed\":{\"revision\":5},"
 	    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}]";
@@ -720,15 +717,14 @@ TEST(an_old_observation_is_not_reported_as_new)
 
 	begin(&fixture, "true");
 	decide(&fixture, 4, 7, ",\"mode\":\"observe\"");
-	assert_true(actuator_record_replicas(fixture.actuator, STR(KEY),
-	    ACTUATOR_READY_UNKNOWN, 6, ACTUATOR_READY_UNKNOWN));
+	assert_true(actuator_record_replicas(fixture.actuator, STR(KEY), ACTUATOR_READY_UNKNOWN, 6,
+	    ACTUATOR_READY_UNKNOWN));
 	assert_true(was_observed(&fixture));
-	fixture.config.observe_command = shell(&fixture, observe_argv,
-	    "echo nonsense");
+	fixture.config.observe_command = shell(&fixture, observe_argv, "echo nonsense");
 	fixture_run_for(&fixture, 2600);
 	/* The command is the only source, even while it fails. */
-	assert_false(actuator_record_replicas(fixture.actuator, STR(KEY),
-	    ACTUATOR_READY_UNKNOWN, 6, ACTUATOR_READY_UNKNOWN));
+	assert_false(actuator_record_replicas(fixture.actuator, STR(KEY), ACTUATOR_READY_UNKNOWN, 6,
+	    ACTUATOR_READY_UNKNOWN));
 	assert_false(was_observed(&fixture));
 	assert_false(actuator_record_replicas(fixture.actuator, STR("eu/x/y/z"),
 	    ACTUATOR_READY_UNKNOWN, 6, ACTUATOR_READY_UNKNOWN));
@@ -788,8 +784,8 @@ TEST(full_journal_is_reported)
 		IGNORE_RESULT(map_put(&fixture.actuator->journal_lines, str_from_c(line), line));
 	}
 	for (int i = 0; i < 2; i++) {
-		target.journal_path = arena_printf(fixture.arena, "%s/%d",
-		    fixture.config.data_dir, i);
+		target.journal_path = arena_printf(fixture.arena, "%s/%d", fixture.config.data_dir,
+		    i);
 		journal_save(&target);
 		journal_detach(&target);
 		assert_int_equal(limit_was_reached(LIMIT_ID_JOURNAL), i);
@@ -808,10 +804,11 @@ TEST(only_unchanged_confirmed_sizes_are_reported_less_often)
 	fixture.config.observe_ms = 600000;
 	fixture_open(&fixture);
 	for (int i = 0; i < TARGETS; i++)
-		buf_printf(&rows, "%c{\"kind\":\"target\",\"key\":\"" KEY "%d\",\"value\":{"
+		buf_printf(&rows,
+		    "%c{\"kind\":\"target\",\"key\":\"" KEY "%d\",\"value\":{"
 		    "\"desired\":%d,\"revision\":1,\"decided\":{},%s"
-		    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}", i == 0 ? '[' : ',', i, i,
-		    i == 0 ? "\"size\":\"unknown\"," : "");
+		    "\"spec\":{\"actuator\":{\"agent\":\"a1\"}}}}",
+		    i == 0 ? '[' : ',', i, i, i == 0 ? "\"size\":\"unknown\"," : "");
 	buf_add_byte(&rows, ']');
 	fixture_set_state(&fixture, 1, buf_cstr(&rows));
 	actuator_refresh(fixture.actuator);

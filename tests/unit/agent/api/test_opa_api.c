@@ -3,10 +3,9 @@
 
 #include "agent/state/bundle_cache.h"
 
-static const char policy[] =
-    "package shop\n"
-    "import rego.v1\n"
-    "allow if input.user in data.external.staff\n";
+static const char policy[] = "package shop\n"
+			     "import rego.v1\n"
+			     "allow if input.user in data.external.staff\n";
 
 struct test_case {
 	struct fixture fixture;
@@ -22,8 +21,7 @@ on_reply(void *owner, const struct http_reply *reply)
 
 	assert_int_equal(reply->e, OK);
 	test->status = reply->status;
-	IGNORE_RESULT(snprintf(test->body, sizeof(test->body), STR_FMT,
-	    STR_ARG(reply->body)));
+	IGNORE_RESULT(snprintf(test->body, sizeof(test->body), STR_FMT, STR_ARG(reply->body)));
 }
 
 static bool
@@ -33,12 +31,14 @@ has_response(struct fixture *fixture)
 }
 
 static void
-send_request(struct test_case *test, const char *method, const char *path,
-    const char *body)
+send_request(struct test_case *test, const char *method, const char *path, const char *body)
 {
 	char url[128];
-	struct http_call_options request = { .url = url, .method = method,
-		.body = str_from_c(body), .fn = on_reply, .owner = test };
+	struct http_call_options request = { .url = url,
+		.method = method,
+		.body = str_from_c(body),
+		.fn = on_reply,
+		.owner = test };
 	struct diag diag = { 0 };
 
 	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s",
@@ -76,12 +76,16 @@ TEST(bundle_documents_are_readable_but_not_writable)
 	fixture_start(fixture, 1);
 	bundle = fixture_bundle(fixture, policy);
 	staff = fixture_document(fixture, "[\"ann\"]");
-	begin(&test, arena_printf(fixture->arena, "[{\"kind\":\"bundle\","
-	    "\"key\":\"eu\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}},"
-	    "{\"kind\":\"data\",\"key\":\"staff\",\"value\":{\"sha256\":\"%s\","
-	    "\"size\":7}}]", bundle, fixture->bundle.len, staff));
+	begin(&test,
+	    arena_printf(fixture->arena,
+		"[{\"kind\":\"bundle\","
+		"\"key\":\"eu\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}},"
+		"{\"kind\":\"data\",\"key\":\"staff\",\"value\":{\"sha256\":\"%s\","
+		"\"size\":7}}]",
+		bundle, fixture->bundle.len, staff));
 	fixture_run_until(fixture, fixture_has_policy);
-	send_request(&test, "POST", "/v1/data/shop/allow", "{\"input\":{\"user\":"
+	send_request(&test, "POST", "/v1/data/shop/allow",
+	    "{\"input\":{\"user\":"
 	    "\"ann\"}}");
 	assert_int_equal(test.status, 200);
 	assert_non_null(strstr(test.body, "\"decision_id\":"));
@@ -92,8 +96,7 @@ TEST(bundle_documents_are_readable_but_not_writable)
 	assert_non_null(strstr(test.body, "package shop"));
 	send_request(&test, "PUT", "/v1/data/external/staff", "[]");
 	assert_int_equal(test.status, 400);
-	assert_non_null(strstr(test.body,
-	    "all paths owned by bundle \\\"eu\\\""));
+	assert_non_null(strstr(test.body, "all paths owned by bundle \\\"eu\\\""));
 	send_request(&test, "PUT", "/v1/policies/mine", "package mine\n");
 	assert_int_equal(test.status, 400);
 	send_request(&test, "GET", "/health?bundles", "");

@@ -9,8 +9,7 @@
 #define KEY "eu/shop/circuit/payments"
 #define ROW(state, mode, more) \
 	"{\"state\":\"" state "\",\"mode\":\"" mode "\",\"generation\":3," \
-	"\"open_until\":4102444800000000000,\"spec\":{\"service\":\"pay\"}" \
-	more "}"
+	"\"open_until\":4102444800000000000,\"spec\":{\"service\":\"pay\"}" more "}"
 
 static const char admins[] =
     "package circuit_breaker\n"
@@ -18,18 +17,16 @@ static const char admins[] =
     "allow if input.metrics.error_rate < 0.1\n"
     "allow if input.request.role == \"admin\"\n"
     "deny if input.request.path == \"/never\"\n"
-    "reason := sprintf(\"%v failed\", [input.metrics.error_rate]) if "
-    "input.service == \"pay\"\n";
+    "reason := sprintf(\"%v failed\", [input.metrics.error_rate]) if input.service == \"pay\"\n";
 
 /* This policy exceeds any deadline. */
-static const char endless[] =
-    "package circuit_breaker\n"
-    "import rego.v1\n"
-    "allow if {\n"
-    "	some i in numbers.range(1, 5000)\n"
-    "	some j in numbers.range(1, 5000)\n"
-    "	i * j < 0\n"
-    "}\n";
+static const char endless[] = "package circuit_breaker\n"
+			      "import rego.v1\n"
+			      "allow if {\n"
+			      "	some i in numbers.range(1, 5000)\n"
+			      "	some j in numbers.range(1, 5000)\n"
+			      "	i * j < 0\n"
+			      "}\n";
 
 struct test_case {
 	struct fixture fixture;
@@ -42,13 +39,15 @@ struct test_case {
 static const char *
 build_rows(struct test_case *test, const char *sha256, const char *circuit)
 {
-	return arena_printf(test->fixture.arena, "[{\"kind\":\"bundle\","
+	return arena_printf(test->fixture.arena,
+	    "[{\"kind\":\"bundle\","
 	    "\"key\":\"eu\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}},"
 	    "{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":%s}]",
 	    sha256, test->fixture.bundle.len, circuit);
 }
 
-static const char *const open_row = ROW("open", "auto", ",\"frozen\":{"
+static const char *const open_row = ROW("open", "auto",
+    ",\"frozen\":{"
     "\"metrics\":{\"error_rate\":0.5}},\"settings\":{\"timeout\":\"80ms\"}");
 
 static void
@@ -82,8 +81,7 @@ on_reply(void *owner, const struct http_reply *reply)
 
 	assert_int_equal(reply->e, OK);
 	test->status = reply->status;
-	IGNORE_RESULT(snprintf(test->body, sizeof(test->body), STR_FMT,
-	    STR_ARG(reply->body)));
+	IGNORE_RESULT(snprintf(test->body, sizeof(test->body), STR_FMT, STR_ARG(reply->body)));
 }
 
 static bool
@@ -96,12 +94,17 @@ static void
 post(struct test_case *test, const char *name, const char *body)
 {
 	char url[128];
-	struct http_call_options request = { .url = url, .method = "POST",
-		.body = str_from_c(body), .fn = on_reply, .owner = test };
+	struct http_call_options request = { .url = url,
+		.method = "POST",
+		.body = str_from_c(body),
+		.fn = on_reply,
+		.owner = test };
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u/v1/circuits/"
-	    "%s/check", agent_listeners_http_port(test->fixture.listeners), name));
+	IGNORE_RESULT(snprintf(url, sizeof(url),
+	    "http://127.0.0.1:%u/v1/circuits/"
+	    "%s/check",
+	    agent_listeners_http_port(test->fixture.listeners), name));
 	test->status = 0;
 	assert_int_equal(http_call(test->client, &request, NULL, &diag), OK);
 	fixture_run_until(&test->fixture, has_response);
@@ -117,8 +120,7 @@ post(struct test_case *test, const char *name, const char *body)
 static double
 checks(const struct test_case *test, const char *result)
 {
-	return metric_value(test->fixture.runtime->metrics, METRIC_REQUEST_CHECKS,
-	    result, NULL);
+	return metric_value(test->fixture.runtime->metrics, METRIC_REQUEST_CHECKS, result, NULL);
 }
 
 TEST(policy_admits_admins_and_explains_denials)
@@ -134,7 +136,8 @@ TEST(policy_admits_admins_and_explains_denials)
 	assert_body_contains(&test, "\"reason\":\"0.5 failed\"");
 	assert_body_contains(&test, "\"state\":\"open\"");
 	assert_body_contains(&test, "\"settings\":{\"timeout_ms\":80}");
-	post(&test, KEY, "{\"request\":{\"role\":\"admin\",\"path\":"
+	post(&test, KEY,
+	    "{\"request\":{\"role\":\"admin\",\"path\":"
 	    "\"/never\"}}");
 	assert_body_contains(&test, "\"allow\":false");
 	post(&test, "payments", ""); /* An empty body is a request without attributes. */
@@ -144,8 +147,7 @@ TEST(policy_admits_admins_and_explains_denials)
 
 TEST(policy_is_skipped_for_closed_or_overridden_circuit)
 {
-	static const char *const request =
-	    "{\"request\":{\"role\":\"guest\",\"path\":\"/never\"}}";
+	static const char *const request = "{\"request\":{\"role\":\"guest\",\"path\":\"/never\"}}";
 	struct test_case test;
 
 	begin(&test, admins, ROW("closed", "auto", ""));
@@ -190,7 +192,8 @@ TEST(local_breaker_supplies_policy_input)
 	struct fixture *fixture = &test.fixture;
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 
-	begin(&test, "package circuit_breaker\nimport rego.v1\n"
+	begin(&test,
+	    "package circuit_breaker\nimport rego.v1\n"
 	    "bad if input.metrics.error_rate > 0.1\n"
 	    "open if bad\n"
 	    "allow if not bad\n"
@@ -220,13 +223,14 @@ TEST(policy_error_returns_circuit_result)
 {
 	struct test_case test;
 
-	begin(&test, "package circuit_breaker\n"
+	begin(&test,
+	    "package circuit_breaker\n"
 	    "allow := true if input.service == \"pay\"\n"
-	    "allow := false if input.name == \"payments\"\n", open_row);
+	    "allow := false if input.name == \"payments\"\n",
+	    open_row);
 	post(&test, "payments", "{\"request\":{}}");
 	assert_body_contains(&test, "the circuit is open");
-	assert_true(checks(&test, "failed") == 1 ||
-	    checks(&test, "late") == 1);
+	assert_true(checks(&test, "failed") == 1 || checks(&test, "late") == 1);
 	end(&test);
 }
 
@@ -271,32 +275,30 @@ TEST(stored_bundle_loads_without_controllers)
 
 /* -- Data documents --------------------------------------------------------- */
 
-static const char listed[] =
-    "package circuit_breaker\n"
-    "import rego.v1\n"
-    "allow if input.request.role in data.external.roles.trusted\n"
-    "reason := data.external.text\n";
+static const char listed[] = "package circuit_breaker\n"
+			     "import rego.v1\n"
+			     "allow if input.request.role in data.external.roles.trusted\n"
+			     "reason := data.external.text\n";
 
 static const char *
 data_row(struct test_case *test, const char *path, const char *text)
 {
-	return arena_printf(test->fixture.arena, "{\"kind\":\"data\",\"key\":"
-	    "\"%s\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}}", path,
-	    fixture_document(&test->fixture, text), strlen(text));
+	return arena_printf(test->fixture.arena,
+	    "{\"kind\":\"data\",\"key\":"
+	    "\"%s\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}}",
+	    path, fixture_document(&test->fixture, text), strlen(text));
 }
 
 static bool
 document_is_loaded(struct fixture *fixture)
 {
-	return metric_value(fixture->runtime->metrics, METRIC_EXTERNAL, NULL,
-		   NULL) > 0;
+	return metric_value(fixture->runtime->metrics, METRIC_EXTERNAL, NULL, NULL) > 0;
 }
 
 static bool
 policy_is_rejected(struct fixture *fixture)
 {
-	return metric_value(fixture->runtime->metrics, METRIC_POLICY_UNSUPPORTED,
-	    NULL, NULL) == 1;
+	return metric_value(fixture->runtime->metrics, METRIC_POLICY_UNSUPPORTED, NULL, NULL) == 1;
 }
 
 static void
@@ -364,14 +366,16 @@ TEST(policy_follows_document_changes)
 	post(&test, "payments", "{\"request\":{\"role\":\"guest\"}}");
 	assert_body_contains(&test, "\"allow\":false");
 	/* Add a second document. */
-	publish_rows(&test, data_row(&test, "text", "\"closed for repairs, "
-	    "which take so long that this text comes in several pieces: "
-	    "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\""));
+	publish_rows(&test,
+	    data_row(&test, "text",
+		"\"closed for repairs, which take so long that this text comes in several pieces: "
+		"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\""));
 	post_until(&test, "{\"request\":{\"role\":\"guest\"}}", "closed for repairs");
 	post(&test, "payments", "{\"request\":{\"role\":\"batch\"}}");
 	assert_body_contains(&test, "\"allow\":true");
 	/* Delete the first document. */
-	publish_rows(&test, "{\"kind\":\"data\",\"key\":\"roles/trusted\","
+	publish_rows(&test,
+	    "{\"kind\":\"data\",\"key\":\"roles/trusted\","
 	    "\"value\":null}");
 	post_until(&test, "{\"request\":{\"role\":\"batch\"}}", "\"allow\":false");
 	end(&test);
@@ -411,16 +415,17 @@ TEST(oversized_documents_disable_policy)
 
 	begin(&test, admins, open_row);
 	row = data_row(&test, "big", "1");
-	publish_rows(&test, arena_printf(test.fixture.arena, "%.*s%d}}",
-	    (int)(strlen(row) - 3), row, POLICY_EXTERNAL_MAX + 1));
+	publish_rows(&test,
+	    arena_printf(test.fixture.arena, "%.*s%d}}", (int)(strlen(row) - 3), row,
+		POLICY_EXTERNAL_MAX + 1));
 	fixture_run_until(&test.fixture, policy_is_rejected);
 	post(&test, "payments", "{\"request\":{\"role\":\"admin\"}}");
 	assert_body_contains(&test, "\"allow\":false");
 	assert_body_contains(&test, "the circuit is open");
 	status = bundle_cache_status(test.fixture.bundles, arena);
 	assert_false(wire_bool_or(status, "ready", true));
-	assert_true(str_find(wire_str_or(status, "reason", STR("")),
-	    STR("more than 16777216"), 0) >= 0);
+	assert_true(str_find(wire_str_or(status, "reason", STR("")), STR("more than 16777216"),
+			0) >= 0);
 	/* The policy is enabled again once the documents fit. */
 	publish_rows(&test, data_row(&test, "big", "2"));
 	fixture_run_until(&test.fixture, fixture_has_policy);

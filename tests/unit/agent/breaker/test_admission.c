@@ -11,9 +11,11 @@
 static const char *
 row(struct fixture *fixture, const char *fields)
 {
-	return arena_printf(fixture->arena, "[{\"kind\":\"circuit\",\"key\":\""
-	    KEY "\",\"value\":{\"mode\":\"auto\",\"state\":\"closed\","
-	    "\"generation\":3,%s}}]", fields);
+	return arena_printf(fixture->arena,
+	    "[{\"kind\":\"circuit\",\"key\":\"" KEY
+	    "\",\"value\":{\"mode\":\"auto\",\"state\":\"closed\","
+	    "\"generation\":3,%s}}]",
+	    fields);
 }
 
 static void
@@ -31,8 +33,7 @@ check(struct fixture *fixture, int64_t now_ns)
 {
 	struct admission_result result;
 
-	assert_true(admission_check(fixture->breakers, STR("payments"), STR(""),
-	    now_ns, &result));
+	assert_true(admission_check(fixture->breakers, STR("payments"), STR(""), now_ns, &result));
 	return result;
 }
 
@@ -40,18 +41,19 @@ static uint32_t
 settle(struct fixture *fixture, uint64_t generation, uint32_t count, int64_t now_ns)
 {
 	bool stale;
-	uint32_t n = admission_settle(fixture->breakers, STR(KEY), generation,
-	    count, false, now_ns, &stale);
+	uint32_t n = admission_settle(fixture->breakers, STR(KEY), generation, count, false, now_ns,
+	    &stale);
 
 	assert_false(stale);
 	return n;
 }
 
 static const char *const half_open = "\"state\":\"half_open\","
-    "\"permits\":{\"agents\":{\"a1\":3,\"other\":9},\"total\":12,"
-    "\"probe_ms\":2000},\"open_until\":1000000000";
+				     "\"permits\":{\"agents\":{\"a1\":3,\"other\":9},\"total\":12,"
+				     "\"probe_ms\":2000},\"open_until\":1000000000";
 
-static const char *const long_probe_deadline = "\"state\":\"half_open\","
+static const char *const long_probe_deadline =
+    "\"state\":\"half_open\","
     "\"permits\":{\"agents\":{\"a1\":1},\"probe_ms\":60000}";
 
 /* -- Disconnected operation ------------------------------------------------- */
@@ -61,10 +63,12 @@ static const char *const long_probe_deadline = "\"state\":\"half_open\","
 static void
 share(struct fixture *fixture, uint64_t revision, const char *percent)
 {
-	fixture_set_state(fixture, revision, arena_printf(fixture->arena,
-	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
-	    "{\"mode\":\"auto\",\"state\":\"half_open\",\"generation\":4,"
-	    "\"permits\":{\"share\":%s}}}]", percent));
+	fixture_set_state(fixture, revision,
+	    arena_printf(fixture->arena,
+		"[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
+		"{\"mode\":\"auto\",\"state\":\"half_open\",\"generation\":4,"
+		"\"permits\":{\"share\":%s}}}]",
+		percent));
 }
 
 static bool
@@ -74,8 +78,8 @@ is_admitted(struct fixture *fixture, unsigned caller)
 	char name[16];
 
 	IGNORE_RESULT(snprintf(name, sizeof(name), "user-%u", caller));
-	assert_true(admission_check(fixture->breakers, STR(KEY), str_from_c(name),
-	    S(100), &result));
+	assert_true(admission_check(fixture->breakers, STR(KEY), str_from_c(name), S(100),
+	    &result));
 	return result.allow;
 }
 
@@ -90,8 +94,7 @@ assert_probe_results(struct fixture *fixture, uint64_t ok, uint64_t failed)
 	buckets = buckets_flush(fixture->buckets, fixture->arena, 21);
 	assert_int_equal(buckets.len, 1);
 	assert_int_equal(wire_u64_or(buckets.items[0], "probes_ok", 0), ok);
-	assert_int_equal(wire_u64_or(buckets.items[0], "probes_failed", 0),
-	    failed);
+	assert_int_equal(wire_u64_or(buckets.items[0], "probes_failed", 0), failed);
 }
 
 TEST(failures_after_an_inferred_probe_count)
@@ -114,16 +117,13 @@ TEST(circuit_is_found_by_key_or_suffix)
 	struct admission_result result;
 
 	begin(&fixture, "\"since\":0");
-	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""), 0,
-	    &result));
+	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""), 0, &result));
 	assert_true(result.allow);
-	assert_true(admission_check(fixture.breakers, STR("circuit/payments"),
-	    STR(""), 0, &result));
+	assert_true(admission_check(fixture.breakers, STR("circuit/payments"), STR(""), 0,
+	    &result));
 	assert_true(str_eq_c(result.key, KEY));
-	assert_false(admission_check(fixture.breakers, STR("ayments"), STR(""), 0,
-	    &result));
-	assert_false(admission_check(fixture.breakers, STR(""), STR(""), 0,
-	    &result));
+	assert_false(admission_check(fixture.breakers, STR("ayments"), STR(""), 0, &result));
+	assert_false(admission_check(fixture.breakers, STR(""), STR(""), 0, &result));
 	fixture_stop(&fixture);
 }
 
@@ -150,8 +150,10 @@ TEST(override_takes_precedence)
 	fixture_set_state(&fixture, 3, row(&fixture, "\"mode\":\"forced_open\""));
 	assert_false(check(&fixture, 0).allow);
 	assert_int_equal(check(&fixture, 0).retry_after_ms, 0);
-	fixture_set_state(&fixture, 4, row(&fixture, "\"mode\":\"forced_open\","
-	    "\"override\":{\"until\":5000000000}"));
+	fixture_set_state(&fixture, 4,
+	    row(&fixture,
+		"\"mode\":\"forced_open\","
+		"\"override\":{\"until\":5000000000}"));
 	assert_int_equal(check(&fixture, S(3)).retry_after_ms, 2000);
 	fixture_stop(&fixture);
 }
@@ -164,8 +166,10 @@ TEST(observe_mode_denies_nothing)
 	for (size_t i = 0; i < ARRAY_LEN(states); i++) {
 		char text[128];
 
-		IGNORE_RESULT(snprintf(text, sizeof(text), "\"state\":\"%s\","
-		    "\"spec\":{\"mode\":\"observe\"}", states[i]));
+		IGNORE_RESULT(snprintf(text, sizeof(text),
+		    "\"state\":\"%s\","
+		    "\"spec\":{\"mode\":\"observe\"}",
+		    states[i]));
 		begin(&fixture, text);
 		assert_true(check(&fixture, 0).allow);
 		assert_int_equal(check(&fixture, 0).state, ROW_CLOSED);
@@ -174,7 +178,8 @@ TEST(observe_mode_denies_nothing)
 		fixture_stop(&fixture);
 	}
 	/* An override applies even in observe mode. */
-	begin(&fixture, "\"mode\":\"forced_open\",\"spec\":{\"mode\":"
+	begin(&fixture,
+	    "\"mode\":\"forced_open\",\"spec\":{\"mode\":"
 	    "\"observe\"}");
 	assert_false(check(&fixture, 0).allow);
 	fixture_stop(&fixture);
@@ -221,8 +226,8 @@ TEST(outcomes_of_an_old_generation_are_stale)
 	bool stale;
 
 	begin(&fixture, half_open);
-	assert_int_equal(admission_settle(fixture.breakers, STR(KEY), 2, 1, false,
-	    S(10), &stale), 0);
+	assert_int_equal(admission_settle(fixture.breakers, STR(KEY), 2, 1, false, S(10), &stale),
+	    0);
 	assert_true(stale);
 	fixture_stop(&fixture);
 }
@@ -235,8 +240,10 @@ TEST(a_new_generation_has_its_own_permits)
 	begin(&fixture, half_open);
 	for (i = 0; i < 10; i++)
 		allowed += check(&fixture, S(10)).allow;
-	fixture_set_state(&fixture, 3, row(&fixture, "\"state\":\"half_open\","
-	    "\"permits\":{\"agents\":{\"a1\":1}},\"generation\":4"));
+	fixture_set_state(&fixture, 3,
+	    row(&fixture,
+		"\"state\":\"half_open\","
+		"\"permits\":{\"agents\":{\"a1\":1}},\"generation\":4"));
 	for (i = 0; i < 10; i++)
 		allowed += check(&fixture, S(10)).allow;
 	assert_int_equal(allowed, 3 + 1);
@@ -253,8 +260,10 @@ TEST(restarted_agent_gets_no_inherited_permits)
 	assert_false(check(&fixture, S(10)).allow); /* The agent has not synced yet. */
 	admission_on_synced(fixture.breakers);
 	assert_false(check(&fixture, S(10)).allow);
-	fixture_set_state(&fixture, 3, row(&fixture, "\"state\":\"half_open\","
-	    "\"permits\":{\"agents\":{\"a1\":1}},\"generation\":4"));
+	fixture_set_state(&fixture, 3,
+	    row(&fixture,
+		"\"state\":\"half_open\","
+		"\"permits\":{\"agents\":{\"a1\":1}},\"generation\":4"));
 	assert_true(check(&fixture, S(10)).allow);
 	fixture_stop(&fixture);
 }
@@ -302,8 +311,8 @@ TEST(hung_probe_keeps_its_permit)
 
 		begin(&fixture, long_probe_deadline);
 		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, circuit_tick(S(1)), 50);
-		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
-		    &generation, 50, succeeded, 0, S(1)));
+		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 50,
+		    succeeded, 0, S(1)));
 		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, circuit_tick(S(2)), 50);
 		inflight_poll(fixture.breakers, S(9), 9);
 		for (int i = 0; i < 100; i++)
@@ -311,10 +320,11 @@ TEST(hung_probe_keeps_its_permit)
 		/* If the silence follows failures, it can still be a poller's. */
 		assert_int_equal(allowed, succeeded ? 1 : 81);
 		assert_int_equal(admission_has_permit(fixture.breakers, STR(KEY),
-		    state_cache_circuit(fixture.breakers->cache, STR(KEY)), S(20)), !succeeded);
+				     state_cache_circuit(fixture.breakers->cache, STR(KEY)), S(20)),
+		    !succeeded);
 		/* Any answer ends the hang. */
-		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
-		    &generation, 1, true, 0, S(20)));
+		IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1,
+		    true, 0, S(20)));
 		assert_true(check(&fixture, S(20)).allow);
 		fixture_stop(&fixture);
 	}
@@ -362,8 +372,8 @@ TEST(slow_caller_keeps_its_permit_longer)
 
 	begin(&fixture, long_probe_deadline);
 	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 2, 0, 1);
-	IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY),
-	    &generation, 1, false, S(8), S(9)));
+	IGNORE_RESULT(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 1, false,
+	    S(8), S(9)));
 	assert_true(check(&fixture, S(10)).allow);
 	assert_false(check(&fixture, S(21)).allow);
 	assert_true(check(&fixture, S(23)).allow);
@@ -390,8 +400,10 @@ TEST(open_state_expires_after_disconnect_grace)
 	fixture_set_state(&fixture, 3, row(&fixture, "\"mode\":\"forced_open\""));
 	assert_false(check(&fixture, S(1000)).allow);
 	/* A timed override expires after the grace period. */
-	fixture_set_state(&fixture, 4, row(&fixture, "\"mode\":\"forced_open\","
-	    "\"override\":{\"until\":2000000000000}"));
+	fixture_set_state(&fixture, 4,
+	    row(&fixture,
+		"\"mode\":\"forced_open\","
+		"\"override\":{\"until\":2000000000000}"));
 	assert_false(check(&fixture, S(2000) + 300 * NS_PER_MS).allow);
 	assert_true(check(&fixture, S(2000) + 301 * NS_PER_MS).allow);
 	fixture_stop(&fixture);
@@ -489,9 +501,8 @@ TEST(probe_results_ignore_outcome_order)
 			for (int k = 0; k < 2; k++) {
 				bool failed = k != failed_first;
 
-				IGNORE_RESULT(admission_settle(fixture.breakers,
-				    STR(KEY), 3, failed ? 12 : 8, failed, S(20),
-				    &stale));
+				IGNORE_RESULT(admission_settle(fixture.breakers, STR(KEY), 3,
+				    failed ? 12 : 8, failed, S(20), &stale));
 			}
 		}
 		assert_probe_results(&fixture, 1, 2);
@@ -507,15 +518,9 @@ TEST(collector_counts_settle_permits)
 	begin(&fixture, half_open);
 	assert_true(check(&fixture, S(20)).allow);
 	assert_true(check(&fixture, S(20)).allow);
-	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 1, 0,
-			     S(20)),
-	    3);
-	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 0, 1,
-			     S(20)),
-	    3);
-	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 1, 0,
-			     S(20)),
-	    3);
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 1, 0, S(20)), 3);
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 0, 1, S(20)), 3);
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 1, 0, S(20)), 3);
 	assert_probe_results(&fixture, 1, 1);
 	fixture_stop(&fixture);
 }
@@ -526,12 +531,8 @@ TEST(unchecked_calls_serve_as_probes)
 
 	begin(&fixture, half_open);
 	/* These calls may have begun before the circuit was half-open. */
-	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 50,
-			     50, S(18)),
-	    0);
-	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 50,
-			     0, S(20)),
-	    3);
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 50, 50, S(18)), 0);
+	assert_int_equal(admission_settle_counts(fixture.breakers, STR(KEY), 50, 0, S(20)), 3);
 	assert_probe_results(&fixture, 3, 0);
 	assert_false(check(&fixture, S(20)).allow); /* All three permits are consumed. */
 	fixture_stop(&fixture);
@@ -545,15 +546,9 @@ TEST(unused_permit_is_released)
 	for (int i = 0; i < 3; i++)
 		assert_true(check(&fixture, S(20)).allow);
 	assert_false(check(&fixture, S(20)).allow);
-	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 2, 1,
-			     S(20)),
-	    0);
-	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 3, 1,
-			     S(20)),
-	    1);
+	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 2, 1, S(20)), 0);
+	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 3, 1, S(20)), 1);
 	assert_true(check(&fixture, S(20)).allow);
-	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 3, 9,
-			     S(20)),
-	    3);
+	assert_int_equal(admission_release(fixture.breakers, STR(KEY), 3, 9, S(20)), 3);
 	fixture_stop(&fixture);
 }

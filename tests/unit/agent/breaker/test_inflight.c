@@ -17,9 +17,12 @@ begin(struct fixture *fixture, const char *spec)
 {
 	fixture_start(fixture, 0);
 	fixture_open(fixture);
-	fixture_set_state(fixture, 2, arena_printf(fixture->arena, "[{\"kind\":"
-	    "\"circuit\",\"key\":\"" KEY "\",\"value\":{\"mode\":\"auto\","
-	    "\"state\":\"closed\",\"generation\":3,\"spec\":{%s}}}]", spec));
+	fixture_set_state(fixture, 2,
+	    arena_printf(fixture->arena,
+		"[{\"kind\":"
+		"\"circuit\",\"key\":\"" KEY "\",\"value\":{\"mode\":\"auto\","
+		"\"state\":\"closed\",\"generation\":3,\"spec\":{%s}}}]",
+		spec));
 }
 
 /* The totals of one flushed second. */
@@ -36,13 +39,10 @@ close_second(struct fixture *fixture, int64_t now_s)
 	struct second ret = { 0 };
 
 	inflight_poll(fixture->breakers, S(now_s + 1), now_s);
-	buckets = buckets_flush(fixture->buckets, fixture->arena,
-	    now_s + 1);
-	fields = OBJECT(fixture->arena,
-	    { "agent", value_string_c("a") }, { "epoch", value_int(1) },
+	buckets = buckets_flush(fixture->buckets, fixture->arena, now_s + 1);
+	fields = OBJECT(fixture->arena, { "agent", value_string_c("a") }, { "epoch", value_int(1) },
 	    { "seq", value_int(1) }, { "buckets", buckets });
-	assert_int_equal(metric_report_parse(fixture->arena, fields, &report,
-	    NULL), OK);
+	assert_int_equal(metric_report_parse(fixture->arena, fields, &report, NULL), OK);
 	for (size_t i = 0; i < report.n_buckets; i++) {
 		const struct metric_bucket *bucket = &report.buckets[i];
 
@@ -60,17 +60,17 @@ static void
 calls(struct fixture *fixture, int64_t now_s, uint32_t n, uint32_t ended)
 {
 	unsigned tick = circuit_tick(S(now_s));
-	const struct outcome outcome = { .count = ended, .admission_counted = true,
-		.generation = 3, .duration_ms = 20 };
+	const struct outcome outcome = {
+		.count = ended, .admission_counted = true, .generation = 3, .duration_ms = 20
+	};
 
 	inflight_begin(fixture->breakers, STR(KEY), INFLIGHT_SHM, 3, tick, n);
 	buckets_add_admitted(fixture->buckets, STR(KEY), 3, n, now_s);
 	if (ended == 0)
 		return;
-	assert_int_equal(inflight_end(fixture->breakers, STR(KEY), 3, tick, ended,
-	    true, S(now_s)), 0);
-	assert_true(buckets_add_outcome(fixture->buckets, STR(KEY), &outcome,
-	    now_s));
+	assert_int_equal(inflight_end(fixture->breakers, STR(KEY), 3, tick, ended, true, S(now_s)),
+	    0);
+	assert_true(buckets_add_outcome(fixture->buckets, STR(KEY), &outcome, now_s));
 }
 
 static struct admission_result
@@ -105,8 +105,9 @@ TEST(overload_limits_checks_instead_of_tripping)
 {
 	struct fixture fixture;
 	struct admission_result result = overload(&fixture, "");
-	const struct value *limit = value_object_find(
-	    admission_limited_settings(fixture.arena, &result), "max_concurrency");
+	const struct value *limit = value_object_find(admission_limited_settings(fixture.arena,
+							  &result),
+	    "max_concurrency");
 
 	assert_true(result.allow && result.state == ROW_CLOSED && result.limit != 0);
 	assert_true(limit != NULL && limit->i == result.limit);
@@ -185,8 +186,8 @@ TEST(hung_calls_count_as_slow_once)
 	}
 	assert_in_range(slow, 60, 80); /* The last two seconds are still within the limit. */
 	/* The calls of one second finally fail; they were already counted as slow. */
-	failed.hung = inflight_end(fixture.breakers, STR(KEY), 3,
-	    circuit_tick(S(BEGIN_S + 10)), 10, false, S(s));
+	failed.hung = inflight_end(fixture.breakers, STR(KEY), 3, circuit_tick(S(BEGIN_S + 10)), 10,
+	    false, S(s));
 	assert_int_equal(failed.hung, 10);
 	assert_true(buckets_add_outcome(fixture.buckets, STR(KEY), &failed, s));
 	calls(&fixture, s, 20, 20);
@@ -204,8 +205,9 @@ TEST(namespace_gets_only_its_share_of_trackers)
 
 	begin(&fixture, "");
 	for (int i = 0; i < BUCKETS_KEYS_MAX; i++)
-		inflight_begin(fixture.breakers, str_from_c(arena_printf(fixture.arena,
-		    "eu/blog/circuit/c%d", i)), INFLIGHT_SHM, 3, circuit_tick(S(BEGIN_S)), 1);
+		inflight_begin(fixture.breakers,
+		    str_from_c(arena_printf(fixture.arena, "eu/blog/circuit/c%d", i)), INFLIGHT_SHM,
+		    3, circuit_tick(S(BEGIN_S)), 1);
 	calls(&fixture, BEGIN_S, 1, 0);
 	assert_true(map_has(&fixture.breakers->trackers[INFLIGHT_SHM], STR(KEY)));
 	close_second(&fixture, BEGIN_S); /* Removes the trackers of unknown circuits. */
@@ -255,8 +257,8 @@ TEST(end_may_arrive_before_start)
 	uint64_t slow = 0;
 
 	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"1s\"}");
-	assert_int_equal(inflight_end(fixture.breakers, STR(KEY), 3, tick, 30,
-	    true, S(BEGIN_S)), 0);
+	assert_int_equal(inflight_end(fixture.breakers, STR(KEY), 3, tick, 30, true, S(BEGIN_S)),
+	    0);
 	inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_SHM, 3, tick, 30);
 	assert_int_equal(close_second(&fixture, BEGIN_S).slow, 0);
 	for (int64_t s = BEGIN_S + 1; s < BEGIN_S + 13; s++) {
@@ -316,8 +318,9 @@ TEST(limit_adapts_to_long_calls)
 
 		calls(&fixture, s, 10, 0);
 		if (s >= BEGIN_S + 8)
-			assert_int_equal(inflight_end(fixture.breakers, STR(KEY),
-			    3, tick, 10, true, S(s)), 0);
+			assert_int_equal(inflight_end(fixture.breakers, STR(KEY), 3, tick, 10, true,
+					     S(s)),
+			    0);
 		slow += close_second(&fixture, s).slow;
 	}
 	assert_int_equal(slow, 0);
@@ -333,24 +336,23 @@ TEST(api_calls_are_matched_by_duration)
 
 	begin(&fixture, "\"settings\":{\"slow_call_duration\":\"3s\"}");
 	for (; s < BEGIN_S + 20; s++) {
-		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3,
-		    circuit_tick(S(s)), 5);
+		inflight_begin(fixture.breakers, STR(KEY), INFLIGHT_API, 3, circuit_tick(S(s)), 5);
 		generation = 0;
 		if (s < BEGIN_S + 10)
-			assert_int_equal(inflight_end_by_duration(fixture.breakers,
-			    STR(KEY), &generation, 5, true, NS_PER_S / 10,
-			    S(s)), 0);
+			assert_int_equal(inflight_end_by_duration(fixture.breakers, STR(KEY),
+					     &generation, 5, true, NS_PER_S / 10, S(s)),
+			    0);
 		assert_int_equal(generation, s < BEGIN_S + 10 ? 3 : 0);
 		slow += close_second(&fixture, s).slow;
 		assert_true(slow == 0 || s > BEGIN_S + 11);
 	}
 	assert_in_range(slow, 25, 40);
 	/* The duration selects the calls from eight seconds ago, not the newest. */
-	assert_int_equal(inflight_end_by_duration(fixture.breakers, STR(KEY),
-			     &generation, 5, false, S(8), S(s)),
+	assert_int_equal(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 5, false,
+			     S(8), S(s)),
 	    5);
-	assert_int_equal(inflight_end_by_duration(fixture.breakers, STR(KEY),
-			     &generation, 5, false, S(1), S(s)),
+	assert_int_equal(inflight_end_by_duration(fixture.breakers, STR(KEY), &generation, 5, false,
+			     S(1), S(s)),
 	    0);
 	fixture_stop(&fixture);
 }
@@ -358,16 +360,15 @@ TEST(api_calls_are_matched_by_duration)
 /* Simulates `n` API checks with `succeeded` outcomes, and returns the second's
  * slow count. */
 static uint64_t
-api_calls(struct fixture *fixture, int64_t s, uint64_t generation, uint32_t n,
-    uint32_t succeeded)
+api_calls(struct fixture *fixture, int64_t s, uint64_t generation, uint32_t n, uint32_t succeeded)
 {
 	struct outcome outcome = { .count = succeeded, .generation = generation };
 
-	inflight_begin(fixture->breakers, STR(KEY), INFLIGHT_API, generation,
-	    circuit_tick(S(s)), n);
+	inflight_begin(fixture->breakers, STR(KEY), INFLIGHT_API, generation, circuit_tick(S(s)),
+	    n);
 	if (succeeded != 0)
-		inflight_end_outcome(fixture->breakers, STR(KEY), &outcome, true,
-		    NS_PER_S / 10, S(s));
+		inflight_end_outcome(fixture->breakers, STR(KEY), &outcome, true, NS_PER_S / 10,
+		    S(s));
 	assert_int_equal(outcome.hung, 0);
 	return close_second(fixture, s).slow;
 }

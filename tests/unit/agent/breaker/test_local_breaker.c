@@ -45,8 +45,8 @@ check(struct fixture *fixture, int64_t at_s)
 {
 	struct admission_result result;
 
-	assert_true(admission_check(fixture->breakers, STR("payments"), STR(""),
-	    at_s * NS_PER_S, &result));
+	assert_true(admission_check(fixture->breakers, STR("payments"), STR(""), at_s * NS_PER_S,
+	    &result));
 	return result;
 }
 
@@ -63,8 +63,7 @@ TEST(disconnected_agent_opens_on_error_rate)
 	assert_false(result.allow);
 	assert_int_equal(result.state, ROW_OPEN);
 	assert_int_equal(result.retry_after_ms, 4000);
-	assert_true(metric_value(fixture.runtime->metrics, METRIC_LOCAL_OPENS, KEY,
-	    NULL) == 1);
+	assert_true(metric_value(fixture.runtime->metrics, METRIC_LOCAL_OPENS, KEY, NULL) == 1);
 	fixture_stop(&fixture);
 }
 
@@ -74,8 +73,8 @@ settle(struct fixture *fixture, uint64_t generation, bool failed, int64_t at_s)
 {
 	bool stale;
 
-	assert_int_equal(admission_settle(fixture->breakers, STR(KEY),
-			     generation, 1, failed, at_s * NS_PER_S, &stale),
+	assert_int_equal(admission_settle(fixture->breakers, STR(KEY), generation, 1, failed,
+			     at_s * NS_PER_S, &stale),
 	    0); /* No controller permit is settled. */
 	assert_false(stale);
 }
@@ -134,8 +133,8 @@ TEST(successful_probes_close_breaker)
 	assert_int_equal(result.state, ROW_CLOSED);
 	assert_int_equal(result.generation, 3);
 	/* A late probe outcome is stale once the breaker has closed. */
-	assert_int_equal(admission_settle(fixture.breakers, STR(KEY), first, 1,
-			     true, (NOW_S + 62) * NS_PER_S, &stale),
+	assert_int_equal(admission_settle(fixture.breakers, STR(KEY), first, 1, true,
+			     (NOW_S + 62) * NS_PER_S, &stale),
 	    0);
 	assert_true(stale);
 	fixture_stop(&fixture);
@@ -173,10 +172,12 @@ TEST(unexpired_controller_state_takes_precedence)
 
 	begin(&fixture, "local", "auto");
 	fixture.config.disconnect_grace_ms = 2000;
-	fixture_set_state(&fixture, 5, arena_printf(fixture.arena, "[{\"kind\":"
-	    "\"circuit\",\"key\":\"" KEY "\",\"value\":{\"state\":"
-	    "\"half_open\",\"mode\":\"auto\",\"generation\":4,\"since\":%lld,\"spec\":{}}}]",
-	    (long long)(NOW_S * NS_PER_S)));
+	fixture_set_state(&fixture, 5,
+	    arena_printf(fixture.arena,
+		"[{\"kind\":"
+		"\"circuit\",\"key\":\"" KEY "\",\"value\":{\"state\":"
+		"\"half_open\",\"mode\":\"auto\",\"generation\":4,\"since\":%lld,\"spec\":{}}}]",
+		(long long)(NOW_S * NS_PER_S)));
 	run_second(&fixture, NOW_S, 100, 100);
 	result = check(&fixture, NOW_S + 1);
 	assert_int_equal(result.state, ROW_HALF_OPEN);
@@ -249,9 +250,11 @@ static void
 set_row(struct fixture *fixture, uint64_t revision, const char *fields)
 {
 	/* Of two equal keys, the later one applies. */
-	fixture_set_state(fixture, revision, arena_printf(fixture->arena,
-	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{\"state\":\"closed\","
-	    "\"mode\":\"auto\",\"generation\":3,\"spec\":{},%s}}]", fields));
+	fixture_set_state(fixture, revision,
+	    arena_printf(fixture->arena,
+		"[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{\"state\":\"closed\","
+		"\"mode\":\"auto\",\"generation\":3,\"spec\":{},%s}}]",
+		fields));
 }
 
 TEST(run_of_failures_trips_without_controllers)
@@ -297,7 +300,7 @@ TEST(trip_yields_to_the_operator_and_the_controllers)
 		"\"spec\":{\"settings\":{\"trip_failures\":0}}",
 		"\"spec\":{\"settings\":{\"ramp_step_duration\":\"5s\"}}",
 		("\"state\":\"half_open\",\"since\":1900000000000000000,"
-		    "\"permits\":{\"share\":100}"),
+		 "\"permits\":{\"share\":100}"),
 	};
 	struct fixture fixture;
 
@@ -316,9 +319,12 @@ TEST(agent_probes_in_its_turn_and_recovers_before_the_fleet)
 
 	begin(&fixture, "hold", "auto");
 	fixture.config.disconnect_grace_ms = 60000;
-	set_row(&fixture, 5, arena_printf(fixture.arena, "\"state\":\"open\","
-	    "\"since\":1900000000000000000,\"open_until\":1900000005000000000,"
-	    "\"permits\":{\"over_ms\":10000,\"agents\":{\"0\":1,\"%s\":1}}", fixture.config.id));
+	set_row(&fixture, 5,
+	    arena_printf(fixture.arena,
+		"\"state\":\"open\","
+		"\"since\":1900000000000000000,\"open_until\":1900000005000000000,"
+		"\"permits\":{\"over_ms\":10000,\"agents\":{\"0\":1,\"%s\":1}}",
+		fixture.config.id));
 	local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
 	report(&fixture, 0, 1, NOW_S);
 	for (int64_t s = 1; s <= 30; s++) {
@@ -357,18 +363,20 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 		{ "open := input.metrics.error_rate > 0.9", true },
 		{ "open := input.metrics.consecutive_failures >= 5", true },
 		{ "open := input.metrics.consecutive_failures >= 6", false },
-		{ "open := false", false },
-		{ "open := \"yes\"", false },
-		{ "admit := 0.4", false },
+		{ "open := false", false }, { "open := \"yes\"", false }, { "admit := 0.4", false },
 		{ "unrelated := 1", true }, /* The built-in policy applies. */
 	};
 	struct arena *arena = arena_new();
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		const struct rego_source source = { .file = "p.rego", .version = REGO_V1,
+		const struct rego_source source = { .file = "p.rego",
+			.version = REGO_V1,
 			.text = str_from_c(arena_printf(arena, "package p\n%s", cases[i].rule)) };
-		const struct bundle bundle = { .sources = &source, .n_sources = 1, .n_policies = 1,
-			.data = value_object_from(NULL, 0), .scaling = "data.s",
+		const struct bundle bundle = { .sources = &source,
+			.n_sources = 1,
+			.n_policies = 1,
+			.data = value_object_from(NULL, 0),
+			.scaling = "data.s",
 			.circuit = "data.p" };
 		struct pipeline_local query = { .key = STR(KEY), .spec = bundle.data, .errors = 5 };
 		struct rego_errors errors = { .arena = arena };
@@ -378,7 +386,8 @@ TEST(trip_needs_a_policy_that_rejects_all_calls)
 		assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, NULL), OK);
 		pipeline_breaker_settings(policy, query.key, query.spec, &settings);
 		assert_int_equal(pipeline_local_allows_trip(policy, &query, &settings,
-		    NOW_S * NS_PER_S, arena), cases[i].trips);
+				     NOW_S * NS_PER_S, arena),
+		    cases[i].trips);
 		pipeline_policy_free(policy);
 	}
 	arena_free(arena);
@@ -467,7 +476,8 @@ TEST(new_agent_without_a_turn_is_not_stuck)
 
 	begin(&fixture, "hold", "auto");
 	fixture.config.disconnect_grace_ms = 60000;
-	set_row(&fixture, 5, "\"state\":\"open\",\"since\":1900000000000000000,"
+	set_row(&fixture, 5,
+	    "\"state\":\"open\",\"since\":1900000000000000000,"
 	    "\"permits\":{\"over_ms\":5000,\"agents\":{\"gone\":1}}");
 	local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
 	result = check(&fixture, NOW_S);
@@ -507,10 +517,12 @@ TEST(agent_without_a_turn_or_a_failure_probes_once)
 		/* The error rate opens the circuit first, which ends the agent's own trip. */
 		set_row(&fixture, 4, "\"state\":\"open\",\"since\":1900000000000000000");
 		local_trip_refresh(fixture.breakers, NOW_S * NS_PER_S);
-		set_row(&fixture, 5, arena_printf(fixture.arena, "\"state\":\"open\","
-		    "\"mode\":\"%s\",\"since\":1900000000000000000,"
-		    "\"permits\":{\"over_ms\":8000,\"agents\":{\"x\":1,\"y\":1}}",
-		    cases[i].mode));
+		set_row(&fixture, 5,
+		    arena_printf(fixture.arena,
+			"\"state\":\"open\","
+			"\"mode\":\"%s\",\"since\":1900000000000000000,"
+			"\"permits\":{\"over_ms\":8000,\"agents\":{\"x\":1,\"y\":1}}",
+			cases[i].mode));
 		for (int64_t at_s = NOW_S; at_s < NOW_S + 50; at_s++) {
 			local_trip_refresh(fixture.breakers, at_s * NS_PER_S);
 			if (!check(&fixture, at_s).allow)

@@ -14,14 +14,15 @@ struct test_case {
 };
 
 static const char *
-build_rows(struct fixture *fixture, const char *sha256, const char *mode,
-    const char *spec)
+build_rows(struct fixture *fixture, const char *sha256, const char *mode, const char *spec)
 {
-	return arena_printf(fixture->arena, "[{\"kind\":\"bundle\","
+	return arena_printf(fixture->arena,
+	    "[{\"kind\":\"bundle\","
 	    "\"key\":\"eu\",\"value\":{\"sha256\":\"%s\",\"size\":%zu}},"
 	    "{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{"
 	    "\"state\":\"closed\",\"mode\":\"%s\",\"generation\":3,"
-	    "\"spec\":%s}}]", sha256, fixture->bundle.len, mode, spec);
+	    "\"spec\":%s}}]",
+	    sha256, fixture->bundle.len, mode, spec);
 }
 
 static void
@@ -34,7 +35,8 @@ begin(struct test_case *test, const char *policy)
 	fixture_start(fixture, 1);
 	sha256 = fixture_bundle(fixture, policy);
 	fixture->revision = 5;
-	fixture->rows = build_rows(fixture, sha256, "auto", "{\"scope\":\"agent\","
+	fixture->rows = build_rows(fixture, sha256, "auto",
+	    "{\"scope\":\"agent\","
 	    "\"service\":\"pay\",\"labels\":{\"tier\":\"1\"},"
 	    "\"settings\":{\"jitter_percent\":0}}");
 	fixture_open(fixture);
@@ -63,13 +65,13 @@ run_second(struct test_case *test, int requests, int errors)
 static bool
 has_verdict(struct fixture *fixture)
 {
-	static const char *const results[] = { "open", "closed", "undefined",
-		"error", "out_of_fuel", "cancelled", "unusable", "no_policy" };
+	static const char *const results[] = { "open", "closed", "undefined", "error",
+		"out_of_fuel", "cancelled", "unusable", "no_policy" };
 	double n = 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(results); i++)
-		n += metric_value(fixture->runtime->metrics, METRIC_LOCAL_VERDICTS,
-		    results[i], NULL);
+		n += metric_value(fixture->runtime->metrics, METRIC_LOCAL_VERDICTS, results[i],
+		    NULL);
 	return n > 0;
 }
 
@@ -79,21 +81,23 @@ status(struct test_case *test)
 	struct buf text = { 0 };
 	const char *copy;
 
-	value_to_json(local_breaker_status(test->fixture.breakers,
-			  test->fixture.arena, STR(KEY)),
+	value_to_json(local_breaker_status(test->fixture.breakers, test->fixture.arena, STR(KEY)),
 	    JSON_COMPACT, &text);
 	copy = arena_strdup(test->fixture.arena, buf_cstr(&text));
 	buf_fini(&text);
 	return copy;
 }
 
+/* clang-format off */
 #define ENDLESS RULES "open if {\n" \
 	"	some i in numbers.range(1, 5000)\n" \
 	"	some j in numbers.range(1, 5000)\n" \
 	"	i * j < 0\n" \
 	"}\n"
-#define RATE(limit) RULES "open if input.metrics.error_rate >= " limit "\n" \
-	"open := false if input.metrics.error_rate < " limit "\n"
+/* clang-format on */
+#define RATE(limit) \
+	RULES "open if input.metrics.error_rate >= " limit "\n" \
+	      "open := false if input.metrics.error_rate < " limit "\n"
 
 static const struct {
 	const char *policy;
@@ -108,32 +112,34 @@ static const struct {
 	{ RATE("0.05"), 30, 6, "closed", "policy", "", "open" },
 	{ RATE("0.05"), 30, 15, "open", "policy", "", "open" },
 	/* An undefined result changes nothing. */
-	{ RULES "open if input.metrics.error_rate > 0.9\n", 200, 160, "closed",
-	    "policy", "no result", "undefined" },
+	{ RULES "open if input.metrics.error_rate > 0.9\n", 200, 160, "closed", "policy",
+	    "no result", "undefined" },
 	{ RULES "allow if input.metrics.error_rate < 0.7\n"
-	    "deny if not allow\n", 200, 160, "open", "policy", "", "open" },
+		"deny if not allow\n",
+	    200, 160, "open", "policy", "", "open" },
 	/* The thresholds decide if the policy fails. */
 	{ ENDLESS, 200, 160, "open", "thresholds", "steps", "out_of_fuel" },
 	{ ENDLESS, 200, 80, "closed", "thresholds", "steps", "out_of_fuel" },
-	{ RULES "open := \"wide\"", 200, 160, "open", "thresholds", "wide",
-	    "unusable" },
-	{ RULES "open := true\nopen := false if input.region", 200, 160, "open",
-	    "thresholds", "", "error" },
-	{ "package scaling\ndesired_replicas := 3", 200, 160, "open",
-	    "thresholds", "no rule for circuits", "no_policy" },
+	{ RULES "open := \"wide\"", 200, 160, "open", "thresholds", "wide", "unusable" },
+	{ RULES "open := true\nopen := false if input.region", 200, 160, "open", "thresholds", "",
+	    "error" },
+	{ "package scaling\ndesired_replicas := 3", 200, 160, "open", "thresholds",
+	    "no rule for circuits", "no_policy" },
 	/* The input has the same shape as on a controller. */
-	{ RULES "open if {\n"
-	    "	input.circuit == {\"state\": \"closed\", "
-	    "\"since\": \"1970-01-01T00:00:00Z\", \"opens\": 0}\n"
+	{ RULES
+	    "open if {\n"
+	    "	input.circuit == {\"state\": \"closed\", \"since\": \"1970-01-01T00:00:00Z\", "
+	    "\"opens\": 0}\n"
 	    "	input.metrics.consecutive_failures == 120\n"
 	    "	input.window.samples == 120\n"
 	    "	input.window.coverage == 1\n"
 	    "	input.window.seconds == 30\n"
-	    "	[input.region, input.namespace, input.name, input.service] "
-	    "== [\"eu\", \"shop\", \"payments\", \"pay\"]\n"
+	    "	[input.region, input.namespace, input.name, input.service] == [\"eu\", \"shop\", "
+	    "\"payments\", \"pay\"]\n"
 	    "	input.labels.tier == \"1\"\n"
 	    "	time.parse_rfc3339_ns(input.time) == time.now_ns()\n"
-	    "}\n", 120, 120, "open", "policy", "", "open" },
+	    "}\n",
+	    120, 120, "open", "policy", "", "open" },
 };
 
 TEST(policy_decides_local_breaker)
@@ -146,15 +152,14 @@ TEST(policy_decides_local_breaker)
 		run_second(&test, cases[i].requests, cases[i].errors);
 		fixture_run_until(&test.fixture, has_verdict);
 		got = status(&test);
-		want = arena_printf(test.fixture.arena, "\"decided_by\":\"%s\"",
-		    cases[i].by);
-		if (strstr(got, want) == NULL ||
-		    strstr(got, cases[i].reason) == NULL ||
-		    strstr(got, arena_printf(test.fixture.arena,
-		    "\"state\":\"%s\"", cases[i].state)) == NULL)
+		want = arena_printf(test.fixture.arena, "\"decided_by\":\"%s\"", cases[i].by);
+		if (strstr(got, want) == NULL || strstr(got, cases[i].reason) == NULL ||
+		    strstr(got,
+			arena_printf(test.fixture.arena, "\"state\":\"%s\"", cases[i].state)) ==
+			NULL)
 			fail_msg("%zu: %s", i, got);
-		if (metric_value(test.fixture.runtime->metrics,
-		    METRIC_LOCAL_VERDICTS, cases[i].result, NULL) != 1)
+		if (metric_value(test.fixture.runtime->metrics, METRIC_LOCAL_VERDICTS,
+			cases[i].result, NULL) != 1)
 			fail_msg("%zu: not %s", i, cases[i].result);
 		fixture_stop(&test.fixture);
 	}
@@ -174,8 +179,8 @@ TEST(policy_runs_only_when_closed_with_enough_calls)
 	assert_non_null(strstr(status(&test), "\"state\":\"open\""));
 	run_second(&test, 100, 100);
 	fixture_run_for(&test.fixture, 50);
-	assert_true(metric_value(test.fixture.runtime->metrics,
-	    METRIC_LOCAL_VERDICTS, "open", NULL) == 1);
+	assert_true(metric_value(test.fixture.runtime->metrics, METRIC_LOCAL_VERDICTS, "open",
+			NULL) == 1);
 	fixture_stop(&test.fixture);
 }
 
@@ -192,12 +197,12 @@ TEST(old_failures_do_not_reopen_breaker)
 	for (i = 0; i < 6; i++)
 		run_second(&test, 0, 0);
 	for (i = 0; i < 3; i++) {
-		assert_true(admission_check(test.fixture.breakers, STR("payments"),
-		    STR(""), test.now_s * NS_PER_S, &result));
+		assert_true(admission_check(test.fixture.breakers, STR("payments"), STR(""),
+		    test.now_s * NS_PER_S, &result));
 		assert_true(result.allow);
 		assert_int_equal(admission_settle(test.fixture.breakers, STR(KEY),
-		    result.generation, 1, false, test.now_s * NS_PER_S,
-		    &stale), 0);
+				     result.generation, 1, false, test.now_s * NS_PER_S, &stale),
+		    0);
 	}
 	for (i = 0; i < 4; i++) {
 		run_second(&test, 200, 0);
@@ -219,7 +224,6 @@ TEST(verdict_after_override_is_dropped)
 	    build_rows(fixture, "00", "forced_closed", "{\"scope\":\"agent\"}"));
 	run_second(&test, 200, 200);
 	fixture_run_until(fixture, has_verdict);
-	assert_true(metric_value(fixture->runtime->metrics, METRIC_LOCAL_OPENS,
-	    KEY, NULL) == 0);
+	assert_true(metric_value(fixture->runtime->metrics, METRIC_LOCAL_OPENS, KEY, NULL) == 0);
 	fixture_stop(fixture);
 }

@@ -10,7 +10,8 @@
 #include "regent/circuit.h"
 
 #define KEY "eu/shop/circuit/payments"
-#define HALF_OPEN_FOR(ms) "\"state\":\"half_open\",\"generation\":4," \
+#define HALF_OPEN_FOR(ms) \
+	"\"state\":\"half_open\",\"generation\":4," \
 	"\"permits\":{\"agents\":{\"a1\":3},\"probe_ms\":" ms "}"
 #define HALF_OPEN HALF_OPEN_FOR("600000")
 
@@ -24,17 +25,18 @@ struct application {
 static void
 put(struct application *app, uint64_t revision, const char *fields)
 {
-	fixture_set_state(&app->fixture, revision, arena_printf(app->fixture.arena,
-	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{\"mode\":"
-	    "\"auto\",\"state\":\"closed\",\"generation\":3,%s}}]", fields));
+	fixture_set_state(&app->fixture, revision,
+	    arena_printf(app->fixture.arena,
+		"[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{\"mode\":"
+		"\"auto\",\"state\":\"closed\",\"generation\":3,%s}}]",
+		fields));
 	shm_publisher_refresh(app->fixture.breakers);
 }
 
 static const char *
 circuit_dir(struct fixture *fixture)
 {
-	return arena_printf(fixture->arena, "%s/circuits",
-	    fixture_directory(fixture));
+	return arena_printf(fixture->arena, "%s/circuits", fixture_directory(fixture));
 }
 
 static void
@@ -48,8 +50,8 @@ begin(struct application *app)
 	fixture_set_state(fixture, 1, "[]");
 	admission_on_synced(fixture->breakers);
 	put(app, 2, "\"since\":0");
-	assert_int_equal(regent_circuit_open(fixture->config.shm_dir,
-	    "payments", &app->circuit), 0);
+	assert_int_equal(regent_circuit_open(fixture->config.shm_dir, "payments", &app->circuit),
+	    0);
 }
 
 static void
@@ -69,8 +71,7 @@ check(struct application *app)
 }
 
 static void
-report(struct application *app, const struct regent_circuit_decision *answer,
-    unsigned call)
+report(struct application *app, const struct regent_circuit_decision *answer, unsigned call)
 {
 	assert_true(regent_circuit_report(app->circuit, answer, call, 2000000));
 }
@@ -92,8 +93,7 @@ close_buckets(struct application *app)
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
 
 	admission_report_probes(app->fixture.breakers, now_s);
-	return buckets_flush(app->fixture.buckets, app->fixture.arena,
-	    now_s + 1);
+	return buckets_flush(app->fixture.buckets, app->fixture.arena, now_s + 1);
 }
 
 /* Sums a field over the buckets. */
@@ -117,7 +117,8 @@ TEST(saved_state_is_published_at_start)
 	struct fixture *fixture = &app.fixture;
 
 	begin(&app);
-	put(&app, 3, "\"state\":\"open\",\"since\":1,"
+	put(&app, 3,
+	    "\"state\":\"open\",\"since\":1,"
 	    "\"open_until\":1");
 	assert_false(check(&app).allow);
 	fixture_close(fixture);
@@ -136,9 +137,11 @@ TEST(table_mirrors_admission_results)
 
 	begin(&app);
 	assert_int_equal(check(&app).state, REGENT_CIRCUIT_CLOSED);
-	put(&app, 3, arena_printf(app.fixture.arena, "\"state\":\"open\","
-	    "\"open_until\":%lld,\"settings\":{\"timeout\":\"250ms\"}",
-	    (long long)(clock_wall_ns() + 100 * NS_PER_S)));
+	put(&app, 3,
+	    arena_printf(app.fixture.arena,
+		"\"state\":\"open\","
+		"\"open_until\":%lld,\"settings\":{\"timeout\":\"250ms\"}",
+		(long long)(clock_wall_ns() + 100 * NS_PER_S)));
 	answer = check(&app);
 	assert_false(answer.allow);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_OPEN);
@@ -201,9 +204,11 @@ TEST(agent_without_state_keeps_old_table)
 	struct application app;
 
 	begin(&app);
-	put(&app, 3, arena_printf(app.fixture.arena, "\"state\":\"open\","
-	    "\"open_until\":%lld",
-	    (long long)(clock_wall_ns() + 100 * NS_PER_S)));
+	put(&app, 3,
+	    arena_printf(app.fixture.arena,
+		"\"state\":\"open\","
+		"\"open_until\":%lld",
+		(long long)(clock_wall_ns() + 100 * NS_PER_S)));
 	assert_false(check(&app).allow);
 	fixture_close(&app.fixture);
 	app.fixture.config.data_dir = "";
@@ -213,8 +218,7 @@ TEST(agent_without_state_keeps_old_table)
 	admission_on_synced(app.fixture.breakers);
 	put(&app, 4, "\"since\":0");
 	assert_true(check(&app).allow);
-	app.fixture.config.data_dir = arena_strndup(app.fixture.arena,
-	    app.fixture.config.shm_dir,
+	app.fixture.config.data_dir = arena_strndup(app.fixture.arena, app.fixture.config.shm_dir,
 	    strlen(app.fixture.config.shm_dir) - strlen("/circuits"));
 	end(&app);
 }
@@ -223,7 +227,9 @@ static bool
 reports_a_limit(struct fixture *fixture)
 {
 	return wire_get(input_status_describe(agent_state_inputs(fixture->state),
-	    value_object_from(NULL, 0), fixture->arena), "limited").len != 0;
+			    value_object_from(NULL, 0), fixture->arena),
+		   "limited")
+		   .len != 0;
 }
 
 TEST(circuit_without_a_slot_is_reported)
@@ -232,9 +238,11 @@ TEST(circuit_without_a_slot_is_reported)
 
 	begin(&app);
 	assert_false(reports_a_limit(&app.fixture));
-	fixture_set_state(&app.fixture, 3, arena_printf(app.fixture.arena,
-	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "%0*d\",\"value\":{\"mode\":\"auto\","
-	    "\"state\":\"closed\",\"generation\":3}}]", CIRCUIT_NAME_SIZE, 0));
+	fixture_set_state(&app.fixture, 3,
+	    arena_printf(app.fixture.arena,
+		"[{\"kind\":\"circuit\",\"key\":\"" KEY "%0*d\",\"value\":{\"mode\":\"auto\","
+		"\"state\":\"closed\",\"generation\":3}}]",
+		CIRCUIT_NAME_SIZE, 0));
 	shm_publisher_refresh(app.fixture.breakers);
 	assert_true(reports_a_limit(&app.fixture));
 	end(&app);
@@ -255,8 +263,8 @@ TEST(ring_outcomes_are_counted)
 	report(&app, &answer, REGENT_CALL_REJECTED);
 	report(&app, &answer, REGENT_CALL_HEALTH);
 	shm_publisher_drain(app.fixture.breakers);
-	assert_true(metric_value(app.fixture.runtime->metrics, METRIC_OUTCOMES,
-	    "accepted", NULL) == 5);
+	assert_true(metric_value(app.fixture.runtime->metrics, METRIC_OUTCOMES, "accepted", NULL) ==
+	    5);
 	assert_int_equal(sum(close_buckets(&app), "requests"), 3);
 	end(&app);
 	begin(&app);
@@ -280,16 +288,14 @@ TEST(latencies_arrive_in_their_bucket)
 	begin(&app);
 	answer = check(&app);
 	for (us = 1.5; us < 1e9; us *= 1.7)
-		assert_true(regent_circuit_report(app.circuit, &answer, 0,
-		    (int64_t)(us * 1000)));
+		assert_true(regent_circuit_report(app.circuit, &answer, 0, (int64_t)(us * 1000)));
 	shm_publisher_drain(app.fixture.breakers);
 	buckets = close_buckets(&app);
 	assert_int_equal(buckets.len, 1);
 	pairs = wire_get(buckets.items[0], "hist");
 	for (us = 1.5; us < 1e9; us *= 1.7, n++) {
 		assert_true(2 * n < pairs.len);
-		assert_int_equal(hist_index(us),
-		    value_to_double(pairs.items[2 * n]));
+		assert_int_equal(hist_index(us), value_to_double(pairs.items[2 * n]));
 	}
 	assert_int_equal(2 * n, pairs.len);
 	end(&app);
@@ -305,8 +311,8 @@ TEST(reports_of_an_old_generation_are_stale)
 	put(&app, 3, "\"generation\":9");
 	report(&app, &answer, REGENT_CALL_FAILED);
 	shm_publisher_drain(app.fixture.breakers);
-	assert_true(metric_value(app.fixture.runtime->metrics, METRIC_OUTCOMES,
-	    "stale", NULL) == 1);
+	assert_true(metric_value(app.fixture.runtime->metrics, METRIC_OUTCOMES, "stale", NULL) ==
+	    1);
 	assert_int_equal(sum(close_buckets(&app), "requests"), 0);
 	end(&app);
 }
@@ -318,16 +324,18 @@ TEST(truncated_ring_is_recreated)
 	unsigned i;
 
 	begin(&app);
-	assert_int_equal(truncate(arena_printf(app.fixture.arena,
-	    "%s/ring.%u", app.fixture.config.shm_dir, geteuid()), 0), 0);
+	assert_int_equal(truncate(arena_printf(app.fixture.arena, "%s/ring.%u",
+				      app.fixture.config.shm_dir, geteuid()),
+			     0),
+	    0);
 	shm_publisher_drain(app.fixture.breakers);
 	shm_publisher_drain(app.fixture.breakers);
 	shm_publisher_refresh(app.fixture.breakers);
 	/* An application finds the new ring within about a second. Until then
 	 * it would fault on the truncated file, so reopen it here. */
 	regent_circuit_close(app.circuit);
-	assert_int_equal(regent_circuit_open(app.fixture.config.shm_dir,
-	    "payments", &app.circuit), 0);
+	assert_int_equal(regent_circuit_open(app.fixture.config.shm_dir, "payments", &app.circuit),
+	    0);
 	answer = check(&app);
 	for (i = 0; i < 10; i++)
 		report(&app, &answer, REGENT_CALL_OK);
@@ -342,15 +350,17 @@ TEST(removed_files_are_recreated)
 	struct application app;
 
 	begin(&app);
-	assert_int_equal(unlink(arena_printf(app.fixture.arena,
-	    "%s/ring.%u", app.fixture.config.shm_dir, geteuid())), 0);
+	assert_int_equal(unlink(arena_printf(app.fixture.arena, "%s/ring.%u",
+			     app.fixture.config.shm_dir, geteuid())),
+	    0);
 	assert_int_equal(unlink(arena_printf(app.fixture.arena, "%s/table",
-	    app.fixture.config.shm_dir)), 0);
+			     app.fixture.config.shm_dir)),
+	    0);
 	shm_publisher_drain(app.fixture.breakers);
 	shm_publisher_refresh(app.fixture.breakers);
 	regent_circuit_close(app.circuit);
-	assert_int_equal(regent_circuit_open(app.fixture.config.shm_dir,
-	    "payments", &app.circuit), 0);
+	assert_int_equal(regent_circuit_open(app.fixture.config.shm_dir, "payments", &app.circuit),
+	    0);
 	answer = check(&app);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_CLOSED);
 	report(&app, &answer, REGENT_CALL_OK);
@@ -533,15 +543,15 @@ TEST(users_get_a_ring_of_their_own)
 
 	fixture_start(&fixture, 0);
 	fixture.config.shm_dir = circuit_dir(&fixture);
-	fixture.config.circuit_users = (struct config_list){
-	    (const char **)(uintptr_t)users, 2 };
+	fixture.config.circuit_users = (struct config_list){ (const char **)(uintptr_t)users, 2 };
 	if (geteuid() != 0) {
-		assert_int_equal(fixture_try_open(&fixture, &diag),
-		    ERR_DENIED);
+		assert_int_equal(fixture_try_open(&fixture, &diag), ERR_DENIED);
 	} else {
 		fixture_open(&fixture);
-		assert_int_equal(stat(arena_printf(fixture.arena,
-		    "%s/ring.65534", fixture.config.shm_dir), &st), 0);
+		assert_int_equal(stat(arena_printf(fixture.arena, "%s/ring.65534",
+					  fixture.config.shm_dir),
+				     &st),
+		    0);
 		assert_int_equal(st.st_uid, 65534);
 		assert_int_equal(st.st_mode & 07777, 0600);
 	}
@@ -556,10 +566,8 @@ TEST(unknown_user_is_named_in_error)
 
 	fixture_start(&fixture, 0);
 	fixture.config.shm_dir = circuit_dir(&fixture);
-	fixture.config.circuit_users = (struct config_list){
-	    (const char **)(uintptr_t)users, 1 };
-	assert_int_equal(fixture_try_open(&fixture, &diag),
-	    ERR_NOTFOUND);
+	fixture.config.circuit_users = (struct config_list){ (const char **)(uintptr_t)users, 1 };
+	assert_int_equal(fixture_try_open(&fixture, &diag), ERR_NOTFOUND);
 	assert_non_null(strstr(diag.text, "no-such-user"));
 	fixture_stop(&fixture);
 }
@@ -571,7 +579,8 @@ TEST(denials_count_as_demand_on_the_target)
 	uint64_t rejected = 0;
 
 	begin(&app);
-	fixture_set_state(&app.fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
+	fixture_set_state(&app.fixture, 3,
+	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
 	    "\"value\":{\"mode\":\"auto\",\"state\":\"open\",\"generation\":3,"
 	    "\"open_until\":9000000000000000000}},{\"kind\":\"target\",\"key\":"
 	    "\"eu/shop/deployment/payments\",\"value\":{\"desired\":1,"

@@ -138,16 +138,8 @@ TEST(only_upstream_failures_are_errors)
 		{ { .cluster = "a", .code = 504, .flag = TIMED_OUT }, "error" },
 		{ { .cluster = "a", .code = 429, .ended_ms = 5 }, "error" },
 		{ { .code = 503, .flag = 2 }, "error" },
-		{ { .cluster = "a",
-		      .code = 200,
-		      .ended_ms = 5,
-		      .grpc_status = "14" },
-		    "error" },
-		{ { .cluster = "a",
-		      .code = 200,
-		      .ended_ms = 5,
-		      .grpc_status = "5" },
-		    "good" },
+		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "14" }, "error" },
+		{ { .cluster = "a", .code = 200, .ended_ms = 5, .grpc_status = "5" }, "good" },
 		{ { .cluster = "a",
 		      .code = 200,
 		      .ended_ms = 5,
@@ -156,24 +148,20 @@ TEST(only_upstream_failures_are_errors)
 		{ { .code = 503, .flag = DENIED }, "rejected" },
 		{ { .code = 503, .flag = UPSTREAM_OVERFLOW }, "rejected" },
 		/* A retry was shed after a real upstream response. */
-		{ { .cluster = "a",
-		      .code = 503,
-		      .flag = UPSTREAM_OVERFLOW,
-		      .ended_ms = 5 },
+		{ { .cluster = "a", .code = 503, .flag = UPSTREAM_OVERFLOW, .ended_ms = 5 },
 		    "error" },
-		{ { .cluster = "a", .code = 0, .flag = CLIENT_DISCONNECTED },
-		    "neutral" },
-		{ { .code = 503 },
-		    "neutral" }, /* The proxy responded itself. */
+		{ { .cluster = "a", .code = 0, .flag = CLIENT_DISCONNECTED }, "neutral" },
+		{ { .code = 503 }, "neutral" }, /* The proxy responded itself. */
 	};
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		struct outcome outcome =
-		    encode_and_decode(&out, &rows[i].spec).outcome;
+		struct outcome outcome = encode_and_decode(&out, &rows[i].spec).outcome;
 
-		assert_string_equal(outcome.error ? "error" : outcome.rejected ?
-		    "rejected" : outcome.neutral ? "neutral" : "good",
+		assert_string_equal(outcome.error ? "error" :
+			outcome.rejected	  ? "rejected" :
+			outcome.neutral		  ? "neutral" :
+						    "good",
 		    rows[i].expected);
 		buf_clear(&out);
 	}
@@ -182,8 +170,9 @@ TEST(only_upstream_failures_are_errors)
 
 TEST(duration_excludes_client_time)
 {
-	struct entry_spec spec = { .cluster = "a", .code = 200, .started_ms = 1500,
-		.ended_ms = 1750 };
+	struct entry_spec spec = {
+		.cluster = "a", .code = 200, .started_ms = 1500, .ended_ms = 1750
+	};
 	struct buf out = { 0 };
 
 	assert_true(encode_and_decode(&out, &spec).outcome.duration_ms == 250);
@@ -191,8 +180,7 @@ TEST(duration_excludes_client_time)
 	spec.ended_ms = 0;
 	assert_true(encode_and_decode(&out, &spec).outcome.duration_ms == 9000);
 	out.len--;
-	assert_false(access_log_decode_entry(buf_str(&out),
-	    &(struct access_log_entry){ 0 }));
+	assert_false(access_log_decode_entry(buf_str(&out), &(struct access_log_entry){ 0 }));
 	buf_fini(&out);
 }
 
@@ -220,8 +208,12 @@ TEST(nginx_and_haproxy_lines_are_classified)
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		assert_true(proxy_log_parse(str_from_c(rows[i].line), &report));
-		assert_string_equal(o->overload ? "overload" : o->error ? "error" : o->rejected ?
-		    "rejected" : o->neutral ? "neutral" : "good", rows[i].expected);
+		assert_string_equal(o->overload ? "overload" :
+			o->error		? "error" :
+			o->rejected		? "rejected" :
+			o->neutral		? "neutral" :
+						  "good",
+		    rows[i].expected);
 		assert_int_equal(o->attempts, rows[i].attempts);
 		assert_true(o->duration_ms == rows[i].ms);
 		assert_int_equal(report.generation, o->rejected ? 0 : 3);
@@ -268,13 +260,11 @@ TEST(recorded_envoy_entries_decode)
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		struct buf path = { 0 }, message = { 0 };
 
-		buf_printf(&path, "%s/tests/fuzz/corpus/access_log/%s",
-		    top == NULL ? "." : top, names[i]);
-		assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &message,
-		    NULL), OK);
+		buf_printf(&path, "%s/tests/fuzz/corpus/access_log/%s", top == NULL ? "." : top,
+		    names[i]);
+		assert_int_equal(file_read(buf_cstr(&path), 1 << 20, &message, NULL), OK);
 		assert_true(access_log_decode_entry(buf_str(&message), &entry));
-		assert_true(str_eq_c(entry.checked_circuit,
-		    "eu/shop/circuit/payments"));
+		assert_true(str_eq_c(entry.checked_circuit, "eu/shop/circuit/payments"));
 		assert_true(str_eq_c(entry.path, "/pay"));
 		assert_true(entry.complete);
 		assert_true(entry.denied == (i == 1));
@@ -294,8 +284,7 @@ TEST(recorded_envoy_entries_decode)
 
 /* Ingests an entry and returns the circuit's count in the bucket field `field`. */
 static uint64_t
-count(struct fixture *fixture, const char *key, const char *field,
-    const struct entry_spec *spec)
+count(struct fixture *fixture, const char *key, const char *field, const struct entry_spec *spec)
 {
 	struct buf entry = { 0 }, message = { 0 };
 	struct grpc_call call = { 0 };
@@ -330,8 +319,7 @@ TEST(entry_is_attributed_to_its_circuit)
 		{ "payments", { .cluster = "payments" } },
 		{ "payments", { .cluster = "out|80||p" } },
 		{ "cart", { .cluster = "payments", .path = "/cart?x" } },
-		{ "payments",
-		    { .cluster = "x", .tag = "payments", .path = "/cart" } },
+		{ "payments", { .cluster = "x", .tag = "payments", .path = "/cart" } },
 		{ "payments",
 		    { .cluster = "x",
 			.tag = "cart",
@@ -341,29 +329,29 @@ TEST(entry_is_attributed_to_its_circuit)
 	struct fixture fixture;
 
 	fixture_start(&fixture, 0);
-	fixture.config.authz_routes = (struct config_list){
-		(const char **)routes, ARRAY_LEN(routes) };
-	fixture.config.envoy_clusters = (struct config_list){
-		(const char **)clusters, ARRAY_LEN(clusters) };
+	fixture.config.authz_routes = (struct config_list){ (const char **)routes,
+		ARRAY_LEN(routes) };
+	fixture.config.envoy_clusters = (struct config_list){ (const char **)clusters,
+		ARRAY_LEN(clusters) };
 	fixture_open(&fixture);
 	fixture_set_state(&fixture, 1, "[" ROW("payments") "," ROW("cart") "]");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		struct entry_spec spec = rows[i].spec;
-		const char *key = arena_printf(fixture.arena,
-		    "eu/shop/circuit/%s", rows[i].name);
+		const char *key = arena_printf(fixture.arena, "eu/shop/circuit/%s", rows[i].name);
 
 		spec.code = 200;
 		spec.ended_ms = 5;
 		assert_int_equal(count(&fixture, key, "requests", &spec), 1);
 	}
 	assert_int_equal(count(&fixture, "eu/shop/circuit/payments", "requests",
-	    &(struct entry_spec){ .cluster = "other", .code = 200 }), 0);
+			     &(struct entry_spec){ .cluster = "other", .code = 200 }),
+	    0);
 	assert_int_equal(count(&fixture, "eu/shop/circuit/payments", "rejected",
-			     &(struct entry_spec){ .tag = "payments",
-				 .flag = UPSTREAM_OVERFLOW }),
+			     &(struct entry_spec){ .tag = "payments", .flag = UPSTREAM_OVERFLOW }),
 	    1);
 	/* The agent counted a denied request when it denied it. */
 	assert_int_equal(count(&fixture, "eu/shop/circuit/payments", "rejected",
-	    &(struct entry_spec){ .tag = "payments", .flag = DENIED }), 0);
+			     &(struct entry_spec){ .tag = "payments", .flag = DENIED }),
+	    0);
 	fixture_stop(&fixture);
 }

@@ -8,17 +8,17 @@
 #define OPEN "\"state\":\"open\""
 #define HALF "\"state\":\"half_open\",\"permits\":"
 
-static const char *const clusters[] = { "out|80||pay=shop/circuit/payments",
-	"out|80||pay=cart", "gone=gone" };
+static const char *const clusters[] = { "out|80||pay=shop/circuit/payments", "out|80||pay=cart",
+	"gone=gone" };
 
 static void
 begin(struct fixture *fixture)
 {
 	fixture_start(fixture, 0);
-	fixture->config.envoy_clusters = (struct config_list){
-		(const char **)clusters, ARRAY_LEN(clusters) };
-	fixture->config.envoy_runtime_file = arena_printf(fixture->arena,
-	    "%s/runtime", fixture_directory(fixture));
+	fixture->config.envoy_clusters = (struct config_list){ (const char **)clusters,
+		ARRAY_LEN(clusters) };
+	fixture->config.envoy_runtime_file = arena_printf(fixture->arena, "%s/runtime",
+	    fixture_directory(fixture));
 	fixture_open(fixture);
 }
 
@@ -37,10 +37,8 @@ expect(struct fixture *fixture, const char *layer)
 
 	if (fixture->envoy != NULL)
 		fixture_run_until(fixture, is_written);
-	assert_int_equal(file_read(fixture->config.envoy_runtime_file, 1 << 20,
-	    &text, NULL), OK);
-	snprintf(wanted, sizeof(wanted), "\"name\":\"regent\",\"layer\":{%s}}]}\n",
-	    layer);
+	assert_int_equal(file_read(fixture->config.envoy_runtime_file, 1 << 20, &text, NULL), OK);
+	snprintf(wanted, sizeof(wanted), "\"name\":\"regent\",\"layer\":{%s}}]}\n", layer);
 	if (strstr(buf_cstr(&text), wanted) == NULL)
 		fail_msg("%s has no %s", buf_cstr(&text), wanted);
 	buf_fini(&text);
@@ -52,8 +50,7 @@ TEST(layer_lists_only_limited_clusters)
 		const char *row, *layer;
 	} rows[] = {
 		{ ROW("shop/circuit/a", "\"state\":\"closed\""), "" },
-		{ ROW("shop/circuit/a", OPEN),
-		    "\"upstream.maintenance_mode.a\":100" },
+		{ ROW("shop/circuit/a", OPEN), "\"upstream.maintenance_mode.a\":100" },
 		{ ROW("shop/circuit/a", HALF "{\"share\":25}"),
 		    "\"upstream.maintenance_mode.a\":75" },
 		{ ROW("shop/circuit/a", HALF "{\"share\":0.5}"),
@@ -62,8 +59,7 @@ TEST(layer_lists_only_limited_clusters)
 		    "\"upstream.maintenance_mode.a\":90" },
 		{ ROW("shop/circuit/a", HALF "{\"agents\":{\"other\":2}}"),
 		    "\"upstream.maintenance_mode.a\":100" },
-		{ ROW("shop/circuit/a",
-		    "\"state\":\"closed\",\"settings\":{\"retries\":0}"),
+		{ ROW("shop/circuit/a", "\"state\":\"closed\",\"settings\":{\"retries\":0}"),
 		    "\"circuit_breakers.a.default.max_retries\":0" },
 	};
 	struct fixture fixture;
@@ -87,9 +83,9 @@ TEST(cluster_maps_by_config_or_unique_name)
 	struct fixture fixture;
 
 	begin(&fixture);
-	fixture_set_state(&fixture, 1, "[" ROW("shop/circuit/payments", OPEN) ","
-	    ROW("bank/circuit/payments", OPEN) "," ROW("shop/circuit/cart",
-	    "\"state\":\"closed\"") "]");
+	fixture_set_state(&fixture, 1,
+	    "[" ROW("shop/circuit/payments", OPEN) "," ROW("bank/circuit/payments",
+		OPEN) "," ROW("shop/circuit/cart", "\"state\":\"closed\"") "]");
 	envoy_refresh(fixture.envoy);
 	expect(&fixture, "\"upstream.maintenance_mode.out|80||pay\":100");
 	fixture_stop(&fixture);

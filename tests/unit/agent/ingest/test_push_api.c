@@ -9,7 +9,8 @@
 #define TARGET "eu/shop/deployment/checkout"
 #define MAILER "eu/shop/deployment/mailer"
 
-static const char *const rows = "["
+static const char *const rows =
+    "["
     "{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":{\"state\":\"closed\","
     "\"mode\":\"auto\",\"generation\":3}},"
     "{\"kind\":\"target\",\"key\":\"" TARGET "\",\"value\":{\"desired\":3,"
@@ -31,8 +32,8 @@ post(struct fixture *fixture, const char *body)
 	struct value response;
 	struct diag diag = { 0 };
 
-	if (push_api_handle_outcomes(fixture->ingest, fixture->arena, STR(""),
-		str_from_c(body), 100 * NS_PER_S, &response, &diag) != OK)
+	if (push_api_handle_outcomes(fixture->ingest, fixture->arena, STR(""), str_from_c(body),
+		100 * NS_PER_S, &response, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return response;
 }
@@ -50,7 +51,8 @@ TEST(outcomes_are_counted_by_key)
 	struct value response, bucket;
 
 	begin(&fixture);
-	response = post(&fixture, "{\"outcomes\":["
+	response = post(&fixture,
+	    "{\"outcomes\":["
 	    "{\"circuit\":\"payments\",\"ok\":true,\"duration_ms\":12.5},"
 	    "{\"circuit\":\"" KEY "\",\"error\":true,\"count\":4},"
 	    "{\"circuit\":\"payments\",\"ok\":false},"
@@ -70,11 +72,12 @@ TEST(a_target_reports_under_its_service)
 	struct value bucket;
 
 	begin(&fixture);
-	IGNORE_RESULT(post(&fixture, "{\"outcomes\":[{\"target\":\"" TARGET "\","
-	    "\"ok\":true}]}").len);
+	IGNORE_RESULT(post(&fixture,
+	    "{\"outcomes\":[{\"target\":\"" TARGET "\","
+	    "\"ok\":true}]}")
+			  .len);
 	bucket = flush(&fixture).items[0];
-	assert_true(str_eq_c(wire_str_or(bucket, "key", STR("")),
-	    "eu/shop/service/shop"));
+	assert_true(str_eq_c(wire_str_or(bucket, "key", STR("")), "eu/shop/service/shop"));
 	fixture_stop(&fixture);
 }
 
@@ -84,13 +87,13 @@ TEST(unknown_names_are_dropped_and_named)
 	struct value response;
 
 	begin(&fixture);
-	response = post(&fixture, "{\"outcomes\":["
+	response = post(&fixture,
+	    "{\"outcomes\":["
 	    "{\"circuit\":\"nothing\",\"ok\":true},"
 	    "{\"circuit\":\"payments\",\"ok\":true}]}");
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
 	assert_int_equal(wire_u64_or(response, "dropped", 0), 1);
-	assert_true(str_eq_c(value_str(wire_get(response, "unknown").items[0]),
-	    "nothing"));
+	assert_true(str_eq_c(value_str(wire_get(response, "unknown").items[0]), "nothing"));
 	fixture_stop(&fixture);
 }
 
@@ -100,13 +103,13 @@ TEST(outcomes_of_an_old_generation_do_not_count)
 	struct value response;
 
 	begin(&fixture);
-	response = post(&fixture, "{\"outcomes\":["
+	response = post(&fixture,
+	    "{\"outcomes\":["
 	    "{\"circuit\":\"payments\",\"ok\":true,\"generation\":2},"
 	    "{\"circuit\":\"payments\",\"ok\":true,\"generation\":3}]}");
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
 	assert_int_equal(wire_u64_or(response, "stale", 0), 1);
-	assert_int_equal(wire_u64_or(flush(&fixture).items[0], "requests", 0),
-	    1);
+	assert_int_equal(wire_u64_or(flush(&fixture).items[0], "requests", 0), 1);
 	fixture_stop(&fixture);
 }
 
@@ -115,8 +118,8 @@ probe(struct fixture *fixture)
 {
 	struct admission_result admission;
 
-	assert_true(admission_check(fixture->breakers, STR(KEY), STR(""),
-	    99900 * NS_PER_MS, &admission));
+	assert_true(admission_check(fixture->breakers, STR(KEY), STR(""), 99900 * NS_PER_MS,
+	    &admission));
 	assert_true(admission.allow);
 }
 
@@ -131,7 +134,8 @@ TEST(probes_are_inferred_without_generation)
 
 	begin(&fixture);
 	admission_on_synced(fixture.breakers);
-	fixture_set_state(&fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
+	fixture_set_state(&fixture, 3,
+	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\","
 	    "\"value\":{\"state\":\"half_open\",\"mode\":\"auto\","
 	    "\"generation\":4,\"permits\":{\"agents\":{\"a1\":9}}}}]");
 	/* No probe has been admitted yet. */
@@ -140,14 +144,15 @@ TEST(probes_are_inferred_without_generation)
 		probe(&fixture);
 	/* None of these is a probe: one call began earlier, and the others were
 	 * rejected, a health check or abandoned, which releases their permits. */
-	IGNORE_RESULT(post(&fixture, MANY(
-	    ENDED("\"ok\":false,\"duration_ms\":5000") ","
-	    ENDED("\"rejected\":true,\"generation\":4") ","
-	    ENDED("\"health\":true,\"ok\":true,\"generation\":4") ","
-	    ENDED("\"neutral\":true"))).len);
-	IGNORE_RESULT(post(&fixture, MANY(
-	    ENDED("\"ok\":true,\"duration_ms\":50") ","
-	    ENDED("\"ok\":false") "," ENDED("\"ok\":true"))).len);
+	IGNORE_RESULT(post(&fixture,
+	    MANY(
+		ENDED("\"ok\":false,\"duration_ms\":5000") "," ENDED("\"rejected\":true,\"generation\":4") "," ENDED(
+		    "\"health\":true,\"ok\":true,\"generation\":4") "," ENDED("\"neutral\":true")))
+			  .len);
+	IGNORE_RESULT(post(&fixture,
+	    MANY(ENDED("\"ok\":true,\"duration_ms\":50") "," ENDED("\"ok\":false") "," ENDED(
+		"\"ok\":true")))
+			  .len);
 	bucket = flush(&fixture).items[0];
 	assert_int_equal(wire_u64_or(bucket, "requests", 0), 5);
 	assert_int_equal(wire_u64_or(bucket, "probe_generation", 0), 4);
@@ -186,7 +191,8 @@ TEST(invalid_body_names_field_and_counts_nothing)
 		{ ONE("\"ok\":true,\"generation\":-1"), "generation" },
 		{ "{\"outcomes\":[{\"ok\":true}]}", "circuit" },
 		{ "{\"outcomes\":[{\"circuit\":\"payments\",\"ok\":true},"
-		    "{\"circuit\":\"payments\"}]}", "outcomes[1]" },
+		  "{\"circuit\":\"payments\"}]}",
+		    "outcomes[1]" },
 		{ "{\"outcomes\":[[[[[[[[[[[]]]]]]]]]]]}", "" },
 	};
 	struct fixture fixture;
@@ -200,8 +206,7 @@ TEST(invalid_body_names_field_and_counts_nothing)
 		    str_from_c(bad[i].body), 100 * NS_PER_S, &response, &diag);
 
 		if (e == OK || strstr(diag.text, bad[i].error) == NULL)
-			fail_msg("%s: %s %s", bad[i].body, err_name(e),
-			    diag.text);
+			fail_msg("%s: %s %s", bad[i].body, err_name(e), diag.text);
 	}
 	assert_int_equal(flush(&fixture).len, 0);
 	fixture_stop(&fixture);
@@ -229,40 +234,42 @@ TEST(gauges_are_checked_and_counted)
 
 	begin(&fixture);
 	for (i = 0; i < ARRAY_LEN(bad); i++)
-		assert_int_not_equal(push_api_handle_signals(fixture.ingest,
-					 fixture.arena, STR(""), str_from_c(bad[i]),
-					 100 * NS_PER_S, &response, &diag),
+		assert_int_not_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
+					 str_from_c(bad[i]), 100 * NS_PER_S, &response, &diag),
 		    OK);
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
-	    STR("{\"target\":\"" TARGET "\",\"cpu\":0.5}"), 100 * NS_PER_S,
-	    &response, &diag), OK);
+			     STR("{\"target\":\"" TARGET "\",\"cpu\":0.5}"), 100 * NS_PER_S,
+			     &response, &diag),
+	    OK);
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
 	bucket = flush(&fixture).items[0];
 	assert_true(value_to_double(wire_get(bucket, "cpu")) == 0.5);
 	assert_false(value_defined(wire_get(bucket, "memory")));
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
-	    STR("{\"target\":\"" TARGET "\",\"gauges\":{\"depth\":7,"
-	    "\"age\":-1.5}}"), 101 * NS_PER_S, &response, &diag), OK);
+			     STR("{\"target\":\"" TARGET "\",\"gauges\":{\"depth\":7,"
+				 "\"age\":-1.5}}"),
+			     101 * NS_PER_S, &response, &diag),
+	    OK);
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
-	bucket = wire_get(buckets_flush(fixture.buckets, fixture.arena,
-	    102).items[0], "gauges");
+	bucket = wire_get(buckets_flush(fixture.buckets, fixture.arena, 102).items[0], "gauges");
 	assert_int_equal(bucket.len, 2);
 	assert_true(value_to_double(wire_get(bucket, "age")) == -1.5);
 	/* The replica count is dropped, because this agent does not scale the
 	 * target. */
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
-	    STR("{\"target\":\"" TARGET "\",\"replicas\":5}"), 100 * NS_PER_S,
-	    &response, &diag), OK);
+			     STR("{\"target\":\"" TARGET "\",\"replicas\":5}"), 100 * NS_PER_S,
+			     &response, &diag),
+	    OK);
 	assert_int_equal(wire_u64_or(response, "dropped", 0), 1);
 	assert_true(value_defined(wire_get(response, "reason")));
 	/* The other fields of such a signal are accepted. */
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
-	    STR("{\"target\":\"" TARGET "\",\"replicas\":5,\"cpu\":0.25}"),
-	    102 * NS_PER_S, &response, &diag), OK);
+			     STR("{\"target\":\"" TARGET "\",\"replicas\":5,\"cpu\":0.25}"),
+			     102 * NS_PER_S, &response, &diag),
+	    OK);
 	assert_int_equal(wire_u64_or(response, "accepted", 0), 1);
 	assert_true(value_defined(wire_get(response, "reason")));
-	bucket =
-	    buckets_flush(fixture.buckets, fixture.arena, 103).items[0];
+	bucket = buckets_flush(fixture.buckets, fixture.arena, 103).items[0];
 	assert_true(value_to_double(wire_get(bucket, "cpu")) == 0.25);
 	fixture_stop(&fixture);
 }
@@ -275,15 +282,18 @@ TEST(undeclared_gauges_are_listed)
 
 	begin(&fixture);
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
-	    STR("{\"target\":\"mailer\",\"gauges\":{\"depth\":7,"
-	    "\"queue_depth\":7}}"), 100 * NS_PER_S, &response, &diag), OK);
+			     STR("{\"target\":\"mailer\",\"gauges\":{\"depth\":7,"
+				 "\"queue_depth\":7}}"),
+			     100 * NS_PER_S, &response, &diag),
+	    OK);
 	unknown = wire_get(response, "unknown");
 	assert_int_equal(unknown.len, 1);
 	assert_true(str_eq_c(value_str(unknown.items[0]), "queue_depth"));
 	/* Another target of the service may declare the gauge. */
 	assert_int_equal(push_api_handle_signals(fixture.ingest, fixture.arena, STR(""),
-	    STR("{\"target\":\"checkout\",\"gauges\":{\"depth\":7}}"),
-	    100 * NS_PER_S, &response, &diag), OK);
+			     STR("{\"target\":\"checkout\",\"gauges\":{\"depth\":7}}"),
+			     100 * NS_PER_S, &response, &diag),
+	    OK);
 	assert_false(value_defined(wire_get(response, "unknown")));
 	fixture_stop(&fixture);
 }
@@ -297,7 +307,8 @@ TEST(started_calls_do_not_touch_permits)
 
 	begin(&fixture);
 	admission_on_synced(fixture.breakers);
-	fixture_set_state(&fixture, 3, "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
+	fixture_set_state(&fixture, 3,
+	    "[{\"kind\":\"circuit\",\"key\":\"" KEY "\",\"value\":"
 	    "{\"state\":\"half_open\",\"mode\":\"auto\",\"generation\":4,"
 	    "\"permits\":{\"agents\":{\"a1\":1}}}}]");
 	row = state_cache_circuit(fixture.cache, STR(KEY));
@@ -330,7 +341,8 @@ TEST(sources_are_summed_until_they_expire)
 	}
 	for (int i = 0; i <= SOURCE_SUMS_MAX; i++)
 		assert_int_equal(source_sums_set(&sums, STR("a"),
-		    str_from((const char *)&i, sizeof(i)), 1, 20, &sum), i < SOURCE_SUMS_MAX);
+				     str_from((const char *)&i, sizeof(i)), 1, 20, &sum),
+		    i < SOURCE_SUMS_MAX);
 	source_sums_fini(&sums);
 }
 
@@ -344,14 +356,14 @@ TEST(rate_limit_rejects_excess)
 	begin(&fixture);
 	fixture.ingest->limiter.second = 100;
 	namespace_share_add(&fixture.ingest->limiter.items, STR(""), PUSH_API_PER_S_MAX - 1);
-	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
-			     body, 100 * NS_PER_S, &response, &diag),
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""), body,
+			     100 * NS_PER_S, &response, &diag),
 	    OK);
-	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
-			     body, 100 * NS_PER_S, &response, &diag),
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""), body,
+			     100 * NS_PER_S, &response, &diag),
 	    ERR_BUSY);
-	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""),
-			     body, 101 * NS_PER_S, &response, &diag),
+	assert_int_equal(push_api_handle_outcomes(fixture.ingest, fixture.arena, STR(""), body,
+			     101 * NS_PER_S, &response, &diag),
 	    OK);
 	fixture_stop(&fixture);
 }
@@ -365,7 +377,7 @@ flood(struct fixture *fixture, const char *namespace, size_t batch, struct diag 
 	size_t n = 0;
 
 	while (push_api_add_outcomes(fixture->ingest, fixture->arena, str_from_c(namespace),
-	    outcomes, batch, 100 * NS_PER_S, diag) == OK)
+		   outcomes, batch, 100 * NS_PER_S, diag) == OK)
 		n += batch;
 	return n;
 }
@@ -409,8 +421,7 @@ schema(struct fixture *fixture, const char *name)
 	struct diag diag = { 0 };
 	struct value v;
 
-	buf_printf(&path, "%s/src/agent/ingest/schema/%s", top == NULL ? "." : top,
-	    name);
+	buf_printf(&path, "%s/src/agent/ingest/schema/%s", top == NULL ? "." : top, name);
 	if (file_read(buf_cstr(&path), 1 << 20, &text, &diag) != OK)
 		fail_msg("%s", diag.text);
 	v = fixture_json(fixture, buf_cstr(&text));
@@ -420,12 +431,13 @@ schema(struct fixture *fixture, const char *name)
 }
 
 static void
-assert_same_fields(struct value properties, const struct wire_spec *specs,
-    size_t n)
+assert_same_fields(struct value properties, const struct wire_spec *specs, size_t n)
 {
 	static const char *const types[] = {
-		[WIRE_FIELD_STR] = "string", [WIRE_FIELD_U64] = "integer",
-		[WIRE_FIELD_BOOL] = "boolean", [WIRE_FIELD_ANY] = "number",
+		[WIRE_FIELD_STR] = "string",
+		[WIRE_FIELD_U64] = "integer",
+		[WIRE_FIELD_BOOL] = "boolean",
+		[WIRE_FIELD_ANY] = "number",
 		[WIRE_FIELD_MAP] = "object",
 	};
 	size_t i;
@@ -434,17 +446,15 @@ assert_same_fields(struct value properties, const struct wire_spec *specs,
 	for (i = 0; i < n; i++) {
 		struct value property = wire_get(properties, specs[i].name);
 
-		assert_true(str_eq_c(wire_str_or(property, "type", STR("")),
-		    types[specs[i].type]));
+		assert_true(str_eq_c(wire_str_or(property, "type", STR("")), types[specs[i].type]));
 	}
 }
 
 TEST(schemas_match_field_tables)
 {
-	static const char *const outcome[] = { "properties", "outcomes",
-		"items", "properties", NULL };
-	static const char *const max[] = { "properties", "outcomes", "maxItems",
+	static const char *const outcome[] = { "properties", "outcomes", "items", "properties",
 		NULL };
+	static const char *const max[] = { "properties", "outcomes", "maxItems", NULL };
 	struct fixture fixture;
 	struct value v;
 
@@ -459,10 +469,12 @@ TEST(schemas_match_field_tables)
 	fixture_stop(&fixture);
 }
 
-#define OPEN_CIRCUIT(key, spec) "{\"kind\":\"circuit\",\"key\":\"" key "\"," \
+#define OPEN_CIRCUIT(key, spec) \
+	"{\"kind\":\"circuit\",\"key\":\"" key "\"," \
 	"\"value\":{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3," \
 	"\"open_until\":9000000000000000000,\"spec\":{" spec "}}}"
-#define TARGET_ROW(key, spec) "{\"kind\":\"target\",\"key\":\"" key "\"," \
+#define TARGET_ROW(key, spec) \
+	"{\"kind\":\"target\",\"key\":\"" key "\"," \
 	"\"value\":{\"desired\":3,\"revision\":2,\"spec\":{" spec "}}}"
 #define SHOP "\"service\":\"shop\""
 
@@ -474,17 +486,17 @@ TEST(rejections_count_once_for_the_targets_of_the_service)
 	size_t n_targets = 0;
 
 	begin(&fixture);
-	fixture_set_state(&fixture, 3, "[" OPEN_CIRCUIT(KEY, SHOP) ","
-	    TARGET_ROW(TARGET, SHOP) "," TARGET_ROW(MAILER, SHOP) ","
-	    TARGET_ROW("eu/shop/deployment/shop", "") ","
-	    TARGET_ROW("eu/shop/deployment/other", "") ","
-	    TARGET_ROW("eu/other/deployment/shop", "") "]");
-	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""),
-	    100 * NS_PER_S, &result));
+	fixture_set_state(&fixture, 3,
+	    "[" OPEN_CIRCUIT(KEY, SHOP) "," TARGET_ROW(TARGET, SHOP) "," TARGET_ROW(MAILER,
+		SHOP) "," TARGET_ROW("eu/shop/deployment/shop",
+		"") "," TARGET_ROW("eu/shop/deployment/other",
+		"") "," TARGET_ROW("eu/other/deployment/shop", "") "]");
+	assert_true(admission_check(fixture.breakers, STR(KEY), STR(""), 100 * NS_PER_S, &result));
 	assert_false(result.allow);
 	admission_record(fixture.breakers, fixture.arena, &result);
 	/* The first outcome repeats the denial, and the second is the caller's own. */
-	post(&fixture, "{\"outcomes\":["
+	post(&fixture,
+	    "{\"outcomes\":["
 	    "{\"circuit\":\"payments\",\"rejected\":true,\"generation\":3},"
 	    "{\"circuit\":\"payments\",\"rejected\":true,\"count\":4}]}");
 	rejected_demand_flush(fixture.breakers, 100);

@@ -133,10 +133,15 @@ begin(void **state)
 
 	UNUSED(state);
 	memset(&t, 0, sizeof(t));
-	assert_int_equal(k8s_client_new(&t.loop, &(struct k8s_client_config){ .url = "https://api" },
-	    &t.client, NULL), OK);
-	t.informer = k8s_informer_new(t.client, &(struct k8s_informer_config){ .api_version = "v1",
-	    .resource = "pods", .fields = fields, .upsert = on_upsert, .deleted = on_deleted });
+	assert_int_equal(k8s_client_new(&t.loop,
+			     &(struct k8s_client_config){ .url = "https://api" }, &t.client, NULL),
+	    OK);
+	t.informer = k8s_informer_new(t.client,
+	    &(struct k8s_informer_config){ .api_version = "v1",
+		.resource = "pods",
+		.fields = fields,
+		.upsert = on_upsert,
+		.deleted = on_deleted });
 	advance_s(1);
 	return 0;
 }
@@ -162,8 +167,8 @@ static void
 end_request(enum err e, unsigned status)
 {
 	t.call.active = false;
-	t.call.options.fn(t.call.options.owner, &(struct http_reply){ .e = e, .status = status,
-	    .text = "", .body = STR("") });
+	t.call.options.fn(t.call.options.owner,
+	    &(struct http_reply){ .e = e, .status = status, .text = "", .body = STR("") });
 	advance_s(1);
 }
 
@@ -173,11 +178,15 @@ send_page(int from, int to, const char *next)
 {
 	struct buf page = { 0 };
 
-	buf_printf(&page, "{\"metadata\":{\"resourceVersion\":\"7\",\"continue\":\"%s\"},"
-	    "\"items\":[", next);
+	buf_printf(&page,
+	    "{\"metadata\":{\"resourceVersion\":\"7\",\"continue\":\"%s\"},"
+	    "\"items\":[",
+	    next);
 	for (int i = from; i < to; i++) {
-		buf_printf(&page, "%s{\"metadata\":{\"namespace\":\"blog\",\"name\":\"p%d\","
-		    "\"resourceVersion\":\"1\",\"labels\":{", i == from ? "" : ",", i);
+		buf_printf(&page,
+		    "%s{\"metadata\":{\"namespace\":\"blog\",\"name\":\"p%d\","
+		    "\"resourceVersion\":\"1\",\"labels\":{",
+		    i == from ? "" : ",", i);
 		for (int k = 0; k < LABELS; k++)
 			buf_printf(&page, "%s\"%d\":\"\"", k == 0 ? "" : ",", k);
 		buf_add_c(&page, "}}}");
@@ -194,8 +203,9 @@ TEST(namespace_that_frees_space_is_listed_again)
 	assert_int_equal(k8s_informer_status(t.informer, STR("blog"), NULL), ERR_LIMIT);
 	assert_int_equal(k8s_informer_status(t.informer, STR("shop"), NULL), OK);
 	assert_true(is_requested("watch="));
-	t.call.options.data(t.call.options.owner, STR("{\"type\":\"DELETED\",\"object\":"
-	    "{\"metadata\":{\"namespace\":\"blog\",\"name\":\"p0\"}}}\n"));
+	t.call.options.data(t.call.options.owner,
+	    STR("{\"type\":\"DELETED\",\"object\":"
+		"{\"metadata\":{\"namespace\":\"blog\",\"name\":\"p0\"}}}\n"));
 	advance_s(50);
 	assert_true(is_requested("watch=")); /* Deletions cause at most one list per minute. */
 	advance_s(15);

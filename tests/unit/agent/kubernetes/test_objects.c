@@ -21,16 +21,19 @@ parse(struct arena *arena, const char *text)
 TEST(quantities_round_up_to_thousandths)
 {
 	struct arena *arena = arena_new();
-	struct value cases = parse(arena, "{'250m': 250, '2.007': 2007, '1000001n': 2, '.5k': 500000, "
-	    "'1.5Ki': 1536000, '12e-1': 1200, '1E3': 1000000, '1E': 1e21, '-1u': -1, '0': 0, "
-	    "'': null, 'Mi': null, '1K': null, '1.2.3': null, '1e': null, '9Ei': null, ' 1': null}");
+	struct value cases = parse(arena,
+	    "{'250m': 250, '2.007': 2007, '1000001n': 2, '.5k': 500000, '1.5Ki': 1536000, '12e-1': "
+	    "1200, '1E3': 1000000, '1E': 1e21, '-1u': -1, '0': 0, '': null, 'Mi': null, '1K': "
+	    "null, '1.2.3': null, '1e': null, '9Ei': null, ' 1': null}");
 
 	for (uint32_t i = 0; i < cases.len; i++) {
 		double milli = 0;
 
 		if (kube_quantity_parse_milli(cases.pairs[i].key, &milli) !=
-		    value_is_number(cases.pairs[i].val) || milli != value_to_double(cases.pairs[i].val))
-			fail_msg(STR_FMT " gives %g", STR_ARG(value_str(cases.pairs[i].key)), milli);
+			value_is_number(cases.pairs[i].val) ||
+		    milli != value_to_double(cases.pairs[i].val))
+			fail_msg(STR_FMT " gives %g", STR_ARG(value_str(cases.pairs[i].key)),
+			    milli);
 	}
 	arena_free(arena);
 }
@@ -39,22 +42,30 @@ TEST(selectors_match_and_format)
 {
 	struct arena *arena = arena_new();
 	struct value labels = parse(arena, "{'a': 'x', 'b': ''}");
-	struct value cases = parse(arena, "{'': true, ' a == x , b=': true, 'a=x,c': false, "
-	    "'a!=x': false, 'c!=x,!d': true, 'a in (y, x)': true, 'a notin (x)': false, "
-	    "'a=x,': null, 'a in x': null, '!a=x': null, 'a x': null, '=x': null}");
+	struct value cases = parse(arena,
+	    "{'': true, ' a == x , b=': true, 'a=x,c': false, 'a!=x': false, 'c!=x,!d': true, 'a "
+	    "in (y, x)': true, 'a notin (x)': false, 'a=x,': null, 'a in x': null, '!a=x': null, "
+	    "'a x': null, '=x': null}");
 	struct kube_selector selector;
 	struct buf text = { 0 };
 
 	for (uint32_t i = 0; i < cases.len; i++)
-		if (!value_eq(cases.pairs[i].val, kube_selector_parse(arena,
-		    value_str(cases.pairs[i].key), &selector, NULL) != OK ? VALUE_NIL :
-		    value_bool(kube_selector_matches(&selector, labels))))
+		if (!value_eq(cases.pairs[i].val,
+			kube_selector_parse(arena, value_str(cases.pairs[i].key), &selector,
+			    NULL) != OK ?
+			    VALUE_NIL :
+			    value_bool(kube_selector_matches(&selector, labels))))
 			fail_msg(STR_FMT, STR_ARG(value_str(cases.pairs[i].key)));
 	assert_int_equal(kube_selector_format(parse(arena, "{'matchLabels': {'a': 'x,b'}}"), &text,
-	    NULL), ERR_INVAL);
-	assert_int_equal(kube_selector_format(parse(arena, "{'matchLabels': {'a': 'x'}, "
-	    "'matchExpressions': [{'key': 'b', 'operator': 'NotIn', 'values': ['y', 'z']}, "
-	    "{'key': 'c', 'operator': 'DoesNotExist'}]}"), &text, NULL), OK);
+			     NULL),
+	    ERR_INVAL);
+	assert_int_equal(
+	    kube_selector_format(
+		parse(arena,
+		    "{'matchLabels': {'a': 'x'}, 'matchExpressions': [{'key': 'b', 'operator': "
+		    "'NotIn', 'values': ['y', 'z']}, {'key': 'c', 'operator': 'DoesNotExist'}]}"),
+		&text, NULL),
+	    OK);
 	assert_string_equal(buf_cstr(&text), "a=x,b notin (y,z),!c");
 	buf_fini(&text);
 	arena_free(arena);
@@ -70,7 +81,8 @@ TEST(scraped_series_are_summed_by_type)
 		{ "m", "m{a=\"1\"} 2\nm{a=\"2\"} 3\nm_max 9\nm{a=\"3\"} NaN\n", false, 5, 0 },
 		{ "m_total", "m_total{status=\"5xx\"} 2\nm_total{status=\"404\"} 3\n", true, 5, 2 },
 		{ "m", "# TYPE m counter\nm{grpc_code=\"Internal\"} 2\n", true, 2, 2 },
-		{ "m", "# TYPE m summary\nm{quantile=\"0.5\"} 9\nm_sum 9\nm_count 4\n", true, 4, 0 },
+		{ "m", "# TYPE m summary\nm{quantile=\"0.5\"} 9\nm_sum 9\nm_count 4\n", true, 4,
+		    0 },
 		{ "m_count", "# TYPE m histogram\nm_bucket{le=\"1\"} 3\nm_count 4\n", true, 4, 0 },
 	};
 
@@ -78,7 +90,8 @@ TEST(scraped_series_are_summed_by_type)
 		struct series_totals totals = { 0 };
 
 		assert_int_equal(series_totals_parse(str_from_c(cases[i].text), cases[i].metric,
-		    &(struct kube_selector){ 0 }, &totals, NULL), OK);
+				     &(struct kube_selector){ 0 }, &totals, NULL),
+		    OK);
 		if (totals.cumulative != cases[i].cumulative || totals.value != cases[i].value ||
 		    totals.errors != cases[i].errors)
 			fail_msg("%s", cases[i].text);
@@ -99,8 +112,8 @@ filter(struct arena *arena, enum k8s_verb verb, const char *text, size_t chunk)
 	for (; *text != '\0'; text++)
 		for (int i = 0; i < (*text == '*' ? 100000 : 1); i++)
 			buf_add_byte(&in, *text == '\'' ? '"' : *text);
-	k8s_filter_init(&f, &(struct k8s_request){ .verb = verb, .fields = fields,
-	    .fields_max = 1000 });
+	k8s_filter_init(&f,
+	    &(struct k8s_request){ .verb = verb, .fields = fields, .fields_max = 1000 });
 	for (size_t at = 0; at < in.len; at += chunk) {
 		struct str data = str_from(in.data + at, MIN(chunk, in.len - at));
 
@@ -129,15 +142,18 @@ TEST(filter_keeps_needed_fields_or_the_identity)
 		enum k8s_verb verb;
 		const char *in, *out;
 	} cases[] = {
-		{ K8S_LIST, "{'kind': 'L', 'items': [{'*': [{'a': '}]\\''}], 'spec': {'p': '*', "
-		    "'pods': [{'env': '*', 'name': 'a\\\\'}, {'names': 1}]}, 'z': 0}, {}],\n"
+		{ K8S_LIST,
+		    "{'kind': 'L', 'items': [{'*': [{'a': '}]\\''}], 'spec': {'p': '*', 'pods': "
+		    "[{'env': '*', 'name': 'a\\\\'}, {'names': 1}]}, 'z': 0}, {}],\n"
 		    "'metadata': {'continue': 'c'}}",
 		    "{'spec':{'pods':[{'name':'a\\\\'},{}]}}\n{}\n"
 		    "{'items':[],'metadata':{'continue':'c'}}" },
-		{ K8S_LIST, "{'items':[{'metadata':{'labels':{'a':'*'},'name':'x'},'spec':{}},"
+		{ K8S_LIST,
+		    "{'items':[{'metadata':{'labels':{'a':'*'},'name':'x'},'spec':{}},"
 		    "{'metadata':{'labels':{'a':'b'}}}]}",
 		    "!{'metadata':{'name':'x'}}\n{'metadata':{'labels':{'a':'b'}}}\n{'items':[]}" },
-		{ K8S_WATCH, "{'object':{'spec':{'pods':[{'name':'*'}]},'metadata':{'uid':'u'}},"
+		{ K8S_WATCH,
+		    "{'object':{'spec':{'pods':[{'name':'*'}]},'metadata':{'uid':'u'}},"
 		    "'type':'ADDED'}\n{'type':'ERROR','object':{'code':410,'kind':'S'}}\n{'ty",
 		    "!{'object':{'metadata':{'uid':'u'}},'type':'ADDED'}\n"
 		    "{'type':'ERROR','object':{'code':410}}\n{'ty" },
@@ -169,9 +185,11 @@ TEST(only_active_conditions_are_problems)
 	struct arena *arena = arena_new();
 	struct workload_object object = { 0 };
 
-	workload_object_read(&object, parse(arena, "{'spec':{'replicas':3},'status':{'conditions':["
-	    "{'type':'ReplicaFailure','status':'False','message':'old'},"
-	    "{'reason':'ProgressDeadlineExceeded','status':'False','message':'late'}]}}"));
+	workload_object_read(&object,
+	    parse(arena,
+		"{'spec':{'replicas':3},'status':{'conditions':["
+		"{'type':'ReplicaFailure','status':'False','message':'old'},"
+		"{'reason':'ProgressDeadlineExceeded','status':'False','message':'late'}]}}"));
 	assert_null(object.replica_failure);
 	assert_string_equal(object.deadline_exceeded, "late");
 	/* Another kind of response must not read as zero replicas. */
@@ -201,9 +219,10 @@ TEST(autoscaler_that_reads_regent_follows)
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct autoscaler_object object = autoscaler_object_read(parse(arena,
-		    arena_printf(arena, "{'metadata':{'namespace':'shop','annotations':{%s}},"
-			"'spec':{'scaleTargetRef':{'name':'web'},%s}}", cases[i].annotations,
-			cases[i].spec)));
+		    arena_printf(arena,
+			"{'metadata':{'namespace':'shop','annotations':{%s}},"
+			"'spec':{'scaleTargetRef':{'name':'web'},%s}}",
+			cases[i].annotations, cases[i].spec)));
 
 		assert_int_equal(object.follows, cases[i].follows);
 		assert_string_equal(object.reference, "apps/deployment/shop/web");

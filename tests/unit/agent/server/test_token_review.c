@@ -42,8 +42,9 @@ static int
 setup(void **state)
 {
 	static const struct http_route route = { "POST", "/*", HTTP_PUBLIC, serve, "" };
-	const struct http_config config = { .listener.address = "127.0.0.1:0",
-		.routes = &route, .n_routes = 1 };
+	const struct http_config config = {
+		.listener.address = "127.0.0.1:0", .routes = &route, .n_routes = 1
+	};
 	char url[64];
 
 	UNUSED(state);
@@ -53,7 +54,7 @@ setup(void **state)
 	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u",
 	    http_server_port(f.server)));
 	return token_reviewer_new(&f.loop, &(struct k8s_client_config){ .url = url }, "regent",
-	    on_result, NULL, &f.reviewer, NULL) != OK;
+		   on_result, NULL, &f.reviewer, NULL) != OK;
 }
 
 static int

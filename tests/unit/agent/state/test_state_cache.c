@@ -6,7 +6,8 @@
 
 #include "agent/state/input_status.h"
 
-#define ROWS "[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\",\"value\":" \
+#define ROWS \
+	"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\",\"value\":" \
 	"{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3," \
 	"\"text\":\"\\u0000 and more\",\"number\":1.50}}]"
 
@@ -21,8 +22,7 @@ json(struct cache_fixture *fixture, const char *text)
 {
 	struct value v;
 
-	assert_int_equal(value_from_json(fixture->arena, str_from_c(text), NULL,
-	    &v, NULL), OK);
+	assert_int_equal(value_from_json(fixture->arena, str_from_c(text), NULL, &v, NULL), OK);
 	return v;
 }
 
@@ -32,9 +32,7 @@ reopen(struct cache_fixture *fixture)
 	struct diag diag = { 0 };
 
 	state_cache_close(fixture->cache);
-	assert_int_equal(state_cache_open(fixture->dir, "eu", &fixture->cache,
-			     &diag),
-	    OK);
+	assert_int_equal(state_cache_open(fixture->dir, "eu", &fixture->cache, &diag), OK);
 	return diag.code;
 }
 
@@ -47,7 +45,8 @@ save(struct cache_fixture *fixture)
 	state_cache_require_rewrite(fixture->cache);
 	assert_int_equal(state_cache_encode(fixture->cache, &file), STATE_CACHE_REPLACE);
 	assert_int_equal(file_write_atomic(state_cache_path(fixture->cache), file.data, file.len,
-	    NULL), OK);
+			     NULL),
+	    OK);
 	buf_fini(&file);
 }
 
@@ -60,8 +59,8 @@ begin(struct cache_fixture *fixture)
 	fixture->dir = arena_strdup(fixture->arena, "/tmp/regent-copy-XXXXXX");
 	assert_non_null(mkdtemp(fixture->dir));
 	assert_int_equal(reopen(fixture), OK);
-	assert_int_equal(state_cache_apply_catch_up(fixture->cache, STR("c0ffee"),
-			     2, 9, true, json(fixture, ROWS), &diag),
+	assert_int_equal(state_cache_apply_catch_up(fixture->cache, STR("c0ffee"), 2, 9, true,
+			     json(fixture, ROWS), &diag),
 	    STATE_CACHE_APPLIED);
 	save(fixture);
 }
@@ -81,8 +80,7 @@ TEST(two_agents_never_share_a_directory)
 	struct diag diag = { 0 };
 
 	begin(&fixture);
-	assert_int_equal(state_cache_open(fixture.dir, "us", &other, &diag),
-	    ERR_BUSY);
+	assert_int_equal(state_cache_open(fixture.dir, "us", &other, &diag), ERR_BUSY);
 	assert_non_null(strstr(diag.text, fixture.dir));
 	assert_non_null(strstr(diag.text, "--data-dir"));
 	assert_int_equal(reopen(&fixture), OK); /* Closing the cache releases the lock. */
@@ -101,8 +99,7 @@ TEST(saved_state_is_restored)
 	assert_false(state_cache_is_foreign(fixture.cache, STR("c0ffee")));
 	assert_true(state_cache_is_foreign(fixture.cache, STR("decaf")));
 	row = state_cache_get(fixture.cache, "circuit", STR("eu/a/circuit/b"));
-	assert_true(value_eq(row,
-	    wire_get(json(&fixture, ROWS).items[0], "value")));
+	assert_true(value_eq(row, wire_get(json(&fixture, ROWS).items[0], "value")));
 	end(&fixture);
 }
 
@@ -120,8 +117,8 @@ TEST(restored_cluster_is_accepted)
 	predecessors = json(&fixture, "[\"bead\", \"c0ffee\"]");
 	state_cache_accept_successor(fixture.cache, STR("decaf"), predecessors);
 	assert_false(state_cache_is_foreign(fixture.cache, STR("decaf")));
-	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("decaf"), 3,
-			     1, true, changes, &diag),
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("decaf"), 3, 1, true,
+			     changes, &diag),
 	    STATE_CACHE_APPLIED);
 	assert_false(state_cache_is_foreign(fixture.cache, STR("decaf")));
 	assert_true(state_cache_is_foreign(fixture.cache, STR("c0ffee")));
@@ -146,8 +143,7 @@ TEST(corrupt_file_yields_empty_cache)
 			bad.data[i] ^= 1;
 		else
 			bad.len = i - good.len;
-		assert_int_equal(file_write_atomic(path, bad.data, bad.len,
-		    NULL), OK);
+		assert_int_equal(file_write_atomic(path, bad.data, bad.len, NULL), OK);
 		assert_int_equal(reopen(&fixture), ERR_CORRUPT);
 		assert_int_equal(state_cache_revision(fixture.cache), 0);
 		assert_false(value_defined(state_cache_get(fixture.cache, "circuit",
@@ -175,11 +171,11 @@ TEST(rejected_update_changes_nothing)
 		struct diag diag = { 0 };
 
 		assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 10,
-		    json(&fixture, bad[i]), &diag), STATE_CACHE_REJECTED);
-		assert_int_not_equal(diag.code, OK);
-		assert_int_equal(state_cache_apply_catch_up(fixture.cache,
-				     STR("c0ffee"), 2, 10, true,
 				     json(&fixture, bad[i]), &diag),
+		    STATE_CACHE_REJECTED);
+		assert_int_not_equal(diag.code, OK);
+		assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10,
+				     true, json(&fixture, bad[i]), &diag),
 		    STATE_CACHE_REJECTED);
 	}
 	assert_int_equal(state_cache_revision(fixture.cache), 9);
@@ -195,46 +191,41 @@ TEST(only_contiguous_updates_are_applied)
 
 	begin(&fixture);
 	none = json(&fixture, "[]");
-	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 8, 9, none,
-			     NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 8, 9, none, NULL),
 	    STATE_CACHE_STALE);
-	assert_int_equal(state_cache_apply_changes(fixture.cache, 1, 9, 12,
-			     none, NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 1, 9, 12, none, NULL),
 	    STATE_CACHE_STALE);
-	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 12, none,
-			     NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 12, none, NULL),
 	    STATE_CACHE_GAP);
-	assert_int_equal(state_cache_apply_changes(fixture.cache, 3, 9, 10,
-			     none, NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 3, 9, 10, none, NULL),
 	    STATE_CACHE_GAP);
-	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 12,
-			     none, NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 12, none, NULL),
 	    STATE_CACHE_APPLIED);
 	/* A merged publication may overlap applied revisions. */
-	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 14, none,
-			     NULL),
+	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 14, none, NULL),
 	    STATE_CACHE_APPLIED);
-	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
-			     13, true, none, NULL),
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 13, true, none,
+			     NULL),
 	    STATE_CACHE_STALE);
-	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 3,
-			     11, false, none, NULL),
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 3, 11, false,
+			     none, NULL),
 	    STATE_CACHE_REJECTED);
-	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("decaf"), 3,
-			     11, true, none, NULL),
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("decaf"), 3, 11, true, none,
+			     NULL),
 	    STATE_CACHE_REJECTED);
 	assert_int_equal(state_cache_revision(fixture.cache), 14);
 	end(&fixture);
 }
 
-#define BY_ZONE "[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\"," \
+#define BY_ZONE \
+	"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\"," \
 	"\"value\":{\"state\":\"closed\",\"mode\":\"auto\",\"generation\":3," \
 	"\"permits\":{\"agents\":{\"x\":1}},\"spec\":{\"scope\":\"%s\"}," \
 	"\"zones\":{\"n\":{\"state\":\"open\",\"generation\":5}}}}]"
 
 static const char *
-zone_state(struct cache_fixture *fixture, const char *zone,
-    uint64_t *ret_generation, uint32_t *ret_permits)
+zone_state(struct cache_fixture *fixture, const char *zone, uint64_t *ret_generation,
+    uint32_t *ret_permits)
 {
 	struct value row, permits;
 
@@ -243,25 +234,22 @@ zone_state(struct cache_fixture *fixture, const char *zone,
 	permits = wire_get(row, "permits");
 	*ret_generation = wire_u64_or(row, "generation", 99);
 	*ret_permits = permits.tag == VALUE_OBJECT ? permits.len : 99;
-	return str_eq_c(wire_str_or(row, "state", STR("")), "open") ?
-	    "open" : "closed";
+	return str_eq_c(wire_str_or(row, "state", STR("")), "open") ? "open" : "closed";
 }
 
 /* Returns the changes that create the targets `from` to `to` - 1. */
 static struct value
 targets(struct cache_fixture *fixture, unsigned from, unsigned to)
 {
-	struct value *items = arena_array(fixture->arena, to - from,
-	    sizeof(*items));
+	struct value *items = arena_array(fixture->arena, to - from, sizeof(*items));
 
 	for (unsigned i = from; i < to; i++)
-		items[i - from] = OBJECT(fixture->arena,
-		    { "kind", value_string_c("target") },
-		    { "key", value_string_c(arena_printf(fixture->arena,
-			"eu/a/deployment/%u", i)) },
-		    { "value", OBJECT(fixture->arena,
-			{ "desired", value_int(2) }, { "revision",
-			    value_int(3) }) });
+		items[i - from] = OBJECT(fixture->arena, { "kind", value_string_c("target") },
+		    { "key",
+			value_string_c(arena_printf(fixture->arena, "eu/a/deployment/%u", i)) },
+		    { "value",
+			OBJECT(fixture->arena, { "desired", value_int(2) },
+			    { "revision", value_int(3) }) });
 	return value_array(items, to - from);
 }
 
@@ -274,13 +262,13 @@ TEST(row_limit_counts_only_new_rows)
 
 	begin(&fixture);
 	if (state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10, true,
-	    targets(&fixture, 0, half), &diag) != STATE_CACHE_APPLIED)
+		targets(&fixture, 0, half), &diag) != STATE_CACHE_APPLIED)
 		fail_msg("%s", diag.text);
-	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
-			     11, false, targets(&fixture, 0, half), &diag),
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 11, false,
+			     targets(&fixture, 0, half), &diag),
 	    STATE_CACHE_APPLIED);
-	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2,
-			     12, false, targets(&fixture, half, 2 * half), &diag),
+	assert_int_equal(state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 12, false,
+			     targets(&fixture, half, 2 * half), &diag),
 	    STATE_CACHE_REJECTED);
 	assert_int_equal(state_cache_revision(fixture.cache), 11);
 	end(&fixture);
@@ -294,41 +282,33 @@ TEST(an_agent_sees_the_state_of_its_zone)
 
 	begin(&fixture);
 	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 10,
-			     json(&fixture,
-				 arena_printf(fixture.arena, BY_ZONE, "zone")),
-			     NULL),
+			     json(&fixture, arena_printf(fixture.arena, BY_ZONE, "zone")), NULL),
 	    STATE_CACHE_APPLIED);
-	assert_string_equal(zone_state(&fixture, "n", &generation, &permits),
-	    "open");
+	assert_string_equal(zone_state(&fixture, "n", &generation, &permits), "open");
 	assert_int_equal(generation, 5);
 	assert_int_equal(permits, 0);
 	/* An unlisted zone is closed and has no permits. */
-	assert_string_equal(zone_state(&fixture, "m", &generation, &permits),
-	    "closed");
+	assert_string_equal(zone_state(&fixture, "m", &generation, &permits), "closed");
 	assert_int_equal(generation, 0);
 	assert_int_equal(permits, 0);
-	assert_string_equal(zone_state(&fixture, NULL, &generation, &permits),
-	    "closed");
+	assert_string_equal(zone_state(&fixture, NULL, &generation, &permits), "closed");
 	assert_int_equal(generation, 3);
 	assert_int_equal(permits, 1);
 	/* The file holds all zones. */
 	state_cache_set_zone(fixture.cache, "m");
 	save(&fixture);
 	assert_int_equal(reopen(&fixture), OK);
-	assert_string_equal(zone_state(&fixture, "n", &generation, &permits),
-	    "open");
+	assert_string_equal(zone_state(&fixture, "n", &generation, &permits), "open");
 	/* Other scopes ignore the zone. */
 	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 11,
-			     json(&fixture,
-				 arena_printf(fixture.arena, BY_ZONE, "fleet")),
-			     NULL),
+			     json(&fixture, arena_printf(fixture.arena, BY_ZONE, "fleet")), NULL),
 	    STATE_CACHE_APPLIED);
-	assert_string_equal(zone_state(&fixture, "n", &generation, &permits),
-	    "closed");
+	assert_string_equal(zone_state(&fixture, "n", &generation, &permits), "closed");
 	end(&fixture);
 }
 
-#define CIRCUIT(key) "{\"kind\":\"circuit\",\"key\":\"" key "\",\"value\":" \
+#define CIRCUIT(key) \
+	"{\"kind\":\"circuit\",\"key\":\"" key "\",\"value\":" \
 	"{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3}}"
 #define GONE(key) "{\"kind\":\"circuit\",\"key\":\"" key "\",\"value\":null}"
 
@@ -337,8 +317,7 @@ key_found(struct cache_fixture *fixture, const char *name)
 {
 	struct str key;
 
-	return !state_cache_find_circuit(fixture->cache, str_from_c(name), &key)
-		    ->known ?
+	return !state_cache_find_circuit(fixture->cache, str_from_c(name), &key)->known ?
 	    "" :
 	    arena_strndup(fixture->arena, key.p, key.len);
 }
@@ -364,8 +343,7 @@ TEST(ejected_instance_stays_open)
 
 		begin(&fixture);
 		assert_int_equal(
-		    state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10,
-			true,
+		    state_cache_apply_catch_up(fixture.cache, STR("c0ffee"), 2, 10, true,
 			json(&fixture,
 			    arena_printf(fixture.arena,
 				"[{\"kind\":\"circuit\",\"key\":\"eu/a/circuit/b\","
@@ -376,8 +354,7 @@ TEST(ejected_instance_stays_open)
 				cases[i].mode)),
 			&diag),
 		    STATE_CACHE_APPLIED);
-		row = state_cache_find_circuit(fixture.cache, str_from_c(
-		    cases[i].instance), &key);
+		row = state_cache_find_circuit(fixture.cache, str_from_c(cases[i].instance), &key);
 		assert_true(row->known);
 		assert_int_equal(row->state, cases[i].want);
 		end(&fixture);
@@ -391,14 +368,12 @@ TEST(row_is_found_by_unique_suffix)
 	begin(&fixture);
 	assert_string_equal(key_found(&fixture, "b"), "eu/a/circuit/b");
 	assert_string_equal(key_found(&fixture, "circuit/b"), "eu/a/circuit/b");
-	assert_string_equal(key_found(&fixture, "eu/a/circuit/b"),
-	    "eu/a/circuit/b");
+	assert_string_equal(key_found(&fixture, "eu/a/circuit/b"), "eu/a/circuit/b");
 	assert_string_equal(key_found(&fixture, "it/b"), "");
 	assert_string_equal(key_found(&fixture, ""), "");
 	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 9, 10,
 			     json(&fixture,
-				 "[" CIRCUIT("eu/b/circuit/b") "," CIRCUIT(
-				     "eu/a/circuit/b") "]"),
+				 "[" CIRCUIT("eu/b/circuit/b") "," CIRCUIT("eu/a/circuit/b") "]"),
 			     NULL),
 	    STATE_CACHE_APPLIED);
 	assert_string_equal(key_found(&fixture, "b"), "");
@@ -406,8 +381,7 @@ TEST(row_is_found_by_unique_suffix)
 	/* One update deletes a row and adds another. */
 	assert_int_equal(state_cache_apply_changes(fixture.cache, 2, 10, 11,
 			     json(&fixture,
-				 "[" GONE("eu/a/circuit/b") "," CIRCUIT(
-				     "eu/a/circuit/c") "]"),
+				 "[" GONE("eu/a/circuit/b") "," CIRCUIT("eu/a/circuit/c") "]"),
 			     NULL),
 	    STATE_CACHE_APPLIED);
 	assert_string_equal(key_found(&fixture, "b"), "eu/b/circuit/b");
@@ -418,8 +392,7 @@ TEST(row_is_found_by_unique_suffix)
 
 /* Applies the changes and returns how many ambiguous names were logged. */
 static unsigned
-count_ambiguity_logs(struct cache_fixture *fixture, uint64_t revision,
-    const char *changes)
+count_ambiguity_logs(struct cache_fixture *fixture, uint64_t revision, const char *changes)
 {
 	FILE *log = tmpfile();
 	int saved_stderr = dup(STDERR_FILENO);
@@ -428,8 +401,8 @@ count_ambiguity_logs(struct cache_fixture *fixture, uint64_t revision,
 
 	assert_non_null(log);
 	assert_true(dup2(fileno(log), STDERR_FILENO) >= 0);
-	assert_int_equal(state_cache_apply_changes(fixture->cache, 2, revision - 1,
-			     revision, json(fixture, changes), NULL),
+	assert_int_equal(state_cache_apply_changes(fixture->cache, 2, revision - 1, revision,
+			     json(fixture, changes), NULL),
 	    STATE_CACHE_APPLIED);
 	assert_true(dup2(saved_stderr, STDERR_FILENO) >= 0);
 	IGNORE_RESULT(close(saved_stderr));
@@ -445,16 +418,11 @@ TEST(ambiguous_name_is_logged_once)
 	struct cache_fixture fixture;
 
 	begin(&fixture);
-	assert_int_equal(count_ambiguity_logs(&fixture, 10,
-			     "[" CIRCUIT("eu/a/circuit/c") "]"),
-	    0);
-	assert_int_equal(count_ambiguity_logs(&fixture, 11,
-			     "[" CIRCUIT("eu/b/circuit/b") "]"),
-	    1);
+	assert_int_equal(count_ambiguity_logs(&fixture, 10, "[" CIRCUIT("eu/a/circuit/c") "]"), 0);
+	assert_int_equal(count_ambiguity_logs(&fixture, 11, "[" CIRCUIT("eu/b/circuit/b") "]"), 1);
 	/* Rebuilding the index does not log the name again. */
-	assert_int_equal(
-	    count_ambiguity_logs(&fixture, 12,
-		"[" GONE("eu/a/circuit/c") "," CIRCUIT("eu/c/circuit/b") "]"),
+	assert_int_equal(count_ambiguity_logs(&fixture, 12,
+			     "[" GONE("eu/a/circuit/c") "," CIRCUIT("eu/c/circuit/b") "]"),
 	    0);
 	end(&fixture);
 }

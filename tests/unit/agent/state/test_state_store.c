@@ -43,7 +43,8 @@ start(struct fixture *f, struct node *node)
 
 	state_cache_close(node->cache);
 	assert_int_equal(state_cache_open(arena_printf(f->arena, "%s/%s", f->dir, node->config.id),
-	    "eu", &node->cache, &diag), OK);
+			     "eu", &node->cache, &diag),
+	    OK);
 	assert_int_equal(diag.code, OK);
 	assert_int_equal(fingerprint(f, node), node->saved);
 	state_cache_set_agent(node->cache, node->config.id, false);
@@ -55,8 +56,10 @@ save(struct fixture *f, struct node *node)
 {
 	struct buf content = { 0 };
 	enum state_cache_write how = state_cache_encode(node->cache, &content);
-	int fd = how == STATE_CACHE_UNCHANGED ? -1 : open(state_cache_path(node->cache),
-	    O_WRONLY | (how == STATE_CACHE_APPEND ? O_APPEND : O_CREAT | O_TRUNC), 0600);
+	int fd = how == STATE_CACHE_UNCHANGED ?
+	    -1 :
+	    open(state_cache_path(node->cache),
+		O_WRONLY | (how == STATE_CACHE_APPEND ? O_APPEND : O_CREAT | O_TRUNC), 0600);
 
 	if (fd >= 0) {
 		assert_int_equal(file_write_all(fd, content.data, content.len, NULL), OK);
@@ -118,15 +121,17 @@ catch_up(struct fixture *f, struct node *node)
 	struct state_cache *cache = node->cache;
 
 	do {
-		struct state_feed feed = read_feed(f, (struct state_feed_query){
-		    .timeline = state_cache_timeline(cache),
-		    .revision = state_cache_needs_snapshot(cache) ? 0 : state_cache_revision(cache),
-		    .summary = state_cache_is_summary(cache) });
+		struct state_feed feed = read_feed(f,
+		    (struct state_feed_query){ .timeline = state_cache_timeline(cache),
+			.revision = state_cache_needs_snapshot(cache) ? 0 :
+									state_cache_revision(cache),
+			.summary = state_cache_is_summary(cache) });
 
 		if (feed.revision < state_cache_revision(cache))
 			state_cache_rewind(cache); /* The region was deleted. */
 		assert_int_equal(state_cache_apply_catch_up(cache, STR("c0ffee"), feed.timeline,
-		    feed.revision, feed.snapshot, feed.changes, NULL), STATE_CACHE_APPLIED);
+				     feed.revision, feed.snapshot, feed.changes, NULL),
+		    STATE_CACHE_APPLIED);
 		choose_feed(node);
 	} while (state_cache_needs_snapshot(cache));
 }
@@ -142,8 +147,11 @@ deliver(struct fixture *f, struct node *node)
 
 		if (str_eq_c(s->region, "eu"))
 			assert_int_not_equal(state_cache_apply_changes(node->cache, r->timeline,
-			    s->previous, r->revision, state_cache_is_summary(node->cache) ?
-			    s->summary : s->changes, NULL), STATE_CACHE_REJECTED);
+						 s->previous, r->revision,
+						 state_cache_is_summary(node->cache) ? s->summary :
+										       s->changes,
+						 NULL),
+			    STATE_CACHE_REJECTED);
 	}
 	choose_feed(node);
 }
@@ -179,7 +187,8 @@ assert_committed(struct fixture *f, struct node *node)
 	}
 	assert_int_equal(state_cache_size(node->cache), ids.n);
 	assert_int_equal(state_feed_digest(view, STR("eu"), state_cache_is_summary(node->cache),
-	    &want, NULL), OK);
+			     &want, NULL),
+	    OK);
 	assert_true(state_cache_digest_at(node->cache, want.revision, &digest));
 	assert_int_equal(digest, want.digest);
 	state_view_close(view);
@@ -197,8 +206,11 @@ change(struct fixture *f, struct rng *rng)
 	struct str one;
 
 	if (choice == 0)
-		one = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\"%s\",\"spec\":{\"min\":0,"
-		    "\"max\":12,\"actuator\":{%s}}}", key, actuators[rng_below(rng, 3)]),
+		one = command(f, STATE_PUT_TARGET,
+		    json(f,
+			"{\"key\":\"%s\",\"spec\":{\"min\":0,"
+			"\"max\":12,\"actuator\":{%s}}}",
+			key, actuators[rng_below(rng, 3)]),
 		    STR(""), "", 0);
 	else if (choice == 1)
 		one = command(f, STATE_GRANT_LEASE, random_lease(f, rng, STATE_GRANT_LEASE, key),
@@ -239,8 +251,10 @@ TEST(agents_have_what_they_use_of_the_committed_state)
 		start(f, &nodes[k]);
 	for (int i = 0; i < 1500; i++) {
 		if (i % 50 == 0)
-			IGNORE_RESULT(apply(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"a0\","
-			    "\"region\":\"eu\",\"labels\":{\"role\":\"x\"},\"actuates\":[\"*\"]}")));
+			IGNORE_RESULT(apply(f, STATE_REGISTER_AGENT,
+			    json(f,
+				"{\"agent\":\"a0\","
+				"\"region\":\"eu\",\"labels\":{\"role\":\"x\"},\"actuates\":[\"*\"]}")));
 		change(f, &rng);
 		for (size_t k = 0; k < ARRAY_LEN(nodes); k++)
 			step(f, &nodes[k], &rng);
@@ -256,11 +270,13 @@ TEST(agents_have_what_they_use_of_the_committed_state)
 static void
 decide(struct fixture *f, const char *key, int desired)
 {
-	does(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"target\",\"key\":\"%s\","
-	    "\"revision\":%llu,\"activation\":0,\"version\":0,\"tick\":%lld,\"reason\":\"r\","
-	    "\"desired\":%d}]}", key,
-	    (unsigned long long)number_of(f, STATE_TABLE_TARGET, key, "revision"),
-	    (long long)f->now, desired));
+	does(f, STATE_DECIDE,
+	    json(f,
+		"{\"rows\":[{\"kind\":\"target\",\"key\":\"%s\","
+		"\"revision\":%llu,\"activation\":0,\"version\":0,\"tick\":%lld,\"reason\":\"r\","
+		"\"desired\":%d}]}",
+		key, (unsigned long long)number_of(f, STATE_TABLE_TARGET, key, "revision"),
+		(long long)f->now, desired));
 	assert_int_equal(number_of(f, STATE_TABLE_TARGET, key, "desired"), desired);
 }
 
@@ -273,8 +289,11 @@ TEST(writes_follow_the_agents_own_targets)
 	struct buf file = { 0 };
 
 	for (int i = 0; i < TARGETS; i++)
-		does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"eu/p/deployment/t%d\",\"spec\":"
-		    "{\"min\":0,\"max\":9,\"actuator\":{\"agent\":\"a%d\"}}}", i, MIN(i, 2)));
+		does(f, STATE_PUT_TARGET,
+		    json(f,
+			"{\"key\":\"eu/p/deployment/t%d\",\"spec\":"
+			"{\"min\":0,\"max\":9,\"actuator\":{\"agent\":\"a%d\"}}}",
+			i, MIN(i, 2)));
 	for (size_t k = 0; k < ARRAY_LEN(nodes); k++) {
 		start(f, &nodes[k]);
 		catch_up(f, &nodes[k]);

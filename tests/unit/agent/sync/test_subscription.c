@@ -8,8 +8,7 @@
 	"{\"state\":\"closed\",\"mode\":\"auto\",\"generation\":3," \
 	"\"revision\":5}"
 #define PAYMENTS "eu/shop/circuit/payments"
-#define CHANGE(value) \
-	"[{\"kind\":\"circuit\",\"key\":\"" PAYMENTS "\",\"value\":" value "}]"
+#define CHANGE(value) "[{\"kind\":\"circuit\",\"key\":\"" PAYMENTS "\",\"value\":" value "}]"
 
 static const char *const open_row =
     CHANGE("{\"state\":\"open\",\"mode\":\"auto\",\"generation\":3}");
@@ -17,12 +16,11 @@ static const char *const open_row =
 static struct str
 circuit_state(struct fixture *fixture, const char *key)
 {
-	return wire_str_or(state_cache_get(fixture->cache, "circuit",
-	    str_from_c(key)), "state", STR("none"));
+	return wire_str_or(state_cache_get(fixture->cache, "circuit", str_from_c(key)), "state",
+	    STR("none"));
 }
 
-#define assert_state(fixture, key, text) \
-	assert_true(str_eq_c(circuit_state(fixture, key), text))
+#define assert_state(fixture, key, text) assert_true(str_eq_c(circuit_state(fixture, key), text))
 
 /* Starts an agent with `n` controllers and waits until it has revision 5. */
 static void
@@ -70,10 +68,8 @@ TEST(reachable_controller_gets_longer_timeout)
 	static const uint64_t reachable[] = { 4, 8, 16, 32, 32, 32 };
 
 	for (size_t i = 0; i < ARRAY_LEN(unreachable); i++) {
-		assert_int_equal(subscription_timeout_factor(i, false),
-		    unreachable[i]);
-		assert_int_equal(subscription_timeout_factor(i, true),
-		    reachable[i]);
+		assert_int_equal(subscription_timeout_factor(i, false), unreachable[i]);
+		assert_int_equal(subscription_timeout_factor(i, true), reachable[i]);
 	}
 	assert_int_equal(subscription_timeout_factor(UINT64_MAX, true), 32);
 }
@@ -94,8 +90,7 @@ TEST(an_agent_of_an_empty_state_is_in_sync)
 static bool
 gap_was_seen(struct fixture *fixture)
 {
-	return metric_value(fixture->runtime->metrics, METRIC_FEED_GAPS, NULL,
-	    NULL) > 0;
+	return metric_value(fixture->runtime->metrics, METRIC_FEED_GAPS, NULL, NULL) > 0;
 }
 
 TEST(gap_triggers_catch_up)
@@ -134,22 +129,24 @@ TEST(catch_up_is_paginated)
 	fixture.paginate = true;
 	fixture.revision = 4;
 	fixture.rows = "["
-	    "{\"kind\":\"bundle\",\"key\":\"eu\",\"value\":{\"version\":1}},"
-	    "{\"kind\":\"target\",\"key\":\"eu/a/deployment/b\",\"value\":"
-	    "{\"desired\":3,\"revision\":4}},"
-	    "{\"kind\":\"circuit\",\"key\":\"" PAYMENTS
-	    "\",\"value\":" CLOSED_ROW "}]";
+		       "{\"kind\":\"bundle\",\"key\":\"eu\",\"value\":{\"version\":1}},"
+		       "{\"kind\":\"target\",\"key\":\"eu/a/deployment/b\",\"value\":"
+		       "{\"desired\":3,\"revision\":4}},"
+		       "{\"kind\":\"circuit\",\"key\":\"" PAYMENTS "\",\"value\":" CLOSED_ROW "}]";
 	fixture_open(&fixture);
 	fixture_run_until(&fixture, fixture_caught_up);
 	assert_int_equal(fixture.fakes[0].requests[WIRE_CATCH_UP], 3);
 	assert_state(&fixture, PAYMENTS, "closed");
 	assert_int_equal(wire_u64_or(state_cache_get(fixture.cache, "target",
-	    STR("eu/a/deployment/b")), "desired", 0), 1); /* Only its summary is kept. */
+					 STR("eu/a/deployment/b")),
+			     "desired", 0),
+	    1); /* Only its summary is kept. */
 	fixture_stop(&fixture);
 }
 
 #define WEB "eu/a/deployment/web"
-#define WEB_ON(agent, fields) "[{\"kind\":\"target\",\"key\":\"" WEB "\",\"value\":{" fields \
+#define WEB_ON(agent, fields) \
+	"[{\"kind\":\"target\",\"key\":\"" WEB "\",\"value\":{" fields \
 	",\"spec\":{\"actuator\":{\"agent\":\"" agent "\"}}}}]"
 
 static bool
@@ -192,7 +189,7 @@ TEST(invalid_update_is_rejected_and_reported)
 	begin(&fixture, 1);
 	fixture.revision = 6;
 	fixture.rows = CHANGE("{\"state\":\"ajar\",\"mode\":\"auto\","
-	    "\"generation\":3}");
+			      "\"generation\":3}");
 	fixture_publish(&fixture, 5, 6, fixture.rows);
 	fixture_run_until(&fixture, rejection_was_reported);
 	assert_non_null(strstr(fixture.rejection, PAYMENTS));
@@ -248,8 +245,9 @@ diverges(struct fixture *fixture, struct divergence *divergence, struct wire_tic
 
 TEST(only_a_current_controller_rewinds_the_state)
 {
-	const struct wire_tick lagging = { .timeline = 1, .revision = 3,
-		.digest_revision = UINT64_MAX };
+	const struct wire_tick lagging = {
+		.timeline = 1, .revision = 3, .digest_revision = UINT64_MAX
+	};
 	const struct wire_tick behind = { .timeline = 1, .revision = 3, .digest_revision = 3 };
 	const struct wire_tick level = { .timeline = 1, .revision = 5, .digest_revision = 3 };
 	const struct wire_tick older = { .timeline = 0, .revision = 9, .digest_revision = 9 };
@@ -263,7 +261,8 @@ TEST(only_a_current_controller_rewinds_the_state)
 	assert_false(diverges(&fixture, &divergence, level, 102));
 	assert_false(diverges(&fixture, &divergence, behind, 110));
 	assert_true(diverges(&fixture, &divergence, behind, 115));
-	assert_false(divergence_accepts(&divergence, fixture.cache, (struct feed_position){ 1, 2 }));
+	assert_false(divergence_accepts(&divergence, fixture.cache,
+	    (struct feed_position){ 1, 2 }));
 	assert_true(divergence_accepts(&divergence, fixture.cache, (struct feed_position){ 1, 3 }));
 	divergence_on_snapshot(&divergence, 115 * NS_PER_S);
 	assert_false(diverges(&fixture, &divergence, older, 120));
@@ -280,13 +279,15 @@ TEST(digest_is_compared_at_its_own_revision)
 
 	begin(&fixture, 1);
 	assert_int_equal(state_cache_apply_changes(fixture.cache, 1, 5, 8,
-	    fixture_json(&fixture, CHANGE("null")), NULL), STATE_CACHE_APPLIED);
+			     fixture_json(&fixture, CHANGE("null")), NULL),
+	    STATE_CACHE_APPLIED);
 	tick.digest = wire_change_digest(STR("circuit"), STR(PAYMENTS),
 	    fixture_json(&fixture, CLOSED_ROW));
 	assert_false(diverges(&fixture, &divergence, tick, 1));
 	tick.digest_revision = 8;
 	assert_true(diverges(&fixture, &divergence, tick, 2));
-	assert_false(divergence_accepts(&divergence, fixture.cache, (struct feed_position){ 1, 7 }));
+	assert_false(divergence_accepts(&divergence, fixture.cache,
+	    (struct feed_position){ 1, 7 }));
 	assert_true(divergence_accepts(&divergence, fixture.cache, (struct feed_position){ 1, 8 }));
 	divergence_on_snapshot(&divergence, 2 * NS_PER_S);
 	assert_false(diverges(&fixture, &divergence, tick, 3)); /* It has just been reloaded. */
@@ -318,8 +319,8 @@ static size_t
 current_controller(struct fixture *fixture)
 {
 	struct arena *arena = arena_new();
-	struct str url = wire_str_or(agent_sync_status(fixture->sync, arena),
-	    "controller", STR(""));
+	struct str url = wire_str_or(agent_sync_status(fixture->sync, arena), "controller",
+	    STR(""));
 	size_t i;
 
 	for (i = 0; i < fixture->n_fakes; i++)
@@ -335,8 +336,7 @@ static bool
 has_failed_over(struct fixture *fixture)
 {
 	return current_controller(fixture) != old_controller &&
-	    connectivity_has_leader(fixture->connectivity) &&
-	    fixture_caught_up(fixture);
+	    connectivity_has_leader(fixture->connectivity) && fixture_caught_up(fixture);
 }
 
 TEST(leaderless_controller_causes_failover)
@@ -347,8 +347,9 @@ TEST(leaderless_controller_causes_failover)
 	old_controller = current_controller(&fixture);
 	fixture.fakes[old_controller].leader_ms = 5000;
 	fixture_run_until(&fixture, has_failed_over);
-	assert_int_equal((int)metric_value(fixture.runtime->metrics,
-	    METRIC_CONTROLLER_CHANGES, NULL, NULL), 1);
+	assert_int_equal((int)metric_value(fixture.runtime->metrics, METRIC_CONTROLLER_CHANGES,
+			     NULL, NULL),
+	    1);
 	/* The agent follows the new controller. */
 	fixture.revision = 6;
 	fixture.rows = open_row;
@@ -413,19 +414,19 @@ TEST(region_without_stream_follows_wildcard)
 	fixture.stream = "*";
 	fixture.revision = 5;
 	fixture.rows = "[{\"kind\":\"bundle\",\"key\":\"eu\",\"value\":"
-	    "{\"version\":2}}]";
+		       "{\"version\":2}}]";
 	fixture_open(&fixture);
 	fixture_run_until(&fixture, fixture_acked);
-	assert_int_equal(wire_u64_or(state_cache_get(fixture.cache, "bundle",
-	    STR("eu")), "version", 0), 2);
+	assert_int_equal(wire_u64_or(state_cache_get(fixture.cache, "bundle", STR("eu")), "version",
+			     0),
+	    2);
 	fixture_stop(&fixture);
 }
 
 static bool
 has_diagnosis(struct fixture *fixture)
 {
-	struct value tried = wire_get(agent_sync_status(fixture->sync,
-					  fixture->arena),
+	struct value tried = wire_get(agent_sync_status(fixture->sync, fixture->arena),
 	    "connection_errors");
 
 	return tried.tag == VALUE_ARRAY && tried.len == 1 &&
@@ -435,8 +436,7 @@ has_diagnosis(struct fixture *fixture)
 static bool
 has_no_diagnosis(struct fixture *fixture)
 {
-	return !value_defined(wire_get(agent_sync_status(fixture->sync,
-					   fixture->arena),
+	return !value_defined(wire_get(agent_sync_status(fixture->sync, fixture->arena),
 	    "connection_errors"));
 }
 
@@ -491,8 +491,7 @@ TEST(an_agent_starts_without_any_controller)
 static bool
 has_duplicate_id(struct fixture *fixture)
 {
-	return value_defined(wire_get(agent_sync_status(fixture->sync,
-					  fixture->arena),
+	return value_defined(wire_get(agent_sync_status(fixture->sync, fixture->arena),
 	    "duplicate_id"));
 }
 
@@ -554,19 +553,17 @@ TEST(closed_buckets_go_to_every_controller_once)
 
 	begin(&fixture, 3);
 	for (i = 0; i < 7; i++)
-		assert_true(buckets_add_outcome(fixture.buckets, STR(PAYMENTS),
-		    &outcome, clock_wall_ns() / NS_PER_S));
+		assert_true(buckets_add_outcome(fixture.buckets, STR(PAYMENTS), &outcome,
+		    clock_wall_ns() / NS_PER_S));
 	fixture_run_until(&fixture, all_got_reports);
 	for (i = 0; i < fixture.n_reports; i++) {
 		struct value buckets = wire_get(fixture.reports[i], "buckets");
 
 		assert_int_equal(wire_u64_or(fixture.reports[i], "epoch", 0),
 		    fixture.runtime->epoch);
-		assert_int_equal(wire_u64_or(fixture.reports[i], "seq", 99),
-		    seqs++);
+		assert_int_equal(wire_u64_or(fixture.reports[i], "seq", 99), seqs++);
 		for (k = 0; k < buckets.len; k++)
-			requests += wire_u64_or(buckets.items[k], "requests",
-			    0);
+			requests += wire_u64_or(buckets.items[k], "requests", 0);
 	}
 	assert_int_equal(requests, 7);
 	fixture_stop(&fixture);
@@ -654,7 +651,7 @@ got_overflow(struct fixture *fixture)
 {
 	for (size_t i = 0; i < fixture->n_reports; i++)
 		if (value_eq(wire_get(fixture->reports[i], "limits"),
-		    fixture_json(fixture, "[\"report_queue\"]")))
+			fixture_json(fixture, "[\"report_queue\"]")))
 			return true;
 	return false;
 }

@@ -27,8 +27,8 @@ json(const char *text)
 {
 	struct value v;
 
-	assert_int_equal(value_from_json(arena, str_from_c(text),
-	    &json_limits_default, &v, NULL), OK);
+	assert_int_equal(value_from_json(arena, str_from_c(text), &json_limits_default, &v, NULL),
+	    OK);
 	return v;
 }
 
@@ -37,9 +37,9 @@ TEST(fields_and_nested_rows_are_decoded)
 	struct row_circuit c;
 
 	row_circuit_read(json("{\"key\": \"eu/shop/circuit/db\","
-	    "\"mode\": \"forced_open\", \"state\": \"half_open\","
-	    "\"since\": 12, \"generation\": 3, \"permits\": {\"total\": 10,"
-	    "\"agents\": {\"n1\": 10}}, \"spec\": {\"scope\": \"zone\"}}"),
+			      "\"mode\": \"forced_open\", \"state\": \"half_open\","
+			      "\"since\": 12, \"generation\": 3, \"permits\": {\"total\": 10,"
+			      "\"agents\": {\"n1\": 10}}, \"spec\": {\"scope\": \"zone\"}}"),
 	    &c);
 	assert_true(c.known && str_eq_c(c.key, "eu/shop/circuit/db"));
 	assert_int_equal(c.mode, ROW_FORCED_OPEN);
@@ -55,8 +55,8 @@ TEST(fields_and_nested_rows_are_decoded)
 TEST(absent_or_mistyped_field_reads_as_fallback)
 {
 	static const char odd[] = "{\"tick\": \"x\", \"desired\": -1,"
-	    "\"override\": 3, \"spec\": null, \"version\": null, \"key\": 5,"
-	    "\"memory\": null}";
+				  "\"override\": 3, \"spec\": null, \"version\": null, \"key\": 5,"
+				  "\"memory\": null}";
 	static const char *const texts[] = { "{}", "null", "7", odd };
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
@@ -89,12 +89,13 @@ assert_json(struct value v, const char *text)
 TEST(encoded_row_uses_decoder_keys)
 {
 	struct value row = ROW_WRITE(arena, circuit,
-	    .state = row_enum_value(ROW_ENUM_state, ROW_OPEN),
-	    .opens = value_int(0), .reason = VALUE_UNDEF,
+	    .state = row_enum_value(ROW_ENUM_state, ROW_OPEN), .opens = value_int(0),
+	    .reason = VALUE_UNDEF,
 	    .override = ROW_WRITE(arena, override, .user = value_string(STR("ann"))));
 	struct row_circuit c;
 
-	assert_json(row, "{\"opens\":0,\"override\":{\"user\":\"ann\"},"
+	assert_json(row,
+	    "{\"opens\":0,\"override\":{\"user\":\"ann\"},"
 	    "\"state\":\"open\"}");
 	row_circuit_read(row, &c);
 	assert_int_equal(c.state, ROW_OPEN);
@@ -104,13 +105,14 @@ TEST(encoded_row_uses_decoder_keys)
 TEST(rewrite_preserves_unknown_fields)
 {
 	struct value was = json("{\"desired\": 3, \"later\": [1],"
-	    "\"override\": {}, \"reason\": \"x\"}");
+				"\"override\": {}, \"reason\": \"x\"}");
 
-	assert_json(ROW_REWRITE(arena, was, target, .override = VALUE_NIL,
-	    .desired = value_int(4), .tick = value_int(7)),
+	assert_json(ROW_REWRITE(arena, was, target, .override = VALUE_NIL, .desired = value_int(4),
+			.tick = value_int(7)),
 	    "{\"desired\":4,\"later\":[1],\"reason\":\"x\",\"tick\":7}");
-	assert_json(ROW_REWRITE(arena, VALUE_UNDEF, target,
-	    .desired = value_int(4), .override = VALUE_NIL), "{\"desired\":4}");
+	assert_json(ROW_REWRITE(arena, VALUE_UNDEF, target, .desired = value_int(4),
+			.override = VALUE_NIL),
+	    "{\"desired\":4}");
 }
 
 TEST(enum_names_round_trip)

@@ -9,9 +9,9 @@ agent_begin(struct shm_env *env, const char *socket)
 {
 	struct diag diag = { 0 };
 
-	if (circuit_table_open(env->dir, socket, &env->table,
-	    &diag) != OK || circuit_ring_open(env->dir, geteuid(),
-	    circuit_table_lanes(env->table), &env->ring, &diag) != OK)
+	if (circuit_table_open(env->dir, socket, &env->table, &diag) != OK ||
+	    circuit_ring_open(env->dir, geteuid(), circuit_table_lanes(env->table), &env->ring,
+		&diag) != OK)
 		fail_msg("%s", diag.text);
 	circuit_table_heartbeat(env->table, clock_mono_ns());
 }
@@ -26,8 +26,7 @@ agent_end(struct shm_env *env)
 void
 shm_env_init(struct shm_env *env, const char *socket)
 {
-	*env = (struct shm_env){ .dir = "/tmp/regent-circuit-XXXXXX",
-		.entry = { .permits = 1 } };
+	*env = (struct shm_env){ .dir = "/tmp/regent-circuit-XXXXXX", .entry = { .permits = 1 } };
 	assert_non_null(mkdtemp(env->dir));
 	agent_begin(env, socket);
 	shm_env_publish(env, 0, 1);
@@ -85,11 +84,10 @@ on_record(void *owner, const struct circuit_record *record)
 	}
 	env->calls += record->count;
 	env->probes += record->probe ? record->count : 0;
-	env->by_call[record->failed * REGENT_CALL_FAILED +
-	    record->slow * REGENT_CALL_SLOW +
+	env->by_call[record->failed * REGENT_CALL_FAILED + record->slow * REGENT_CALL_SLOW +
 	    (record->rejected || record->denied) * REGENT_CALL_REJECTED +
-	    record->health * REGENT_CALL_HEALTH +
-	    record->neutral * REGENT_CALL_NEUTRAL] += record->count;
+	    record->health * REGENT_CALL_HEALTH + record->neutral * REGENT_CALL_NEUTRAL] +=
+	    record->count;
 	env->by_latency[record->latency + 1] += record->count;
 	env->slot = record->slot;
 	env->stamp = record->stamp;

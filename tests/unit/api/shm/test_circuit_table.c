@@ -93,8 +93,7 @@ put(struct shm_env *env, const char *const names[], size_t n)
 
 	circuit_table_begin(env->table);
 	for (i = 0; i < n; i++)
-		assert_true(circuit_table_put(env->table,
-		    str_from_c(names[i]), &env->entry));
+		assert_true(circuit_table_put(env->table, str_from_c(names[i]), &env->entry));
 	circuit_table_end(env->table);
 }
 
@@ -107,8 +106,8 @@ name_of(struct regent_circuit *circuit, struct regent_circuit_status *status)
 
 TEST(circuit_is_found_by_key_or_suffix)
 {
-	static const char *const names[] = { "eu/shop/circuit/payments",
-		"eu/shop/circuit/mail", "eu/bank/circuit/mail" };
+	static const char *const names[] = { "eu/shop/circuit/payments", "eu/shop/circuit/mail",
+		"eu/bank/circuit/mail" };
 	struct regent_circuit_status status;
 	struct regent_circuit *circuit;
 	struct shm_env env;
@@ -201,8 +200,7 @@ TEST(no_agent_allows_calls_and_drops_reports)
 	struct regent_circuit_decision answer;
 	struct regent_circuit *circuit;
 
-	assert_int_equal(regent_circuit_open("/tmp/regent-no-such", "payments",
-	    &circuit), 0);
+	assert_int_equal(regent_circuit_open("/tmp/regent-no-such", "payments", &circuit), 0);
 	answer = check(circuit);
 	assert_true(answer.allow);
 	assert_int_equal(answer.state, REGENT_CIRCUIT_UNKNOWN);
@@ -289,8 +287,7 @@ TEST(recreated_files_are_reopened)
 	circuit = shm_env_open(&env, KEY);
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
 	assert_int_equal(unlink(path), 0);
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env.dir,
-	    geteuid()));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env.dir, geteuid()));
 	assert_int_equal(unlink(path), 0);
 	shm_env_restart(&env, "");
 	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
@@ -324,8 +321,7 @@ TEST(damaged_or_deleted_table_is_recreated)
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
 	assert_false(circuit_table_repair(env.table, &diag));
 	for (variant = 0; variant < 2; variant++) {
-		assert_int_equal(variant == 0 ? truncate(path, 0) : unlink(path),
-		    0);
+		assert_int_equal(variant == 0 ? truncate(path, 0) : unlink(path), 0);
 		circuit_table_heartbeat(env.table, clock_mono_ns());
 		assert_true(circuit_table_repair(env.table, &diag));
 		assert_false(circuit_table_repair(env.table, &diag));
@@ -352,8 +348,7 @@ TEST(second_agent_is_refused)
 	struct shm_env env;
 
 	shm_env_init(&env, "");
-	assert_int_equal(circuit_table_open(env.dir, "", &second, &diag),
-	    ERR_BUSY);
+	assert_int_equal(circuit_table_open(env.dir, "", &second, &diag), ERR_BUSY);
 	shm_env_fini(&env);
 }
 
@@ -408,8 +403,7 @@ TEST(world_writable_directory_is_refused)
 
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(chmod(dir, 01777), 0);
-	assert_int_equal(circuit_table_open(dir, "", &table, &diag),
-	    ERR_DENIED);
+	assert_int_equal(circuit_table_open(dir, "", &table, &diag), ERR_DENIED);
 	assert_int_equal(rmdir(dir), 0);
 }
 
@@ -422,15 +416,13 @@ TEST(damaged_table_is_replaced)
 	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/table", env.dir));
 	circuit_table_close(env.table);
 	assert_int_equal(truncate(path, 1000), 0);
-	assert_int_equal(circuit_table_open(env.dir, "", &env.table, NULL),
-	    OK);
+	assert_int_equal(circuit_table_open(env.dir, "", &env.table, NULL), OK);
 	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
 	circuit_table_close(env.table);
 	/* A table of another version is replaced too. */
 	assert_int_equal(truncate(path, 0), 0);
 	assert_int_equal(truncate(path, sizeof(struct circuit_table_map)), 0);
-	assert_int_equal(circuit_table_open(env.dir, "", &env.table, NULL),
-	    OK);
+	assert_int_equal(circuit_table_open(env.dir, "", &env.table, NULL), OK);
 	shm_env_publish(&env, CIRCUIT_CLOSED, 1);
 	shm_env_fini(&env);
 }
@@ -456,11 +448,9 @@ TEST(full_table_refuses_and_reuses_slots)
 	env.entry.until_ns = INT64_MAX;
 	for (i = 0; i < CIRCUIT_SLOTS_MAX - 1; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "eu/a/circuit/%u", i));
-		assert_true(circuit_table_put(env.table, str_from_c(name),
-		    &env.entry));
+		assert_true(circuit_table_put(env.table, str_from_c(name), &env.entry));
 	}
-	assert_false(circuit_table_put(env.table, STR("eu/a/circuit/more"),
-	    &env.entry));
+	assert_false(circuit_table_put(env.table, STR("eu/a/circuit/more"), &env.entry));
 	i = 0;
 	last = shm_env_open(&env, name);
 	assert_false(regent_circuit_check(last, &answer));
@@ -469,8 +459,7 @@ TEST(full_table_refuses_and_reuses_slots)
 	regent_circuit_close(last);
 	circuit_table_end(env.table); /* KEY was not put, so it is removed */
 	circuit_table_begin(env.table);
-	assert_true(circuit_table_put(env.table, STR("eu/a/circuit/more"),
-	    &env.entry));
+	assert_true(circuit_table_put(env.table, STR("eu/a/circuit/more"), &env.entry));
 	assert_false(circuit_table_put(env.table, STR(""), &env.entry));
 	shm_env_fini(&env);
 }
@@ -495,8 +484,7 @@ reader_main(void *data)
 		regent_circuit_get_status(reader->circuit, &status);
 		IGNORE_RESULT(snprintf(due, sizeof(due), "{\"n\":%llu}",
 		    (unsigned long long)status.generation));
-		if (status.permits != status.generation * 7 ||
-		    strcmp(status.settings, due) != 0)
+		if (status.permits != status.generation * 7 || strcmp(status.settings, due) != 0)
 			atomic_store(&reader->torn, true);
 	}
 	return NULL;
@@ -513,14 +501,12 @@ TEST(concurrent_reads_are_consistent)
 	shm_env_init(&env, "");
 	reader.circuit = shm_env_open(&env, KEY);
 	for (i = 1; i <= 20000; i++) {
-		IGNORE_RESULT(snprintf(text, sizeof(text), "{\"n\":%llu}",
-		    (unsigned long long)i));
+		IGNORE_RESULT(snprintf(text, sizeof(text), "{\"n\":%llu}", (unsigned long long)i));
 		env.entry.permits = (uint32_t)(7 * i);
 		env.entry.settings = str_from_c(text);
 		shm_env_publish(&env, (unsigned)i % 3, i);
 		if (i == 1)
-			assert_int_equal(pthread_create(&thread, NULL, reader_main,
-			    &reader), 0);
+			assert_int_equal(pthread_create(&thread, NULL, reader_main, &reader), 0);
 	}
 	atomic_store(&reader.stop, true);
 	assert_int_equal(pthread_join(thread, NULL), 0);
@@ -567,8 +553,7 @@ TEST(table_is_readable_after_agent_is_killed)
 		assert_int_equal(waitpid(pid, NULL, 0), pid);
 		regent_circuit_get_status(circuit, &status);
 		assert_string_equal(status.name, KEY);
-		assert_int_equal((uint32_t)(status.generation * 7),
-		    status.permits);
+		assert_int_equal((uint32_t)(status.generation * 7), status.permits);
 		shm_env_restart(&env, "");
 		env.entry.permits = 7;
 		shm_env_publish(&env, CIRCUIT_OPEN, 1);

@@ -25,8 +25,7 @@ taken(struct shm_env *env, unsigned *ret_given)
 {
 	struct circuit_slot_info place = shm_env_slot(env);
 
-	return circuit_ring_taken(env->ring, place.slot, place.stamp,
-	    ret_given);
+	return circuit_ring_taken(env->ring, place.slot, place.stamp, ret_given);
 }
 
 static unsigned
@@ -169,9 +168,10 @@ prober_main(void *data)
 	while (!atomic_load(&probers->stop))
 		if (regent_circuit_check(circuit, &answer) && answer.probe)
 			/* The ticket identifies the generation. */
-			atomic_fetch_add(&probers->allowed[
-			    ((answer.ticket >> CIRCUIT_SLOT_BITS) - probers->env.stamp) &
-			    (CIRCUIT_STAMPS - 1)], 1);
+			atomic_fetch_add(&probers->allowed[((answer.ticket >> CIRCUIT_SLOT_BITS) -
+							       probers->env.stamp) &
+					     (CIRCUIT_STAMPS - 1)],
+			    1);
 	regent_circuit_close(circuit);
 	return NULL;
 }
@@ -190,8 +190,7 @@ spawn_probers(struct probers *probers)
 		if (pid != 0)
 			continue;
 		for (k = 0; k < N_PROBERS; k++)
-			if (pthread_create(&threads[k], NULL, prober_main, probers) !=
-			    0)
+			if (pthread_create(&threads[k], NULL, prober_main, probers) != 0)
 				_exit(1);
 		for (k = 0; k < N_PROBERS; k++)
 			IGNORE_RESULT(pthread_join(threads[k], NULL));
@@ -217,22 +216,20 @@ TEST(permits_are_exact_under_concurrency)
 		shm_env_publish(env, HALF_OPEN, 2 + round);
 		place = shm_env_slot(env);
 		out[round] = 1 + round % 7;
-		circuit_ring_grant(env->ring, place.slot, place.stamp,
-		    out[round]);
+		circuit_ring_grant(env->ring, place.slot, place.stamp, out[round]);
 		if (round % 3 == 0) {
-			circuit_ring_grant(env->ring, place.slot, place.stamp,
-			    2);
+			circuit_ring_grant(env->ring, place.slot, place.stamp, 2);
 			out[round] += 2;
 		}
 		if (round % 2 == 0)
-			while (circuit_ring_revoke(env->ring, place.slot,
-			    place.stamp))
+			while (circuit_ring_revoke(env->ring, place.slot, place.stamp))
 				out[round]--;
-		for (i = 0; i < 30000 && circuit_ring_taken(env->ring,
-		    place.slot, place.stamp, &given) < out[round]; i++)
+		for (i = 0; i < 30000 &&
+		     circuit_ring_taken(env->ring, place.slot, place.stamp, &given) < out[round];
+		     i++)
 			usleep(1000);
-		assert_int_equal(circuit_ring_taken(env->ring, place.slot,
-		    place.stamp, &given), out[round]);
+		assert_int_equal(circuit_ring_taken(env->ring, place.slot, place.stamp, &given),
+		    out[round]);
 	}
 	shm_env_publish(env, 0, 2 + ROUNDS);
 	atomic_store(&probers->stop, true);
@@ -241,8 +238,7 @@ TEST(permits_are_exact_under_concurrency)
 		assert_int_equal(status, 0);
 	}
 	for (round = 0; round < ROUNDS; round++)
-		assert_int_equal(atomic_load(&probers->allowed[round]),
-		    out[round]);
+		assert_int_equal(atomic_load(&probers->allowed[round]), out[round]);
 	shm_env_fini(env);
 	assert_int_equal(munmap(probers, sizeof(*probers)), 0);
 }

@@ -19,12 +19,10 @@ map_ring(const struct shm_env *env, int *ret_fd)
 	struct circuit_ring_map *map;
 	char path[128];
 
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env->dir,
-	    geteuid()));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env->dir, geteuid()));
 	*ret_fd = open(path, O_RDWR | O_CLOEXEC);
 	assert_true(*ret_fd >= 0);
-	map = mmap(NULL, sizeof(*map), PROT_READ | PROT_WRITE, MAP_SHARED,
-	    *ret_fd, 0);
+	map = mmap(NULL, sizeof(*map), PROT_READ | PROT_WRITE, MAP_SHARED, *ret_fd, 0);
 	assert_true(map != MAP_FAILED);
 	return map;
 }
@@ -59,8 +57,7 @@ TEST(reports_are_drained)
 	assert_true(shm_env_drain(&env));
 	assert_int_equal(env.calls, 4);
 	assert_int_equal(env.by_call[REGENT_CALL_OK], 2);
-	assert_int_equal(env.by_call[REGENT_CALL_FAILED | REGENT_CALL_SLOW],
-	    1);
+	assert_int_equal(env.by_call[REGENT_CALL_FAILED | REGENT_CALL_SLOW], 1);
 	assert_int_equal(env.by_call[REGENT_CALL_HEALTH], 1);
 	assert_int_equal(env.by_latency[318 + 1], 2);
 	assert_int_equal(env.by_latency[0], 1);
@@ -142,8 +139,7 @@ TEST(admitted_call_is_reported_once)
 	for (unsigned i = 0; i < 2; i++)
 		circuits[i] = shm_env_open(&env, "payments");
 	for (unsigned i = 0; i < LETTERS; i++)
-		assert_int_equal(pthread_create(&threads[i], NULL, admit_many,
-		    circuits), 0);
+		assert_int_equal(pthread_create(&threads[i], NULL, admit_many, circuits), 0);
 	for (unsigned i = 0; i < 100; i++) {
 		circuit_table_heartbeat(env.table, clock_mono_ns());
 		assert_true(shm_env_drain(&env));
@@ -165,14 +161,12 @@ TEST(admitted_call_is_reported_once)
 static void
 fill(const struct shm_env *env, struct circuit_ring_map *map, unsigned n_free)
 {
-	uint64_t other = report_key(ticket_pack(5, 6, false), 0, RING_OK, 0) |
-	    1;
+	uint64_t other = report_key(ticket_pack(5, 6, false), 0, RING_OK, 0) | 1;
 	unsigned i, k;
 
 	for (i = 0; i < circuit_table_lanes(env->table); i++)
 		for (k = 0; k < RING_WORDS; k++)
-			atomic_store(&map->lanes[i].words[k],
-			    k < n_free ? 0 : other);
+			atomic_store(&map->lanes[i].words[k], k < n_free ? 0 : other);
 }
 
 TEST(full_ring_drops_and_counts)
@@ -220,15 +214,13 @@ TEST(probing_wraps_around)
 	assert_true(regent_circuit_check(circuit, &answer));
 	for (call = 0; call <= RING_FAILED_SLOW; call++) {
 		for (ns = 1500; ns < 1e12; ns *= 1.02) {
-			uint64_t key = report_key(answer.ticket, answer.began,
-			    (enum ring_kind)call,
+			uint64_t key = report_key(answer.ticket, answer.began, (enum ring_kind)call,
 			    latency_bucket((uint64_t)ns) + 1);
 
 			if (report_hash(key) <= RING_WORDS - RING_PROBES_MAX)
 				continue;
 			fill(&env, map, RING_PROBES_MAX);
-			assert_true(regent_circuit_report(circuit, &answer,
-			    call, (int64_t)ns));
+			assert_true(regent_circuit_report(circuit, &answer, call, (int64_t)ns));
 			n++;
 		}
 	}
@@ -264,8 +256,7 @@ TEST(garbage_is_harmless)
 		assert_true(shm_env_drain(&env));
 		assert_int_equal(env.bad, 0);
 		/* The count is untrustworthy, so all permits count as taken. */
-		assert_int_equal(circuit_ring_taken(env.ring, 3, 9, &given),
-		    4);
+		assert_int_equal(circuit_ring_taken(env.ring, 3, 9, &given), 4);
 		assert_int_equal(given, 4);
 		assert_false(circuit_ring_revoke(env.ring, 3, 9));
 		unmap_ring(map, fd);
@@ -309,16 +300,14 @@ TEST(file_lease_does_not_block_agent)
 	assert_true(signal(SIGIO, SIG_IGN) != SIG_ERR);
 	shm_env_init(&env, "");
 	circuit_ring_close(env.ring);
-	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env.dir,
-	    geteuid()));
+	IGNORE_RESULT(snprintf(path, sizeof(path), "%s/ring.%u", env.dir, geteuid()));
 	fd = open(path, O_RDONLY | O_CLOEXEC);
 	assert_int_equal(fstat(fd, &before), 0);
 	if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0) {
 		print_message("skipped: the file system does not support leases\n");
 		skip();
 	}
-	assert_int_equal(circuit_ring_open(env.dir, geteuid(), 1,
-	    &env.ring, NULL), OK);
+	assert_int_equal(circuit_ring_open(env.dir, geteuid(), 1, &env.ring, NULL), OK);
 	/* The agent replaced the leased file. */
 	assert_int_equal(stat(path, &after), 0);
 	assert_int_not_equal(before.st_ino, after.st_ino);
@@ -373,8 +362,8 @@ work(void *data)
  * thread, so threads keep writing to reclaimed private words. */
 TEST(concurrent_reports_are_counted_once)
 {
-	uint64_t *dropped = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
-	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	uint64_t *dropped = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1,
+	    0);
 	struct shm_env env;
 	unsigned i, k, ended = 0;
 	pid_t pid;
@@ -389,10 +378,9 @@ TEST(concurrent_reports_are_counted_once)
 			struct worker workers[N_WRITERS];
 
 			for (k = 0; k < N_WRITERS; k++) {
-				workers[k] = (struct worker){ &env,
-					i * N_WRITERS + k, 0, 0 };
-				if (pthread_create(&workers[k].thread, NULL,
-				    work, &workers[k]) != 0)
+				workers[k] = (struct worker){ &env, i * N_WRITERS + k, 0, 0 };
+				if (pthread_create(&workers[k].thread, NULL, work, &workers[k]) !=
+				    0)
 					_exit(1);
 			}
 			for (k = 0; k < N_WRITERS; k++) {
@@ -425,8 +413,8 @@ TEST(concurrent_reports_are_counted_once)
 /* A writer that is killed at any instruction loses no counted call. */
 TEST(killed_writer_blocks_nothing)
 {
-	uint64_t *made = mmap(NULL, 4096, PROT_READ | PROT_WRITE,
-	    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	uint64_t *made = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1,
+	    0);
 	struct shm_env env;
 	unsigned round;
 
@@ -437,14 +425,13 @@ TEST(killed_writer_blocks_nothing)
 
 		assert_true(pid >= 0);
 		if (pid == 0) {
-			struct regent_circuit *circuit = shm_env_open(&env,
-			    "payments");
+			struct regent_circuit *circuit = shm_env_open(&env, "payments");
 			struct regent_circuit_decision answer;
 
 			for (;;) {
 				IGNORE_RESULT(regent_circuit_check(circuit, &answer));
-				IGNORE_RESULT(regent_circuit_report(circuit, &answer,
-				    0, 1000 << (*made % 20)));
+				IGNORE_RESULT(regent_circuit_report(circuit, &answer, 0,
+				    1000 << (*made % 20)));
 				++*(volatile uint64_t *)made;
 			}
 		}
@@ -475,8 +462,7 @@ TEST(killed_agent_blocks_nothing)
 		assert_true(pid >= 0);
 		while (pid == 0)
 			IGNORE_RESULT(!shm_env_drain(&env));
-		assert_int_equal(report_many(&env, round, 2000 + 131 * round),
-		    0);
+		assert_int_equal(report_many(&env, round, 2000 + 131 * round), 0);
 		assert_int_equal(kill(pid, SIGKILL), 0);
 		assert_int_equal(waitpid(pid, NULL, 0), pid);
 		shm_env_restart(&env, "");

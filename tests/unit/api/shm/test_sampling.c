@@ -18,11 +18,8 @@ TEST(share_is_even_for_any_stride)
 			int64_t admit = 0;
 
 			for (int64_t i = 0; i < 2000; i++) {
-				admit +=
-				    circuit_sample_by_sequence((uint64_t)i *
-					step) < share;
-				assert_true(llabs(admit * 100 - (i + 1) *
-				    percent) <= 600);
+				admit += circuit_sample_by_sequence((uint64_t)i * step) < share;
+				assert_true(llabs(admit * 100 - (i + 1) * percent) <= 600);
 			}
 		}
 	}
@@ -59,8 +56,7 @@ admit(struct regent_circuit *circuit, unsigned n)
 
 		assert_false(answer.probe);
 		assert_int_equal(answer.state, REGENT_CIRCUIT_HALF_OPEN);
-		assert_string_equal(answer.reason,
-		    allow ? "" : CIRCUIT_SHARE_REASON);
+		assert_string_equal(answer.reason, allow ? "" : CIRCUIT_SHARE_REASON);
 		sum += allow;
 	}
 	return sum;
@@ -96,8 +92,7 @@ TEST(processes_share_one_sequence)
 	assert_in_range(sum, 22, 28);
 	assert_true(shm_env_drain(&env));
 	assert_in_range(env.began, 267, 283);
-	assert_int_equal(env.began + env.by_call[REGENT_CALL_REJECTED],
-	    1100);
+	assert_int_equal(env.began + env.by_call[REGENT_CALL_REJECTED], 1100);
 	regent_circuit_close(circuit);
 	shm_env_fini(&env);
 }
@@ -115,15 +110,14 @@ TEST(caller_is_consistently_admitted_or_denied)
 	circuit = shm_env_open(&env, "payments");
 	for (unsigned i = 0; i < 1000; i++) {
 		const char *caller = (const char *)&i;
-		bool allow = regent_circuit_check_for(circuit, caller,
-		    sizeof(i), &answer);
+		bool allow = regent_circuit_check_for(circuit, caller, sizeof(i), &answer);
 
 		/* The agent's HTTP API gives the same result. */
-		assert_int_equal(allow, circuit_sample_by_caller(circuit_seed(
-		    STR(KEY)), str_from(caller, sizeof(i))) <
-		    circuit_share(30));
-		assert_int_equal(regent_circuit_check_for(circuit, caller,
-		    sizeof(i), &answer), allow);
+		assert_int_equal(allow,
+		    circuit_sample_by_caller(circuit_seed(STR(KEY)), str_from(caller, sizeof(i))) <
+			circuit_share(30));
+		assert_int_equal(regent_circuit_check_for(circuit, caller, sizeof(i), &answer),
+		    allow);
 		in += allow;
 	}
 	assert_in_range(in, 260, 340);

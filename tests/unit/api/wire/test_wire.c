@@ -12,14 +12,12 @@ json(const char *text)
 {
 	struct value v;
 
-	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v,
-	    NULL), OK);
+	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v, NULL), OK);
 	return v;
 }
 
 static void
-encode(enum wire_type type, const char *fields, struct str body,
-    struct buf *out)
+encode(enum wire_type type, const char *fields, struct str body, struct buf *out)
 {
 	struct wire_message message = { type, json(fields), body };
 
@@ -33,37 +31,38 @@ TEST(message_round_trips)
 	struct buf out = { 0 };
 	uint64_t n;
 
-	encode(WIRE_REQUEST, "{\"id\":7,\"cmd\":\"status\","
+	encode(WIRE_REQUEST,
+	    "{\"id\":7,\"cmd\":\"status\","
 	    "\"args\":{\"a\":[1,\"x\"]},\"seq\":18446744073709551615}",
 	    str_from("\0\xff\1", 3), &out);
-	assert_int_equal(wire_decode(arena, buf_str(&out), WIRE_CHANNEL_ADMIN,
-	    &message, &diag), OK);
+	assert_int_equal(wire_decode(arena, buf_str(&out), WIRE_CHANNEL_ADMIN, &message, &diag),
+	    OK);
 	assert_int_equal(message.type, WIRE_REQUEST);
 	assert_int_equal(message.fields.len, 4);
 	assert_true(str_eq(message.body, str_from("\0\xff\1", 3)));
 	assert_int_equal(wire_get_u64(message.fields, "seq", &n, NULL), OK);
 	assert_true(n == UINT64_MAX);
-	assert_true(value_eq(wire_get(message.fields, "args"),
-	    json("{\"a\":[1,\"x\"]}")));
+	assert_true(value_eq(wire_get(message.fields, "args"), json("{\"a\":[1,\"x\"]}")));
 	buf_fini(&out);
 }
 
 TEST(field_keys_are_the_member_names)
 {
-	struct value fields = wire_object(arena, WIRE_FIELDS(catch_up,
-	    .agent = value_string(STR("a1")), .timeline = value_int(4),
-	    .revision = value_int(0)));
+	struct value fields = wire_object(arena,
+	    WIRE_FIELDS(catch_up, .agent = value_string(STR("a1")), .timeline = value_int(4),
+		.revision = value_int(0)));
 	struct wire_catch_up decoded;
 	struct buf out = { 0 };
 
-	assert_true(value_eq(fields,
-	    json("{\"agent\":\"a1\",\"timeline\":4,\"revision\":0}")));
+	assert_true(value_eq(fields, json("{\"agent\":\"a1\",\"timeline\":4,\"revision\":0}")));
 	wire_catch_up_read(fields, &decoded);
 	assert_int_equal(decoded.timeline, 4);
-	assert_int_equal(wire_encode_fields(WIRE_ENROLLED, WIRE_FIELDS(enrolled,
-	    .code = value_string(STR("OK")), .cluster = value_string(STR("c")),
-	    .member = value_int(1), .timeline = value_int(4)), STR(""), &out,
-	    &diag), OK);
+	assert_int_equal(wire_encode_fields(WIRE_ENROLLED,
+			     WIRE_FIELDS(enrolled, .code = value_string(STR("OK")),
+				 .cluster = value_string(STR("c")), .member = value_int(1),
+				 .timeline = value_int(4)),
+			     STR(""), &out, &diag),
+	    OK);
 	assert_true(str_find(buf_str(&out), STR("member"), 0) >= 0);
 	buf_fini(&out);
 }
@@ -72,14 +71,14 @@ TEST(every_message_type_encodes)
 {
 	/* Build each message type with its required fields. */
 	for (int type = 0; type < WIRE__COUNT; type++) {
-		struct wire_message message = { .type = (enum wire_type)type,
-			.fields = json("{}"), .body = STR("") };
+		struct wire_message message = {
+			.type = (enum wire_type)type, .fields = json("{}"), .body = STR("")
+		};
 		struct buf out = { 0 };
 		enum err e;
 
 		for (int i = 0; i < 200; i++) {
-			static const char *const tries[] = { "\"x\"", "1",
-				"true", "[]", "{}" };
+			static const char *const tries[] = { "\"x\"", "1", "true", "[]", "{}" };
 			char *name, *end;
 
 			e = wire_encode(&message, &out, &diag);
@@ -88,15 +87,14 @@ TEST(every_message_type_encodes)
 			assert_int_equal(e, ERR_INVAL);
 			name = strstr(diag.text, "\"") + 1;
 			end = strchr(name, '"');
-			message.fields = value_object_with(arena,
-			    message.fields, value_string(str_from(
-			    arena_strndup(arena, name, (size_t)(end - name)),
-			    (size_t)(end - name))),
+			message.fields = value_object_with(arena, message.fields,
+			    value_string(str_from(arena_strndup(arena, name, (size_t)(end - name)),
+				(size_t)(end - name))),
 			    json(tries[i % (int)ARRAY_LEN(tries)]));
 		}
 		assert_int_equal(e, OK);
 		assert_int_equal(wire_decode(arena, buf_str(&out),
-		    wire_type_channel((enum wire_type)type), &message, &diag),
+				     wire_type_channel((enum wire_type)type), &message, &diag),
 		    OK);
 		assert_int_equal(message.type, type);
 		assert_non_null(wire_type_name((enum wire_type)type));
@@ -126,27 +124,22 @@ TEST(invalid_field_is_named_in_error)
 	    "message hello: field \"protocol\" is not a non-negative integer");
 	expect_refused(WIRE_HELLO, "{\"protocol\":1,\"program\":null}",
 	    "message hello: field \"program\" is missing");
-	expect_refused(WIRE_HELLO,
-	    "{\"protocol\":1,\"program\":\"x\",\"programme\":1}",
+	expect_refused(WIRE_HELLO, "{\"protocol\":1,\"program\":\"x\",\"programme\":1}",
 	    "message hello: unknown field \"programme\"; did you mean \"program\"?");
-	expect_refused(WIRE_HELLO, "[]",
-	    "message hello: expected a map, got array");
+	expect_refused(WIRE_HELLO, "[]", "message hello: expected a map, got array");
 	expect_refused(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":18446744073709551616}",
 	    "message bye: field \"epoch\" is not a non-negative integer");
 	expect_refused(WIRE_BYE, "{\"agent\":\"a\\u0000b\",\"epoch\":1}",
-	    "message bye: field \"agent\" is not a valid name (letters, digits, "
-	    "'-', '_' and '.')");
+	    "message bye: field \"agent\" is not a valid name (letters, digits, '-', '_' and '.')");
 }
 
 static void
-decode_fails(struct str bytes, enum wire_channel channel, enum err want,
-    const char *text)
+decode_fails(struct str bytes, enum wire_channel channel, enum err want, const char *text)
 {
 	struct wire_message message;
 
 	diag.text[0] = '\0';
-	assert_int_equal(wire_decode(arena, bytes, channel, &message, &diag),
-	    want);
+	assert_int_equal(wire_decode(arena, bytes, channel, &message, &diag), want);
 	if (strstr(diag.text, text) == NULL)
 		fail_msg("got: %s", diag.text);
 }
@@ -157,34 +150,28 @@ TEST(malformed_bytes_are_refused)
 	char *big;
 
 	decode_fails(STR(""), WIRE_CHANNEL_ADMIN, ERR_INVAL, "empty");
-	decode_fails(STR("\2\0\0\0\0"), WIRE_CHANNEL_ADMIN, ERR_VERSION,
-	    "format 2");
+	decode_fails(STR("\2\0\0\0\0"), WIRE_CHANNEL_ADMIN, ERR_VERSION, "format 2");
 	decode_fails(STR("\1\0\0"), WIRE_CHANNEL_ADMIN, ERR_INVAL, "truncated");
-	decode_fails(STR("\1\x40\0\0\0\x80"), WIRE_CHANNEL_ADMIN, ERR_INVAL,
-	    "1073741824");
+	decode_fails(STR("\1\x40\0\0\0\x80"), WIRE_CHANNEL_ADMIN, ERR_INVAL, "1073741824");
 	encode(WIRE_BYE, "{\"agent\":\"a\",\"epoch\":1}", STR(""), &out);
-	decode_fails(buf_str(&out), WIRE_CHANNEL_ADMIN, ERR_INVAL,
-	    "bye is not allowed");
+	decode_fails(buf_str(&out), WIRE_CHANNEL_ADMIN, ERR_INVAL, "bye is not allowed");
 	for (size_t len = 0; len < out.len; len++) {
 		struct wire_message message;
 
-		assert_int_not_equal(wire_decode(arena,
-		    str_from(out.data, len), WIRE_CHANNEL_AGENT, &message,
-		    &diag), OK);
+		assert_int_not_equal(wire_decode(arena, str_from(out.data, len), WIRE_CHANNEL_AGENT,
+					 &message, &diag),
+		    OK);
 	}
 	value_to_msgpack(json("{\"t\":\"fly\"}"), &map);
 	buf_clear(&out);
 	buf_add(&out, "\1\0\0\0", 4);
 	buf_add_byte(&out, (char)map.len);
 	buf_add_str(&out, buf_str(&map));
-	decode_fails(buf_str(&out), WIRE_CHANNEL_AGENT, ERR_VERSION,
-	    "unknown message \"fly\"");
+	decode_fails(buf_str(&out), WIRE_CHANNEL_AGENT, ERR_VERSION, "unknown message \"fly\"");
 	big = mem_zalloc(WIRE_AGENT_MAX + 1);
 	big[0] = 1;
-	decode_fails(str_from(big, WIRE_AGENT_MAX + 1), WIRE_CHANNEL_AGENT,
-	    ERR_LIMIT, "too large");
-	decode_fails(str_from(big, WIRE_AGENT_MAX), WIRE_CHANNEL_AGENT,
-	    ERR_SYNTAX, "");
+	decode_fails(str_from(big, WIRE_AGENT_MAX + 1), WIRE_CHANNEL_AGENT, ERR_LIMIT, "too large");
+	decode_fails(str_from(big, WIRE_AGENT_MAX), WIRE_CHANNEL_AGENT, ERR_SYNTAX, "");
 	mem_free(big);
 	buf_fini(&out);
 	buf_fini(&map);
@@ -193,8 +180,7 @@ TEST(malformed_bytes_are_refused)
 TEST(oversized_message_is_not_encoded)
 {
 	char *big = mem_zalloc(WIRE_AGENT_MAX);
-	struct wire_message message = { WIRE_BYE,
-		json("{\"agent\":\"a\",\"epoch\":1}"),
+	struct wire_message message = { WIRE_BYE, json("{\"agent\":\"a\",\"epoch\":1}"),
 		str_from(big, WIRE_AGENT_MAX) };
 	struct buf out = { 0 };
 
@@ -215,8 +201,7 @@ TEST(accessors_check_name_and_type)
 
 	assert_int_equal(wire_get_str(v, "s", &text, NULL), OK);
 	assert_int_equal(wire_get_u64(v, "n", &u, &diag), ERR_INVAL);
-	assert_string_equal(diag.text,
-	    "field \"n\" is not a non-negative integer");
+	assert_string_equal(diag.text, "field \"n\" is not a non-negative integer");
 	assert_int_equal(wire_get_str(v, "z", &text, &diag), ERR_INVAL);
 	assert_string_equal(diag.text, "field \"z\" is missing");
 	assert_int_equal(wire_u64_or(v, "q", 9), 9);

@@ -34,12 +34,10 @@ add_file(const char *file, const char *text)
 static struct value
 json(const char *text)
 {
-	static const struct json_limits limits = { .bytes = 10000,
-		.depth = 10 };
+	static const struct json_limits limits = { .bytes = 10000, .depth = 10 };
 	struct value value;
 
-	assert_int_equal(value_from_json(objects.arena, str_from_c(text),
-			     &limits, &value, NULL),
+	assert_int_equal(value_from_json(objects.arena, str_from_c(text), &limits, &value, NULL),
 	    OK);
 	return value;
 }
@@ -51,8 +49,8 @@ find(const char *targets, const char *circuits, bool prune)
 }
 
 static void
-assert_field(const struct object_change *change, size_t i, const char *path,
-    const char *was, const char *is)
+assert_field(const struct object_change *change, size_t i, const char *path, const char *was,
+    const char *is)
 {
 	const struct change_field *field = &change->fields.items[i];
 
@@ -99,8 +97,7 @@ TEST(all_errors_are_reported_with_line_numbers)
 	assert_int_equal(objects.n_errors, ARRAY_LEN(expected));
 	for (size_t i = 0; i < ARRAY_LEN(expected); i++)
 		if (strstr(buf_cstr(&objects.errors), expected[i]) == NULL)
-			fail_msg("no \"%s\" in %s", expected[i],
-			    buf_cstr(&objects.errors));
+			fail_msg("no \"%s\" in %s", expected[i], buf_cstr(&objects.errors));
 }
 
 TEST(empty_file_has_no_objects)

@@ -36,17 +36,14 @@ report_circuit(struct window_store *fleet, int64_t s)
 		const struct metric_bucket bucket = { .key = STR(CIRCUIT),
 			.start_s = s,
 			.sums = { .requests = 20, .errors = fails ? 15 : 0 } };
-		const struct metric_report message = {
-			.agent = str_from_c(agents[i]),
+		const struct metric_report message = { .agent = str_from_c(agents[i]),
 			.region = STR("eu"),
 			.epoch = 1,
 			.seq = (uint64_t)s,
 			.buckets = &bucket,
-			.n_buckets = 1
-		};
+			.n_buckets = 1 };
 
-		assert_int_equal(window_store_add(fleet, &message, s + 1),
-		    WINDOW_ACCEPTED);
+		assert_int_equal(window_store_add(fleet, &message, s + 1), WINDOW_ACCEPTED);
 	}
 }
 
@@ -62,8 +59,7 @@ record(unsigned width_s, struct buf *ret)
 		if ((s + 1) % width_s == 0)
 			assert_int_equal(window_store_write_block(fleet,
 					     &(struct block_span){
-						 s + 1 - (int64_t)width_s,
-						 width_s, width_s },
+						 s + 1 - (int64_t)width_s, width_s, width_s },
 					     false, ret),
 			    2);
 	}
@@ -76,8 +72,7 @@ json(struct arena *arena, const char *text)
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (value_from_json(arena, str_from_c(text), &json_limits_default, &v,
-		&diag) != OK)
+	if (value_from_json(arena, str_from_c(text), &json_limits_default, &v, &diag) != OK)
 		fail_msg("%s: %s", text, diag.text);
 	return v;
 }
@@ -85,9 +80,9 @@ json(struct arena *arena, const char *text)
 static struct pipeline_policy *
 compile(struct arena *arena, const char *rules)
 {
-	struct rego_source source = { .file = "policy.rego",
-		.text = str_from_c(rules),
-		.version = REGO_V1 };
+	struct rego_source source = {
+		.file = "policy.rego", .text = str_from_c(rules), .version = REGO_V1
+	};
 	const struct bundle bundle = { .sources = &source,
 		.n_sources = 1,
 		.n_policies = 1,
@@ -98,8 +93,7 @@ compile(struct arena *arena, const char *rules)
 	struct pipeline_policy *policy;
 	struct diag diag = { 0 };
 
-	assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, &diag),
-	    OK);
+	assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, &diag), OK);
 	return policy;
 }
 
@@ -123,40 +117,34 @@ replay_both(struct arena *arena, unsigned width_s, const char *before, const cha
 	struct row_rollout rollout;
 	struct pipeline_policy *policy = compile(arena, rules);
 	struct value targets = json(arena,
-	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"min\": 1, "
-	    "\"max\": 20}}]");
+	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"spec\": {\"min\": 1, \"max\": 20}}]");
 	struct backtest *candidate;
 	struct diag diag = { 0 };
 	struct buf slots = { 0 };
 
 	row_rollout_read(json(arena, rollout_json), &rollout);
 	options.rules = rollout.rules;
-	assert_int_equal(backtest_new(&options, targets, &candidate, &diag),
-	    OK);
+	assert_int_equal(backtest_new(&options, targets, &candidate, &diag), OK);
 	assert_int_equal(
 	    backtest_add_history(candidate,
 		json(arena,
-		    "{\"checkpoint\": {\"region\": \"eu\", \"tick\": 1, "
-		    "\"observed\": {\"" KEY "\": [4, 4]}}}"),
+		    "{\"checkpoint\": {\"region\": \"eu\", \"tick\": 1, \"observed\": {\"" KEY
+		    "\": [4, 4]}}}"),
 		&diag),
 	    OK);
 	for (int i = 0; i < 2; i++) {
 		const char *row = arena_printf(arena,
-		    "{\"kind\": \"target\", \"key\": \"" KEY
-		    "\", \"before\": %d,"
+		    "{\"kind\": \"target\", \"key\": \"" KEY "\", \"before\": %d,"
 		    " \"desired\": %d, \"proposed\": %d, \"tick\": %lld}",
 		    REPLICAS + i, REPLICAS + !i, REPLICAS + !i,
 		    (long long)((T0 + 600 + 60 * i) * NS_PER_S));
 
-		assert_int_equal(backtest_add_history(candidate, json(arena, row),
-				     &diag),
-		    OK);
+		assert_int_equal(backtest_add_history(candidate, json(arena, row), &diag), OK);
 	}
 	assert_int_equal(backtest_add_circuits(candidate,
 			     json(arena,
 				 "[{\"key\": \"" CIRCUIT
-				 "\", \"state\": \"open\", "
-				 "\"spec\": {\"service\": \"pay\"}}]"),
+				 "\", \"state\": \"open\", \"spec\": {\"service\": \"pay\"}}]"),
 			     &diag),
 	    OK);
 	backtest_begin(candidate, baseline, policy);
@@ -173,8 +161,8 @@ replay_both(struct arena *arena, unsigned width_s, const char *before, const cha
 
 #define SCALING "package scaling\ndesired_replicas := "
 #define OPENS "package circuit_breaker\ndefault open := false\nopen if "
-#define BETWEEN(from_s, to_s) "{ t := time.now_ns() / 1e9 - 1700000040; t >= " #from_s \
-	"; t < " #to_s " }"
+#define BETWEEN(from_s, to_s) \
+	"{ t := time.now_ns() / 1e9 - 1700000040; t >= " #from_s "; t < " #to_s " }"
 #define ON_ERRORS OPENS "input.metrics.error_rate > 0.5\n"
 #define PEAK SCALING "4 if " BETWEEN(800, 1020) " else := 2"
 #define RULES "\"rules\": {}"
@@ -198,8 +186,7 @@ TEST(divergence_is_reported_with_time_and_reason)
 		    "desired_replicas := input.metrics.request_rate - 4\n");
 		struct backtest_coverage known = backtest_get_coverage(candidate);
 		size_t n;
-		const struct backtest_target *target =
-		    backtest_get_targets(candidate, &n);
+		const struct backtest_target *target = backtest_get_targets(candidate, &n);
 
 		assert_int_equal(n, 1);
 		assert_int_equal(known.covered_s, LENGTH_S);
@@ -214,8 +201,7 @@ TEST(divergence_is_reported_with_time_and_reason)
 		assert_non_null(strstr(target->first.reason, "raw 6"));
 		assert_int_equal(target->n_divergences, 1);
 		assert_true(target->divergent_minutes >= 18);
-		for (size_t k = BACKTEST_POINTS / 10; k < BACKTEST_POINTS;
-		     k++)
+		for (size_t k = BACKTEST_POINTS / 10; k < BACKTEST_POINTS; k++)
 			assert_true(target->candidate.points[k] == 6);
 		assert_true(target->candidate.stats.replica_hours >
 		    target->recorded.stats.replica_hours);
@@ -232,8 +218,7 @@ TEST(load_is_rescaled_to_candidate_replicas)
 	    "package scaling\nratio := input.metrics.cpu_avg / 0.25\n");
 	size_t n;
 
-	assert_int_equal(backtest_get_targets(candidate, &n)->candidate.replicas,
-	    2 * REPLICAS);
+	assert_int_equal(backtest_get_targets(candidate, &n)->candidate.replicas, 2 * REPLICAS);
 	backtest_free(candidate);
 	arena_free(arena);
 }
@@ -254,7 +239,8 @@ TEST(equal_results_are_not_a_divergence)
 		for (uint32_t k = 0; k < result.comparison.replay.len; k++) {
 			struct value pair = result.comparison.replay.pairs[k].val;
 
-			assert_true(value_eq(wire_get(pair, "current"), wire_get(pair, "candidate")));
+			assert_true(value_eq(wire_get(pair, "current"),
+			    wire_get(pair, "candidate")));
 		}
 	}
 	arena_free(arena);
@@ -268,8 +254,7 @@ TEST(exhausted_budget_keeps_completed_ticks)
 	struct backtest *candidate;
 
 	budget = 3 * 5 + 2;
-	candidate = replay(arena, WINDOW_INTERVAL_S,
-	    "package scaling\ndesired_replicas := 6\n");
+	candidate = replay(arena, WINDOW_INTERVAL_S, "package scaling\ndesired_replicas := 6\n");
 	budget = UINT_MAX;
 	assert_int_equal(backtest_get_coverage(candidate).to_s,
 	    backtest_get_coverage(candidate).from_s + 5 * WINDOW_INTERVAL_S);
@@ -300,9 +285,7 @@ add_history(struct live *live, const char *row)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(backtest_add_history(live->recorder, json(live->arena, row),
-			     &diag),
-	    OK);
+	assert_int_equal(backtest_add_history(live->recorder, json(live->arena, row), &diag), OK);
 }
 
 static void
@@ -316,18 +299,15 @@ commit(struct live *live, const struct pipeline_result *result)
 		    arena_printf(live->arena,
 			"{\"kind\": \"target\", \"key\": \"" KEY
 			"\", \"before\": %u, \"desired\": %u, \"tick\": %lld}",
-			live->desired, result->desired,
-			(long long)live->tick.tick_ns));
+			live->desired, result->desired, (long long)live->tick.tick_ns));
 		live->desired = result->desired;
 	}
 	if (made.known)
-		live->row = ROW_WRITE(live->arena, target,
-		    .key = value_string_c(KEY), .revision = value_int(1),
-		    .version = value_int(1), .spec = live->spec,
-		    .decided = value_object_from(NULL, 0),
-		    .desired = value_int(live->desired),
-		    .tick = value_int(live->tick.tick_ns),
-		    .status = made.status, .memory = made.memory);
+		live->row = ROW_WRITE(live->arena, target, .key = value_string_c(KEY),
+		    .revision = value_int(1), .version = value_int(1), .spec = live->spec,
+		    .decided = value_object_from(NULL, 0), .desired = value_int(live->desired),
+		    .tick = value_int(live->tick.tick_ns), .status = made.status,
+		    .memory = made.memory);
 }
 
 /* Reports ten seconds of a rising and falling load, then runs one tick. */
@@ -335,28 +315,24 @@ static void
 live_ten(struct live *live, int64_t begin_s)
 {
 	uint64_t minute = (uint64_t)(begin_s - T0) / 60;
-	uint64_t load = 20 +
-	    15 * (minute % 8 < 4 ? minute % 8 : 8 - minute % 8);
+	uint64_t load = 20 + 15 * (minute % 8 < 4 ? minute % 8 : 8 - minute % 8);
 	struct pipeline_result result;
 
 	for (int64_t s = begin_s; s < begin_s + WINDOW_INTERVAL_S; s++)
-		report(live->fleet, s, load,
-		    (double)load / (20.0 * live->desired));
+		report(live->fleet, s, load, (double)load / (20.0 * live->desired));
 	assert_int_equal(window_store_write_block(live->fleet,
-			     &(struct block_span){
-				 begin_s, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
+			     &(struct block_span){ begin_s, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
 			     false, &live->slots),
 	    1);
 	live->tick.tick_ns = (begin_s + WINDOW_INTERVAL_S) * NS_PER_S;
 	add_history(live,
 	    arena_printf(live->arena,
-		"{\"checkpoint\": {\"region\": \"eu\", \"tick\": %lld, "
-		"\"observed\": {\"" KEY "\": [%u, %u]}}}",
+		"{\"checkpoint\": {\"region\": \"eu\", \"tick\": %lld, \"observed\": {\"" KEY
+		"\": [%u, %u]}}}",
 		(long long)live->tick.tick_ns, live->desired, live->desired));
 	pipeline_target(&live->tick, live->row,
-	    &(struct pipeline_observed){ .known = true,
-		.replicas = live->desired,
-		.at_ns = live->tick.tick_ns },
+	    &(struct pipeline_observed){
+		.known = true, .replicas = live->desired, .at_ns = live->tick.tick_ns },
 	    live->arena, &result);
 	commit(live, &result);
 }
@@ -367,9 +343,9 @@ TEST(active_policy_reproduces_its_history)
 	const struct backtest_options options = {
 		.from_s = T0, .to_s = T0 + HOUR_S, .period_s = WINDOW_INTERVAL_S
 	};
-	struct live live = { .arena = arena_new(),
-		.fleet = window_store_new(),
-		.desired = REPLICAS };
+	struct live live = {
+		.arena = arena_new(), .fleet = window_store_new(), .desired = REPLICAS
+	};
 	struct pipeline_policy *policy = compile(live.arena, BY_LOAD);
 	const struct backtest_target *target;
 	struct diag diag = { 0 };
@@ -379,18 +355,16 @@ TEST(active_policy_reproduces_its_history)
 	live.tick = pipeline_tick_init(live.fleet, 0, WINDOW_INTERVAL_S * NS_PER_S,
 	    &(struct pipeline_active){ policy, 1, 1, "" });
 	rows = json(live.arena,
-	    "[{\"key\": \"" KEY "\", \"desired\": 4, \"revision\": 1, "
-	    "\"version\": 1, \"decided\": {}, "
-	    "\"spec\": {\"min\": 1, \"max\": 20}}]");
+	    "[{\"key\": \"" KEY
+	    "\", \"desired\": 4, \"revision\": 1, \"version\": 1, \"decided\": {}, \"spec\": "
+	    "{\"min\": 1, \"max\": 20}}]");
 	live.row = rows.items[0];
 	live.spec = json(live.arena, "{\"min\": 1, \"max\": 20}");
 	assert_int_equal(backtest_new(&options, rows, &live.recorder, &diag), OK);
 	for (int64_t s = T0; s < T0 + HOUR_S; s += WINDOW_INTERVAL_S)
 		live_ten(&live, s);
 	backtest_begin(live.recorder, policy, policy);
-	assert_int_equal(backtest_add_metrics(live.recorder, buf_str(&live.slots),
-			     &diag),
-	    OK);
+	assert_int_equal(backtest_add_metrics(live.recorder, buf_str(&live.slots), &diag), OK);
 	backtest_end(live.recorder);
 	target = backtest_get_targets(live.recorder, &n);
 	assert_true(target->recorded.stats.changes > 4);
@@ -426,7 +400,7 @@ TEST(worst_interval_decides_at_both_resolutions)
 		backtest_free(replay_both(arena, i % 2 ? BLOCK_MINUTE_S : WINDOW_INTERVAL_S,
 		    cases[i / 2].before, cases[i / 2].after, "{" RULES "}", &result));
 		text = result.reason != NULL ? str_from_c(result.reason) :
-		    value_str(result.comparison.summary);
+					       value_str(result.comparison.summary);
 		if (str_find(text, str_from_c(cases[i / 2].text), 0) < 0)
 			fail_msg("case %zu: " STR_FMT, i, STR_ARG(text));
 		assert_int_equal(result.verdict,
@@ -479,8 +453,7 @@ TEST(conditions_are_evaluated_over_totals)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct diag diag = { 0 };
 		bool holds = false;
-		enum err e = fail_if_evaluate_report(cases[i].text, &report, &holds,
-		    &diag);
+		enum err e = fail_if_evaluate_report(cases[i].text, &report, &holds, &diag);
 
 		if ((e == ERR_INVAL) != (cases[i].holds < 0) ||
 		    (e == OK && holds != (cases[i].holds == 1)))

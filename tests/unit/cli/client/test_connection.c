@@ -17,8 +17,7 @@ static struct sockaddr_in addresses[2];
 static struct addrinfo found[2];
 
 int
-getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
-    struct addrinfo **ret)
+getaddrinfo(const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **ret)
 {
 	UNUSED(hints);
 	assert_string_equal(host, "two");
@@ -49,8 +48,7 @@ bind_address(int i, bool listens)
 	addresses[i] = (struct sockaddr_in){ .sin_family = AF_INET,
 		.sin_addr = { htonl(INADDR_LOOPBACK) } };
 	assert_int_equal(bind(fd, (struct sockaddr *)&addresses[i], len), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&addresses[i], &len),
-	    0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&addresses[i], &len), 0);
 	assert_true(!listens || listen(fd, 8) == 0);
 	return fd;
 }
@@ -66,8 +64,9 @@ TEST(unresponsive_address_leaves_time_for_the_next)
 
 	certs_issue(*state, "ours", "operator/ann", CERT_YEAR_NS, "ann");
 	pki = certs_open(*state, "ann");
-	assert_int_equal(admin_conn_open_remote("two", pki, clock_mono_ns() + 300 *
-	    NS_PER_MS, &link, &diag), ERR_CLOSED);
+	assert_int_equal(admin_conn_open_remote("two", pki, clock_mono_ns() + 300 * NS_PER_MS,
+			     &link, &diag),
+	    ERR_CLOSED);
 	assert_non_null(strstr(diag.text, "refused"));
 	pki_close(pki);
 	close(fds[0]);

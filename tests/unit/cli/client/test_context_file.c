@@ -12,8 +12,7 @@ static enum err
 parse(const char *text)
 {
 	diag = (struct diag){ 0 };
-	return contexts_parse(arena, str_from_c(text), "f.yaml", &contexts,
-	    &diag);
+	return contexts_parse(arena, str_from_c(text), "f.yaml", &contexts, &diag);
 }
 
 TEST(valid_file_is_parsed)
@@ -21,12 +20,13 @@ TEST(valid_file_is_parsed)
 	const struct context *c;
 
 	assert_int_equal(parse("current: prod\n"
-	    "contexts:\n"
-	    "  prod:\n"
-	    "    servers: [10.0.0.1:7415, '[::1]:7415']\n"
-	    "    pki: /home/ann/prod\n"
-	    "  here:\n"
-	    "    socket: /run/admin.sock\n"), OK);
+			       "contexts:\n"
+			       "  prod:\n"
+			       "    servers: [10.0.0.1:7415, '[::1]:7415']\n"
+			       "    pki: /home/ann/prod\n"
+			       "  here:\n"
+			       "    socket: /run/admin.sock\n"),
+	    OK);
 	assert_int_equal(contexts.n, 2);
 	assert_string_equal(contexts.current, "prod");
 	c = contexts_find(&contexts, "prod");
@@ -35,8 +35,7 @@ TEST(valid_file_is_parsed)
 	assert_string_equal(c->servers[1], "[::1]:7415");
 	assert_string_equal(c->pki, "/home/ann/prod");
 	assert_null(c->socket);
-	assert_string_equal(contexts_find(&contexts, "here")->socket,
-	    "/run/admin.sock");
+	assert_string_equal(contexts_find(&contexts, "here")->socket, "/run/admin.sock");
 	assert_null(contexts_find(&contexts, "her"));
 }
 
@@ -57,17 +56,16 @@ TEST(formatted_file_round_trips)
 	struct buf text = { 0 };
 
 	contexts = (struct contexts){ .current = "null", .n = 2 };
-	contexts.items[0] = (struct context){ .name = "null",
-		.servers = servers, .n_servers = 2, .pki = "/a b/\"c\": #d" };
-	contexts.items[1] = (struct context){ .name = "1.0",
-		.socket = "/run/x" };
+	contexts.items[0] = (struct context){
+		.name = "null", .servers = servers, .n_servers = 2, .pki = "/a b/\"c\": #d"
+	};
+	contexts.items[1] = (struct context){ .name = "1.0", .socket = "/run/x" };
 	contexts_format(&contexts, &text);
 	assert_int_equal(parse(buf_cstr(&text)), OK);
 	buf_fini(&text);
 	assert_int_equal(contexts.n, 2);
 	assert_string_equal(contexts.current, "null");
-	assert_string_equal(contexts_find(&contexts, "null")->pki,
-	    "/a b/\"c\": #d");
+	assert_string_equal(contexts_find(&contexts, "null")->pki, "/a b/\"c\": #d");
 	assert_string_equal(contexts_find(&contexts, "1.0")->socket, "/run/x");
 }
 
@@ -78,12 +76,10 @@ TEST(errors_name_file_and_field)
 	} cases[] = {
 		{ "contexts: [a]", "expected a map of context" },
 		{ "contexts: {a: {}}", "a: exactly one of" },
-		{ "contexts: {a: {socket: /s, servers: [b]}}", "a: exactly one "
-		    "of" },
+		{ "contexts: {a: {socket: /s, servers: [b]}}", "a: exactly one of" },
 		{ "contexts: {a: {server: b}}", "a: server: unknown field" },
 		{ "contexts: {a: {servers: b}}", "a: servers: expected a list" },
-		{ "contexts: {a: {servers: [1]}}", "a: servers: expected a "
-		    "non-empty" },
+		{ "contexts: {a: {servers: [1]}}", "a: servers: expected a non-empty" },
 		{ "contexts: {a: {socket: /s, regions: eu}}", "a: regions: expected a list" },
 		{ "contexts: {a/b: {socket: /s}}", "context name" },
 		{ "contexts: {all: {socket: /s}}", "is reserved" },
@@ -106,10 +102,8 @@ TEST(flags_take_precedence_over_environment)
 {
 	static const char *const servers[] = { "a:1" };
 	const struct context nothing = { NULL };
-	const struct context options = { .servers = servers, .n_servers = 1,
-		.pki = "/p" };
-	const struct context socket = { .socket = "/s", .servers = servers,
-		.n_servers = 1 };
+	const struct context options = { .servers = servers, .n_servers = 1, .pki = "/p" };
+	const struct context socket = { .socket = "/s", .servers = servers, .n_servers = 1 };
 	const struct context named = { .name = "x" };
 	struct context where;
 
@@ -136,8 +130,7 @@ TEST(flags_take_precedence_over_environment)
 	assert_string_equal(where.pki, "/p");
 	assert_int_equal(contexts_resolve(arena, &socket, &where, &diag), OK);
 	assert_string_equal(where.socket, "/s");
-	assert_int_equal(contexts_resolve(arena, &named, &where, &diag),
-	    ERR_NOTFOUND);
+	assert_int_equal(contexts_resolve(arena, &named, &where, &diag), ERR_NOTFOUND);
 }
 
 /* "all" follows the same precedence as a context name. */
@@ -155,8 +148,7 @@ TEST(all_selects_every_context)
 	assert_false(contexts_selects_all(&nothing));
 	assert_true(contexts_selects_all(&all));
 	assert_false(contexts_selects_all(&socket));
-	assert_int_equal(contexts_resolve(arena, &all, &where, &diag),
-	    ERR_INVAL);
+	assert_int_equal(contexts_resolve(arena, &all, &where, &diag), ERR_INVAL);
 	setenv("REGENT_CONTEXT", CONTEXT_ALL, 1);
 	assert_true(contexts_selects_all(&nothing));
 	assert_false(contexts_selects_all(&one));

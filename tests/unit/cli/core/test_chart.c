@@ -25,8 +25,7 @@ TEST(dots_rise_with_the_points)
 TEST(lines_share_a_scale_and_have_colors)
 {
 	const double low[] = { 1, 1, 1, 1 }, high[] = { 7, 7, 7, 7 };
-	const struct chart chart = { { { "a", low }, { "b", high } }, 2, 4,
-		NULL };
+	const struct chart chart = { { { "a", low }, { "b", high } }, 2, 4, NULL };
 
 	assert_chart(&chart, true,
 	    "a: 1\n\x1b[34m⠀⠀\n⣤⣤\n\x1b[0m"
@@ -56,12 +55,9 @@ TEST(svg_has_all_points_and_escapes_labels)
 	assert_non_null(strstr(buf_cstr(&out), ">a &#38; b</text>"));
 	assert_non_null(strstr(buf_cstr(&out), "&#60;b&#62;: 1 (0 to 2)"));
 	assert_non_null(strstr(buf_cstr(&out),
-	    "d=\"M80.0 130.0h200.0M480.0 "
-	    "60.0h200.0L680.0 95.0h200.0\""));
-	assert_non_null(strstr(buf_cstr(&out),
-	    "y=\"134\" fill=\"#666\" text-anchor=\"end\">0<"));
-	assert_non_null(strstr(buf_cstr(&out),
-	    "y=\"64\" fill=\"#666\" text-anchor=\"end\">2<"));
+	    "d=\"M80.0 130.0h200.0M480.0 60.0h200.0L680.0 95.0h200.0\""));
+	assert_non_null(strstr(buf_cstr(&out), "y=\"134\" fill=\"#666\" text-anchor=\"end\">0<"));
+	assert_non_null(strstr(buf_cstr(&out), "y=\"64\" fill=\"#666\" text-anchor=\"end\">2<"));
 	assert_null(strstr(buf_cstr(&out), "nan"));
 }
 

@@ -66,12 +66,10 @@ read_words(struct fixture *f, const char *const *words)
 	while (words[n] != NULL)
 		n++;
 	f->values = (struct values){ 0 };
-	return options_parse(f->arena, table, words, n, &f->values, &f->line,
-	    &f->diag);
+	return options_parse(f->arena, table, words, n, &f->values, &f->line, &f->diag);
 }
 
-#define READ(f, ...) \
-	read_words(f, (const char *const[]){ __VA_ARGS__, NULL })
+#define READ(f, ...) read_words(f, (const char *const[]){ __VA_ARGS__, NULL })
 
 TEST(options_and_arguments_come_in_any_order)
 {
@@ -140,10 +138,8 @@ TEST(time_of_day_means_next_occurrence)
 	assert_int_equal(READ(f, "--until", "18:00"), OK);
 	at = before + f->values.wait;
 	assert_in_range(f->values.wait, 0, day);
-	assert_in_range(at % day, 18 * 3600 * NS_PER_S - NS_PER_S,
-	    18 * 3600 * NS_PER_S);
-	assert_int_equal(READ(f, "--until", "2999-01-31T18:00:00+01:00"),
-	    ERR_INVAL);
+	assert_in_range(at % day, 18 * 3600 * NS_PER_S - NS_PER_S, 18 * 3600 * NS_PER_S);
+	assert_int_equal(READ(f, "--until", "2999-01-31T18:00:00+01:00"), ERR_INVAL);
 	assert_int_equal(READ(f, "--until", "2199-01-31T18:00:00+01:00"), OK);
 	assert_int_equal(READ(f, "--until", "2001-01-31T18:00:00Z"), ERR_INVAL);
 	assert_int_equal(READ(f, "--until", "24:00"), ERR_INVAL);
@@ -156,16 +152,12 @@ TEST(invalid_value_error_names_the_flag)
 	static const struct {
 		const char *words[3], *text;
 	} cases[] = {
-		{ { "--color", "blue" },
-		    "--color must be one of red, green, not blue" },
-		{ { "--count", "-1" },
-		    "--count must be a non-negative integer, not -1" },
+		{ { "--color", "blue" }, "--color must be one of red, green, not blue" },
+		{ { "--count", "-1" }, "--count must be a non-negative integer, not -1" },
 		{ { "--count=99999999999999999999" },
-		    "--count must be a non-negative integer, not "
-		    "99999999999999999999" },
+		    "--count must be a non-negative integer, not 99999999999999999999" },
 		{ { "--count=18446744073709551615" },
-		    "--count must be a non-negative integer, not "
-		    "18446744073709551615" },
+		    "--count must be a non-negative integer, not 18446744073709551615" },
 		{ { "--version", "0" }, "--version must be at least 1" },
 		{ { "--name" }, "--name requires a value" },
 		{ { "--nam", "x" }, "unknown option --nam; did you mean --name?" },
@@ -185,9 +177,9 @@ TEST(help_flag_is_always_accepted)
 
 	assert_int_equal(READ(f, "-lh"), OK);
 	assert_true(f->line.help);
-	assert_int_equal(options_parse(f->arena, NULL,
-	    (const char *const[]){ "--help" }, 1, &f->values, &f->line,
-	    &f->diag), OK);
+	assert_int_equal(options_parse(f->arena, NULL, (const char *const[]){ "--help" }, 1,
+			     &f->values, &f->line, &f->diag),
+	    OK);
 	assert_true(f->line.help);
 }
 

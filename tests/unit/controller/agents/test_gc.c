@@ -14,10 +14,8 @@ begin(bool is_leader)
 	m.rt.config = &config;
 	m.registry = keep_alive(agent_registry_new(&m.rt));
 	m.is_leader = is_leader;
-	does(m.f, STATE_REGISTER_AGENT,
-	    json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
-	does(m.f, STATE_REGISTER_AGENT,
-	    json(m.f, "{\"agent\":\"n2\",\"region\":\"eu\"}"));
+	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
+	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n2\",\"region\":\"eu\"}"));
 	IGNORE_RESULT(liveness_touch(m.registry, STR("eu/n2"), 0));
 	agent_gc_start(&m.rt, &m.replica, m.registry);
 }
@@ -57,8 +55,7 @@ TEST(many_live_agents_do_not_hide_an_expired_one)
 {
 	begin(true);
 	for (int i = 0; i < 100; i++) {
-		struct value args = json(m.f,
-		    "{\"agent\":\"a%d\",\"region\":\"eu\"}", i);
+		struct value args = json(m.f, "{\"agent\":\"a%d\",\"region\":\"eu\"}", i);
 
 		does(m.f, STATE_REGISTER_AGENT, args);
 		IGNORE_RESULT(liveness_touch(m.registry,
@@ -81,8 +78,7 @@ TEST(agent_that_registers_during_deletion_is_kept)
 		fire_timer();
 		run_jobs();
 	}
-	does(m.f, STATE_REGISTER_AGENT,
-	    json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
+	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
 	log_apply_all();
 	assert_true(is_registered("n1"));
 	end();
@@ -91,8 +87,7 @@ TEST(agent_that_registers_during_deletion_is_kept)
 TEST(live_agent_of_another_region_does_not_keep_an_id)
 {
 	begin(true);
-	does(m.f, STATE_REGISTER_AGENT,
-	    json(m.f, "{\"agent\":\"n2\",\"region\":\"us\"}"));
+	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n2\",\"region\":\"us\"}"));
 	assert_true(is_registered("us/n2"));
 	for (int i = 0; i < 7; i++) {
 		fire_timer();

@@ -52,9 +52,7 @@ open_env(void **state)
 	w->arena = w->f->arena;
 	put_circuit(w->f, WEB);
 	w->replica.state = w->f->state;
-	w->rt = (struct runtime){
-		.config = &config, .loop = &w->loop, .metrics = metrics_new()
-	};
+	w->rt = (struct runtime){ .config = &config, .loop = &w->loop, .metrics = metrics_new() };
 	w->server = (struct agent_server){ .rt = &w->rt,
 		.replica = &w->replica,
 		.windows = windows_new(&w->rt, &w->replica),
@@ -90,12 +88,13 @@ send_report(struct env *w, const char *reason)
 {
 	long long now_s = clock_wall_ns() / NS_PER_S;
 	unsigned long long seq = ++w->seq;
-	struct wire_message message = { .type = WIRE_REPORT, .fields = json(
-		w->f, "{\"agent\":\"a%llu\",\"region\":\"eu\",\"epoch\":1,"
-		"\"seq\":%llu,\"time\":%lld,\"buckets\":[{\"key\":\"" WEB "\","
-		"\"start\":%lld,\"requests\":1}],\"local_breakers\":[{\"key\":\"" WEB "\","
-		"\"reason\":\"%s\"}]}", seq / 256, seq,
-		now_s * NS_PER_S, now_s - 1, reason) };
+	struct wire_message message = { .type = WIRE_REPORT,
+		.fields = json(w->f,
+		    "{\"agent\":\"a%llu\",\"region\":\"eu\",\"epoch\":1,"
+		    "\"seq\":%llu,\"time\":%lld,\"buckets\":[{\"key\":\"" WEB "\","
+		    "\"start\":%lld,\"requests\":1}],\"local_breakers\":[{\"key\":\"" WEB "\","
+		    "\"reason\":\"%s\"}]}",
+		    seq / 256, seq, now_s * NS_PER_S, now_s - 1, reason) };
 	struct buf bytes = { 0 };
 	struct diag diag = { 0 };
 
@@ -109,18 +108,15 @@ send_report(struct env *w, const char *reason)
 static struct str
 last_reason(struct env *w)
 {
-	struct value list = local_breakers_get(w->server.registry, w->arena,
-	    STR(WEB));
+	struct value list = local_breakers_get(w->server.registry, w->arena, STR(WEB));
 
-	return list.len == 0 ? STR("") : wire_str_or(list.items[0], "reason",
-	    STR(""));
+	return list.len == 0 ? STR("") : wire_str_or(list.items[0], "reason", STR(""));
 }
 
 static uint64_t
 reports(struct env *w, const char *result)
 {
-	return (uint64_t)metric_value(w->rt.metrics, METRIC_REPORTS, result,
-	    NULL);
+	return (uint64_t)metric_value(w->rt.metrics, METRIC_REPORTS, result, NULL);
 }
 
 /* Runs the event loop until the backlog is empty. */
@@ -163,8 +159,7 @@ TEST(report_is_queued_without_lock_if_no_view_is_free)
 	struct state_view *views[STORE_VIEWS_MAX];
 
 	for (size_t i = 0; i < ARRAY_LEN(views); i++)
-		assert_int_equal(state_view_open(w->f->state, &views[i], NULL),
-		    OK);
+		assert_int_equal(state_view_open(w->f->state, &views[i], NULL), OK);
 	assert_int_equal(state_view_open(w->f->state, &(struct state_view *){ NULL }, NULL),
 	    ERR_BUSY);
 	assert_true(limit_was_reached(LIMIT_ID_VIEWS));
@@ -190,8 +185,7 @@ TEST(backlog_drains_without_new_reports)
 	assert_true(str_eq_c(last_reason(w), "one"));
 	ingest_poll(&w->server);
 	assert_int_equal(reports(w, "accepted"), 1);
-	assert_int_equal(wire_u64_or(windows_status(w->server.windows, w->arena),
-	    "agents", 0), 1);
+	assert_int_equal(wire_u64_or(windows_status(w->server.windows, w->arena), "agents", 0), 1);
 }
 
 TEST(reports_beyond_the_backlog_limit_are_dropped)

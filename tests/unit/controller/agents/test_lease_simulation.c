@@ -80,10 +80,11 @@ propose(struct sim *sim, struct member *member, const struct lessor_grant *grant
 	if (sim->n_pending == PENDING_MAX)
 		return;
 	sim->n_pending++;
-	*g = (struct grant){ .member = member, .due_ns = up_to(sim, 400),
-		.epoch = member->lessor.epoch, .hold_ms = grant->hold_ms };
-	IGNORE_RESULT(snprintf(g->agent, sizeof(g->agent), "%s",
-	    grant->lessee->agent));
+	*g = (struct grant){ .member = member,
+		.due_ns = up_to(sim, 400),
+		.epoch = member->lessor.epoch,
+		.hold_ms = grant->hold_ms };
+	IGNORE_RESULT(snprintf(g->agent, sizeof(g->agent), "%s", grant->lessee->agent));
 	for (size_t i = 0; i < TARGETS; i++)
 		if (str_eq_c(sim->rows[i].key, grant->target->key))
 			g->row = &sim->rows[i];
@@ -96,7 +97,8 @@ propose(struct sim *sim, struct member *member, const struct lessor_grant *grant
 	g->token = ++sim->revision;
 	g->row->lease = (struct row_lease){ .known = true,
 		.agent = str_from_c(sim->holders[g->row - sim->rows]),
-		.token = g->token, .hold_ms = g->hold_ms };
+		.token = g->token,
+		.hold_ms = g->hold_ms };
 	sim->n_moved++;
 }
 
@@ -105,8 +107,7 @@ deliver_responses(struct sim *sim)
 {
 	for (size_t i = 0; i < sim->n_pending;) {
 		struct grant g = sim->pending[i];
-		struct lease_target *target = lessor_target(&g.member->lessor,
-		    g.epoch, g.row->key);
+		struct lease_target *target = lessor_target(&g.member->lessor, g.epoch, g.row->key);
 
 		if (g.due_ns > sim->now_ns) {
 			i++;
@@ -115,8 +116,8 @@ deliver_responses(struct sim *sim)
 		sim->pending[i] = sim->pending[--sim->n_pending];
 		if (target != NULL) /* one response in ten is lost */
 			lessor_granted(&g.member->lessor, target,
-			    g.committed && !chance(sim, 10) ? g.agent : NULL,
-			    g.token, g.hold_ms, sim->now_ns);
+			    g.committed && !chance(sim, 10) ? g.agent : NULL, g.token, g.hold_ms,
+			    sim->now_ns);
 	}
 }
 
@@ -131,12 +132,12 @@ poll_member(struct sim *sim, struct member *member)
 
 	if (sim->now_ns < member->paused_until)
 		return;
-	lessor_poll(lessor, sim->now_ns < member->leads_until ? member->term : 0,
-	    sim->now_ns, sim->now_ns);
+	lessor_poll(lessor, sim->now_ns < member->leads_until ? member->term : 0, sim->now_ns,
+	    sim->now_ns);
 	if (lessor_scan_due(lessor, sim->now_ns, sim->revision, 1)) {
 		lessor_scan_begin(lessor, sim->now_ns, sim->revision, 1);
-		lessor_scan_end(lessor, lessor->scans, lessor->epoch, sim->rows,
-		    TARGETS, sim->now_ns);
+		lessor_scan_end(lessor, lessor->scans, lessor->epoch, sim->rows, TARGETS,
+		    sim->now_ns);
 	}
 	n = lessor_grants(lessor, sim->now_ns, grants);
 	for (size_t i = 0; i < n; i++)
@@ -166,11 +167,9 @@ act(struct sim *sim, size_t target, size_t agent)
 {
 	for (size_t i = 0; i < AGENTS; i++)
 		if (i != agent && sim->acts_until[target][i] > sim->now_ns)
-			fail_msg("seed %llu: agents %zu and %zu act on target "
-			    "%zu", (unsigned long long)sim->seed, i, agent,
-			    target);
-	sim->acts_until[target][agent] = sim->now_ns +
-	    MS(WIRE_LEASE_GIVE_UP_MS + HOOK_MS);
+			fail_msg("seed %llu: agents %zu and %zu act on target %zu",
+			    (unsigned long long)sim->seed, i, agent, target);
+	sim->acts_until[target][agent] = sim->now_ns + MS(WIRE_LEASE_GIVE_UP_MS + HOOK_MS);
 	sim->n_confirmed++;
 }
 
@@ -181,21 +180,20 @@ request_lease(struct sim *sim, size_t agent)
 	const char name[] = { 'a', (char)('0' + agent), '\0' };
 	struct lessee *lessee;
 
-	if (sim->now_ns < sim->partitioned_until[agent] ||
-	    sim->now_ns < member->paused_until ||
+	if (sim->now_ns < sim->partitioned_until[agent] || sim->now_ns < member->paused_until ||
 	    !lessor_is_ready(&member->lessor, sim->now_ns))
 		return;
 	lessee = lessor_agent(&member->lessor, str_from_c(name));
 	lessee->row = sim->agent_row;
 	lessee->hook_ms = HOOK_MS;
-	if (lessor_claim_id(&member->lessor, lessee, 1, true, sim->now_ns) !=
-	    LESSOR_ID_GRANTED)
+	if (lessor_claim_id(&member->lessor, lessee, 1, true, sim->now_ns) != LESSOR_ID_GRANTED)
 		return;
 	for (size_t i = 0; i < TARGETS; i++)
 		if (str_eq_c(sim->rows[i].lease.agent, name) &&
-		    lessor_confirm(&member->lessor, lessee, &(struct wire_lease_renewal){
-		    .key = sim->rows[i].key, .token = sim->rows[i].lease.token },
-		    sim->now_ns) != NULL)
+		    lessor_confirm(&member->lessor, lessee,
+			&(struct wire_lease_renewal){
+			    .key = sim->rows[i].key, .token = sim->rows[i].lease.token },
+			sim->now_ns) != NULL)
 			act(sim, i, agent);
 }
 
@@ -207,8 +205,7 @@ pause_member(struct sim *sim, struct member *member)
 {
 	member->paused_until = MAX(member->paused_until, up_to(sim, 20000));
 	if (member->leads_until != INT64_MAX && member->leads_until > sim->now_ns)
-		member->leads_until = member->paused_until +
-		    MS(rng_below(&sim->rng, ELECTION_MS));
+		member->leads_until = member->paused_until + MS(rng_below(&sim->rng, ELECTION_MS));
 }
 
 static void
@@ -218,15 +215,18 @@ begin(struct sim *sim, uint64_t seed)
 	rng_seed(&sim->rng, seed);
 	sim->arena = arena_new();
 	sim->now_ns = 1000 * NS_PER_S;
-	row_agent_read(json(sim->arena, "{\"region\":\"eu\",\"labels\":{},"
-	    "\"actuates\":[\"*\"]}"), &sim->agent_row);
+	row_agent_read(json(sim->arena,
+			   "{\"region\":\"eu\",\"labels\":{},"
+			   "\"actuates\":[\"*\"]}"),
+	    &sim->agent_row);
 	for (int i = 0; i < TARGETS; i++)
-		row_target_read(json(sim->arena, "{\"key\":\"eu/shop/deployment/"
-		    "n%d\",\"spec\":{\"actuator\":{\"labels\":{}}}}", i),
+		row_target_read(json(sim->arena,
+				    "{\"key\":\"eu/shop/deployment/"
+				    "n%d\",\"spec\":{\"actuator\":{\"labels\":{}}}}",
+				    i),
 		    &sim->rows[i]);
 	for (size_t i = 0; i < 2; i++)
-		lessor_init(&sim->members[i].lessor, ELECTION_MS, sim->now_ns,
-		    target_gone, NULL);
+		lessor_init(&sim->members[i].lessor, ELECTION_MS, sim->now_ns, target_gone, NULL);
 	sim->members[0].leads_until = INT64_MAX;
 	sim->members[0].term = 1;
 }
@@ -240,8 +240,7 @@ step(struct sim *sim, uint64_t number)
 	if (chance(sim, 1200))
 		pause_member(sim, &sim->members[rng_below(&sim->rng, 2)]);
 	if (chance(sim, 300))
-		sim->partitioned_until[rng_below(&sim->rng, AGENTS)] =
-		    up_to(sim, 40000);
+		sim->partitioned_until[rng_below(&sim->rng, AGENTS)] = up_to(sim, 40000);
 	deliver_responses(sim);
 	for (size_t i = 0; i < 2; i++)
 		if ((number + i) % 5 == 0)

@@ -8,8 +8,7 @@
 enum { TARGETS = 400, HOOK_MS = 2000 };
 /* The time from the last confirmation until the holder must have stopped. */
 enum {
-	OVER_MS = WIRE_LEASE_GIVE_UP_MS + HOOK_MS + WIRE_LEASE_SLACK_MS +
-	    2 * ELECTION_MS,
+	OVER_MS = WIRE_LEASE_GIVE_UP_MS + HOOK_MS + WIRE_LEASE_SLACK_MS + 2 * ELECTION_MS,
 };
 #define WALL_NS (1700000000 * NS_PER_S) /* wall clock at monotonic time 0 */
 #define PAY "eu/shop/deployment/pay"
@@ -43,8 +42,7 @@ advance(struct env *w, int64_t ms)
 {
 	for (; ms > 0; ms -= 500) {
 		w->now_ns += MIN(ms, 500) * NS_PER_MS;
-		lessor_poll(&w->lessor, w->leads ? w->term : 0, w->now_ns,
-		    WALL_NS + w->now_ns);
+		lessor_poll(&w->lessor, w->leads ? w->term : 0, w->now_ns, WALL_NS + w->now_ns);
 	}
 }
 
@@ -52,8 +50,11 @@ static void
 target_put(struct env *w, const char *key, const char *labels)
 {
 	assert_true(w->n_rows < ARRAY_LEN(w->rows));
-	row_target_read(json(w->arena, "{\"key\":\"%s\",\"spec\":{\"actuator\":"
-	    "{\"labels\":%s}}}", key, labels), &w->rows[w->n_rows++]);
+	row_target_read(json(w->arena,
+			    "{\"key\":\"%s\",\"spec\":{\"actuator\":"
+			    "{\"labels\":%s}}}",
+			    key, labels),
+	    &w->rows[w->n_rows++]);
 	w->revision++;
 }
 
@@ -61,8 +62,8 @@ static void
 scan(struct env *w)
 {
 	lessor_scan_begin(&w->lessor, w->now_ns, w->revision, 1);
-	lessor_scan_end(&w->lessor, w->lessor.scans, w->lessor.epoch, w->rows,
-	    w->n_rows, w->now_ns);
+	lessor_scan_end(&w->lessor, w->lessor.scans, w->lessor.epoch, w->rows, w->n_rows,
+	    w->now_ns);
 }
 
 static void
@@ -105,8 +106,7 @@ TEST_FIXTURE(setup, teardown);
 static struct lessee *
 agent_with(struct env *w, const char *name, const char *row)
 {
-	struct lessee *lessee = lessor_agent(&w->lessor,
-	    AGENT_KEY(STR("eu"), str_from_c(name)));
+	struct lessee *lessee = lessor_agent(&w->lessor, AGENT_KEY(STR("eu"), str_from_c(name)));
 
 	assert_non_null(lessee);
 	row_agent_read(json(lessee->arena, "%s", row), &lessee->row);
@@ -117,7 +117,8 @@ agent_with(struct env *w, const char *name, const char *row)
 static struct lessee *
 agent(struct env *w, const char *name)
 {
-	return agent_with(w, name, "{\"region\":\"eu\",\"labels\":{\"role\":"
+	return agent_with(w, name,
+	    "{\"region\":\"eu\",\"labels\":{\"role\":"
 	    "\"scaler\",\"zone\":\"a\"},\"actuates\":[\"*\"]}");
 }
 
@@ -150,7 +151,8 @@ commit(struct env *w, const struct lessor_grant *grant)
 	for (size_t i = 0; i < w->n_rows; i++)
 		if (str_eq_c(w->rows[i].key, grant->target->key))
 			w->rows[i].lease = (struct row_lease){ .known = true,
-				.agent = str_from_c(agent_id), .token = token,
+				.agent = str_from_c(agent_id),
+				.token = token,
 				.hold_ms = grant->hold_ms };
 	lessor_proposed(grant->target);
 	lessor_granted(&w->lessor, grant->target, agent_id, token, grant->hold_ms, w->now_ns);
@@ -170,14 +172,15 @@ acquire(struct env *w, const char *name)
 static bool
 confirm(struct env *w, const char *name, uint64_t token)
 {
-	return lessor_confirm(&w->lessor, agent(w, name),
-	    CLAIM(.key = STR(PAY), .token = token), w->now_ns) != NULL;
+	return lessor_confirm(&w->lessor, agent(w, name), CLAIM(.key = STR(PAY), .token = token),
+		   w->now_ns) != NULL;
 }
 
 static struct lessee *
 ask_in_group(struct env *w, const char *name, bool was_active)
 {
-	struct lessee *lessee = agent_with(w, name, "{\"region\":\"eu\",\"labels\":{\"role\":"
+	struct lessee *lessee = agent_with(w, name,
+	    "{\"region\":\"eu\",\"labels\":{\"role\":"
 	    "\"scaler\",\"failover\":\"k\"},\"actuates\":[\"*\"]}");
 
 	assert_true(lessor_claim_id(&w->lessor, lessee, 1, true, w->now_ns) == LESSOR_ID_GRANTED);
@@ -213,8 +216,9 @@ TEST(mismatched_agent_gets_no_lease)
 	struct env *w = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		assert_int_equal(lessor_claim_id(&w->lessor, agent_with(w, "a",
-		    rows[i]), 1, false, w->now_ns), LESSOR_ID_GRANTED);
+		assert_int_equal(lessor_claim_id(&w->lessor, agent_with(w, "a", rows[i]), 1, false,
+				     w->now_ns),
+		    LESSOR_ID_GRANTED);
 		assert_int_equal(grants(w), 0);
 	}
 }
@@ -261,8 +265,7 @@ TEST(leases_per_agent_are_limited)
 	size_t total = 0;
 
 	for (int i = 0; i < WIRE_LEASES_MAX + 10; i++)
-		target_put(w,
-		    arena_printf(w->arena, "eu/shop/deployment/n%d", i), "{}");
+		target_put(w, arena_printf(w->arena, "eu/shop/deployment/n%d", i), "{}");
 	scan(w);
 	claim_id(w, "a", 1);
 	/* Both existing leases and grants in flight count toward the limit. */
@@ -275,8 +278,8 @@ TEST(leases_per_agent_are_limited)
 		}
 	}
 	assert_int_equal(total, WIRE_LEASES_MAX);
-	assert_true(lessor_target(&w->lessor, w->lessor.epoch,
-	    w->rows[w->n_rows - 1].key)->over_limit);
+	assert_true(lessor_target(&w->lessor, w->lessor.epoch, w->rows[w->n_rows - 1].key)
+			->over_limit);
 	claim_id(w, "b", 1);
 	assert_int_equal(grants(w), 11);
 	assert_string_equal(w->grants[0].lessee->agent, "b");
@@ -288,8 +291,7 @@ TEST(grants_are_spread_and_limited_per_poll)
 	unsigned of[10] = { 0 };
 
 	for (int i = 0; i < TARGETS - 1; i++)
-		target_put(w,
-		    arena_printf(w->arena, "eu/shop/deployment/n%d", i), "{}");
+		target_put(w, arena_printf(w->arena, "eu/shop/deployment/n%d", i), "{}");
 	scan(w);
 	for (unsigned i = 0; i < 10; i++)
 		claim_id(w, arena_printf(w->arena, "a%u", i), 1);
@@ -362,11 +364,12 @@ TEST(a_holder_whose_labels_changed_is_not_confirmed)
 {
 	struct env *w = *state;
 	uint64_t token = acquire(w, "a");
-	struct lessee *changed = agent_with(w, "a", "{\"region\":\"eu\","
+	struct lessee *changed = agent_with(w, "a",
+	    "{\"region\":\"eu\","
 	    "\"labels\":{\"role\":\"web\"},\"actuates\":[\"*\"]}");
 
-	assert_null(lessor_confirm(&w->lessor, changed,
-	    CLAIM(.key = STR(PAY), .token = token), w->now_ns));
+	assert_null(lessor_confirm(&w->lessor, changed, CLAIM(.key = STR(PAY), .token = token),
+	    w->now_ns));
 	assert_true(confirm(w, "a", token));
 }
 
@@ -395,10 +398,10 @@ TEST(timed_out_grant_is_learned_from_the_row)
 	claim_id(w, "a", 1);
 	assert_int_equal(grants(w), 1);
 	lessor_proposed(w->grants[0].target);
-	lessor_granted(&w->lessor, w->grants[0].target, NULL, 0, 0,
-	    w->now_ns); /* timed out */
-	w->rows[0].lease = (struct row_lease){ .known = true,
-		.agent = STR("a"), .token = 77, .hold_ms = 6000 };
+	lessor_granted(&w->lessor, w->grants[0].target, NULL, 0, 0, w->now_ns); /* timed out */
+	w->rows[0].lease = (struct row_lease){
+		.known = true, .agent = STR("a"), .token = 77, .hold_ms = 6000
+	};
 	scan(w);
 	assert_true(confirm(w, "a", 77));
 	assert_int_equal(grants(w), 0);
@@ -584,10 +587,13 @@ put_actuator(struct env *w, const char *actuator, bool is_new)
 {
 	uint64_t revision = ++w->revision;
 
-	row_target_read(json(w->arena, "{\"key\":\"" PAY "\",\"fence\":%d,\"changed\":{"
-	    "\"revision\":%d,\"time\":%lld},\"spec\":{\"hook_timeout\":\"%dms\",\"actuator\":%s}}",
-	    is_new ? 0 : (int)revision, (int)revision, (long long)(WALL_NS + w->now_ns),
-	    HOOK_MS, actuator), &w->rows[0]);
+	row_target_read(
+	    json(w->arena,
+		"{\"key\":\"" PAY "\",\"fence\":%d,\"changed\":{"
+		"\"revision\":%d,\"time\":%lld},\"spec\":{\"hook_timeout\":\"%dms\",\"actuator\":%s}}",
+		is_new ? 0 : (int)revision, (int)revision, (long long)(WALL_NS + w->now_ns),
+		HOOK_MS, actuator),
+	    &w->rows[0]);
 	w->n_rows = 1;
 	scan(w);
 	return w->rows[0].fence;
@@ -684,8 +690,9 @@ TEST(looked_up_row_outlasts_an_older_scan)
 	struct env *w = *state;
 	struct row_target row;
 
-	row_target_read(json(w->arena, "{\"key\":\"" PAY "2\",\"spec\":{\"actuator\":"
-	    NAMED("a") "}}"), &row);
+	row_target_read(json(w->arena,
+			    "{\"key\":\"" PAY "2\",\"spec\":{\"actuator\":" NAMED("a") "}}"),
+	    &row);
 	lessor_scan_begin(&w->lessor, w->now_ns, w->revision, 1);
 	lessor_merge_row(&w->lessor, &row, w->now_ns);
 	lessor_scan_end(&w->lessor, w->lessor.scans, w->lessor.epoch, w->rows, 1, w->now_ns);
@@ -713,7 +720,9 @@ TEST(fencing_token_increases_when_revisions_are_lost)
 	assert_true(find_target(w, PAY)->fence > fence);
 	/* The lost cluster was created while a clock was ahead. */
 	assert_int_equal(lessor_confirm(&w->lessor, agent(w, "b"),
-	    CLAIM(.key = STR(PAY), .fence = ahead), w->now_ns)->fence, ahead);
+			     CLAIM(.key = STR(PAY), .fence = ahead), w->now_ns)
+			     ->fence,
+	    ahead);
 	agent(w, "b")->settled = UINT32_MAX;
 	assert_true(confirm(w, "a", put_actuator(w, NAMED("a"), false)));
 	assert_int_equal(find_target(w, PAY)->fence, ahead + 1);
@@ -771,8 +780,8 @@ TEST(new_leader_grants_only_undisputed_ids)
 	lead(w, true);
 	assert_int_equal(claim_id(w, "a", 1), LESSOR_ID_UNKNOWN);
 	/* This process owned the ID under the previous leader. */
-	assert_int_equal(lessor_claim_id(&w->lessor, agent(w, "a"), 1, true,
-	    w->now_ns), LESSOR_ID_GRANTED);
+	assert_int_equal(lessor_claim_id(&w->lessor, agent(w, "a"), 1, true, w->now_ns),
+	    LESSOR_ID_GRANTED);
 	/* This agent first registered under the new leader. */
 	fresh = agent_with(w, "b", "{}");
 	fresh->row.first = WALL_NS + w->now_ns;

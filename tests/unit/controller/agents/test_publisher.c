@@ -15,10 +15,8 @@ static struct env {
 } w;
 
 int64_t __wrap_clock_mono_ns(void);
-const char *__wrap_sp_server_next_feed(const struct sp_server *server,
-    size_t *cursor);
-enum err __wrap_sp_publish(struct sp_server *server, struct str region,
-    struct str bytes);
+const char *__wrap_sp_server_next_feed(const struct sp_server *server, size_t *cursor);
+enum err __wrap_sp_publish(struct sp_server *server, struct str region, struct str bytes);
 
 int64_t
 __wrap_clock_mono_ns(void)
@@ -41,14 +39,11 @@ enum err
 __wrap_sp_publish(struct sp_server *server, struct str region, struct str bytes)
 {
 	struct wire_message message;
-	struct str kept = str_from(arena_memdup(w.arena, bytes.p, bytes.len),
-	    bytes.len);
+	struct str kept = str_from(arena_memdup(w.arena, bytes.p, bytes.len), bytes.len);
 
 	UNUSED(server);
 	UNUSED(region);
-	assert_int_equal(wire_decode(w.arena, kept, WIRE_CHANNEL_FEED, &message,
-			     NULL),
-	    OK);
+	assert_int_equal(wire_decode(w.arena, kept, WIRE_CHANNEL_FEED, &message, NULL), OK);
 	wire_publish_read(message.fields, &w.last);
 	w.n_published++;
 	return OK;
@@ -58,9 +53,7 @@ static int
 begin(void **state)
 {
 	UNUSED(state);
-	w = (struct env){
-		.now_ns = NS_PER_S, .subscribed = true, .arena = arena_new()
-	};
+	w = (struct env){ .now_ns = NS_PER_S, .subscribed = true, .arena = arena_new() };
 	assert_int_equal(uv_loop_init(&w.loop), 0);
 	w.rt.metrics = metrics_new();
 	w.server.rt = &w.rt;
@@ -86,20 +79,16 @@ TEST_FIXTURE(begin, end);
 
 /* Applies an entry that changes `n` rows of a region, and the summaries of all but one. */
 static void
-applied(const char *region, uint64_t timeline, uint64_t previous,
-    uint64_t revision, uint32_t n)
+applied(const char *region, uint64_t timeline, uint64_t previous, uint64_t revision, uint32_t n)
 {
 	struct value changes[100];
-	const struct state_stream_change stream = {
-		.region = str_from_c(region),
+	const struct state_stream_change stream = { .region = str_from_c(region),
 		.previous = previous,
 		.changes = value_array(changes, n),
-		.summary = value_array(changes, n - 1)
+		.summary = value_array(changes, n - 1) };
+	const struct state_results results = {
+		.timeline = timeline, .revision = revision, .n_streams = 1, .streams = &stream
 	};
-	const struct state_results results = { .timeline = timeline,
-		.revision = revision,
-		.n_streams = 1,
-		.streams = &stream };
 
 	for (uint32_t i = 0; i < n; i++)
 		changes[i] = value_int((int64_t)revision);
@@ -116,9 +105,7 @@ TEST(first_change_is_immediate_and_later_ones_batch)
 	assert_int_equal(w.n_published, 1);
 	uv_run(&w.loop, UV_RUN_DEFAULT); /* fires the flush timer */
 	assert_int_equal(w.n_published, 3);
-	assert_string_equal(arena_strndup(w.arena, w.last.region.p,
-				w.last.region.len),
-	    "eu");
+	assert_string_equal(arena_strndup(w.arena, w.last.region.p, w.last.region.len), "eu");
 	assert_int_equal(w.last.previous, 5);
 	assert_int_equal(w.last.revision, 9);
 	assert_int_equal(w.last.changes.len, 3);

@@ -46,8 +46,7 @@ TEST_FIXTURE(setup, teardown);
 static bool
 has_duplicate_id(struct env *w)
 {
-	const struct agent_liveness *liveness = map_get(&w->registry->liveness,
-	    STR("a"));
+	const struct agent_liveness *liveness = map_get(&w->registry->liveness, STR("a"));
 	bool exported = metric_value(w->rt.metrics, METRIC_AGENT_DUPLICATE_ID, "", "a") == 1;
 
 	assert_int_equal(exported, liveness != NULL && liveness->duplicate_ns != 0);
@@ -106,12 +105,10 @@ TEST(reports_are_rate_limited)
 	struct env *w = *state;
 	int n = 0, more = 0;
 
-	while (n < 10000 &&
-	    liveness_admit_report(w->registry, STR("a"), 1, 0, S(100)))
+	while (n < 10000 && liveness_admit_report(w->registry, STR("a"), 1, 0, S(100)))
 		n++;
 	assert_in_range(n, 60, 1000);
-	while (more < 10000 &&
-	    liveness_admit_report(w->registry, STR("a"), 1, 0, S(101)))
+	while (more < 10000 && liveness_admit_report(w->registry, STR("a"), 1, 0, S(101)))
 		more++;
 	assert_int_equal(more, LIMIT_REPORTS);
 	assert_true(liveness_admit_report(w->registry, STR("b"), 1, 0, S(101)));
@@ -124,9 +121,7 @@ TEST(full_registry_evicts_for_a_new_agent)
 
 	for (int i = 0; i < LIVENESS_AGENTS_MAX + 100; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", i));
-		assert_string_equal(liveness_touch(w->registry,
-					str_from_c(name), S(100))
-					->agent,
+		assert_string_equal(liveness_touch(w->registry, str_from_c(name), S(100))->agent,
 		    name);
 		assert_true(w->registry->liveness.n <= LIVENESS_AGENTS_MAX);
 	}
@@ -161,12 +156,9 @@ TEST(restart_is_not_a_duplicate_id)
 	int64_t now = S(100);
 
 	for (uint64_t epoch = 1; epoch < 50; epoch++) {
-		liveness_admit_report(w->registry, STR("a"), epoch, 0,
-		    now += S(1));
-		liveness_admit_report(w->registry, STR("a"), epoch + 1, 0,
-		    now += S(1));
-		liveness_admit_report(w->registry, STR("a"), epoch, 0,
-		    now += S(1));
+		liveness_admit_report(w->registry, STR("a"), epoch, 0, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), epoch + 1, 0, now += S(1));
+		liveness_admit_report(w->registry, STR("a"), epoch, 0, now += S(1));
 		assert_false(has_duplicate_id(w));
 	}
 }
@@ -177,8 +169,7 @@ TEST(slow_alternation_is_not_a_duplicate_id)
 	int64_t now = S(100);
 
 	for (int i = 0; i < 50; i++)
-		liveness_admit_report(w->registry, STR("a"),
-		    1 + (uint64_t)i % 2, 0, now += S(10));
+		liveness_admit_report(w->registry, STR("a"), 1 + (uint64_t)i % 2, 0, now += S(10));
 	assert_false(has_duplicate_id(w));
 }
 
@@ -186,8 +177,7 @@ TEST(expired_duplicate_removes_its_metric)
 {
 	struct env *w = *state;
 
-	liveness_mark_duplicate_id(w->registry,
-	    liveness_touch(w->registry, STR("a"), S(100)));
+	liveness_mark_duplicate_id(w->registry, liveness_touch(w->registry, STR("a"), S(100)));
 	assert_true(has_duplicate_id(w));
 	liveness_expire(w->registry, S(1000));
 	assert_false(has_duplicate_id(w));
@@ -197,22 +187,19 @@ TEST(expired_duplicate_removes_its_metric)
 /* Actuation results */
 
 static void
-report_actuations(struct env *w, const char *agent, int64_t now_ns,
-    const char *list)
+report_actuations(struct env *w, const char *agent, int64_t now_ns, const char *list)
 {
 	struct wire_report report;
 
-	wire_report_read(json(w->arena, "{\"agent\":\"%s\",\"hooks\":%s}",
-	    agent, list), &report);
+	wire_report_read(json(w->arena, "{\"agent\":\"%s\",\"hooks\":%s}", agent, list), &report);
 	actuation_status_update(w->registry, &report, 100, now_ns);
 }
 
 static struct str
 actuation_field(struct env *w, const char *field)
 {
-	return wire_str_or(actuation_status_get(w->registry, w->arena,
-			       STR("k")),
-	    field, STR("(none)"));
+	return wire_str_or(actuation_status_get(w->registry, w->arena, STR("k")), field,
+	    STR("(none)"));
 }
 
 TEST(actuation_result_names_its_agent)
@@ -223,26 +210,22 @@ TEST(actuation_result_names_its_agent)
 	report_actuations(w, "a", S(1), "[{\"key\":\"k\",\"result\":\"failed\"}]");
 	assert_true(str_eq_c(actuation_field(w, "agent"), "a"));
 	assert_true(str_eq_c(actuation_field(w, "result"), "failed"));
-	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")),
-	    1);
-	assert_int_equal(actuation_status_count_failed(w->registry, STR("b")),
-	    0);
+	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")), 1);
+	assert_int_equal(actuation_status_count_failed(w->registry, STR("b")), 0);
 	report_actuations(w, "a", S(2), "[{\"key\":\"k\",\"result\":\"ok\"}]");
-	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")),
-	    0);
+	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")), 0);
 }
 
 TEST(result_with_an_invalid_token_is_ignored)
 {
 	struct env *w = *state;
 
-	report_actuations(w, "b", S(1),
-	    "[{\"key\":\"k\",\"result\":\"ok\",\"token\":9}]");
-	report_actuations(w, "a", S(2),
-	    "[{\"key\":\"k\",\"result\":\"hangs\",\"token\":7}]");
+	report_actuations(w, "b", S(1), "[{\"key\":\"k\",\"result\":\"ok\",\"token\":9}]");
+	report_actuations(w, "a", S(2), "[{\"key\":\"k\",\"result\":\"hangs\",\"token\":7}]");
 	assert_true(str_eq_c(actuation_field(w, "agent"), "b"));
 	/* These tokens are above the applied revision. */
-	report_actuations(w, "x", S(3), "[{\"key\":\"k\",\"result\":\"ok\","
+	report_actuations(w, "x", S(3),
+	    "[{\"key\":\"k\",\"result\":\"ok\","
 	    "\"token\":4611686018427387904},{\"key\":\"new\","
 	    "\"result\":\"ok\",\"token\":101}]");
 	assert_true(str_eq_c(actuation_field(w, "agent"), "b"));
@@ -253,14 +236,12 @@ TEST(actuation_results_expire)
 {
 	struct env *w = *state;
 
-	report_actuations(w, "a", S(100),
-	    "[{\"key\":\"k\",\"result\":\"failed\"}]");
+	report_actuations(w, "a", S(100), "[{\"key\":\"k\",\"result\":\"failed\"}]");
 	actuation_status_expire(w->registry, S(220));
 	assert_int_equal(w->registry->actuations.n, 1);
 	actuation_status_expire(w->registry, S(221));
 	assert_int_equal(w->registry->actuations.n, 0);
-	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")),
-	    0);
+	assert_int_equal(actuation_status_count_failed(w->registry, STR("a")), 0);
 }
 
 TEST(malformed_result_is_ignored)
@@ -271,8 +252,11 @@ TEST(malformed_result_is_ignored)
 	memset(long_text, 'x', 20 << 10);
 	report_actuations(w, "a", S(1), "[1, {}, {\"key\":\"\"}, \"k\"]");
 	report_actuations(w, "a", S(1), "{\"key\":\"k\"}");
-	report_actuations(w, "a", S(1), arena_printf(w->arena, "[{\"key\":\"k\","
-	    "\"text\":\"%s\"},{\"key\":\"%s\"}]", long_text, long_text));
+	report_actuations(w, "a", S(1),
+	    arena_printf(w->arena,
+		"[{\"key\":\"k\","
+		"\"text\":\"%s\"},{\"key\":\"%s\"}]",
+		long_text, long_text));
 	assert_int_equal(w->registry->actuations.n, 0);
 }
 
@@ -283,8 +267,8 @@ report_breakers(struct env *w, const char *agent, int64_t now_ns, const char *li
 {
 	struct wire_report report;
 
-	wire_report_read(json(w->arena, "{\"agent\":\"%s\",\"local_breakers\":%s}",
-	    agent, list), &report);
+	wire_report_read(json(w->arena, "{\"agent\":\"%s\",\"local_breakers\":%s}", agent, list),
+	    &report);
 	local_breakers_update(w->registry, &report, now_ns);
 }
 

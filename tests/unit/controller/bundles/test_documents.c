@@ -9,11 +9,10 @@ TEST_FIXTURE(member_open_with_commands, member_close);
 static void
 put_in(const char *region, const char *text)
 {
-	send_command(
-	    arena_printf(m.f->arena,
-		"{\"cmd\":\"data put\",\"args\":{\"region\":"
-		"\"%s\",\"path\":\"limits/web\",\"from\":\"web.yaml\"}}",
-		region),
+	send_command(arena_printf(m.f->arena,
+			 "{\"cmd\":\"data put\",\"args\":{\"region\":"
+			 "\"%s\",\"path\":\"limits/web\",\"from\":\"web.yaml\"}}",
+			 region),
 	    str_from_c(text));
 	run_jobs();
 	log_apply_all();
@@ -44,15 +43,17 @@ static void
 push_bundle_with_test(const char *region)
 {
 	const struct rego_source sources[] = {
-		{ .file = "scaling.rego", .text = STR("package scaling\n\n"
-		    "default desired_replicas := 1\n\n"
-		    "desired_replicas := data.external.limits.web.most\n") },
-		{ .file = "scaling_test.rego", .text = STR(
-		    "package scaling_test\n\n"
-		    "test_number if is_number(data.scaling.desired_replicas)\n") },
+		{ .file = "scaling.rego",
+		    .text = STR("package scaling\n\n"
+				"default desired_replicas := 1\n\n"
+				"desired_replicas := data.external.limits.web.most\n") },
+		{ .file = "scaling_test.rego",
+		    .text = STR("package scaling_test\n\n"
+				"test_number if is_number(data.scaling.desired_replicas)\n") },
 	};
 	const struct bundle_parts parts = { .sources = sources,
-		.n_sources = ARRAY_LEN(sources), .data = json(m.f, "{}"),
+		.n_sources = ARRAY_LEN(sources),
+		.data = json(m.f, "{}"),
 		.manifest = json(m.f, "{}") };
 	struct buf archive = { 0 };
 
@@ -137,12 +138,10 @@ TEST(a_document_that_is_too_deep_or_too_large_is_refused)
 
 TEST(invalid_path_or_region_is_rejected_early)
 {
-	send_command(
-	    "{\"cmd\":\"data put\",\"args\":{\"region\":\"a/b\",\"path\":\"x\"}}",
+	send_command("{\"cmd\":\"data put\",\"args\":{\"region\":\"a/b\",\"path\":\"x\"}}",
 	    STR("1"));
 	expect_outcome(ERR_INVAL, "region");
-	send_command("{\"cmd\":\"data put\",\"args\":{\"path\":\"a//b\"}}",
-	    STR("1"));
+	send_command("{\"cmd\":\"data put\",\"args\":{\"path\":\"a//b\"}}", STR("1"));
 	expect_outcome(ERR_INVAL, NULL);
 	send_command("{\"cmd\":\"data put\",\"args\":{}}", STR("1"));
 	expect_outcome(ERR_INVAL, NULL);
@@ -190,8 +189,7 @@ static unsigned ended;
 static enum err ended_with;
 
 static void
-document_done(enum err code, const char *text, struct value result,
-    uint64_t revision, void *data)
+document_done(enum err code, const char *text, struct value result, uint64_t revision, void *data)
 {
 	UNUSED(text);
 	UNUSED(result);
@@ -203,25 +201,24 @@ document_done(enum err code, const char *text, struct value result,
 
 TEST(unchanged_document_is_not_committed)
 {
-	struct document document = { .region = STR("eu"), .path = STR("a"),
-		.principal = STR("regentd@1"), .text = STR("{\"x\": 1}"),
-		.note = VALUE_UNDEF, .from = "a" };
+	struct document document = { .region = STR("eu"),
+		.path = STR("a"),
+		.principal = STR("regentd@1"),
+		.text = STR("{\"x\": 1}"),
+		.note = VALUE_UNDEF,
+		.from = "a" };
 	char hex[SHA256_HEX_SIZE];
 
 	ended = 0;
 	sha256_hex("{\"x\":1}", 7, hex); /* the canonical form */
 	document.sha256 = hex;
-	assert_int_equal(document_submit(m.bundles, &document, document_done,
-			     &ended),
-	    OK);
+	assert_int_equal(document_submit(m.bundles, &document, document_done, &ended), OK);
 	run_jobs();
 	assert_int_equal(ended, 1);
 	assert_int_equal(ended_with, OK);
 	assert_int_equal(m.n_log, 0);
 	document.text = STR("{\"x\": 2}");
-	assert_int_equal(document_submit(m.bundles, &document, document_done,
-			     &ended),
-	    OK);
+	assert_int_equal(document_submit(m.bundles, &document, document_done, &ended), OK);
 	run_jobs();
 	log_apply_all();
 	assert_int_equal(ended, 2);
@@ -231,15 +228,16 @@ TEST(unchanged_document_is_not_committed)
 TEST(lost_leadership_calls_back_once)
 {
 	const struct document document = { .region = STR("eu"),
-		.path = STR("a"), .principal = STR("regentd@1"),
-		.text = STR("1"), .note = VALUE_UNDEF, .from = "a" };
+		.path = STR("a"),
+		.principal = STR("regentd@1"),
+		.text = STR("1"),
+		.note = VALUE_UNDEF,
+		.from = "a" };
 
 	for (unsigned lost_at = 0; lost_at < 3; lost_at++) {
 		ended = 0;
 		m.is_leader = lost_at != 0;
-		assert_int_equal(document_submit(m.bundles, &document,
-				     document_done, &ended),
-		    OK);
+		assert_int_equal(document_submit(m.bundles, &document, document_done, &ended), OK);
 		run_jobs();
 		if (lost_at == 2)
 			log_apply();

@@ -16,8 +16,7 @@ __wrap_clock_wall_ns(void)
 	return wall_ns;
 }
 
-static struct controller_config config = { .id = 1, .scale_ms = 10000,
-	.prometheus_url = "" };
+static struct controller_config config = { .id = 1, .scale_ms = 10000, .prometheus_url = "" };
 
 static int
 begin(void **state)
@@ -45,9 +44,11 @@ TEST_FIXTURE(begin, end);
 static void
 add_source(const char *path, const char *host, int every_s)
 {
-	does(m.f, STATE_SET_DATA_SOURCE, json(m.f, "{\"region\":\"eu\",\"path\":"
-	    "\"%s\",\"url\":\"http://%s/doc\",\"every_ns\":%lld}", path, host,
-	    (long long)every_s * NS_PER_S));
+	does(m.f, STATE_SET_DATA_SOURCE,
+	    json(m.f,
+		"{\"region\":\"eu\",\"path\":"
+		"\"%s\",\"url\":\"http://%s/doc\",\"every_ns\":%lld}",
+		path, host, (long long)every_s * NS_PER_S));
 }
 
 /* Advances the clock and fires the poll timer. */
@@ -71,8 +72,7 @@ commit_all(void)
 static struct value
 row(const char *path)
 {
-	return row_of(m.f, STATE_TABLE_DATA,
-	    arena_printf(m.f->arena, "eu/%s", path));
+	return row_of(m.f, STATE_TABLE_DATA, arena_printf(m.f->arena, "eu/%s", path));
 }
 
 /* Returns true if the stored document equals `text`. */
@@ -118,8 +118,10 @@ TEST(busy_region_does_not_delay_another)
 		add_source(arena_printf(m.f->arena, "a%02d", i), "hangs", 5);
 	advance(1);
 	respond_to("hangs", 200, "{}");
-	does(m.f, STATE_SET_DATA_SOURCE, json(m.f, "{\"region\":\"us\",\"path\":\"b\","
-	    "\"url\":\"http://shop/\",\"every_ns\":5000000000}"));
+	does(m.f, STATE_SET_DATA_SOURCE,
+	    json(m.f,
+		"{\"region\":\"us\",\"path\":\"b\","
+		"\"url\":\"http://shop/\",\"every_ns\":5000000000}"));
 	fire_timer();
 	respond_to("shop", 200, "{}");
 	assert_int_equal(m.n_jobs, 2);
@@ -138,8 +140,7 @@ TEST(failure_keeps_the_previous_document)
 	respond_to("shop", 503, "{\"a\":2}");
 	commit_all();
 	assert_true(document_equals("prices", "{\"a\":1}"));
-	assert_true(str_eq_c(error("prices"), "the server returned HTTP status "
-	    "503"));
+	assert_true(str_eq_c(error("prices"), "the server returned HTTP status 503"));
 	/* A repeated error costs no log entry. */
 	n_log = m.n_log;
 	advance(60);
@@ -181,8 +182,10 @@ TEST(download_of_a_removed_source_is_discarded)
 	commit_all();
 	assert_true(document_equals("prices", "{\"a\":2}"));
 	advance(60);
-	does(m.f, STATE_DELETE_DATA, json(m.f, "{\"region\":\"eu\","
-	    "\"path\":\"prices\"}"));
+	does(m.f, STATE_DELETE_DATA,
+	    json(m.f,
+		"{\"region\":\"eu\","
+		"\"path\":\"prices\"}"));
 	respond_to("new", 200, "{\"a\":3}");
 	commit_all();
 	assert_false(value_defined(row("prices")));
@@ -221,8 +224,7 @@ TEST(downloads_are_submitted_one_at_a_time)
 	respond_to("two", 200, "{\"b\":1}");
 	assert_int_equal(m.n_jobs, 1);
 	commit_all();
-	assert_true(document_equals("a", "{\"a\":1}") &&
-	    document_equals("b", "{\"b\":1}") &&
+	assert_true(document_equals("a", "{\"a\":1}") && document_equals("b", "{\"b\":1}") &&
 	    document_equals("c", "{\"c\":1}"));
 	/* A full job queue is recorded as an error, and the next poll retries. */
 	advance(60);
@@ -296,15 +298,17 @@ TEST(failure_to_send_is_recorded)
 static void
 add_bundle_source(const char *host)
 {
-	does(m.f, STATE_SET_BUNDLE_SOURCE, json(m.f, "{\"region\":\"eu\",\"url\":"
-	    "\"http://%s/b.tar.gz\",\"every_ns\":60000000000}", host));
+	does(m.f, STATE_SET_BUNDLE_SOURCE,
+	    json(m.f,
+		"{\"region\":\"eu\",\"url\":"
+		"\"http://%s/b.tar.gz\",\"every_ns\":60000000000}",
+		host));
 }
 
 static struct str
 bundle_error(void)
 {
-	return wire_str_or(wire_get(row_of(m.f, STATE_TABLE_PULL, "eu"),
-	    "error"), "text", STR(""));
+	return wire_str_or(wire_get(row_of(m.f, STATE_TABLE_PULL, "eu"), "error"), "text", STR(""));
 }
 
 /* Checks the headers of the pending request to `host`. */
@@ -319,8 +323,7 @@ expect_headers(const char *host, const char *header)
 
 TEST(only_a_changed_bundle_is_pushed)
 {
-	struct str first = bundle_with_padding("3", 0),
-		   second = bundle_with_padding("4", 0);
+	struct str first = bundle_with_padding("3", 0), second = bundle_with_padding("4", 0);
 	struct value version;
 
 	add_bundle_source("shop");
@@ -349,8 +352,7 @@ TEST(only_a_changed_bundle_is_pushed)
 /* This also holds for a new leader that has not seen the bundle. */
 TEST(a_rollback_holds_until_there_is_a_new_bundle)
 {
-	struct str first = bundle_with_padding("3", 0),
-		   second = bundle_with_padding("4", 0);
+	struct str first = bundle_with_padding("3", 0), second = bundle_with_padding("4", 0);
 
 	add_bundle_source("shop");
 	advance(1);
@@ -376,8 +378,7 @@ TEST(a_rollback_holds_until_there_is_a_new_bundle)
 
 TEST(rejected_bundle_is_cached)
 {
-	struct str good = bundle_with_padding("3", 0),
-		   bad = bundle_with_padding("nothing", 0);
+	struct str good = bundle_with_padding("3", 0), bad = bundle_with_padding("nothing", 0);
 	size_t n_log;
 
 	add_bundle_source("shop");
@@ -432,8 +433,7 @@ TEST(failing_source_backs_off)
 		assert_in_range(waited, i == 0 ? 1 : 60, 601);
 	}
 	assert_true(waited > 300);
-	assert_true(str_eq_c(bundle_error(), "the server returned HTTP status "
-	    "503"));
+	assert_true(str_eq_c(bundle_error(), "the server returned HTTP status 503"));
 	respond_with_etag("shop", 200, bundle_with_padding("3", 0), "");
 	commit_all();
 	assert_int_equal(active(), 1);
@@ -443,8 +443,8 @@ TEST(failing_source_backs_off)
 
 TEST(token_is_sent_only_to_its_url_prefix)
 {
-	static const char *const traversals[] = { "http://shop/a/../b",
-		"http://shop/a/%2e%2e/b", "http://shop/a/%2E./b" };
+	static const char *const traversals[] = { "http://shop/a/../b", "http://shop/a/%2e%2e/b",
+		"http://shop/a/%2E./b" };
 	char path[64], row[128];
 	const char *rows[] = { row }, *token;
 	struct diag diag = { 0 };
@@ -461,9 +461,8 @@ TEST(token_is_sent_only_to_its_url_prefix)
 	expect_headers("shop", "Authorization: Bearer secret\n");
 	respond_to("shop", 503, "");
 	for (size_t i = 0; i < ARRAY_LEN(traversals); i++)
-		assert_int_equal(controller_config_find_token(&config,
-				     traversals[i], STR("eu"), false, m.f->arena,
-				     &token, &diag),
+		assert_int_equal(controller_config_find_token(&config, traversals[i], STR("eu"),
+				     false, m.f->arena, &token, &diag),
 		    ERR_INVAL);
 	add_bundle_source("shop.example");
 	advance(1);

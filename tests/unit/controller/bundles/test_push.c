@@ -3,7 +3,8 @@
 
 TEST_FIXTURE(member_open_with_commands, member_close);
 
-#define PUSH "{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"note\":\"n\"}," \
+#define PUSH \
+	"{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"note\":\"n\"}," \
 	"\"client\":\"c\",\"seq\":3}"
 
 #define APPROVED ",\"approve\":\"intended\""
@@ -11,8 +12,10 @@ TEST_FIXTURE(member_open_with_commands, member_close);
 static void
 push_replicas(const char *replicas, const char *more)
 {
-	send_command(arena_printf(m.f->arena, "{\"cmd\":\"bundle push\",\"args\":{"
-	    "\"region\":\"eu\"%s},\"timeout_ms\":600000}", more),
+	send_command(arena_printf(m.f->arena,
+			 "{\"cmd\":\"bundle push\",\"args\":{"
+			 "\"region\":\"eu\"%s},\"timeout_ms\":600000}",
+			 more),
 	    bundle_with_padding(replicas, 0));
 	run_jobs();
 	log_apply_all();
@@ -33,15 +36,15 @@ without_finding(struct value difference)
 static void
 expect_difference(const char *now, const char *then)
 {
-	struct value dry_run = value_get(m.response.result,
-	    value_string_c("dry_run"));
-	struct value differs = value_get(dry_run,
-	    value_string_c("differences"));
+	struct value dry_run = value_get(m.response.result, value_string_c("dry_run"));
+	struct value differs = value_get(dry_run, value_string_c("differences"));
 
 	assert_int_equal(differs.len, 1);
-	assert_true(value_eq(without_finding(differs.items[0]), json(m.f,
-	    "{\"key\":\"eu/shop/deployment/web\",\"current\":\"%s\","
-	    "\"candidate\":\"%s\"}", now, then)));
+	assert_true(value_eq(without_finding(differs.items[0]),
+	    json(m.f,
+		"{\"key\":\"eu/shop/deployment/web\",\"current\":\"%s\","
+		"\"candidate\":\"%s\"}",
+		now, then)));
 }
 
 TEST(approved_differences_are_reported)
@@ -50,12 +53,10 @@ TEST(approved_differences_are_reported)
 
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	push_replicas("4", "");
-	assert_false(value_defined(value_get(m.response.result,
-	    value_string_c("dry_run"))));
+	assert_false(value_defined(value_get(m.response.result, value_string_c("dry_run"))));
 	before = active();
 	push_replicas("6", "");
-	assert_false(value_defined(value_get(m.response.result,
-	    value_string_c("dry_run"))));
+	assert_false(value_defined(value_get(m.response.result, value_string_c("dry_run"))));
 	push_replicas("2", APPROVED);
 	expect_difference("6", "2");
 	push_replicas("{\"web\": \"x\", \"pay\": 1}[input.deployment]", APPROVED);
@@ -68,8 +69,7 @@ TEST(newly_undefined_result_is_reported)
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	push_replicas("input.metrics.load", "");
 	push_replicas("2 * input.metrics.load", "");
-	assert_false(value_defined(value_get(m.response.result,
-	    value_string_c("dry_run"))));
+	assert_false(value_defined(value_get(m.response.result, value_string_c("dry_run"))));
 	push_replicas("3", "");
 	push_replicas("input.metrics.load", APPROVED);
 	expect_difference("3", "the policy returned no result");
@@ -87,22 +87,24 @@ TEST(careful_push_stops_at_a_difference)
 	expect_difference("3", "9");
 	assert_int_equal(active(), before);
 	push_replicas("9", ",\"activate\":false");
-	assert_false(value_defined(value_get(m.response.result,
-	    value_string_c("dry_run"))));
+	assert_false(value_defined(value_get(m.response.result, value_string_c("dry_run"))));
 	send_command("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
-	    "\"version\":2,\"stop_on_difference\":true}}", STR(""));
+		     "\"version\":2,\"stop_on_difference\":true}}",
+	    STR(""));
 	run_jobs();
 	log_apply_all();
 	expect_difference("3", "9");
 	assert_int_equal(active(), before);
 	send_command("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
-	    "\"version\":2}}", STR(""));
+		     "\"version\":2}}",
+	    STR(""));
 	run_jobs();
 	log_apply_all();
 	expect_difference("3", "9");
 	assert_int_equal(active(), 2);
 	send_command("{\"cmd\":\"bundle activate\",\"args\":{\"region\":\"eu\","
-	    "\"version\":7}}", STR(""));
+		     "\"version\":7}}",
+	    STR(""));
 	run_jobs();
 	log_apply_all();
 	expect_outcome(ERR_NOTFOUND, "no bundle version 7");
@@ -120,8 +122,7 @@ TEST(differences_are_ranked_and_truncated)
 	struct value first;
 
 	for (int i = 0; i < 25; i++)
-		put_target(m.f, arena_printf(m.f->arena,
-		    "eu/shop/deployment/t%d", i), 1, 9);
+		put_target(m.f, arena_printf(m.f->arena, "eu/shop/deployment/t%d", i), 1, 9);
 	push_replicas("3", "");
 	push_replicas("object.get({\"t7\": \"x\"}, input.deployment, 9)", APPROVED);
 	assert_int_equal(dry_run_field("differences").len, 20);
@@ -137,10 +138,12 @@ static void
 push_circuit_rule(const char *rule)
 {
 	const struct rego_source source = { .file = "circuit.rego",
-		.text = str_from_c(arena_printf(m.f->arena,
-		"package circuit_breaker\n\n%s\n", rule)) };
-	const struct bundle_parts parts = { .sources = &source, .n_sources = 1,
-		.manifest = json(m.f, "{}"), .data = json(m.f, "{}") };
+		.text = str_from_c(arena_printf(m.f->arena, "package circuit_breaker\n\n%s\n",
+		    rule)) };
+	const struct bundle_parts parts = { .sources = &source,
+		.n_sources = 1,
+		.manifest = json(m.f, "{}"),
+		.data = json(m.f, "{}") };
 	struct buf archive = { 0 };
 
 	assert_int_equal(bundle_write(&parts, &archive, &m.f->diag), OK);
@@ -168,13 +171,13 @@ TEST(dry_run_treats_circuits_as_closed)
 	put_circuit(m.f, "eu/shop/circuit/pay");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		push_circuit_rule(rows[i].rule);
-		assert_int_equal(value_defined(dry_run_field("differences")),
-		    rows[i].now != NULL);
+		assert_int_equal(value_defined(dry_run_field("differences")), rows[i].now != NULL);
 		if (rows[i].now != NULL)
 			assert_true(value_eq(without_finding(dry_run_field("differences").items[0]),
-			    json(m.f, "{\"key\":\"eu/shop/circuit/pay\","
-			    "\"current\":\"%s\",\"candidate\":\"%s\"}", rows[i].now,
-			    rows[i].then)));
+			    json(m.f,
+				"{\"key\":\"eu/shop/circuit/pay\","
+				"\"current\":\"%s\",\"candidate\":\"%s\"}",
+				rows[i].now, rows[i].then)));
 	}
 }
 
@@ -182,7 +185,7 @@ TEST(dry_run_treats_circuits_as_closed)
 TEST(global_bundle_is_compared_only_where_it_applies)
 {
 	static const char push[] = "{\"cmd\":\"bundle push\",\"args\":{"
-	    "\"region\":\"*\"}}";
+				   "\"region\":\"*\"}}";
 
 	put_target(m.f, "eu/shop/deployment/web", 1, 9);
 	put_target(m.f, "us/shop/deployment/web", 1, 9);
@@ -195,9 +198,10 @@ TEST(global_bundle_is_compared_only_where_it_applies)
 	log_apply_all();
 	expect_outcome(OK, NULL);
 	assert_int_equal(dry_run_field("differences").len, 1);
-	assert_true(value_eq(dry_run_field("differences").items[0], json(m.f,
-	    "{\"key\":\"us/shop/deployment/web\",\"current\":\"4\","
-	    "\"candidate\":\"9\"}")));
+	assert_true(value_eq(dry_run_field("differences").items[0],
+	    json(m.f,
+		"{\"key\":\"us/shop/deployment/web\",\"current\":\"4\","
+		"\"candidate\":\"9\"}")));
 }
 
 TEST(pushed_bundle_becomes_active)
@@ -223,7 +227,8 @@ TEST(push_without_activation_keeps_the_active_version)
 	log_apply_all();
 	before = active();
 	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\","
-	    "\"activate\":false}}", bundle_with_padding("4", 0));
+		     "\"activate\":false}}",
+	    bundle_with_padding("4", 0));
 	run_jobs();
 	log_apply_all();
 	expect_outcome(OK, NULL);
@@ -271,13 +276,11 @@ TEST(files_are_shown_unless_they_are_too_long)
 	run_jobs();
 	log_apply_all();
 	expect_outcome(OK, NULL);
-	send_command(
-	    "{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
+	send_command("{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":1}}",
 	    STR(""));
 	run_jobs();
 	expect_outcome(OK, NULL);
-	send_command(
-	    "{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
+	send_command("{\"cmd\":\"dashboard files\",\"args\":{\"region\":\"eu\",\"version\":2}}",
 	    STR(""));
 	run_jobs();
 	expect_outcome(ERR_LIMIT, "too large to display");
@@ -313,8 +316,7 @@ TEST(objects_without_a_policy_produce_a_note)
 	send_command(PUSH, bundle_with_padding("3", 0));
 	run_jobs();
 	log_apply_all();
-	expect_outcome(OK, "region eu has circuits, but the bundle has no "
-	    "data.circuit_breaker");
+	expect_outcome(OK, "region eu has circuits, but the bundle has no data.circuit_breaker");
 }
 
 TEST(rejected_bundle_is_not_proposed)
@@ -331,13 +333,12 @@ TEST(rejected_bundle_is_not_proposed)
 
 TEST(a_push_without_a_region_or_a_bundle_is_refused_at_once)
 {
-	struct str too_much = str_from(arena_zalloc(m.f->arena,
-	    STATE_BUNDLE_MAX + 1), STATE_BUNDLE_MAX + 1);
+	struct str too_much = str_from(arena_zalloc(m.f->arena, STATE_BUNDLE_MAX + 1),
+	    STATE_BUNDLE_MAX + 1);
 
 	send_command("{\"cmd\":\"bundle push\",\"args\":{}}", STR("x"));
 	expect_outcome(ERR_INVAL, "region");
-	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"a/b\"}}",
-	    STR("x"));
+	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"a/b\"}}", STR("x"));
 	expect_outcome(ERR_INVAL, "region");
 	send_command(PUSH, STR(""));
 	expect_outcome(ERR_INVAL, "contains no bundle");
@@ -410,10 +411,12 @@ TEST(staged_push_waits_while_the_watch_suspects_harm)
 	put_target(m.f, "eu/shop/deployment/web", 1, 40);
 	push_replicas("4", "");
 	push_replicas("3", ",\"rules\":{\"replay\":0,\"shadow\":0,\"canary\":0}");
-	does(m.f, STATE_RECORD_COMPARISON, json(m.f, "{\"region\":\"eu\",\"activation\":%llu,"
-	    "\"step\":\"all\",\"comparison\":{\"outcomes\":[{\"key\":\"web\","
-	    "\"metric\":\"error_rate\",\"verdict\":\"pending\"}]}}",
-	    (unsigned long long)m.response.revision));
+	does(m.f, STATE_RECORD_COMPARISON,
+	    json(m.f,
+		"{\"region\":\"eu\",\"activation\":%llu,"
+		"\"step\":\"all\",\"comparison\":{\"outcomes\":[{\"key\":\"web\","
+		"\"metric\":\"error_rate\",\"verdict\":\"pending\"}]}}",
+		(unsigned long long)m.response.revision));
 	send_command("{\"cmd\":\"bundle push\",\"args\":{\"region\":\"eu\",\"rules\":{}}}",
 	    bundle_with_padding("3", 0));
 	run_jobs();

@@ -47,8 +47,7 @@ TEST_FIXTURE(setup, teardown);
 static void
 file_put(struct env *w, const char *file, const char *text)
 {
-	w->sources[w->n_sources++] = (struct rego_source){ .file = file,
-		.text = str_from_c(text) };
+	w->sources[w->n_sources++] = (struct rego_source){ .file = file, .text = str_from_c(text) };
 }
 
 /* Packs the sources into an archive and validates it. */
@@ -56,15 +55,15 @@ static enum err
 validate(struct env *w)
 {
 	const struct bundle_parts parts = { .sources = w->sources,
-		.n_sources = w->n_sources, .data = json(w->arena, "%s",
-		w->data), .manifest = json(w->arena, "%s", w->manifest) };
+		.n_sources = w->n_sources,
+		.data = json(w->arena, "%s", w->data),
+		.manifest = json(w->arena, "%s", w->manifest) };
 	struct buf archive = { 0 };
 	struct diag diag = { 0 };
 
 	if (bundle_write(&parts, &archive, &diag) != OK)
 		fail_msg("cannot build the bundle: %s", diag.text);
-	validate_bundle(&w->validation, buf_str(&archive),
-	    json(w->arena, "%s", w->external));
+	validate_bundle(&w->validation, buf_str(&archive), json(w->arena, "%s", w->external));
 	buf_fini(&archive);
 	return w->validation.code;
 }
@@ -73,8 +72,7 @@ static void
 expect_error(struct env *w, const char *text)
 {
 	if (strstr(buf_cstr(&w->validation.error), text) == NULL)
-		fail_msg("\"%s\" does not contain \"%s\"",
-		    buf_cstr(&w->validation.error), text);
+		fail_msg("\"%s\" does not contain \"%s\"", buf_cstr(&w->validation.error), text);
 }
 
 TEST(scaling_policy_is_accepted)
@@ -112,8 +110,9 @@ TEST(network_builtin_is_rejected)
 {
 	struct env *w = *state;
 
-	file_put(w, "scaling.rego", SCALING "\nratio := http.send({\"method\": "
-	    "\"get\", \"url\": \"http://x\"}).body.ratio\n");
+	file_put(w, "scaling.rego",
+	    SCALING "\nratio := http.send({\"method\": "
+		    "\"get\", \"url\": \"http://x\"}).body.ratio\n");
 	assert_int_equal(validate(w), ERR_REFUSED);
 	expect_error(w, "scaling.rego:5");
 	expect_error(w, "`regent data source set`");
@@ -134,12 +133,13 @@ TEST(a_package_without_a_rule_that_decides_is_refused)
 	struct env *w = *state;
 
 	file_put(w, "circuit.rego", CIRCUIT);
-	file_put(w, "scaling.rego", "package scaling\n\n"
+	file_put(w, "scaling.rego",
+	    "package scaling\n\n"
 	    "desired_replica := 3\n\nreasons := \"none\"\n");
 	assert_int_equal(validate(w), ERR_REFUSED);
 	expect_error(w,
-	    "data.scaling cannot decide anything: define one of the rules "
-	    "desired_replicas, proposals, ratio");
+	    "data.scaling cannot decide anything: define one of the rules desired_replicas, "
+	    "proposals, ratio");
 }
 
 TEST(a_rule_that_can_have_no_usable_type_is_refused)
@@ -148,8 +148,7 @@ TEST(a_rule_that_can_have_no_usable_type_is_refused)
 		{ "desired_replicas := \"three\"", "a number" },
 		{ "desired_replicas := {1 | input.x}", "a number" },
 		{ "proposals := {\"a\": \"three\"}", "an object of numbers" },
-		{ "proposals[name] := \"3\" if some name in input.x",
-		    "an object of numbers" },
+		{ "proposals[name] := \"3\" if some name in input.x", "an object of numbers" },
 		{ "ratio := true", "a number" },
 	};
 	struct env *w = *state;
@@ -158,8 +157,8 @@ TEST(a_rule_that_can_have_no_usable_type_is_refused)
 		w->n_sources = 0;
 		validation_fini(&w->validation);
 		validation_init(&w->validation);
-		file_put(w, "scaling.rego", arena_printf(w->arena,
-		    "package scaling\n\n%s\n", rules[i][0]));
+		file_put(w, "scaling.rego",
+		    arena_printf(w->arena, "package scaling\n\n%s\n", rules[i][0]));
 		assert_int_equal(validate(w), ERR_REFUSED);
 		expect_error(w, "scaling.rego:3");
 		expect_error(w, arena_printf(w->arena, "can never be %s", rules[i][1]));
@@ -181,11 +180,10 @@ TEST(a_rule_that_may_have_a_usable_type_passes)
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		w->n_sources = 0;
-		file_put(w, "scaling.rego", arena_printf(w->arena,
-		    "package scaling\n\nx := input.x\n\n%s\n", rules[i]));
+		file_put(w, "scaling.rego",
+		    arena_printf(w->arena, "package scaling\n\nx := input.x\n\n%s\n", rules[i]));
 		if (validate(w) != OK)
-			fail_msg("%s: %s", rules[i],
-			    buf_cstr(&w->validation.error));
+			fail_msg("%s: %s", rules[i], buf_cstr(&w->validation.error));
 	}
 }
 
@@ -215,7 +213,7 @@ TEST(missing_entry_point_is_rejected)
 	struct env *w = *state;
 
 	w->manifest = "{\"metadata\":{\"regent\":{\"scaling\":"
-	    "\"data.scalng\"}}}";
+		      "\"data.scalng\"}}}";
 	file_put(w, "scaling.rego", SCALING);
 	assert_int_equal(validate(w), ERR_REFUSED);
 	expect_error(w, "data.scalng");
@@ -234,13 +232,14 @@ TEST(any_rule_that_decides_makes_an_entry_point)
 
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
 		w->n_sources = 0;
-		w->manifest = arena_printf(w->arena, "{\"metadata\":{\"regent\":"
-		    "{\"%s\":\"mine\"}}}", rules[i].entry);
-		file_put(w, "mine.rego", arena_printf(w->arena,
-		    "package mine\n\n%s := input.x\n", rules[i].rule));
+		w->manifest = arena_printf(w->arena,
+		    "{\"metadata\":{\"regent\":"
+		    "{\"%s\":\"mine\"}}}",
+		    rules[i].entry);
+		file_put(w, "mine.rego",
+		    arena_printf(w->arena, "package mine\n\n%s := input.x\n", rules[i].rule));
 		if (validate(w) != OK)
-			fail_msg("%s: %s", rules[i].rule,
-			    buf_cstr(&w->validation.error));
+			fail_msg("%s: %s", rules[i].rule, buf_cstr(&w->validation.error));
 	}
 }
 
@@ -280,7 +279,8 @@ TEST(every_test_that_fails_is_named)
 	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
-	file_put(w, "scaling_test.rego", "package scaling_test\n\n"
+	file_put(w, "scaling_test.rego",
+	    "package scaling_test\n\n"
 	    "test_three if data.scaling.desired_replicas == 3\n\n"
 	    "test_four if data.scaling.desired_replicas == 4\n\n"
 	    "test_five if data.scaling.desired_replicas == 5\n");
@@ -295,9 +295,11 @@ TEST(policy_cannot_depend_on_test_files)
 {
 	struct env *w = *state;
 
-	file_put(w, "scaling.rego", "package scaling\n\n"
+	file_put(w, "scaling.rego",
+	    "package scaling\n\n"
 	    "desired_replicas := data.scaling.helper(2)\n");
-	file_put(w, "scaling_test.rego", "package scaling\n\n"
+	file_put(w, "scaling_test.rego",
+	    "package scaling\n\n"
 	    "helper(x) := x\n\ntest_it if replicas == 2\n");
 	assert_int_equal(validate(w), ERR_REFUSED);
 	expect_error(w, "the bundle does not compile: ");
@@ -308,7 +310,8 @@ TEST(test_compile_error_is_reported_separately)
 	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
-	file_put(w, "scaling_test.rego", "package scaling_test\n\n"
+	file_put(w, "scaling_test.rego",
+	    "package scaling_test\n\n"
 	    "test_it if nothing_like_it\n");
 	assert_int_equal(validate(w), ERR_REFUSED);
 	expect_error(w, "the bundle's tests do not compile: ");
@@ -319,7 +322,8 @@ TEST(tests_have_a_time_limit)
 	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
-	file_put(w, "scaling_test.rego", "package scaling_test\n\n"
+	file_put(w, "scaling_test.rego",
+	    "package scaling_test\n\n"
 	    "test_three if data.scaling.desired_replicas == 3\n");
 	w->validation.tests_ms = 0;
 	assert_int_equal(validate(w), ERR_LIMIT);
@@ -331,7 +335,8 @@ TEST(builtins_that_need_the_system_work_in_the_sandbox)
 	struct env *w = *state;
 
 	file_put(w, "scaling.rego", SCALING);
-	file_put(w, "scaling_test.rego", "package scaling_test\n\n"
+	file_put(w, "scaling_test.rego",
+	    "package scaling_test\n\n"
 	    "test_zone if time.clock([0, \"Europe/Berlin\"]) == [1, 0, 0]\n"
 	    "test_openssl if count(crypto.hmac.sha256(\"a\", \"b\")) == 64\n");
 	assert_int_equal(validate(w), OK);
@@ -349,8 +354,7 @@ TEST(test_has_a_fuel_limit)
 	file_put(w, "scaling.rego", SCALING);
 	file_put(w, "scaling_test.rego", LONG_TEST);
 	assert_int_equal(validate(w), ERR_REFUSED);
-	expect_error(w,
-	    "failed with an error: evaluation stopped: more than 20000000 steps");
+	expect_error(w, "failed with an error: evaluation stopped: more than 20000000 steps");
 }
 
 TEST(validation_has_a_wall_clock_limit)
@@ -367,7 +371,8 @@ TEST(validation_has_a_wall_clock_limit)
 /* Documents */
 
 #define BY_DOCUMENT "package scaling\n\ndesired_replicas := data.external.least\n"
-#define TEST_OF_IT "package scaling_test\n\n" \
+#define TEST_OF_IT \
+	"package scaling_test\n\n" \
 	"test_it if data.scaling.desired_replicas == 2\n"
 
 TEST(tests_see_external_documents)
@@ -406,7 +411,7 @@ TEST(invalid_settings_are_rejected)
 	struct env *w = *state;
 
 	w->data = "{\"regent\":{\"circuits\":{\"*\":"
-	    "{\"no_such_setting\":1}}}}";
+		  "{\"no_such_setting\":1}}}}";
 	file_put(w, "scaling.rego", SCALING);
 	assert_int_equal(validate(w), ERR_REFUSED);
 	expect_error(w, "no_such_setting");

@@ -16,9 +16,11 @@ static int64_t contact_ms; /* of member 2 */
 static void
 get_status(struct cluster_status *ret)
 {
-	*ret = (struct cluster_status){ .id = 1, .leader_id = m.leader,
-		.n_members = 2, .members = { { .id = 1 },
-		{ .id = 2, .connected = true, .contact_ms = contact_ms } } };
+	*ret = (struct cluster_status){ .id = 1,
+		.leader_id = m.leader,
+		.n_members = 2,
+		.members = {
+		    { .id = 1 }, { .id = 2, .connected = true, .contact_ms = contact_ms } } };
 }
 
 /* Helpers */
@@ -28,14 +30,18 @@ static int64_t tick_s; /* time of the latest tick */
 static void
 tick_target(const char *key, uint32_t desired, const char *guard, bool stuck)
 {
-	const char *const trace[] = { "raw 6", arena_printf(m.f->arena,
-		"%s %u (41 %% of the agents report)", guard, desired), "final" };
-	const struct status_object *object = status_cache_find(m.seen,
-	    str_from_c(key));
+	const char *const trace[] = { "raw 6",
+		arena_printf(m.f->arena, "%s %u (41 %% of the agents report)", guard, desired),
+		"final" };
+	const struct status_object *object = status_cache_find(m.seen, str_from_c(key));
 	const struct pipeline_result result = { .proposed = 6,
-		.desired = desired, .guard = guard, .stuck = stuck,
+		.desired = desired,
+		.guard = guard,
+		.stuck = stuck,
 		.before = object == NULL ? 0 : vec_last(&object->steps).desired,
-		.evidence.warm = true, .trace = trace, .n_trace = 3,
+		.evidence.warm = true,
+		.trace = trace,
+		.n_trace = 3,
 		.failure = guard[0] == '?' ? PIPELINE_ERROR : PIPELINE_OK,
 		.text = "division by zero",
 		.input = json(m.f, "{\"metrics\":{\"queue\":5}}") };
@@ -63,12 +69,11 @@ open_all(void **state)
 	m.get_status = get_status;
 	contact_ms = 10;
 	tick_s = clock_wall_ns() / NS_PER_S - 30;
-	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB
-	    "\",\"spec\":{\"min\":2,\"max\":9}}"));
-	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" FAR
-	    "\",\"spec\":{\"min\":1}}"));
-	does(m.f, STATE_PUT_CIRCUIT, json(m.f, "{\"key\":\"" PAY
-	    "\",\"spec\":{\"service\":\"pay\"}}"));
+	does(m.f, STATE_PUT_TARGET,
+	    json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":2,\"max\":9}}"));
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" FAR "\",\"spec\":{\"min\":1}}"));
+	does(m.f, STATE_PUT_CIRCUIT,
+	    json(m.f, "{\"key\":\"" PAY "\",\"spec\":{\"service\":\"pay\"}}"));
 	tick_target(WEB, 4, "", false);
 	tick_target(FAR, 1, "", false);
 	tick_circuit(PAY, ROW_CLOSED);
@@ -92,8 +97,7 @@ static struct value
 run_command(const char *cmd, const char *args)
 {
 	response_cache_clear(m.dashboard);
-	send_command(arena_printf(m.f->arena, "{\"cmd\":\"%s\",\"args\":%s}", cmd,
-	    args), STR(""));
+	send_command(arena_printf(m.f->arena, "{\"cmd\":\"%s\",\"args\":%s}", cmd, args), STR(""));
 	return m.response.result;
 }
 
@@ -104,9 +108,9 @@ at(struct value v, const char *path)
 	char *copy = arena_strdup(m.f->arena, path), *rest = NULL;
 
 	for (char *part = strtok_r(copy, "/", &rest); part != NULL;
-	    part = strtok_r(NULL, "/", &rest))
-		v = value_get(v, v.tag == VALUE_ARRAY ? value_int(atoi(part)) :
-		    value_string_c(part));
+	     part = strtok_r(NULL, "/", &rest))
+		v = value_get(v,
+		    v.tag == VALUE_ARRAY ? value_int(atoi(part)) : value_string_c(part));
 	return v;
 }
 
@@ -129,8 +133,7 @@ expect_text(struct value v, const char *path, const char *part)
 	struct str text = value_str(at(v, path));
 
 	if (str_find(text, str_from_c(part), 0) < 0)
-		fail_msg("%s: \"" STR_FMT "\" does not contain \"%s\"", path,
-		    STR_ARG(text), part);
+		fail_msg("%s: \"" STR_FMT "\" does not contain \"%s\"", path, STR_ARG(text), part);
 }
 
 /* Overview */
@@ -204,8 +207,7 @@ TEST(unknown_size_has_no_desired_count)
 	struct value v;
 
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
-	    &(struct pipeline_result){ .before = 4, .desired = 4,
-		.size = ROW_SIZE_UNKNOWN },
+	    &(struct pipeline_result){ .before = 4, .desired = 4, .size = ROW_SIZE_UNKNOWN },
 	    &(struct pipeline_observed){ .known = false });
 	v = run_command("dashboard objects", "{\"group\":\"eu/shop\"}");
 	expect_json(v, "objects/1/key", "\"" WEB "\"");
@@ -219,14 +221,13 @@ TEST(anomaly_is_a_warning)
 	struct value now;
 
 	status_cache_update_target(m.seen, STR(WEB), tick_s,
-	    &(struct pipeline_result){ .desired = 40,
-		.anomaly = "about 4 to 6 at this hour of the last 7 days" },
+	    &(struct pipeline_result){
+		.desired = 40, .anomaly = "about 4 to 6 at this hour of the last 7 days" },
 	    &(struct pipeline_observed){ .known = false });
 	now = run_command("dashboard overview", "{}");
 	expect_json(now, "alerts/0/status", "\"anomaly\"");
 	expect_json(now, "alerts/0/severity", "1");
-	expect_text(now, "alerts/0/summary",
-	    "web has an unusual desired count of 40 replicas");
+	expect_text(now, "alerts/0/summary", "web has an unusual desired count of 40 replicas");
 	expect_json(now, "alerts/0/cause",
 	    "\"The baseline is about 4 to 6 at this hour of the last 7 days.\"");
 	expect_text(now, "health", "degraded");
@@ -236,11 +237,15 @@ TEST(overrides_are_listed_as_intentional)
 {
 	struct value now;
 
-	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\","
-	    "\"replicas\":7,\"for_ns\":60000000000,\"note\":\"a sale\"}"));
+	does(m.f, STATE_OVERRIDE_TARGET,
+	    json(m.f,
+		"{\"key\":\"" WEB "\","
+		"\"replicas\":7,\"for_ns\":60000000000,\"note\":\"a sale\"}"));
 	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" FAR "\"}"));
-	does(m.f, STATE_OVERRIDE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
-	    "\"state\":\"open\",\"note\":\"drill\"}"));
+	does(m.f, STATE_OVERRIDE_CIRCUIT,
+	    json(m.f,
+		"{\"key\":\"" PAY "\","
+		"\"state\":\"open\",\"note\":\"drill\"}"));
 	now = run_command("dashboard overview", "{}");
 	assert_int_equal(at(now, "alerts").len, 3);
 	expect_json(now, "alerts/0/severity", "2");
@@ -249,8 +254,7 @@ TEST(overrides_are_listed_as_intentional)
 	expect_json(now, "alerts/0/until", "");
 	expect_text(now, "alerts/1/summary", "web is set to 7");
 	expect_text(now, "alerts/1/cause", "By 1000@1: a sale");
-	assert_int_equal(at(now, "alerts/1/until").i -
-	    at(now, "alerts/1/since").i, 60);
+	assert_int_equal(at(now, "alerts/1/until").i - at(now, "alerts/1/since").i, 60);
 	expect_text(now, "alerts/2/summary", "far is paused at 1");
 	expect_json(now, "groups/0/alerts", "2");
 }
@@ -259,12 +263,18 @@ TEST(operator_changes_are_annotated)
 {
 	struct value now;
 
-	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\","
-	    "\"replicas\":7,\"note\":\"a sale\"}"));
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"ann\",\"region\":\"eu\","
-	    "\"role\":\"viewer\"}")); /* not annotated */
-	does(m.f, STATE_OVERRIDE_CIRCUIT, json(m.f, "{\"key\":\"" PAY "\","
-	    "\"state\":\"closed\"}"));
+	does(m.f, STATE_OVERRIDE_TARGET,
+	    json(m.f,
+		"{\"key\":\"" WEB "\","
+		"\"replicas\":7,\"note\":\"a sale\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"ann\",\"region\":\"eu\","
+		"\"role\":\"viewer\"}")); /* not annotated */
+	does(m.f, STATE_OVERRIDE_CIRCUIT,
+	    json(m.f,
+		"{\"key\":\"" PAY "\","
+		"\"state\":\"closed\"}"));
 	now = run_command("dashboard overview", "{}");
 	assert_int_equal(at(now, "annotations").len, 5);
 	expect_json(now, "annotations/0/label", "\"pay overridden to closed\"");
@@ -281,8 +291,7 @@ TEST(excess_alerts_are_counted)
 	struct value now;
 
 	for (int i = 0; i < DASHBOARD_ALERTS_MAX + 20; i++)
-		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i),
-		    3, "", true);
+		tick_target(arena_printf(m.f->arena, "eu/n/deployment/d%d", i), 3, "", true);
 	now = run_command("dashboard overview", "{}");
 	assert_int_equal(at(now, "alerts").len, DASHBOARD_ALERTS_MAX);
 	expect_json(now, "problems_omitted", "20");
@@ -314,8 +323,10 @@ TEST(viewer_sees_only_its_regions)
 	IGNORE_RESULT(run_command("dashboard overview", "{}").len);
 	expect_outcome(ERR_DENIED, "has no role");
 	assert_int_equal(m.n_log, 0); /* denied reads are not audited */
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
-	    "\"region\":\"us\",\"role\":\"viewer\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\","
+		"\"region\":\"us\",\"role\":\"viewer\"}"));
 	v = run_command("dashboard overview", "{}");
 	expect_outcome(OK, NULL);
 	assert_int_equal(at(v, "alerts").len, 1);
@@ -340,13 +351,17 @@ TEST(cache_is_keyed_by_visible_regions)
 	send_command(now, STR(""));
 	expect_json(m.response.result, "alerts", "[]");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
-	    "\"region\":\"eu\",\"role\":\"viewer\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\","
+		"\"region\":\"eu\",\"role\":\"viewer\"}"));
 	send_command(now, STR(""));
 	expect_json(m.response.result, "alerts/0/status", "\"stuck\"");
 	assert_int_equal(at(m.response.result, "groups").len, 1);
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
-	    "\"region\":\"us\",\"role\":\"viewer\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\","
+		"\"region\":\"us\",\"role\":\"viewer\"}"));
 	send_command(now, STR("")); /* one more region is visible */
 	assert_int_equal(at(m.response.result, "groups").len, 2);
 }
@@ -363,8 +378,8 @@ TEST(object_list_includes_recent_steps)
 	expect_json(v, "next", "");
 	expect_json(v, "objects/0/key", "\"" PAY "\"");
 	expect_json(v, "objects/0/state", "\"closed\"");
-	assert_in_range(at(v, "objects/0/signals/error_rate").len,
-	    DASHBOARD_SPARKLINE_POINTS, DASHBOARD_SPARKLINE_POINTS + 1);
+	assert_in_range(at(v, "objects/0/signals/error_rate").len, DASHBOARD_SPARKLINE_POINTS,
+	    DASHBOARD_SPARKLINE_POINTS + 1);
 	expect_json(v, "objects/0/current", "{}"); /* its last tick was 30 s ago */
 	expect_json(v, "objects/1/desired", "6");
 	expect_json(v, "objects/1/observed", "2");
@@ -373,15 +388,14 @@ TEST(object_list_includes_recent_steps)
 	expect_json(v, "objects/1/decided/1", "4");
 	expect_json(v, "objects/1/decided/2", "6");
 	assert_int_equal(at(v, "objects/1/steps").len, 2);
-	assert_int_equal(at(v, "objects/1/steps/1/0").i + at(v, "from").i,
-	    tick_s);
+	assert_int_equal(at(v, "objects/1/steps/1/0").i + at(v, "from").i, tick_s);
 }
 
 TEST(object_list_includes_current_metrics_of_targets)
 {
 	int64_t now_s = clock_wall_ns() / NS_PER_S;
-	const struct pipeline_result result = { .desired = 4, .input = json(m.f,
-	    "{\"metrics\":{\"request_rate\":12,\"error_rate\":0.25}}") };
+	const struct pipeline_result result = { .desired = 4,
+		.input = json(m.f, "{\"metrics\":{\"request_rate\":12,\"error_rate\":0.25}}") };
 
 	/* The tick is ahead of the clock, so that a slow test still finds it current. */
 	status_cache_update_target(m.seen, STR(WEB), now_s + 60, &result,
@@ -411,8 +425,10 @@ TEST(series_has_the_requested_points)
 
 	v = run_command("dashboard history", "{\"key\":\"" WEB "\",\"points\":7}");
 	assert_in_range(at(v, "signals/queue").len, 7, 8);
-	expect_json(v, arena_printf(m.f->arena, "signals/queue/%d",
-	    (int)((tick_s - 20 - at(v, "from").i) / at(v, "step").i)), "5");
+	expect_json(v,
+	    arena_printf(m.f->arena, "signals/queue/%d",
+		(int)((tick_s - 20 - at(v, "from").i) / at(v, "step").i)),
+	    "5");
 	expect_json(v, "signals/queue/0", "null");
 	expect_json(v, "limits", "{\"max\":9,\"min\":2}");
 	assert_int_equal(at(v, "known_since").i, tick_s - 10);
@@ -436,13 +452,14 @@ TEST(older_steps_come_from_stored_decisions)
 	struct value v;
 
 	push(m.f, "eu", 'a', true);
-	does(m.f, STATE_DECIDE, json(m.f, "{\"rows\":[{\"kind\":\"target\","
-	    "\"key\":\"" WEB "\",\"revision\":1,\"activation\":%llu,"
-	    "\"version\":1,\"tick\":%lld,\"proposed\":9,\"desired\":8,"
-	    "\"reason\":\"busy\",\"trace\":[\"raw 9\",\"rates 8 (so many)\","
-	    "\"final 8\"],\"status\":{\"observed\":3}}]}",
-	    (unsigned long long)m.f->results->revision,
-	    (long long)then_s * NS_PER_S));
+	does(m.f, STATE_DECIDE,
+	    json(m.f,
+		"{\"rows\":[{\"kind\":\"target\","
+		"\"key\":\"" WEB "\",\"revision\":1,\"activation\":%llu,"
+		"\"version\":1,\"tick\":%lld,\"proposed\":9,\"desired\":8,"
+		"\"reason\":\"busy\",\"trace\":[\"raw 9\",\"rates 8 (so many)\","
+		"\"final 8\"],\"status\":{\"observed\":3}}]}",
+		(unsigned long long)m.f->results->revision, (long long)then_s * NS_PER_S));
 	v = run_command("dashboard history", "{\"key\":\"" WEB "\"}");
 	assert_int_equal(at(v, "steps").len, 2);
 	assert_int_equal(at(v, "steps/0/0").i + at(v, "from").i, then_s);
@@ -472,8 +489,10 @@ TEST(stored_circuit_decision_gives_the_effective_state)
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		assert_int_equal(step_from_decision(m.f->arena, ROW_CIRCUIT,
-		    json(m.f, "{\"circuit\":%s,\"status\":%s}", cases[i].circuit,
-			cases[i].status)).state, cases[i].expected);
+				     json(m.f, "{\"circuit\":%s,\"status\":%s}", cases[i].circuit,
+					 cases[i].status))
+				     .state,
+		    cases[i].expected);
 }
 
 /* Uses a large fleet with long keys. */
@@ -482,8 +501,10 @@ TEST(responses_stay_small_with_10000_targets)
 	struct buf text = { 0 };
 
 	for (int i = 0; i < 10000; i++) {
-		const char *key = arena_printf(m.f->arena, "eu-central-%d/team-"
-		    "%02d/deployment/some-service-%05d", i % 3, i % 40, i);
+		const char *key = arena_printf(m.f->arena,
+		    "eu-central-%d/team-"
+		    "%02d/deployment/some-service-%05d",
+		    i % 3, i % 40, i);
 
 		for (uint32_t k = 0; k < (i < 200 ? 60 : 1); k++) {
 			tick_target(key, k % 7, "stabilization", i % 50 == 0);
@@ -507,10 +528,12 @@ fail_rollout(const char *reason)
 	struct row_active active;
 
 	row_active_read(row_of(m.f, STATE_TABLE_ACTIVE, "eu"), &active);
-	does(m.f, STATE_RECORD_VERDICT, json(m.f, "{\"region\":\"eu\",\"activation\":%llu,"
-	    "\"step\":\"%s\",\"verdict\":\"failed\",\"to\":\"stopped\",\"text\":\"%s\"}",
-	    (unsigned long long)active.rollout.activation,
-	    row_enum_name(ROW_ENUM_step, (int)active.rollout.step), reason));
+	does(m.f, STATE_RECORD_VERDICT,
+	    json(m.f,
+		"{\"region\":\"eu\",\"activation\":%llu,"
+		"\"step\":\"%s\",\"verdict\":\"failed\",\"to\":\"stopped\",\"text\":\"%s\"}",
+		(unsigned long long)active.rollout.activation,
+		row_enum_name(ROW_ENUM_step, (int)active.rollout.step), reason));
 }
 
 TEST(bundles_are_listed_by_region)
@@ -525,17 +548,14 @@ TEST(bundles_are_listed_by_region)
 	expect_json(v, "eu/versions/0/note", "\"b\"");
 	expect_json(v, "eu/versions/1/version", "1");
 	expect_json(v, "us/versions/0/note", "\"c\"");
-	does(m.f, STATE_START_ROLLOUT,
-	    json(m.f, "{\"region\":\"eu\",\"version\":1}"));
-	expect_json(run_command("dashboard bundles", "{}"), "eu/rollout/step",
-	    "\"replay\"");
+	does(m.f, STATE_START_ROLLOUT, json(m.f, "{\"region\":\"eu\",\"version\":1}"));
+	expect_json(run_command("dashboard bundles", "{}"), "eu/rollout/step", "\"replay\"");
 	v = run_command("dashboard overview", "{}");
 	expect_json(v, "annotations/0/label", "\"us new bundle\"");
 	expect_json(v, "alerts", "[]");
 	fail_rollout("it halves all");
 	v = run_command("dashboard overview", "{}");
-	expect_text(v, "alerts/0/summary",
-	    "The rollout of version 1 in eu has stopped");
+	expect_text(v, "alerts/0/summary", "The rollout of version 1 in eu has stopped");
 	expect_text(v, "alerts/0/cause", "At replay: it halves all");
 	does(m.f, STATE_ABORT_ROLLOUT, json(m.f, "{\"region\":\"eu\"}"));
 	expect_json(run_command("dashboard overview", "{}"), "alerts", "[]");
@@ -545,8 +565,10 @@ TEST(bundles_are_listed_by_region)
 	expect_text(v, "alerts/0/summary", "The rollout of version 1 in eu was rolled back");
 	expect_text(v, "alerts/0/cause", "After promotion: calls fail");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
-	    "\"region\":\"us\",\"role\":\"viewer\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\","
+		"\"region\":\"us\",\"role\":\"viewer\"}"));
 	v = run_command("dashboard bundles", "{}");
 	assert_int_equal(v.len, 1);
 }
@@ -554,15 +576,11 @@ TEST(bundles_are_listed_by_region)
 TEST(unreadable_bundle_is_an_error)
 {
 	push(m.f, "eu", 'a', true);
-	IGNORE_RESULT(run_command("dashboard files",
-	    "{\"region\":\"eu\",\"version\":1}")
-			  .len);
+	IGNORE_RESULT(run_command("dashboard files", "{\"region\":\"eu\",\"version\":1}").len);
 	run_jobs();
 	assert_int_equal(m.response.n, 1);
 	assert_int_not_equal(m.response.code, OK);
-	IGNORE_RESULT(run_command("dashboard files",
-	    "{\"region\":\"eu\",\"version\":9}")
-			  .len);
+	IGNORE_RESULT(run_command("dashboard files", "{\"region\":\"eu\",\"version\":9}").len);
 	expect_outcome(ERR_NOTFOUND, "eu/9");
 }
 
@@ -571,23 +589,28 @@ TEST(agent_list_is_bounded_and_filtered)
 	struct value v;
 
 	for (int i = 0; i < 203; i++)
-		does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"a%d\","
-		    "\"region\":\"%s\",\"program\":\"regent-agent 1\"}", i,
-		    i == 2 ? "us" : "eu"));
+		does(m.f, STATE_REGISTER_AGENT,
+		    json(m.f,
+			"{\"agent\":\"a%d\","
+			"\"region\":\"%s\",\"program\":\"regent-agent 1\"}",
+			i, i == 2 ? "us" : "eu"));
 	IGNORE_RESULT(run_command("dashboard agents", "{}").len);
 	run_jobs();
 	expect_outcome(OK, NULL);
 	v = m.response.result;
 	expect_json(v, "count", "203");
 	expect_json(v, "omitted", "3");
-	expect_json(v, "versions", "[[\"regent-agent 1\",\"eu\",202],"
+	expect_json(v, "versions",
+	    "[[\"regent-agent 1\",\"eu\",202],"
 	    "[\"regent-agent 1\",\"us\",1]]");
 	IGNORE_RESULT(run_command("dashboard agents", "{\"filter\":\"eu/a99\"}").len);
 	run_jobs();
 	expect_json(m.response.result, "agents/0/agent", "\"a99\"");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\","
-	    "\"region\":\"us\",\"role\":\"viewer\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\","
+		"\"region\":\"us\",\"role\":\"viewer\"}"));
 	IGNORE_RESULT(run_command("dashboard agents", "{}").len);
 	run_jobs();
 	expect_json(m.response.result, "count", "1");

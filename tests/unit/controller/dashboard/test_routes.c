@@ -40,15 +40,15 @@ const char *
 http_query(const struct http_request *request, const char *name)
 {
 	UNUSED(request);
-	return http.query != NULL && strcmp(name, http.query) == 0 ?
-	    http.value : NULL;
+	return http.query != NULL && strcmp(name, http.query) == 0 ? http.value : NULL;
 }
 
 const char *
 http_header(const struct http_request *request, const char *name)
 {
 	const char *value = strcmp(name, "Regent-Action") == 0 ? http.act :
-	    strcmp(name, "Sec-Fetch-Site") == 0 ? http.site : NULL;
+	    strcmp(name, "Sec-Fetch-Site") == 0		       ? http.site :
+								 NULL;
 
 	UNUSED(request);
 	return value == NULL ? "" : value;
@@ -111,8 +111,7 @@ http_stream_end(struct http_stream *stream)
 
 /* Helpers */
 
-static const struct controller_config with_data = { .id = 1,
-	.anonymous_data_api = true };
+static const struct controller_config with_data = { .id = 1, .anonymous_data_api = true };
 
 static bool leader_times_out; /* forwarded requests time out */
 
@@ -126,8 +125,7 @@ open_all(void **state)
 	m.at_once = true;
 	leader_times_out = false;
 	m.dashboard->request_quota.max = 1;
-	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB
-	    "\",\"spec\":{\"min\":2}}"));
+	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":2}}"));
 	status_cache_update_target(m.seen, STR(WEB), clock_wall_ns() / NS_PER_S - 5,
 	    &(struct pipeline_result){ .desired = 2, .input = VALUE_UNDEF },
 	    &(struct pipeline_observed){ .known = false });
@@ -150,11 +148,12 @@ TEST_FIXTURE(open_all, close_all);
 
 /* Sends a request and waits for the response. */
 static void
-send_request(void (*fn)(struct dashboard *, const struct http_request *,
-    struct http_response *), const char *path, const char *body)
+send_request(void (*fn)(struct dashboard *, const struct http_request *, struct http_response *),
+    const char *path, const char *body)
 {
-	const struct http_request request = { .method = "GET", .path = path,
-		.rest = path, .body = str_from_c(body) };
+	const struct http_request request = {
+		.method = "GET", .path = path, .rest = path, .body = str_from_c(body)
+	};
 	struct http_response response;
 
 	http_response_init(&response);
@@ -179,8 +178,7 @@ expect_get(const char *path, unsigned status, const char *part)
 {
 	send_request(dashboard_serve, path, "");
 	if (http.status != status || strstr(http.body, part) == NULL)
-		fail_msg("%s: %u, not %u with %s: %s", path, http.status,
-		    status, part, http.body);
+		fail_msg("%s: %u, not %u with %s: %s", path, http.status, status, part, http.body);
 }
 
 static void
@@ -188,8 +186,7 @@ expect_post(const char *path, const char *body, unsigned status, const char *par
 {
 	send_request(dashboard_serve_action, path, body);
 	if (http.status != status || strstr(http.body, part) == NULL)
-		fail_msg("%s: %u, not %u with %s: %s", path, http.status,
-		    status, part, http.body);
+		fail_msg("%s: %u, not %u with %s: %s", path, http.status, status, part, http.body);
 }
 
 /* Authenticates later requests as the operator ann, and grants `role` unless it
@@ -197,13 +194,14 @@ expect_post(const char *path, const char *body, unsigned status, const char *par
 static void
 act_as_ann(const char *role, const char *region)
 {
-	http.who = (struct http_principal){ .certified = true,
-		.identity.kind = PKI_OPERATOR };
-	IGNORE_RESULT(snprintf(http.who.identity.name,
-	    sizeof(http.who.identity.name), "ann"));
+	http.who = (struct http_principal){ .certified = true, .identity.kind = PKI_OPERATOR };
+	IGNORE_RESULT(snprintf(http.who.identity.name, sizeof(http.who.identity.name), "ann"));
 	if (role != NULL)
-		does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"ann\","
-		    "\"region\":\"%s\",\"role\":\"%s\"}", region, role));
+		does(m.f, STATE_GRANT_ROLE,
+		    json(m.f,
+			"{\"principal\":\"ann\","
+			"\"region\":\"%s\",\"role\":\"%s\"}",
+			region, role));
 }
 
 /* Reads */
@@ -217,8 +215,7 @@ TEST(every_route_responds)
 	expect_get("bundles", 200, "{}");
 	expect_get("cluster", 200, "\"members\":");
 	expect_get("agents", 200, "\"count\":0");
-	expect_get("whoami", 200,
-	    "{\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
+	expect_get("whoami", 200, "{\"can_write\":false,\"roles\":{\"*\":\"viewer\"}}");
 	expect_get("nothing", 404, "no such path");
 	expect_get("history/eu/a/b/c", 404, "eu/a/b/c");
 	expect_get("history/", 400, "key");
@@ -269,8 +266,7 @@ TEST(roles_limit_the_visible_regions)
 	act_as_ann("viewer", "us");
 	expect_get("overview", 200, "\"groups\":[]");
 	expect_get("history/" WEB, 403, "region eu");
-	expect_get("whoami", 200,
-	    "{\"can_write\":true,\"name\":\"ann\",\"roles\":{");
+	expect_get("whoami", 200, "{\"can_write\":true,\"name\":\"ann\",\"roles\":{");
 	act_as_ann("operator", "eu");
 	expect_get("history/" WEB, 200, "steps");
 	expect_get("whoami", 200, "\"eu\":\"operator\"");
@@ -291,8 +287,7 @@ TEST(action_is_attributed_to_the_operator)
 	http.site = "same-origin";
 	expect_post("target/override", OVERRIDE, 200, "\"key\":\"" WEB "\"");
 	view = view_of(m.f);
-	assert_int_equal(state_get(view, STATE_TABLE_TARGET, STR(WEB),
-	    m.f->arena, &row, NULL), OK);
+	assert_int_equal(state_get(view, STATE_TABLE_TARGET, STR(WEB), m.f->arena, &row, NULL), OK);
 	state_view_close(view);
 	row_target_read(row, &target);
 	assert_int_equal(target.override.replicas, 5);
@@ -385,8 +380,10 @@ TEST(subscriber_receives_changes)
 	assert_string_equal(take_events(one), "");
 	assert_non_null(strstr(take_events(two), "event: overview\n"));
 	m.f->now = clock_wall_ns();
-	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" WEB "\","
-	    "\"note\":\"sale\"}"));
+	does(m.f, STATE_OVERRIDE_TARGET,
+	    json(m.f,
+		"{\"key\":\"" WEB "\","
+		"\"note\":\"sale\"}"));
 	poll_once();
 	assert_non_null(strstr(take_events(one), "event: audit\n"));
 	assert_non_null(strstr(take_events(two), "\"status\":\"override\""));
@@ -404,8 +401,10 @@ TEST(slow_or_revoked_subscriber_is_dropped)
 	denied = subscribe();
 	poll_once();
 	assert_non_null(strstr(take_events(denied), "event: overview\n"));
-	does(m.f, STATE_REVOKE_ROLE, json(m.f, "{\"principal\":\"ann\","
-	    "\"region\":\"eu\"}"));
+	does(m.f, STATE_REVOKE_ROLE,
+	    json(m.f,
+		"{\"principal\":\"ann\","
+		"\"region\":\"eu\"}"));
 	poll_once();
 	assert_false(denied->open);
 	assert_true(fine->open);

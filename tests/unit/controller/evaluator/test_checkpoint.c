@@ -39,15 +39,13 @@ TEST_FIXTURE(begin, end);
 static const char *
 summarize(int64_t tick_s, const char *external)
 {
-	const struct checkpoint_region regions[] = { { "eu", 1, external },
-		{ "us", 2, "" } };
-	const struct checkpoint_target targets[] = { { STR("eu/a/deployment/web"),
-						      &observed[0], queried },
+	const struct checkpoint_region regions[] = { { "eu", 1, external }, { "us", 2, "" } };
+	const struct checkpoint_target targets[] = { { STR("eu/a/deployment/web"), &observed[0],
+							 queried },
 		{ STR("eu/a/deployment/www"), &observed[1], VALUE_UNDEF },
 		{ STR("us/a/deployment/web"), &observed[2], VALUE_UNDEF } };
-	struct value rows = checkpointer_build_rows(&checkpointer,
-	    tick_s * NS_PER_S, regions, ARRAY_LEN(regions), targets,
-	    ARRAY_LEN(targets), arena);
+	struct value rows = checkpointer_build_rows(&checkpointer, tick_s * NS_PER_S, regions,
+	    ARRAY_LEN(regions), targets, ARRAY_LEN(targets), arena);
 	struct buf text = { 0 };
 	const char *kept;
 
@@ -55,8 +53,8 @@ summarize(int64_t tick_s, const char *external)
 		struct row_checkpoint row;
 
 		row_checkpoint_read(rows.items[i], &row);
-		buf_printf(&text, STR_FMT " %u%s ", STR_ARG(row.region),
-		    row.observed.len, row.full ? "!" : "");
+		buf_printf(&text, STR_FMT " %u%s ", STR_ARG(row.region), row.observed.len,
+		    row.full ? "!" : "");
 	}
 	kept = arena_strdup(arena, buf_cstr(&text));
 	buf_fini(&text);
@@ -73,10 +71,9 @@ TEST(delta_has_only_changes)
 	assert_string_equal(summarize(HOUR + 120, ""), "eu 1 ");
 	observed[2].known = false;
 	assert_string_equal(summarize(HOUR + 180, ""), "us 1 ");
-	queried =
-	    value_object_from((struct value_pair[]){ { value_string_c("depth"),
-				  value_int(7) } },
-		1);
+	queried = value_object_from((struct value_pair[]){ { value_string_c("depth"),
+					value_int(7) } },
+	    1);
 	assert_string_equal(summarize(HOUR + 240, ""), "eu 1 ");
 	assert_string_equal(summarize(HOUR + 300, "other documents"), "eu 0 ");
 	assert_string_equal(summarize(HOUR + 360, "other documents"), "");
@@ -94,20 +91,18 @@ TEST(large_region_is_split_into_rows)
 {
 	enum { N = 2 * CHECKPOINT_TARGETS_MAX + 1 };
 	const struct checkpoint_region region = { "eu", 1, "" };
-	struct checkpoint_target *targets = arena_array(arena, N,
-	    sizeof(*targets));
+	struct checkpoint_target *targets = arena_array(arena, N, sizeof(*targets));
 	struct row_checkpoint row;
 	struct value rows;
 	uint32_t n = 0;
 
 	for (size_t i = 0; i < N; i++)
 		targets[i] = (struct checkpoint_target){
-			str_from_c(arena_printf(arena, "eu/a/deployment/%zu",
-			    i)),
-			&observed[0], VALUE_UNDEF
+			str_from_c(arena_printf(arena, "eu/a/deployment/%zu", i)), &observed[0],
+			VALUE_UNDEF
 		};
-	rows = checkpointer_build_rows(&checkpointer, HOUR * NS_PER_S, &region, 1,
-	    targets, N, arena);
+	rows = checkpointer_build_rows(&checkpointer, HOUR * NS_PER_S, &region, 1, targets, N,
+	    arena);
 	assert_int_equal(rows.len, 3);
 	for (uint32_t i = 0; i < rows.len; i++) {
 		row_checkpoint_read(rows.items[i], &row);

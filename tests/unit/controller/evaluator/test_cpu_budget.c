@@ -91,8 +91,8 @@ TEST(allowance_of_many_objects_is_limited)
 /* Keys arrive in store order, which differs from byte order. */
 TEST(resumption_skips_no_object)
 {
-	static const char *const names[] = { "eu/shop/d/a", "eu/shop/d/b",
-		"eu/shop-eu/d/a", "eu/shop.old/d/a" };
+	static const char *const names[] = { "eu/shop/d/a", "eu/shop/d/b", "eu/shop-eu/d/a",
+		"eu/shop.old/d/a" };
 	struct cpu_budget budget = { 0 };
 	int64_t now_ns = BEGIN_NS;
 	uint64_t number = 0;
@@ -107,8 +107,7 @@ TEST(resumption_skips_no_object)
 			if (!cpu_budget_allows(&budget, number, key, now_ns))
 				continue;
 			assert_int_equal(i, turn);
-			assert_true(cpu_budget_charge(&budget, key, LONG_NS,
-			    now_ns));
+			assert_true(cpu_budget_charge(&budget, key, LONG_NS, now_ns));
 			n++;
 		}
 		assert_int_equal(n, 1);
@@ -126,10 +125,9 @@ TEST(many_fast_objects_stay_within_budget)
 		char key[8];
 		int len = snprintf(key, sizeof(key), "%06d", i);
 
-		assert_true(cpu_budget_allows(&budget, 1,
-		    str_from(key, (size_t)len), BEGIN_NS));
-		assert_false(cpu_budget_charge(&budget, str_from(key, (size_t)len),
-		    200 * NS_PER_US, BEGIN_NS));
+		assert_true(cpu_budget_allows(&budget, 1, str_from(key, (size_t)len), BEGIN_NS));
+		assert_false(cpu_budget_charge(&budget, str_from(key, (size_t)len), 200 * NS_PER_US,
+		    BEGIN_NS));
 	}
 	end(&budget);
 }

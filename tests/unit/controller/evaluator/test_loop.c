@@ -34,8 +34,7 @@ static int64_t object_cost_ns; /* by which each of them advances the clock */
 static unsigned ticks; /* scaling ticks */
 
 bool
-cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
-    int64_t at_ns)
+cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key, int64_t at_ns)
 {
 	UNUSED(budget);
 	UNUSED(tick);
@@ -47,8 +46,7 @@ cpu_budget_allows(struct cpu_budget *budget, uint64_t tick, struct str key,
 }
 
 bool
-cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns,
-    int64_t at_ns)
+cpu_budget_charge(struct cpu_budget *budget, struct str key, int64_t elapsed_ns, int64_t at_ns)
 {
 	UNUSED(budget);
 	UNUSED(key);
@@ -110,8 +108,7 @@ prometheus_waiting(const struct prometheus *prometheus, struct arena *arena)
 }
 
 struct value
-prometheus_results(struct prometheus *prometheus, int64_t tick_ns,
-    struct arena *arena)
+prometheus_results(struct prometheus *prometheus, int64_t tick_ns, struct arena *arena)
 {
 	UNUSED(prometheus);
 	UNUSED(tick_ns);
@@ -136,9 +133,7 @@ prometheus_take_idle(struct prometheus *prometheus, struct arena *arena)
 
 /* Setup */
 
-static const struct controller_config config = {
-	.id = 1, .circuit_ms = 1000, .scale_ms = 10000
-};
+static const struct controller_config config = { .id = 1, .circuit_ms = 1000, .scale_ms = 10000 };
 
 static int
 begin(void **state)
@@ -147,8 +142,8 @@ begin(void **state)
 	now_ns = 1000000 * NS_PER_S;
 	m.rt.config = &config;
 	start_windows();
-	m.seen = evaluator_status_cache(keep_alive(evaluator_start(&m.rt,
-	    &m.replica, m.windows, NULL, &(struct tick_logger){ .log = NULL })));
+	m.seen = evaluator_status_cache(keep_alive(evaluator_start(&m.rt, &m.replica, m.windows,
+	    NULL, &(struct tick_logger){ .log = NULL })));
 	return 0;
 }
 
@@ -191,8 +186,7 @@ TEST(single_region_is_not_budgeted)
 	put_target(m.f, "us/a/deployment/x", 1, 9);
 	run_30_s();
 	assert_true(n_budgeted > 0);
-	does(m.f, STATE_DELETE_TARGET,
-	    json(m.f, "{\"key\":\"us/a/deployment/x\"}"));
+	does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"us/a/deployment/x\"}"));
 	run_30_s();
 	run_30_s();
 	assert_int_equal(n_budgeted, 0);
@@ -271,14 +265,15 @@ TEST(quiet_circuit_is_skipped_until_it_changes)
 	static const char key[] = "eu/b/circuit/pay";
 
 	for (int i = 0; i < 2; i++)
-		does(m.f, STATE_PUT_CIRCUIT, json(m.f,
-		    "{\"key\":\"eu/%c/circuit/pay\",\"spec\":{\"service\":\"pay\"}}", 'a' + i));
+		does(m.f, STATE_PUT_CIRCUIT,
+		    json(m.f, "{\"key\":\"eu/%c/circuit/pay\",\"spec\":{\"service\":\"pay\"}}",
+			'a' + i));
 	run_30_s();
 	run_30_s();
 	assert_in_range(n_budgeted, 0, 10); /* Without skipping, the circuits alone add 60. */
 	assert_non_null(status_cache_find(m.seen, str_from_c(key)));
-	does(m.f, STATE_PUT_CIRCUIT, json(m.f,
-	    "{\"key\":\"%s\",\"spec\":{\"service\":\"pay\",\"mode\":\"observe\"}}", key));
+	does(m.f, STATE_PUT_CIRCUIT,
+	    json(m.f, "{\"key\":\"%s\",\"spec\":{\"service\":\"pay\",\"mode\":\"observe\"}}", key));
 	m.replica.revision = status_of(m.f).revision;
 	for (int i = 0; i < 10; i++)
 		advance_200_ms();
@@ -331,8 +326,7 @@ TEST(many_targets_are_decided_in_little_memory)
 	struct state_view *view;
 
 	for (int i = 0; i < LABELS; i++)
-		buf_printf(&labels, "%s\"l%d\":\"%060d\"", i == 0 ? "" : ",", i,
-		    i);
+		buf_printf(&labels, "%s\"l%d\":\"%060d\"", i == 0 ? "" : ",", i, i);
 	for (int i = 0; i < MANY; i++)
 		does(m.f, STATE_PUT_TARGET,
 		    json(m.f,
@@ -341,22 +335,17 @@ TEST(many_targets_are_decided_in_little_memory)
 			i, buf_cstr(&labels)));
 	run_30_s();
 	assert_int_equal(state_view_open(m.f->state, &view, &m.f->diag), OK);
-	assert_int_equal(table_scan(view, STATE_TABLE_TARGET, read_one,
-			     &reading, &m.f->diag),
-	    OK);
+	assert_int_equal(table_scan(view, STATE_TABLE_TARGET, read_one, &reading, &m.f->diag), OK);
 	state_view_close(view);
 	assert_int_equal(reading.n, MANY);
 	assert_true(reading.peak_bytes < ROOM);
 	for (int i = 0; i < MANY; i++) {
-		const char *key = arena_printf(m.f->arena,
-		    "eu/many/deployment/t%d", i);
-		const struct status_object *object = status_cache_find(m.seen,
-		    str_from_c(key));
+		const char *key = arena_printf(m.f->arena, "eu/many/deployment/t%d", i);
+		const struct status_object *object = status_cache_find(m.seen, str_from_c(key));
 
 		if (object == NULL || object->steps.n == 0)
 			fail_msg("%s was not decided", key);
-		does(m.f, STATE_DELETE_TARGET,
-		    json(m.f, "{\"key\":\"%s\"}", key));
+		does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"%s\"}", key));
 	}
 	buf_fini(&labels);
 }
@@ -378,8 +367,8 @@ upload_bundle(struct str archive)
 	char *hex = arena_alloc(m.f->arena, SHA256_HEX_SIZE);
 
 	sha256_hex(archive.p, archive.len, hex);
-	if (apply_body(m.f, STATE_PUT_CHUNK,
-		json(m.f, "{\"sha256\":\"%s\",\"chunk\":0}", hex), archive)
+	if (apply_body(m.f, STATE_PUT_CHUNK, json(m.f, "{\"sha256\":\"%s\",\"chunk\":0}", hex),
+		archive)
 		->code != OK)
 		fail_msg("%s", m.f->results->items[0].text);
 	return hex;
@@ -388,8 +377,7 @@ upload_bundle(struct str archive)
 /* Starts a rollout from a version that returns `sizes` to one that returns
  * `replicas`. */
 static void
-start_rollout(struct scenario *p, struct rng *rng, const char *replicas,
-    const char *release)
+start_rollout(struct scenario *p, struct rng *rng, const char *replicas, const char *release)
 {
 	struct buf sizes = { 0 };
 	struct value data;
@@ -397,10 +385,9 @@ start_rollout(struct scenario *p, struct rng *rng, const char *replicas,
 
 	for (size_t i = 0; i < TARGETS; i++) {
 		p->sizes[i] = 2 + rng_below(rng, 19);
-		p->keys[i] = arena_printf(m.f->arena,
-		    "eu/shop/deployment/t%u-%zu", p->seed, i);
-		buf_printf(&sizes, "%s\"t%u-%zu\":%d", i == 0 ? "" : ",",
-		    p->seed, i, (int)p->sizes[i]);
+		p->keys[i] = arena_printf(m.f->arena, "eu/shop/deployment/t%u-%zu", p->seed, i);
+		buf_printf(&sizes, "%s\"t%u-%zu\":%d", i == 0 ? "" : ",", p->seed, i,
+		    (int)p->sizes[i]);
 		does(m.f, STATE_PUT_TARGET,
 		    json(m.f,
 			"{\"key\":\"%s\",\"spec\":"
@@ -441,14 +428,12 @@ run_1_s(const struct scenario *p)
 		.n_buckets = TARGETS };
 
 	for (size_t i = 0; i < TARGETS; i++)
-		buckets[i] = (struct metric_bucket){ .start_s = now_s,
-			.key = str_from_c(p->keys[i]),
-			.sums = { .requests = 10 } };
-	assert_int_equal(window_store_add(windows_store(m.windows), &report,
-			     now_s + 1),
+		buckets[i] = (struct metric_bucket){
+			.start_s = now_s, .key = str_from_c(p->keys[i]), .sums = { .requests = 10 }
+		};
+	assert_int_equal(window_store_add(windows_store(m.windows), &report, now_s + 1),
 	    WINDOW_ACCEPTED);
-	for (int i = 0; i < 2;
-	     i++) { /* one circuit tick and one scaling tick */
+	for (int i = 0; i < 2; i++) { /* one circuit tick and one scaling tick */
 		now_ns += NS_PER_S / 2;
 		fire_timer();
 		run_jobs();
@@ -475,13 +460,10 @@ count_changed(const struct scenario *p)
 	size_t n = 0;
 
 	for (size_t i = 0; i < TARGETS; i++) {
-		if (number_of(m.f, STATE_TABLE_TARGET, p->keys[i], "desired") ==
-		    p->sizes[i])
+		if (number_of(m.f, STATE_TABLE_TARGET, p->keys[i], "desired") == p->sizes[i])
 			continue;
-		if (!state_rollout_controls(&now, str_from_c(p->keys[i]),
-			VALUE_UNDEF))
-			fail_msg("seed %u: %s is not in the canary", p->seed,
-			    p->keys[i]);
+		if (!state_rollout_controls(&now, str_from_c(p->keys[i]), VALUE_UNDEF))
+			fail_msg("seed %u: %s is not in the canary", p->seed, p->keys[i]);
 		n++;
 	}
 	return n;
@@ -491,8 +473,7 @@ static void
 delete_targets(const struct scenario *p)
 {
 	for (size_t i = 0; i < TARGETS; i++)
-		does(m.f, STATE_DELETE_TARGET,
-		    json(m.f, "{\"key\":\"%s\"}", p->keys[i]));
+		does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"%s\"}", p->keys[i]));
 }
 
 /* Rolls out a version that halves all targets, until it is stopped. Returns the
@@ -532,13 +513,13 @@ TEST(halving_version_is_never_promoted)
 		/* With the default rules, the shadow step stops it even without a
 		 * backtest. */
 		if (p.seed % 2 == 0)
-			assert_int_equal(roll_out_halving(&p, &rng,
-					     "{\"replay\":0}"),
-			    0);
+			assert_int_equal(roll_out_halving(&p, &rng, "{\"replay\":0}"), 0);
 		else
 			canaries += roll_out_halving(&p, &rng,
-			    arena_printf(m.f->arena, "{\"replay\":0,\"shadow\":0,"
-				"\"canary_objects\":[\"shop/deployment/t%u-0\"]}", p.seed));
+			    arena_printf(m.f->arena,
+				"{\"replay\":0,\"shadow\":0,"
+				"\"canary_objects\":[\"shop/deployment/t%u-0\"]}",
+				p.seed));
 	}
 	assert_true(canaries > 0);
 }
@@ -568,8 +549,7 @@ TEST(candidate_windows_are_subscribed)
 {
 	struct str old = bundle_with("2", json(m.f, "{}"));
 	struct str new = bundle_with("2",
-	    json(m.f,
-		"{\"regent\":{\"targets\":{\"*\":{\"window\":\"30m\"}}}}"));
+	    json(m.f, "{\"regent\":{\"targets\":{\"*\":{\"window\":\"30m\"}}}}"));
 
 	put_target(m.f, "eu/a/deployment/kept", 1, 9);
 	for (int i = 0; i < 2; i++) {
@@ -582,12 +562,9 @@ TEST(candidate_windows_are_subscribed)
 			upload_bundle(archive), archive.len,
 			i == 0 ? "" : ",\"rules\":{\"replay\":0}"));
 		run_30_s();
-		assert_int_equal(
-		    window_store_retention_s(windows_store(m.windows)) >= 1800,
-		    i);
+		assert_int_equal(window_store_retention_s(windows_store(m.windows)) >= 1800, i);
 	}
-	does(m.f, STATE_DELETE_TARGET,
-	    json(m.f, "{\"key\":\"eu/a/deployment/kept\"}"));
+	does(m.f, STATE_DELETE_TARGET, json(m.f, "{\"key\":\"eu/a/deployment/kept\"}"));
 }
 
 TEST(empty_canary_holds_the_rollout)
@@ -602,8 +579,7 @@ TEST(empty_canary_holds_the_rollout)
 	for (int s = 0; s < 60; s++)
 		run_1_s(&p);
 	assert_int_equal(rollout().phase, ROW_WAITING);
-	assert_non_null(strstr(arena_strndup(m.f->arena, rollout().reason.p,
-				   rollout().reason.len),
+	assert_non_null(strstr(arena_strndup(m.f->arena, rollout().reason.p, rollout().reason.len),
 	    "no target or circuit"));
 }
 

@@ -21,8 +21,9 @@ setup(void **state)
 
 	w->scheduler.period_ns[TICK_CIRCUITS] = CIRCUIT_NS;
 	w->scheduler.period_ns[TICK_TARGETS] = TARGET_NS;
-	w->now = (struct scheduler_now){ .wall_ns = START_NS,
-		.mono_ns = 500 * SECOND, .revision = 7, .timeline = 1 };
+	w->now = (struct scheduler_now){
+		.wall_ns = START_NS, .mono_ns = 500 * SECOND, .revision = 7, .timeline = 1
+	};
 	*state = w;
 	return 0;
 }
@@ -152,8 +153,8 @@ TEST(no_work_starves_whatever_the_durations)
 			w->now.revision++;
 			w->now.is_blocked[TURN_TARGETS] = seed % 5 == 0;
 			if (next(w) == SCHEDULER_IDLE) {
-				advance(w, (int64_t)scheduler_wait_ms(&w->scheduler, &w->now) *
-				    NS_PER_MS);
+				advance(w,
+				    (int64_t)scheduler_wait_ms(&w->scheduler, &w->now) * NS_PER_MS);
 				continue;
 			}
 			waited[TURN_CIRCUITS] += at_ns >= last_ns[TICK_CIRCUITS] + CIRCUIT_NS;
@@ -172,8 +173,9 @@ TEST(no_work_starves_whatever_the_durations)
 			    (w->step.turn == TURN_TARGETS && rng_below(&rng, 3) == 0))
 				scheduler_advance(&w->scheduler, w->step.kind, w->step.tick_ns,
 				    false);
-			advance(w, (int64_t)rng_below(&rng, (uint64_t)longest_ms[w->step.turn]) *
-			    NS_PER_MS);
+			advance(w,
+			    (int64_t)rng_below(&rng, (uint64_t)longest_ms[w->step.turn]) *
+				NS_PER_MS);
 			scheduler_end(&w->scheduler);
 		}
 	}
@@ -226,8 +228,7 @@ TEST(lookup_from_an_earlier_term_is_ignored)
 	scheduler_set_term(&w->scheduler, 1);
 	assert_int_equal(next(w), SCHEDULER_FIND);
 	scheduler_set_term(&w->scheduler, 3);
-	scheduler_advance(&w->scheduler, TICK_CIRCUITS, START_NS - 20 * SECOND,
-	    true);
+	scheduler_advance(&w->scheduler, TICK_CIRCUITS, START_NS - 20 * SECOND, true);
 	scheduler_end(&w->scheduler);
 	find(w, START_NS, START_NS);
 	assert_int_equal(next(w), SCHEDULER_IDLE);
@@ -260,14 +261,11 @@ TEST(every_tick_of_both_grids_is_evaluated_once_and_in_order)
 		advance(w, SECOND / 5);
 		if (next(w) != SCHEDULER_TICK)
 			continue;
-		assert_int_equal(w->step.tick_ns,
-		    last_ns[w->step.kind] + period_ns[w->step.kind]);
-		assert_true(w->step.tick_ns <=
-		    w->now.wall_ns - PIPELINE_LATE_S * SECOND);
+		assert_int_equal(w->step.tick_ns, last_ns[w->step.kind] + period_ns[w->step.kind]);
+		assert_true(w->step.tick_ns <= w->now.wall_ns - PIPELINE_LATE_S * SECOND);
 		last_ns[w->step.kind] = w->step.tick_ns;
 		n[w->step.kind]++;
-		scheduler_advance(&w->scheduler, w->step.kind, w->step.tick_ns,
-		    false);
+		scheduler_advance(&w->scheduler, w->step.kind, w->step.tick_ns, false);
 		scheduler_end(&w->scheduler);
 	}
 	assert_int_equal(n[TICK_CIRCUITS], 300 - PIPELINE_LATE_S);
@@ -376,14 +374,11 @@ TEST(failed_rewind_is_retried_after_a_delay)
 	lead(w, START_NS + 3600 * SECOND, START_NS + 3600 * SECOND);
 	assert_int_equal(next(w), SCHEDULER_IDLE);
 	advance(w, SCHEDULER_AHEAD_WAIT_S * SECOND);
-	assert_int_equal(scheduler_next(&w->scheduler, &w->now).action,
-	    SCHEDULER_REWIND);
+	assert_int_equal(scheduler_next(&w->scheduler, &w->now).action, SCHEDULER_REWIND);
 	advance(w, SECOND);
-	assert_int_equal(scheduler_next(&w->scheduler, &w->now).action,
-	    SCHEDULER_IDLE);
+	assert_int_equal(scheduler_next(&w->scheduler, &w->now).action, SCHEDULER_IDLE);
 	advance(w, SCHEDULER_AHEAD_WAIT_S * SECOND);
-	assert_int_equal(scheduler_next(&w->scheduler, &w->now).action,
-	    SCHEDULER_REWIND);
+	assert_int_equal(scheduler_next(&w->scheduler, &w->now).action, SCHEDULER_REWIND);
 }
 
 /* Window subscriptions */

@@ -41,23 +41,19 @@ end(void **state)
 TEST_FIXTURE(begin, end);
 
 static void
-target(struct env *w, const char *key, int64_t after_s, uint32_t desired,
-    bool stuck)
+target(struct env *w, const char *key, int64_t after_s, uint32_t desired, bool stuck)
 {
-	const struct status_object *object = status_cache_find(w->cache,
-	    str_from_c(key));
+	const struct status_object *object = status_cache_find(w->cache, str_from_c(key));
 	const struct pipeline_result result = { .proposed = 7,
 		.desired = desired,
 		.before = object == NULL ? 0 : vec_last(&object->steps).desired,
 		.guard = "rates",
 		.stuck = stuck,
 		.input = json(w->arena,
-		    "{\"metrics\": {\"error_rate\": 0.25, "
-		    "\"p99_latency_ms\": %lld}}",
+		    "{\"metrics\": {\"error_rate\": 0.25, \"p99_latency_ms\": %lld}}",
 		    (long long)after_s) };
 
-	status_cache_update_target(w->cache, str_from_c(key), BEGIN_S + after_s,
-	    &result,
+	status_cache_update_target(w->cache, str_from_c(key), BEGIN_S + after_s, &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 3 });
 	status_cache_find(w->cache, str_from_c(key))->alert = stuck ? "stuck" : "";
 }
@@ -68,8 +64,7 @@ circuit(struct env *w, int64_t after_s, enum row_state state)
 	const struct pipeline_result result = { .state = state };
 	const struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 600, .errors = 60 } };
 
-	status_cache_update_circuit(w->cache, STR(PAY), BEGIN_S + after_s,
-	    &result, sums);
+	status_cache_update_circuit(w->cache, STR(PAY), BEGIN_S + after_s, &result, sums);
 }
 
 static bool
@@ -96,23 +91,21 @@ TEST(only_changes_add_steps)
 
 	for (int i = 0; i < 5; i++)
 		target(w, WEB, i * 10, i < 3 ? 4 : 5, false);
-	expect_json(w,
-	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
-		w->arena),
+	expect_json(w, status_object_steps(status_cache_find(w->cache, STR(WEB)), &span, w->arena),
 	    "[[0,7,4,3,\"rates\"],[30,7,5,3,\"rates\"]]");
 	span.from_s += 20; /* the step in effect at the start comes first */
-	expect_json(w,
-	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
-		w->arena),
+	expect_json(w, status_object_steps(status_cache_find(w->cache, STR(WEB)), &span, w->arena),
 	    "[[0,7,4,3,\"rates\"],[10,7,5,3,\"rates\"]]");
 }
 
 static struct value
 forecast_after(struct env *w, int64_t after_s, const char *signal, int load)
 {
-	struct pipeline_result result = { .guard = "", .input = json(w->arena,
-	    "{\"metrics\": {}, \"forecast\": {\"signal\": \"%s\", \"load\": %d, "
-	    "\"expected\": %d, \"provisioned\": %d}}", signal, load, load + 1, load + 2) };
+	struct pipeline_result result = { .guard = "",
+		.input = json(w->arena,
+		    "{\"metrics\": {}, \"forecast\": {\"signal\": \"%s\", \"load\": %d, "
+		    "\"expected\": %d, \"provisioned\": %d}}",
+		    signal, load, load + 1, load + 2) };
 
 	pipeline_result_copy(&result, false, w->arena);
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + after_s, &result,
@@ -126,8 +119,11 @@ TEST(override_between_ticks_adds_a_step)
 {
 	struct env *w = *state;
 	const struct chart_span span = { BEGIN_S, BEGIN_S + 100, 10 };
-	struct pipeline_result result = { .proposed = 7, .desired = 6,
-		.before = 6, .guard = "in_progress", .input = VALUE_UNDEF };
+	struct pipeline_result result = { .proposed = 7,
+		.desired = 6,
+		.before = 6,
+		.guard = "in_progress",
+		.input = VALUE_UNDEF };
 
 	target(w, WEB, 0, 4, false);
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 10, &result,
@@ -136,9 +132,7 @@ TEST(override_between_ticks_adds_a_step)
 	result.guard = "override"; /* this override is still in place */
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 20, &result,
 	    &(struct pipeline_observed){ .known = true, .replicas = 5 });
-	expect_json(w,
-	    status_object_steps(status_cache_find(w->cache, STR(WEB)), &span,
-		w->arena),
+	expect_json(w, status_object_steps(status_cache_find(w->cache, STR(WEB)), &span, w->arena),
 	    "[[0,7,4,3,\"rates\"],[10,6,6,3,\"\"],[10,7,6,6,\"in_progress\"],"
 	    "[20,7,5,5,\"override\"]]");
 }
@@ -171,10 +165,11 @@ TEST(steps_are_bounded)
 static void
 expect_error_rates(struct env *w, const char *key, int64_t step_s, const char *expected)
 {
-	expect_json(w, value_get(chart_series_read(
-	    &status_cache_find(w->cache, str_from_c(key))->metrics,
-	    &(struct chart_span){ BEGIN_S, BEGIN_S + 40, step_s }, NULL, w->arena),
-	    value_string_c("error_rate")), expected);
+	expect_json(w,
+	    value_get(chart_series_read(&status_cache_find(w->cache, str_from_c(key))->metrics,
+			  &(struct chart_span){ BEGIN_S, BEGIN_S + 40, step_s }, NULL, w->arena),
+		value_string_c("error_rate")),
+	    expected);
 }
 
 /* Three minutes, with no data for the second. */
@@ -187,13 +182,13 @@ TEST(missing_points_are_null)
 	target(w, WEB, 20, 4, false);
 	target(w, WEB, 130, 4, false);
 	expect_json(w,
-	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span,
-		NULL, w->arena),
+	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span, NULL,
+		w->arena),
 	    "{\"error_rate\":[0.25,null,0.25],"
 	    "\"p99_latency_ms\":[20,null,130]}");
 	expect_json(w,
-	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span,
-		"error_rate", w->arena),
+	    chart_series_read(&status_cache_find(w->cache, STR(WEB))->metrics, &span, "error_rate",
+		w->arena),
 	    "{\"error_rate\":[0.25,null,0.25]}");
 }
 
@@ -202,9 +197,10 @@ TEST(outage_is_plotted_in_full_after_ten_seconds)
 	struct env *w = *state;
 	struct metric_sums sums[STATUS_INTERVALS] = { { .requests = 50, .errors = 50 },
 		{ .rejected = 50 }, { .requests = 50 } };
-	struct pipeline_result result = { .guard = "", .input = json(w->arena,
-	    "{\"metrics\": {\"error_rate\": 0.17}, "
-	    "\"window\": {\"short\": {\"metrics\": {\"error_rate\": 1}}}}") };
+	struct pipeline_result result = { .guard = "",
+		.input = json(w->arena,
+		    "{\"metrics\": {\"error_rate\": 0.17}, \"window\": {\"short\": {\"metrics\": "
+		    "{\"error_rate\": 1}}}}") };
 
 	status_cache_update_target(w->cache, STR(WEB), BEGIN_S + 30, &result,
 	    &(struct pipeline_observed){ .known = false });
@@ -247,9 +243,7 @@ TEST(invisible_regions_are_filtered)
 	target(w, WEB, 0, 4, true);
 	target(w, FAR, 0, 4, true);
 	status_cache_set_visibility(w->cache, is_visible, region);
-	assert_int_equal(status_cache_list_page(w->cache, &query, w->arena,
-			     &list, &next),
-	    1);
+	assert_int_equal(status_cache_list_page(w->cache, &query, w->arena, &list, &next), 1);
 	assert_string_equal(list[0]->key, FAR);
 	assert_int_equal(status_cache_list_groups(w->cache, w->arena).len, 1);
 }
@@ -264,30 +258,24 @@ TEST(pages_cover_all_objects)
 	struct str next;
 
 	for (int i = 0; i < 50; i++)
-		target(w,
-		    arena_printf(w->arena, "eu/n%d/deployment/web-%02d", i % 3,
-			i),
-		    0, 4, i % 5 == 0);
+		target(w, arena_printf(w->arena, "eu/n%d/deployment/web-%02d", i % 3, i), 0, 4,
+		    i % 5 == 0);
 	status_cache_set_visibility(w->cache, is_visible, NULL);
 	do {
-		size_t n = status_cache_list_page(w->cache, &query, w->arena,
-		    &list, &next);
+		size_t n = status_cache_list_page(w->cache, &query, w->arena, &list, &next);
 
 		for (size_t i = 0; i < n; i++)
-			assert_int_equal(list[i]->facts.stuck,
-			    all + i < 10);
+			assert_int_equal(list[i]->facts.stuck, all + i < 10);
 		all += n;
 		pages++;
 		query.after = next;
 	} while (next.len != 0);
 	assert_int_equal(all, 50);
 	assert_int_equal(pages, 8);
-	query = (struct status_query){ .limit = 50,
-		.group = STR("eu/n1"),
-		.filter = STR(" STUCK  n1/ ") };
-	assert_int_equal(status_cache_list_page(w->cache, &query, w->arena,
-			     &list, &next),
-	    3);
+	query = (struct status_query){
+		.limit = 50, .group = STR("eu/n1"), .filter = STR(" STUCK  n1/ ")
+	};
+	assert_int_equal(status_cache_list_page(w->cache, &query, w->arena, &list, &next), 3);
 }
 
 /* The integers up to 256 are exact in bfloat16. Their range changes, so that blocks are
@@ -310,14 +298,15 @@ TEST_WITH(packed_points_are_read_back, NULL, NULL)
 			chart_series_put(&set, STR("a"), to_s - CHART_FINE_S, to_s, (double)n);
 		for (int k = MAX(i - KEPT, 0); i % 37 == 0 && k <= i; k++) {
 			struct value got = value_get(chart_series_at(&set,
-			    BEGIN_S + k * CHART_FINE_S, arena), value_string_c("a"));
+							 BEGIN_S + k * CHART_FINE_S, arena),
+			    value_string_c("a"));
 			double number = chart_series_get(&set, "a", BEGIN_S + k * CHART_FINE_S);
 
 			assert_int_equal(value_defined(got), value_defined(points[k]));
 			assert_true(!value_defined(got) ||
 			    value_to_double(got) == value_to_double(points[k]));
 			assert_true(value_defined(got) ? number == value_to_double(got) :
-			    isnan(number));
+							 isnan(number));
 		}
 	}
 	chart_series_clear(&set);

@@ -57,8 +57,7 @@ has_series(const struct env *w, enum metric_id id, const char *key)
 }
 
 static double
-gauge_value(const struct env *w, enum metric_id id, const char *key,
-    const char *label)
+gauge_value(const struct env *w, enum metric_id id, const char *key, const char *label)
 {
 	return metric_value(w->metrics, id, key, label);
 }
@@ -71,8 +70,8 @@ has_state(const struct env *w, enum metric_id id, const char *state)
 	bool found;
 
 	metrics_render(w->metrics, &all);
-	buf_printf(&line, "%s{circuit=\"" PAY "\",%s=\"%s\"} 1\n",
-	    metric_name(id), metric_name(id), state);
+	buf_printf(&line, "%s{circuit=\"" PAY "\",%s=\"%s\"} 1\n", metric_name(id), metric_name(id),
+	    state);
 	found = strstr(buf_cstr(&all), buf_cstr(&line)) != NULL;
 	buf_fini(&all);
 	buf_fini(&line);
@@ -82,11 +81,12 @@ has_state(const struct env *w, enum metric_id id, const char *state)
 /* Targets */
 
 static void
-target(struct env *w, uint64_t tick, const char *guard,
-    struct pipeline_observed observed)
+target(struct env *w, uint64_t tick, const char *guard, struct pipeline_observed observed)
 {
-	const struct pipeline_result result = { .proposed = 7, .desired = 5,
-		.guard = guard, .stuck = tick % 2 == 1,
+	const struct pipeline_result result = { .proposed = 7,
+		.desired = 5,
+		.guard = guard,
+		.stuck = tick % 2 == 1,
 		.evidence = { .coverage = 0.5 } };
 
 	tick_metrics_target(w->gauges, STR(WEB), tick, &result, &observed);
@@ -96,9 +96,13 @@ TEST(target_gauges_match_the_tick)
 {
 	struct env *w = *state;
 
-	target(w, 1, "max", (struct pipeline_observed){ .known = true,
-	    .replicas = 4, .ready_known = true, .ready = 3,
-	    .requested_known = true, .requested = 6 });
+	target(w, 1, "max",
+	    (struct pipeline_observed){ .known = true,
+		.replicas = 4,
+		.ready_known = true,
+		.ready = 3,
+		.requested_known = true,
+		.requested = 6 });
 	assert_true(gauge_value(w, METRIC_REQUESTED, WEB, NULL) == 6);
 	assert_true(gauge_value(w, METRIC_PROPOSED, WEB, NULL) == 7);
 	assert_true(gauge_value(w, METRIC_DESIRED, WEB, NULL) == 5);
@@ -107,8 +111,7 @@ TEST(target_gauges_match_the_tick)
 	assert_true(gauge_value(w, METRIC_STUCK, WEB, NULL) == 1);
 	assert_true(gauge_value(w, METRIC_COVERAGE, WEB, NULL) == 0.5);
 	assert_true(gauge_value(w, METRIC_LIMITED, WEB, "max") == 1);
-	target(w, 2, "max",
-	    (struct pipeline_observed){ .known = true, .replicas = 5 });
+	target(w, 2, "max", (struct pipeline_observed){ .known = true, .replicas = 5 });
 	assert_true(gauge_value(w, METRIC_STUCK, WEB, NULL) == 0);
 	assert_true(gauge_value(w, METRIC_OBSERVED, WEB, NULL) == 5);
 }
@@ -118,8 +121,7 @@ TEST(unobserved_replicas_have_no_series)
 {
 	struct env *w = *state;
 
-	target(w, 1, "",
-	    (struct pipeline_observed){ .known = true, .replicas = 4 });
+	target(w, 1, "", (struct pipeline_observed){ .known = true, .replicas = 4 });
 	assert_true(has_series(w, METRIC_OBSERVED, WEB));
 	assert_false(has_series(w, METRIC_REQUESTED, WEB));
 	assert_false(has_series(w, METRIC_READY, WEB));
@@ -146,8 +148,7 @@ TEST(anomaly_series_exists_only_while_active)
 {
 	struct env *w = *state;
 	const struct pipeline_observed none = { .known = false };
-	const struct pipeline_result anomalous = { .anomaly = "4",
-		.candidate_divergence = "5" };
+	const struct pipeline_result anomalous = { .anomaly = "4", .candidate_divergence = "5" };
 
 	tick_metrics_target(w->gauges, STR(WEB), 1, &anomalous, &none);
 	assert_true(gauge_value(w, METRIC_ANOMALY, WEB, NULL) == 1);
@@ -160,11 +161,14 @@ TEST(anomaly_series_exists_only_while_active)
 /* Circuits */
 
 static void
-circuit(struct env *w, uint64_t tick, enum row_state state,
-    enum breaker_mode mode, uint64_t permits)
+circuit(struct env *w, uint64_t tick, enum row_state state, enum breaker_mode mode,
+    uint64_t permits)
 {
-	const struct pipeline_result result = { .state = state, .mode = mode,
-		.permits = permits, .permits_used = permits / 2, .limited_by = "" };
+	const struct pipeline_result result = { .state = state,
+		.mode = mode,
+		.permits = permits,
+		.permits_used = permits / 2,
+		.limited_by = "" };
 
 	tick_metrics_circuit(w->gauges, STR(PAY), tick, &result);
 }
@@ -280,8 +284,9 @@ TEST(rollout_needs_attention_until_it_is_aborted)
 	struct env *w = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		const char *reason = cases[i][1], *text = arena_printf(arena,
-		    "[{\"region\":\"eu\",\"rollout\":{\"phase\":%s}}]", cases[i][0]);
+		const char *reason = cases[i][1],
+			   *text = arena_printf(arena,
+			       "[{\"region\":\"eu\",\"rollout\":{\"phase\":%s}}]", cases[i][0]);
 		struct value rows;
 
 		assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &rows, NULL), OK);

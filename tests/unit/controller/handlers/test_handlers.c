@@ -9,15 +9,17 @@
 static void
 get_status(struct cluster_status *ret)
 {
-	*ret = (struct cluster_status){ .id = 1, .role = CLUSTER_LEADER,
-		.leader_id = 1, .term = 3, .n_members = 2, .members = {
-		{ .id = 1, .address = "a:1" },
-		{ .id = 2, .address = "b:1", .term = 3, .applied_index = 8 } } };
+	*ret = (struct cluster_status){ .id = 1,
+		.role = CLUSTER_LEADER,
+		.leader_id = 1,
+		.term = 3,
+		.n_members = 2,
+		.members = { { .id = 1, .address = "a:1" },
+		    { .id = 2, .address = "b:1", .term = 3, .applied_index = 8 } } };
 }
 
 /* The linker substitutes this for lease_service_count() (see module.mk). */
-uint64_t __wrap_lease_service_count(const struct lease_service *leases,
-    struct str agent);
+uint64_t __wrap_lease_service_count(const struct lease_service *leases, struct str agent);
 
 uint64_t
 __wrap_lease_service_count(const struct lease_service *leases, struct str agent)
@@ -88,17 +90,18 @@ TEST(unknown_region_is_rejected)
 	log_apply(); /* the first region needs no confirmation */
 	expect_outcome(OK, NULL);
 	run_command("target put", "\"key\":\"europe/a/d/x\",%s", spec);
-	expect_outcome(ERR_REFUSED, "region europe has no target, circuit or agent"
+	expect_outcome(ERR_REFUSED,
+	    "region europe has no target, circuit or agent"
 	    ": did you mean eu? Use --create-region");
-	run_command("data source set", "\"region\":\"ue\",\"path\":\"a\","
+	run_command("data source set",
+	    "\"region\":\"ue\",\"path\":\"a\","
 	    "\"url\":\"http://10.0.0.1/\"");
 	expect_outcome(ERR_REFUSED, "did you mean eu?");
 	run_command("signing-key add",
 	    "\"region\":\"ue\",\"name\":\"ci\",\"alg\":\"RS256\","
 	    "\"pem\":\"x\"");
 	expect_outcome(ERR_REFUSED, "did you mean eu?");
-	run_command("role grant",
-	    "\"region\":\"ue\",\"principal\":\"ann\",\"role\":\"viewer\"");
+	run_command("role grant", "\"region\":\"ue\",\"principal\":\"ann\",\"role\":\"viewer\"");
 	expect_outcome(ERR_REFUSED, "did you mean eu?");
 	assert_int_equal(m.n_log, m.n_done);
 	run_command("role grant",
@@ -106,8 +109,7 @@ TEST(unknown_region_is_rejected)
 	    "\"create_region\":true");
 	log_apply();
 	expect_outcome(OK, NULL);
-	run_command("target put", "\"key\":\"us/a/d/x\",\"create_region\":true,%s",
-	    spec);
+	run_command("target put", "\"key\":\"us/a/d/x\",\"create_region\":true,%s", spec);
 	log_apply();
 	expect_outcome(OK, NULL);
 	run_command("target put", "\"key\":\"us/a/d/y\",%s", spec);
@@ -120,9 +122,12 @@ TEST(unknown_region_is_rejected)
 static void
 register_agent(const char *agent)
 {
-	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"%s\","
-	    "\"region\":\"eu\",\"actuates\":[\"*\"],"
-	    "\"labels\":{\"role\":\"web\"}}", agent));
+	does(m.f, STATE_REGISTER_AGENT,
+	    json(m.f,
+		"{\"agent\":\"%s\","
+		"\"region\":\"eu\",\"actuates\":[\"*\"],"
+		"\"labels\":{\"role\":\"web\"}}",
+		agent));
 }
 
 /* Agents and circuits may be created later, so the put succeeds. */
@@ -133,33 +138,33 @@ TEST(unknown_references_produce_notes)
 	} rows[] = {
 		{ "\"actuator\":{\"agent\":\"eu-1\"}", "" },
 		{ "\"actuator\":{\"agent\":\"eu-l\"}",
-		    "no agent eu-l yet, so the target is not scaled: did you "
-		    "mean eu-1?" },
+		    "no agent eu-l yet, so the target is not scaled: did you mean eu-1?" },
 		{ "\"actuator\":{\"agent\":\"tokyo\"}",
 		    "no agent tokyo yet, so the target is not scaled" },
 		{ "\"actuator\":{\"labels\":{\"role\":\"web\"}}", "" },
-		{ "\"actuator\":{\"labels\":{\"role\":\"db\"}}",
-		    "has the actuator's labels yet" },
+		{ "\"actuator\":{\"labels\":{\"role\":\"db\"}}", "has the actuator's labels yet" },
 		{ "\"depends_on\":[\"eu/a/circuit/pay\"]", "" },
-		{ "\"depends_on\":[\"eu/a/circuit/pya\"]",
-		    "did you mean eu/a/circuit/pay?" },
+		{ "\"depends_on\":[\"eu/a/circuit/pya\"]", "did you mean eu/a/circuit/pay?" },
 	};
 
-	run_command("target put", "\"key\":\"eu/a/d/x\",\"spec\":{\"min\":1,"
-	    "\"max\":2,%s}", rows[1].spec);
+	run_command("target put",
+	    "\"key\":\"eu/a/d/x\",\"spec\":{\"min\":1,"
+	    "\"max\":2,%s}",
+	    rows[1].spec);
 	log_apply();
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.text.len, 0); /* no agent is registered yet */
 	register_agent("eu-1");
 	put_circuit(m.f, "eu/a/circuit/pay");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		run_command("target put", "\"key\":\"eu/a/d/x\",\"spec\":{"
-		    "\"min\":1,\"max\":2,%s}", rows[i].spec);
+		run_command("target put",
+		    "\"key\":\"eu/a/d/x\",\"spec\":{"
+		    "\"min\":1,\"max\":2,%s}",
+		    rows[i].spec);
 		run_jobs();
 		log_apply();
 		expect_outcome(OK, rows[i].expected);
-		assert_int_equal(m.response.text.len == 0,
-		    rows[i].expected[0] == '\0');
+		assert_int_equal(m.response.text.len == 0, rows[i].expected[0] == '\0');
 	}
 }
 
@@ -184,8 +189,7 @@ TEST(list_returns_a_cursor)
 	run_command("target list", "\"limit\":2");
 	assert_string_equal(keys(), A " " B " ");
 	assert_true(m.response.next.len != 0);
-	run_command("target list", "\"cursor\":\"" STR_FMT "\"",
-	    STR_ARG(m.response.next));
+	run_command("target list", "\"cursor\":\"" STR_FMT "\"", STR_ARG(m.response.next));
 	assert_string_equal(keys(), C " ");
 	assert_int_equal(m.response.next.len, 0);
 	run_command("target list", "\"cursor\":\"eu\"");
@@ -229,8 +233,10 @@ TEST(a_spec_is_checked_before_it_is_proposed)
 	} rows[] = {
 		{ "target put", "{\"min\":1}", "\"max\" is missing" },
 		{ "target put", "{\"min\":3,\"max\":2}", "min (3) is above" },
-		{ "target put", "{\"min\":1,\"max\":2,\"settings\":"
-		    "{\"up_percenz\":1}}", "scale_up.percent" },
+		{ "target put",
+		    "{\"min\":1,\"max\":2,\"settings\":"
+		    "{\"up_percenz\":1}}",
+		    "scale_up.percent" },
 		{ "circuit put", "{}", "\"service\" is missing" },
 		{ "circuit put", "{\"service\":\"a\",\"scope\":\"world\"}",
 		    "\"fleet\", \"zone\" or \"agent\"" },
@@ -238,13 +244,11 @@ TEST(a_spec_is_checked_before_it_is_proposed)
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		run_command(rows[i].cmd, "\"key\":\"eu/shop/%s/a\",\"spec\":%s",
-		    rows[i].cmd[0] == 'c' ? "circuit" : "deployment",
-		    rows[i].spec);
+		    rows[i].cmd[0] == 'c' ? "circuit" : "deployment", rows[i].spec);
 		expect_outcome(ERR_INVAL, rows[i].expected);
 	}
 	assert_int_equal(m.n_log, 0);
-	run_command("target put",
-	    "\"key\":\"" A "\",\"spec\":{\"min\":1,\"max\":2}");
+	run_command("target put", "\"key\":\"" A "\",\"spec\":{\"min\":1,\"max\":2}");
 	log_apply();
 	expect_outcome(OK, NULL);
 	assert_text(m.response.result, "key", A);
@@ -261,12 +265,13 @@ TEST(ambiguous_name_produces_a_note)
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		run_command("circuit put", "\"key\":\"%s\",\"spec\":"
-		    "{\"service\":\"a\"}", rows[i].key);
+		run_command("circuit put",
+		    "\"key\":\"%s\",\"spec\":"
+		    "{\"service\":\"a\"}",
+		    rows[i].key);
 		log_apply();
 		expect_outcome(OK, rows[i].expected);
-		assert_int_equal(m.response.text.len == 0,
-		    rows[i].expected[0] == '\0');
+		assert_int_equal(m.response.text.len == 0, rows[i].expected[0] == '\0');
 	}
 }
 
@@ -328,11 +333,13 @@ TEST(document_region_defaults_to_all)
 static void
 decide(const char *key, int64_t tick)
 {
-	does(m.f, STATE_DECIDE, json(m.f, "{\"rows\":[{\"kind\":\"target\","
-	    "\"key\":\"%s\",\"revision\":%llu,\"activation\":0,\"version\":0,"
-	    "\"tick\":%lld,\"desired\":2,\"reason\":\"r\"}]}", key,
-	    (unsigned long long)number_of(m.f, STATE_TABLE_TARGET, key,
-	    "revision"), (long long)tick));
+	does(m.f, STATE_DECIDE,
+	    json(m.f,
+		"{\"rows\":[{\"kind\":\"target\","
+		"\"key\":\"%s\",\"revision\":%llu,\"activation\":0,\"version\":0,"
+		"\"tick\":%lld,\"desired\":2,\"reason\":\"r\"}]}",
+		key, (unsigned long long)number_of(m.f, STATE_TABLE_TARGET, key, "revision"),
+		(long long)tick));
 }
 
 TEST(decisions_are_of_a_target_newest_first)
@@ -386,9 +393,7 @@ TEST(watch_starts_after_a_revision)
 	assert_int_equal(m.followed_since, 2);
 	put_target(m.f, C, 1, 9);
 	view = view_of(m.f);
-	assert_int_equal(m.on_change(m.followed, view, m.followed_since,
-			     &m.f->diag),
-	    OK);
+	assert_int_equal(m.on_change(m.followed, view, m.followed_since, &m.f->diag), OK);
 	state_view_close(view);
 	assert_int_equal(m.response.n, 2);
 	rows = wire_get(m.response.result, "changes");
@@ -460,8 +465,8 @@ peer_responds(void)
 	struct buf bytes = { 0 };
 
 	assert_int_equal(wire_encode_fields(WIRE_FORWARDED,
-	    FIELDS({ "code", value_string_c("OK") }),
-	    STR(""), &bytes, &m.f->diag), OK);
+			     FIELDS({ "code", value_string_c("OK") }), STR(""), &bytes, &m.f->diag),
+	    OK);
 	m.sent_done(OK, (const unsigned char *)bytes.data, bytes.len, m.sent_data);
 	buf_fini(&bytes);
 }
@@ -512,8 +517,11 @@ TEST(partitioned_leader_reports_no_leader)
 	m.leader = 2; /* the fixture allows requests only to this member */
 	m.partitioned = true;
 	for (size_t i = 0; i < ARRAY_LEN(status_commands); i++) {
-		send_command(arena_printf(m.f->arena, "{\"cmd\":\"%s\","
-		    "\"timeout_ms\":2000}", status_commands[i]), STR(""));
+		send_command(arena_printf(m.f->arena,
+				 "{\"cmd\":\"%s\","
+				 "\"timeout_ms\":2000}",
+				 status_commands[i]),
+		    STR(""));
 		if (i == 1)
 			m.sent_done(ERR_TIMEOUT, NULL, 0, m.sent_data);
 		expect_outcome(OK, NULL);
@@ -524,8 +532,10 @@ TEST(partitioned_leader_reports_no_leader)
 /* Only the first chunk checks the members' versions, because that can be slow. */
 TEST(later_restore_chunks_skip_the_version_check)
 {
-	send_command(arena_printf(m.f->arena, "{\"cmd\":\"restore put\",\"args\":"
-	    "{\"offset\":%d}}", STATE_CHUNK_SIZE),
+	send_command(arena_printf(m.f->arena,
+			 "{\"cmd\":\"restore put\",\"args\":"
+			 "{\"offset\":%d}}",
+			 STATE_CHUNK_SIZE),
 	    STR("bytes"));
 	assert_int_equal(m.sent.len, 0);
 	assert_int_equal(m.n_log, 1);

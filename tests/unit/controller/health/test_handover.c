@@ -41,7 +41,8 @@ set_reporting(const char *leader, const char *next, const char *third)
 
 	for (size_t i = 0; i < N; i++)
 		assert_int_equal(value_from_json(m.arena, str_from_c(texts[i]), NULL,
-		    &m.agents[(m.leader + i) % N], NULL), OK);
+				     &m.agents[(m.leader + i) % N], NULL),
+		    OK);
 }
 
 static void

@@ -25,8 +25,12 @@ __wrap_clock_mono_ns(void)
 static void
 get_status(struct cluster_status *ret)
 {
-	*ret = (struct cluster_status){ .id = 1, .leader_id = m.leader, .n_members = 1,
-		.commit_index = 100, .queued_index = queued_index, .applied_index = applied_index,
+	*ret = (struct cluster_status){ .id = 1,
+		.leader_id = m.leader,
+		.n_members = 1,
+		.commit_index = 100,
+		.queued_index = queued_index,
+		.applied_index = applied_index,
 		.members = { { .id = 1, .connected = true } } };
 }
 
@@ -44,7 +48,9 @@ open_all(void **state)
 	m.get_status = get_status;
 	queued_index = applied_index = 0;
 	ticking = true;
-	target = (struct pipeline_result){ .proposed = 4, .desired = 4, .guard = "",
+	target = (struct pipeline_result){ .proposed = 4,
+		.desired = 4,
+		.guard = "",
 		.evidence.warm = true,
 		.spec = { .min = 1, .max = 9, .needs_metrics = true, .changed_s = now_s } };
 	circuit = (struct pipeline_result){ .state = ROW_CLOSED };
@@ -142,8 +148,11 @@ TEST(rejections_are_a_problem_while_an_agent_limits_calls)
 	struct wire_report report;
 
 	for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
-		wire_report_read(json(m.f, "{\"agent\":\"a\",\"local_breakers\":[{\"key\":\"" PAY "\",%s}]}",
-		    steps[i].item), &report);
+		wire_report_read(json(m.f,
+				     "{\"agent\":\"a\",\"local_breakers\":[{\"key\":\"" PAY
+				     "\",%s}]}",
+				     steps[i].item),
+		    &report);
 		local_breakers_update(m.registry, &report, clock_mono_ns());
 		circuit_sums[0].requests = 100;
 		circuit_sums[0].rejected = steps[i].rejected;
@@ -201,8 +210,10 @@ messages(struct outbox *outbox, int seconds)
 		outbox_take_changes(outbox, m.f->arena);
 		if (!outbox_next(outbox, false, 0, &batch))
 			continue;
-		message_render(&(struct message){ .format = MESSAGE_SLACK, .cluster = "c",
-		    .batch = &batch }, &out);
+		message_render(&(struct message){ .format = MESSAGE_SLACK,
+				   .cluster = "c",
+				   .batch = &batch },
+		    &out);
 		outbox_acknowledge(&batch, 0);
 	}
 	text = arena_strdup(m.f->arena, buf_cstr(&out));
@@ -213,7 +224,8 @@ messages(struct outbox *outbox, int seconds)
 static void
 report_certificate(int64_t valid_s)
 {
-	const struct wire_report report = { .region = STR("eu"), .agent = STR("n1"),
+	const struct wire_report report = { .region = STR("eu"),
+		.agent = STR("n1"),
 		.status = json(m.f, "{\"certificate_expiring\":true,\"certificate_until\":%lld}",
 		    (long long)(clock_wall_ns() + valid_s * NS_PER_S)) };
 
@@ -273,8 +285,11 @@ TEST(causes_are_all_listed_but_not_their_effects)
 
 	target.failure = PIPELINE_UNDEFINED;
 	target.text = "no result";
-	target.evidence = (struct decision_evidence){ .warm = true, .n_missing_metrics = 1,
-		.missing_metrics = "a is missing", .n_query_errors = 1, .query_error = "a: bad" };
+	target.evidence = (struct decision_evidence){ .warm = true,
+		.n_missing_metrics = 1,
+		.missing_metrics = "a is missing",
+		.n_query_errors = 1,
+		.query_error = "a: bad" };
 	assert_string_equal(after(100), "query_failing");
 	target.evidence.n_missing_metrics = 2;
 	target.failure = PIPELINE_ERROR;
@@ -283,15 +298,17 @@ TEST(causes_are_all_listed_but_not_their_effects)
 	target.trace = &line;
 	target.n_trace = 1;
 	set_metrics("\"error_rate\":0.5");
-	assert_string_equal(after(1), "target_stuck high_error_rate query_failing metrics_lost "
-	    "policy_failing scale_out_ineffective");
+	assert_string_equal(after(1),
+	    "target_stuck high_error_rate query_failing metrics_lost policy_failing "
+	    "scale_out_ineffective");
 }
 
 TEST(hidden_overload_is_a_problem_and_explains_lost_metrics)
 {
 	target.spec.self_tuning = true;
 	assert_string_equal(after(100), "");
-	target.input = json(m.f, "{\"metrics\":{\"request_rate\":10},"
+	target.input = json(m.f,
+	    "{\"metrics\":{\"request_rate\":10},"
 	    "\"forecast\":{\"activity\":\"overloaded\"}}");
 	assert_string_equal(after(1), "target_overloaded");
 	target.evidence.n_missing_metrics = 1;
@@ -328,11 +345,15 @@ TEST(other_region_of_an_agent_needs_a_role_there)
 	liveness_touch(m.registry, STR("us/n1"), clock_mono_ns());
 	assert_true(report_has("runs in region us"));
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
-	    "\"namespace\":\"mail\",\"role\":\"viewer\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\",\"region\":\"eu\","
+		"\"namespace\":\"mail\",\"role\":\"viewer\"}"));
 	assert_true(report_has("\"healthy\"") && !report_has("web"));
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
-	    "\"namespace\":\"shop\",\"role\":\"viewer\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\",\"region\":\"eu\","
+		"\"namespace\":\"shop\",\"role\":\"viewer\"}"));
 	assert_true(report_has("No agent n1") && !report_has("region us"));
 }
 
@@ -343,8 +364,11 @@ TEST(reached_quota_is_listed_until_a_row_is_deleted)
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"" WEB "\",\"spec\":{\"min\":1}}"));
 	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"us/a/b/c\",\"spec\":{\"min\":1}}"));
 	for (int i = 0; i < share; i++)
-		does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"u%d\",\"region\":\"eu\","
-		    "\"role\":\"viewer\"}", i));
+		does(m.f, STATE_GRANT_ROLE,
+		    json(m.f,
+			"{\"principal\":\"u%d\",\"region\":\"eu\","
+			"\"role\":\"viewer\"}",
+			i));
 	assert_string_equal(after(1), "quota_reached");
 	assert_true(report_has("Region eu has reached its quota") && !report_has("\"key\""));
 	does(m.f, STATE_REVOKE_ROLE, json(m.f, "{\"principal\":\"u0\",\"region\":\"eu\"}"));
@@ -409,8 +433,10 @@ TEST(limit_is_shown_only_to_its_scope)
 	limit_reached(LIMIT_ID_METRICS);
 	assert_string_equal(after(1), "quota_reached quota_reached quota_reached");
 	m.rbac_enforced = true;
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"1000@1\",\"region\":\"eu\","
-	    "\"namespace\":\"shop\",\"role\":\"viewer\"}"));
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"1000@1\",\"region\":\"eu\","
+		"\"namespace\":\"shop\",\"role\":\"viewer\"}"));
 	assert_true(report_has("forecast checkpoints"));
 	assert_false(report_has("CPU time") || report_has("disk space"));
 	assert_string_equal(after(600), "quota_reached");
@@ -489,10 +515,13 @@ TEST(tripping_circuit_is_one_problem_until_it_is_forced)
 
 TEST(agent_cannot_forge_ids_or_lines)
 {
-	const struct wire_report report = { .region = STR("eu"), .agent = STR("n1"),
-		.status = json(m.f, "{\"sources\":[{\"name\":\"a\\u00001\",\"error\":\"x\\n! y\"},"
+	const struct wire_report report = { .region = STR("eu"),
+		.agent = STR("n1"),
+		.status = json(m.f,
+		    "{\"sources\":[{\"name\":\"a\\u00001\",\"error\":\"x\\n! y\"},"
 		    "{\"name\":\"a\\u00002\",\"error\":\"x\"},"
-		    "{\"name\":\"%3000d\",\"error\":\"x\"}]}", 0) };
+		    "{\"name\":\"%3000d\",\"error\":\"x\"}]}",
+		    0) };
 	struct problem_list list;
 
 	liveness_set_status(liveness_touch(m.registry, STR("eu/n1"), clock_mono_ns()), &report, 0);

@@ -36,9 +36,14 @@ TEST_FIXTURE(setup, teardown);
 static struct problem *
 add(enum problem_type type)
 {
-	const struct problem problem = { .type = type, .region = STR("*"), .instance = STR("chat"),
+	const struct problem problem = { .type = type,
+		.region = STR("*"),
+		.instance = STR("chat"),
 		.id = arena_printf(w.arena, "%zu", w.problems.n),
-		.summary = "s", .cause = "c", .remedy = "r", .command = "x" };
+		.summary = "s",
+		.cause = "c",
+		.remedy = "r",
+		.command = "x" };
 
 	avec_push(w.arena, &w.problems, problem);
 	return &vec_last(&w.problems);
@@ -210,8 +215,11 @@ TEST(chat_text_cannot_mention_or_link)
 	for (enum message_format format = 0; format < ARRAY_LEN(expected); format++) {
 		struct buf out = { 0 };
 
-		message_render(&(struct message){ .format = format, .cluster = "c",
-		    .receiver = w.receiver.name, .batch = &w.batch }, &out);
+		message_render(&(struct message){ .format = format,
+				   .cluster = "c",
+				   .receiver = w.receiver.name,
+				   .batch = &w.batch },
+		    &out);
 		assert_non_null(strstr(buf_cstr(&out), expected[format]));
 		buf_fini(&out);
 	}

@@ -17,9 +17,9 @@ static bool has_peer; /* the cluster has a second member */
 static void
 get_status(struct cluster_status *ret)
 {
-	*ret = (struct cluster_status){ .id = 1,
-		.members = { { .id = 1 }, { .id = 2 } },
-		.n_members = has_peer ? 2 : 1 };
+	*ret = (struct cluster_status){
+		.id = 1, .members = { { .id = 1 }, { .id = 2 } }, .n_members = has_peer ? 2 : 1
+	};
 }
 
 /* Setup */
@@ -31,8 +31,7 @@ begin(void **state)
 	m.get_status = get_status;
 	strcpy(dir, "/tmp/regent-past-XXXXXX");
 	assert_non_null(mkdtemp(dir));
-	config = (struct controller_config){ .data_dir = dir,
-		.history_retention_mib = 16 };
+	config = (struct controller_config){ .data_dir = dir, .history_retention_mib = 16 };
 	m.rt.config = &config;
 	put_target(m.f, WEB, 1, 9);
 	put_target(m.f, FAR, 1, 9);
@@ -77,9 +76,7 @@ decide(const char *key, int64_t tick, unsigned desired, const char *more)
 		"{\"rows\":[{\"kind\":\"target\","
 		"\"key\":\"%s\",\"revision\":%llu,\"activation\":0,\"version\":0,"
 		"\"tick\":%lld,\"desired\":%u,\"reason\":\"r%u\"}]%s}",
-		key,
-		(unsigned long long)number_of(m.f, STATE_TABLE_TARGET, key,
-		    "revision"),
+		key, (unsigned long long)number_of(m.f, STATE_TABLE_TARGET, key, "revision"),
 		(long long)tick, desired, desired, more));
 	history_writer_add(m.replica.history, m.f->results);
 	history_writer_flush(m.replica.history);
@@ -92,8 +89,7 @@ list_reasons(const char *args)
 	struct buf text = { 0 };
 	const char *kept;
 
-	send_command(arena_printf(m.f->arena, "{\"cmd\":\"history\",\"args\":{%s}}",
-		 args),
+	send_command(arena_printf(m.f->arena, "{\"cmd\":\"history\",\"args\":{%s}}", args),
 	    STR(""));
 	run_jobs();
 	expect_outcome(OK, NULL);
@@ -121,8 +117,7 @@ TEST(applied_decisions_are_listed)
 	assert_string_equal(list_reasons("\"region\":\"us\""), "r3 ");
 	assert_string_equal(list_reasons("\"newest\":true,\"limit\":1"), "r4 ");
 	assert_string_equal(list_reasons("\"limit\":2"), "r2 r3 ");
-	assert_string_equal(list_reasons(arena_printf(m.f->arena,
-				"\"cursor\":\"" STR_FMT "\"",
+	assert_string_equal(list_reasons(arena_printf(m.f->arena, "\"cursor\":\"" STR_FMT "\"",
 				STR_ARG(m.response.next))),
 	    "r4 ");
 	send_command("{\"cmd\":\"history\",\"args\":{\"cursor\":\"x\"}}", STR(""));
@@ -176,10 +171,12 @@ TEST(close_leaves_pending_blobs_to_the_next_start)
 
 	push(m.f, "eu", 'a', true);
 	start();
-	does(m.f, STATE_DECIDE, json(m.f, "{\"rows\":[{\"kind\":\"target\",\"key\":\"" WEB "\","
-	    "\"revision\":%llu,\"activation\":%llu,\"version\":1,\"tick\":10,\"desired\":2}]}",
-	    (unsigned long long)number_of(m.f, STATE_TABLE_TARGET, WEB, "revision"),
-	    (unsigned long long)number_of(m.f, STATE_TABLE_ACTIVE, "eu", "activation")));
+	does(m.f, STATE_DECIDE,
+	    json(m.f,
+		"{\"rows\":[{\"kind\":\"target\",\"key\":\"" WEB "\","
+		"\"revision\":%llu,\"activation\":%llu,\"version\":1,\"tick\":10,\"desired\":2}]}",
+		(unsigned long long)number_of(m.f, STATE_TABLE_TARGET, WEB, "revision"),
+		(unsigned long long)number_of(m.f, STATE_TABLE_ACTIVE, "eu", "activation")));
 	history_writer_add(m.replica.history, m.f->results);
 	history_writer_flush(m.replica.history);
 	stop();
@@ -225,16 +222,15 @@ TEST(checkpoints_are_stored_in_order)
 	assert_true(history_next(reader, &record));
 	assert_int_equal(record.kind, HISTORY_CHECKPOINT);
 	assert_true(str_eq_c(record.key, "eu/*"));
-	assert_int_equal(value_from_msgpack(m.f->arena, record.body,
-			     &msgpack_limits_default, &body, NULL),
+	assert_int_equal(value_from_msgpack(m.f->arena, record.body, &msgpack_limits_default, &body,
+			     NULL),
 	    OK);
 	row_checkpoint_read(body, &minute);
 	assert_int_equal(minute.tick, 20);
 	assert_true(history_next(reader, &record));
 	assert_false(history_next(reader, &record));
 	history_reader_free(reader);
-	send_command(
-	    "{\"cmd\":\"history\",\"args\":{\"checkpoints\":true,\"with_inputs\":true}}",
+	send_command("{\"cmd\":\"history\",\"args\":{\"checkpoints\":true,\"with_inputs\":true}}",
 	    STR(""));
 	run_jobs();
 	expect_outcome(OK, NULL);
@@ -249,9 +245,9 @@ TEST(unreferenced_blob_is_not_served)
 	decide(WEB, 10, 2, "");
 	sha256_hex("secret", 6, digest);
 	send_command(arena_printf(m.f->arena,
-		 "{\"cmd\":\"history named\",\"args\":"
-		 "{\"region\":\"eu\",\"digest\":\"%s\"}}",
-		 digest),
+			 "{\"cmd\":\"history named\",\"args\":"
+			 "{\"region\":\"eu\",\"digest\":\"%s\"}}",
+			 digest),
 	    STR(""));
 	run_jobs();
 	expect_outcome(ERR_NOTFOUND, "no retained decision");
@@ -270,21 +266,19 @@ TEST(disabled_history_is_an_error)
 
 /* Checks that the request to member 2 contains `expected`, and responds to it. */
 static void
-peer_responds(const char *expected, const struct wire_field *fields,
-    const char *body)
+peer_responds(const char *expected, const struct wire_field *fields, const char *body)
 {
 	struct buf bytes = { 0 };
 
 	assert_non_null(memmem(m.sent.p, m.sent.len, expected, strlen(expected)));
-	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields,
-			     str_from_c(body), &bytes, &m.f->diag),
+	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, str_from_c(body), &bytes,
+			     &m.f->diag),
 	    OK);
 	m.sent = STR("");
 	m.sent_done(OK, (unsigned char *)bytes.data, bytes.len, m.sent_data);
 	buf_fini(&bytes);
 }
-#define RESPONSE(...) \
-	WIRE_FIELDS(forwarded, .code = value_string_c("OK"), __VA_ARGS__)
+#define RESPONSE(...) WIRE_FIELDS(forwarded, .code = value_string_c("OK"), __VA_ARGS__)
 
 TEST(incomplete_history_is_proxied)
 {
@@ -296,17 +290,14 @@ TEST(incomplete_history_is_proxied)
 	run_jobs();
 	peer_responds("missing_only", RESPONSE(.result = value_int(3)), "");
 	peer_responds("history",
-	    RESPONSE(.result = json(m.f, "[{},{},{}]"),
-		.next = value_string_c("77")),
-	    "");
+	    RESPONSE(.result = json(m.f, "[{},{},{}]"), .next = value_string_c("77")), "");
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.result.len, 3);
 	assert_true(str_eq_c(m.response.next, "2:77"));
 	/* The next page goes to the same member. */
-	send_command("{\"cmd\":\"history\",\"args\":{\"cursor\":\"2:77\"}}",
-	    STR(""));
+	send_command("{\"cmd\":\"history\",\"args\":{\"cursor\":\"2:77\"}}", STR(""));
 	peer_responds("cursor\xa2"
-		   "77",
+		      "77",
 	    RESPONSE(.result = json(m.f, "[{}]")), "");
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.next.len, 0);
@@ -331,7 +322,7 @@ TEST(missing_blob_is_proxied)
 	has_peer = true;
 	m.leader = 2;
 	send_command("{\"cmd\":\"history named\",\"args\":{\"region\":\"eu\","
-	     "\"digest\":\"ab\"}}",
+		     "\"digest\":\"ab\"}}",
 	    STR(""));
 	run_jobs();
 	peer_responds("missing_only", RESPONSE(.result = value_int(0)), "");

@@ -19,8 +19,8 @@ uint64_t __wrap_block_store_read(const struct block_store *blocks, unsigned widt
     int64_t since_s, uint64_t position, struct buf *records);
 
 uint64_t
-__wrap_block_store_read(const struct block_store *blocks, unsigned width_s,
-    int64_t since_s, uint64_t position, struct buf *records)
+__wrap_block_store_read(const struct block_store *blocks, unsigned width_s, int64_t since_s,
+    uint64_t position, struct buf *records)
 {
 	UNUSED(blocks);
 	UNUSED(since_s);
@@ -51,9 +51,9 @@ store_traffic(int64_t length_s)
 
 	end_s -= end_s % WINDOW_INTERVAL_S;
 	for (int64_t s = end_s - length_s; s < end_s; s++) {
-		const struct metric_bucket bucket = { .key = STR(WEB),
-			.start_s = s,
-			.sums = { .requests = 10 } };
+		const struct metric_bucket bucket = {
+			.key = STR(WEB), .start_s = s, .sums = { .requests = 10 }
+		};
 		const struct metric_report report = { .agent = STR("a"),
 			.region = STR("eu"),
 			.epoch = 1,
@@ -61,15 +61,12 @@ store_traffic(int64_t length_s)
 			.buckets = &bucket,
 			.n_buckets = 1 };
 
-		assert_int_equal(window_store_add(fleet, &report, s + 1),
-		    WINDOW_ACCEPTED);
+		assert_int_equal(window_store_add(fleet, &report, s + 1), WINDOW_ACCEPTED);
 		window_store_tick(fleet, s + 1);
 		if ((s + 1) % WINDOW_INTERVAL_S == 0)
 			assert_int_equal(window_store_write_block(fleet,
-					     &(struct block_span){
-						 s + 1 - WINDOW_INTERVAL_S,
-						 WINDOW_INTERVAL_S,
-						 WINDOW_INTERVAL_S },
+					     &(struct block_span){ s + 1 - WINDOW_INTERVAL_S,
+						 WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
 					     false, &stored_blocks),
 			    1);
 	}
@@ -84,8 +81,7 @@ push_version(const char *replicas)
 
 	sha256_hex(archive.p, archive.len, hex);
 	assert_int_equal(apply_body(m.f, STATE_PUT_CHUNK,
-			     json(m.f, "{\"sha256\":\"%s\",\"chunk\":0}", hex),
-			     archive)
+			     json(m.f, "{\"sha256\":\"%s\",\"chunk\":0}", hex), archive)
 			     ->code,
 	    OK);
 	does(m.f, STATE_PUSH_BUNDLE,
@@ -136,8 +132,7 @@ backtest_against(const char *now, const char *replicas)
 	push_version(now);
 	push_version(replicas);
 	m.replica.revision = status_of(m.f).revision;
-	for (int ms = 0;
-	     rollout().step == ROW_STEP_REPLAY && rollout().phase == ROW_IN_PROGRESS;
+	for (int ms = 0; rollout().step == ROW_STEP_REPLAY && rollout().phase == ROW_IN_PROGRESS;
 	     ms++) {
 		assert_true(ms < WAIT_MS);
 		fire_timer();
@@ -205,8 +200,7 @@ TEST(running_out_of_time_advances)
 {
 	store_traffic(PAST_S);
 	life_s = 1;
-	assert_int_equal(backtest("input.metrics.request_rate / 2").step,
-	    ROW_STEP_SHADOW);
+	assert_int_equal(backtest("input.metrics.request_rate / 2").step, ROW_STEP_SHADOW);
 }
 
 TEST(broken_active_version_does_not_block)
@@ -250,7 +244,8 @@ TEST(large_evidence_is_shortened_to_fit_a_command)
 	judgment.comparison = ROW_WRITE(arena, rollout_comparison, .seconds = value_int(7),
 	    .outcomes = value_array(rows, ARRAY_LEN(rows)), .checkpoint = rows[0]);
 	assert_int_equal(rollout_build_commands(STR("eu"), &(struct row_rollout){ .known = true },
-	    &judgment, arena, commands), 1);
+			     &judgment, arena, commands),
+	    1);
 	args_record_comparison_read(commands[0].args, &args);
 	row_rollout_comparison_read(args.comparison, &stored);
 	assert_int_equal(stored.seconds, 7);

@@ -31,18 +31,15 @@ run_change(struct request *request)
 }
 
 static const struct rpc_command commands[] = {
-	{ "question", ROW_VIEWER, SCOPE_KEY, ROUTE_LOCAL,
-	    run_question, NULL },
-	{ "change", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER,
-	    run_change, NULL },
-	{ "health", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL_OR_PEER,
-	    run_question, NULL },
-	{ "look", ROW_VIEWER, SCOPE_KEY, ROUTE_READ,
-	    run_question, NULL },
+	{ "question", ROW_VIEWER, SCOPE_KEY, ROUTE_LOCAL, run_question, NULL },
+	{ "change", ROW_AUTHOR, SCOPE_REGION, ROUTE_LEADER, run_change, NULL },
+	{ "health", ROW_VIEWER, SCOPE_ANY_REGION, ROUTE_LOCAL_OR_PEER, run_question, NULL },
+	{ "look", ROW_VIEWER, SCOPE_KEY, ROUTE_READ, run_question, NULL },
 	{ NULL },
 };
 
-#define CHANGE "{\"cmd\":\"change\",\"args\":{\"x\":5},\"client\":\"c\"," \
+#define CHANGE \
+	"{\"cmd\":\"change\",\"args\":{\"x\":5},\"client\":\"c\"," \
 	"\"seq\":3}"
 
 static int
@@ -77,10 +74,9 @@ leader_responds(const char *code, const char *text, uint64_t revision)
 		{ NULL, VALUE_UNDEF },
 	};
 
-	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, STR(""),
-	    &bytes, &m.f->diag), OK);
-	m.sent_done(OK, (const unsigned char *)bytes.data, bytes.len,
-	    m.sent_data);
+	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, STR(""), &bytes, &m.f->diag),
+	    OK);
+	m.sent_done(OK, (const unsigned char *)bytes.data, bytes.len, m.sent_data);
 	buf_fini(&bytes);
 }
 
@@ -102,8 +98,7 @@ TEST(follower_read_waits_for_the_read_index)
 
 	become_follower();
 	send_command("{\"cmd\":\"look\"}", STR(""));
-	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER,
-	    &sent, &m.f->diag), OK);
+	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER, &sent, &m.f->diag), OK);
 	assert_text(sent.fields, "cmd", "read");
 	leader_responds("OK", NULL, 88);
 	assert_int_equal(m.response.n, 0);
@@ -193,8 +188,7 @@ TEST(follower_forwards_with_the_principal)
 	become_follower();
 	send_command(CHANGE, STR("bytes"));
 	assert_int_equal(tries, 0);
-	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER,
-	    &sent, &m.f->diag), OK);
+	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER, &sent, &m.f->diag), OK);
 	assert_int_equal(sent.type, WIRE_FORWARD);
 	assert_text(sent.fields, "cmd", "change");
 	assert_text(sent.fields, "client", "c");
@@ -241,8 +235,8 @@ logged(void)
 	struct state_command c;
 
 	assert_true(m.n_log > 0);
-	assert_int_equal(state_command_decode(m.f->arena,
-	    m.log[m.n_log - 1].bytes, &c, &m.f->diag), OK);
+	assert_int_equal(state_command_decode(m.f->arena, m.log[m.n_log - 1].bytes, &c, &m.f->diag),
+	    OK);
 	return c;
 }
 
@@ -252,8 +246,7 @@ TEST(denied_write_is_audited)
 
 	m.rbac_enforced = true;
 	send_command(CHANGE, STR(""));
-	expect_outcome(ERR_DENIED,
-	    "change requires the role author in all regions");
+	expect_outcome(ERR_DENIED, "change requires the role author in all regions");
 	assert_int_equal(tries, 0);
 	c = logged();
 	assert_int_equal(c.kind, STATE_RECORD_EVENT);
@@ -274,7 +267,8 @@ TEST(denial_is_audited_whatever_its_length)
 	while (key.len < STATE_ARGS_MAX)
 		buf_add_c(&key, "\xc3\xa9");
 	send_command(arena_printf(m.f->arena, "{\"cmd\":\"change\",\"args\":{\"key\":\"%s\"}}",
-	    buf_cstr(&key)), STR(""));
+			 buf_cstr(&key)),
+	    STR(""));
 	buf_fini(&key);
 	expect_outcome(ERR_DENIED, NULL);
 	assert_text(logged().args, "event", "refused");
@@ -301,8 +295,7 @@ TEST(writes_are_authorized_on_the_leader)
 	m.rbac_enforced = true;
 	become_follower();
 	send_command(CHANGE, STR(""));
-	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER,
-	    &sent, &m.f->diag), OK);
+	assert_int_equal(wire_decode(m.f->arena, m.sent, WIRE_CHANNEL_PEER, &sent, &m.f->diag), OK);
 	assert_text(sent.fields, "role", "granted");
 	leader_responds("DENIED", "no", 0);
 	expect_outcome(ERR_DENIED, "no");
@@ -405,11 +398,11 @@ peer_sends_bytes(const char *bytes, size_t len)
 	struct wire_message reply;
 
 	m.n_replied = 0;
-	m.replica.peers.on_peer_request(m.replica.peers.data,
-	    (const unsigned char *)bytes, len, NULL);
+	m.replica.peers.on_peer_request(m.replica.peers.data, (const unsigned char *)bytes, len,
+	    NULL);
 	assert_int_equal(m.n_replied, 1);
-	assert_int_equal(wire_decode(m.f->arena, m.replied, WIRE_CHANNEL_PEER,
-	    &reply, &m.f->diag), OK);
+	assert_int_equal(wire_decode(m.f->arena, m.replied, WIRE_CHANNEL_PEER, &reply, &m.f->diag),
+	    OK);
 	assert_int_equal(reply.type, WIRE_FORWARDED);
 	return reply.fields;
 }
@@ -427,8 +420,7 @@ peer_sends_as(const char *command, const char *role)
 		{ NULL, VALUE_UNDEF },
 	};
 
-	assert_int_equal(wire_encode_fields(WIRE_FORWARD, fields, STR(""),
-	    &bytes, &m.f->diag), OK);
+	assert_int_equal(wire_encode_fields(WIRE_FORWARD, fields, STR(""), &bytes, &m.f->diag), OK);
 	reply = peer_sends_bytes(bytes.data, bytes.len);
 	buf_fini(&bytes);
 	return reply;
@@ -442,7 +434,8 @@ peer_sends(const char *command)
 
 TEST(forwarded_request_is_authorized)
 {
-	struct value args = json(m.f, "{\"principal\":\"1000@2\",\"region\":\"*\","
+	struct value args = json(m.f,
+	    "{\"principal\":\"1000@2\",\"region\":\"*\","
 	    "\"role\":\"author\"}");
 
 	assert_text(peer_sends_as("change", "granted"), "code", "DENIED");
@@ -484,8 +477,8 @@ TEST(unexpected_peer_message_is_an_error)
 		{ NULL, VALUE_UNDEF } };
 
 	assert_text(peer_sends_bytes("?", 1), "code", "VERSION");
-	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, STR(""),
-	    &answer, &m.f->diag), OK);
+	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, STR(""), &answer, &m.f->diag),
+	    OK);
 	assert_text(peer_sends_bytes(answer.data, answer.len), "text",
 	    "unexpected forwarded message");
 	buf_fini(&answer);

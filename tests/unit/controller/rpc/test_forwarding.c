@@ -6,11 +6,11 @@
 #define NOW_NS (100 * NS_PER_S)
 
 /* An idempotent leader command with a deadline in ten seconds. */
-static const struct forwarding command = { .deadline_ns = NOW_NS + 10 * NS_PER_S,
-	.for_leader = true, .idempotent = true };
+static const struct forwarding command = {
+	.deadline_ns = NOW_NS + 10 * NS_PER_S, .for_leader = true, .idempotent = true
+};
 static const struct forwarding_env follower = { .mono_ns = NOW_NS, .leader = 2 };
-static const struct forwarding_env leader = { .mono_ns = NOW_NS, .leader = 1,
-	.is_leader = true };
+static const struct forwarding_env leader = { .mono_ns = NOW_NS, .leader = 1, .is_leader = true };
 static const struct forwarding_env leaderless = { .mono_ns = NOW_NS };
 
 TEST(local_command_runs_on_any_member)
@@ -18,21 +18,17 @@ TEST(local_command_runs_on_any_member)
 	struct forwarding local = command;
 
 	local.for_leader = false;
-	assert_int_equal(forwarding_next_step(&local, &follower),
-	    FORWARDING_RUN);
+	assert_int_equal(forwarding_next_step(&local, &follower), FORWARDING_RUN);
 	assert_int_equal(forwarding_next_step(&local, &leaderless), FORWARDING_RUN);
 	local.forwarded = true;
-	assert_int_equal(forwarding_next_step(&local, &follower),
-	    FORWARDING_RUN);
+	assert_int_equal(forwarding_next_step(&local, &follower), FORWARDING_RUN);
 }
 
 TEST(a_command_goes_to_the_leader)
 {
 	assert_int_equal(forwarding_next_step(&command, &leader), FORWARDING_RUN);
-	assert_int_equal(forwarding_next_step(&command, &follower),
-	    FORWARDING_FORWARD);
-	assert_int_equal(forwarding_next_step(&command, &leaderless),
-	    FORWARDING_NO_LEADER);
+	assert_int_equal(forwarding_next_step(&command, &follower), FORWARDING_FORWARD);
+	assert_int_equal(forwarding_next_step(&command, &leaderless), FORWARDING_NO_LEADER);
 }
 
 /* Otherwise two members that each take the other for the leader would loop. */
@@ -42,10 +38,8 @@ TEST(command_is_forwarded_only_once)
 
 	sent.forwarded = true;
 	assert_int_equal(forwarding_next_step(&sent, &leader), FORWARDING_RUN);
-	assert_int_equal(forwarding_next_step(&sent, &follower),
-	    FORWARDING_LEADER_MOVED);
-	assert_int_equal(forwarding_next_step(&sent, &leaderless),
-	    FORWARDING_NO_LEADER);
+	assert_int_equal(forwarding_next_step(&sent, &follower), FORWARDING_LEADER_MOVED);
+	assert_int_equal(forwarding_next_step(&sent, &leaderless), FORWARDING_NO_LEADER);
 }
 
 TEST(shutdown_or_cancel_ends_the_request)
@@ -55,10 +49,8 @@ TEST(shutdown_or_cancel_ends_the_request)
 
 	canceled.canceled = true;
 	stopping.stopping = true;
-	assert_int_equal(forwarding_next_step(&canceled, &leader),
-	    FORWARDING_CANCELED);
-	assert_int_equal(forwarding_next_step(&command, &stopping),
-	    FORWARDING_STOPPING);
+	assert_int_equal(forwarding_next_step(&canceled, &leader), FORWARDING_CANCELED);
+	assert_int_equal(forwarding_next_step(&command, &stopping), FORWARDING_STOPPING);
 }
 
 TEST(unproposed_command_is_retried_until_the_deadline)
@@ -68,15 +60,14 @@ TEST(unproposed_command_is_retried_until_the_deadline)
 	unsigned tries = 0;
 
 	attempt.idempotent = false; /* safe to retry, because nothing was proposed */
-	while (forwarding_should_retry(&attempt,
-	    tries % 2 == 0 ? ERR_NOLEADER : ERR_NOTLEADER, &now)) {
+	while (forwarding_should_retry(&attempt, tries % 2 == 0 ? ERR_NOLEADER : ERR_NOTLEADER,
+	    &now)) {
 		now.mono_ns += FORWARDING_RETRY_MS * NS_PER_MS;
 		assert_true(now.mono_ns <= attempt.deadline_ns);
 		tries++;
 	}
 	assert_int_equal(tries, 10000 / FORWARDING_RETRY_MS);
-	assert_int_equal(forwarding_final_code(&attempt, ERR_NOLEADER),
-	    ERR_NOLEADER);
+	assert_int_equal(forwarding_final_code(&attempt, ERR_NOLEADER), ERR_NOLEADER);
 }
 
 TEST(timeout_is_retried_only_if_idempotent)
@@ -90,15 +81,14 @@ TEST(timeout_is_retried_only_if_idempotent)
 
 TEST(a_refusal_is_final)
 {
-	static const enum err codes[] = { ERR_REFUSED, ERR_INVAL, ERR_LIMIT,
-		ERR_BUSY, ERR_NOTFOUND, ERR_CANCELLED };
+	static const enum err codes[] = { ERR_REFUSED, ERR_INVAL, ERR_LIMIT, ERR_BUSY, ERR_NOTFOUND,
+		ERR_CANCELLED };
 
 	for (size_t i = 0; i < ARRAY_LEN(codes); i++) {
 		struct forwarding attempt = command;
 
 		assert_false(forwarding_should_retry(&attempt, codes[i], &leader));
-		assert_int_equal(forwarding_final_code(&attempt, codes[i]),
-		    codes[i]);
+		assert_int_equal(forwarding_final_code(&attempt, codes[i]), codes[i]);
 	}
 }
 
@@ -109,10 +99,8 @@ TEST(timeout_is_not_reported_as_no_leader)
 
 	assert_true(forwarding_should_retry(&attempt, ERR_TIMEOUT, &follower));
 	assert_true(forwarding_should_retry(&attempt, ERR_NOLEADER, &leaderless));
-	assert_int_equal(forwarding_final_code(&attempt, ERR_NOLEADER),
-	    ERR_TIMEOUT);
-	assert_int_equal(forwarding_final_code(&attempt, ERR_NOTLEADER),
-	    ERR_TIMEOUT);
+	assert_int_equal(forwarding_final_code(&attempt, ERR_NOLEADER), ERR_TIMEOUT);
+	assert_int_equal(forwarding_final_code(&attempt, ERR_NOTLEADER), ERR_TIMEOUT);
 	assert_int_equal(forwarding_final_code(&attempt, ERR_BUSY), ERR_TIMEOUT);
 	/* The state machine's verdict covers all attempts. */
 	assert_int_equal(forwarding_final_code(&attempt, ERR_REFUSED), ERR_REFUSED);
@@ -124,8 +112,7 @@ TEST(forwarded_request_is_not_retried_here)
 
 	sent.forwarded = true;
 	assert_false(forwarding_should_retry(&sent, ERR_NOTLEADER, &follower));
-	assert_int_equal(forwarding_final_code(&sent, ERR_NOTLEADER),
-	    ERR_NOTLEADER);
+	assert_int_equal(forwarding_final_code(&sent, ERR_NOTLEADER), ERR_NOTLEADER);
 	assert_false(forwarding_should_retry(&sent, ERR_TIMEOUT, &follower));
 	assert_int_equal(forwarding_final_code(&sent, ERR_NOTLEADER), ERR_TIMEOUT);
 }

@@ -10,34 +10,31 @@ static const struct role_commands {
 	enum row_role role;
 	const char *commands[64];
 } required_roles[] = {
-	{ ROW_VIEWER, { "status", "cluster status", "member status", "member health",
-	    "bundle list", "bundle show", "bundle source list", "resource status",
-	    "target list",
-	    "target show", "target find",
-	    "circuit list", "circuit show", "data list", "data show", "data history",
-	    "decisions", "audit list", "explain", "agent list",
-	    "region list", "role list", "signing-key list", "notify list", "read", "watch",
-	    "history", "history blob", "history metrics", "report", "rollout list",
-	    "health", "health local",
-	    "dashboard overview", "dashboard overview local", "dashboard objects", "dashboard history",
-	    "dashboard agents", "dashboard bundles", "dashboard files", "pki revocations",
-	    "audit verify" } },
-	{ ROW_OPERATOR, { "bundle rollback", "rollout pause", "rollout abort",
-	    "target override",
-	    "target release", "circuit override", "circuit release", "data rollback" } },
-	{ ROW_AUTHOR, { "bundle push", "rollout start", "rollout resume",
-	    "rollout approve", "rollout promote",
-	    "bundle source set", "bundle source delete", "bundle activate", "target put",
-	    "target delete", "circuit put", "circuit delete", "data put",
-	    "data approve", "data reject", "target check", "circuit check",
-	    "data source set", "data delete", "bundle delete" } },
-	{ ROW_ADMIN, { "role grant", "role revoke", "signing-key add", "signing-key delete",
-	    "notify add", "notify delete", "notify test",
-	    "region set", "region delete", "agent delete", "agent lease",
-	    "agent register", "backup", "backup read", "restore put",
-	    "restore", "cluster add", "cluster remove",
-	    "cluster transfer-leader", "cluster recover", "agent token",
-	    "agent enroll", "pki revoke", "pki forget", "backup audit" } },
+	{ ROW_VIEWER,
+	    { "status", "cluster status", "member status", "member health", "bundle list",
+		"bundle show", "bundle source list", "resource status", "target list",
+		"target show", "target find", "circuit list", "circuit show", "data list",
+		"data show", "data history", "decisions", "audit list", "explain", "agent list",
+		"region list", "role list", "signing-key list", "notify list", "read", "watch",
+		"history", "history blob", "history metrics", "report", "rollout list", "health",
+		"health local", "dashboard overview", "dashboard overview local",
+		"dashboard objects", "dashboard history", "dashboard agents", "dashboard bundles",
+		"dashboard files", "pki revocations", "audit verify" } },
+	{ ROW_OPERATOR,
+	    { "bundle rollback", "rollout pause", "rollout abort", "target override",
+		"target release", "circuit override", "circuit release", "data rollback" } },
+	{ ROW_AUTHOR,
+	    { "bundle push", "rollout start", "rollout resume", "rollout approve",
+		"rollout promote", "bundle source set", "bundle source delete", "bundle activate",
+		"target put", "target delete", "circuit put", "circuit delete", "data put",
+		"data approve", "data reject", "target check", "circuit check", "data source set",
+		"data delete", "bundle delete" } },
+	{ ROW_ADMIN,
+	    { "role grant", "role revoke", "signing-key add", "signing-key delete", "notify add",
+		"notify delete", "notify test", "region set", "region delete", "agent delete",
+		"agent lease", "agent register", "backup", "backup read", "restore put", "restore",
+		"cluster add", "cluster remove", "cluster transfer-leader", "cluster recover",
+		"agent token", "agent enroll", "pki revoke", "pki forget", "backup audit" } },
 };
 
 static int
@@ -52,11 +49,9 @@ required_role(const char *name)
 }
 
 static enum err
-authorize(struct fixture *f, const struct rpc_command *command, const char *who,
-    const char *args)
+authorize(struct fixture *f, const struct rpc_command *command, const char *who, const char *args)
 {
-	struct request request = { .replica = &m.replica, .arena = f->arena,
-		.command = command };
+	struct request request = { .replica = &m.replica, .arena = f->arena, .command = command };
 	struct rpc_principal principal = { .owner = false };
 	enum err e;
 
@@ -82,16 +77,20 @@ find_command(const char *name)
 static void
 grant(struct fixture *f, const char *who, const char *region, int role)
 {
-	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"%s\",\"region\":\"%s\","
-	    "\"role\":\"%s\"}", who, region, row_enum_name(ROW_ENUM_role, role)));
+	does(f, STATE_GRANT_ROLE,
+	    json(f,
+		"{\"principal\":\"%s\",\"region\":\"%s\","
+		"\"role\":\"%s\"}",
+		who, region, row_enum_name(ROW_ENUM_role, role)));
 }
 
-#define IN_EU "{\"key\":\"eu/shop/deployment/web\",\"region\":\"eu\"," \
+#define IN_EU \
+	"{\"key\":\"eu/shop/deployment/web\",\"region\":\"eu\"," \
 	"\"target\":\"eu/shop/deployment/web\"}"
 
 static void
-check(struct fixture *f, const struct rpc_command *command, const char *who,
-    const char *args, bool allowed)
+check(struct fixture *f, const struct rpc_command *command, const char *who, const char *args,
+    bool allowed)
 {
 	enum err e = authorize(f, command, who, args);
 
@@ -114,15 +113,13 @@ TEST(each_command_needs_its_role)
 		grant(f, here, "eu", role);
 		grant(f, all, "*", role);
 		grant(f, away, "us", role);
-		for (size_t i = 0; (c = rpc_command_at(m.rpc, i)) != NULL;
-		     i++) {
+		for (size_t i = 0; (c = rpc_command_at(m.rpc, i)) != NULL; i++) {
 			bool enough = role >= required_role(c->name);
 			bool any = c->scope == SCOPE_ANY_REGION;
 
 			check(f, c, all, IN_EU, enough);
 			check(f, c, all, "{}", enough);
-			check(f, c, here, IN_EU,
-			    enough && c->scope != SCOPE_ALL_REGIONS);
+			check(f, c, here, IN_EU, enough && c->scope != SCOPE_ALL_REGIONS);
 			check(f, c, here, "{}", enough && (any || c->scope == SCOPE_LIST));
 			check(f, c, away, IN_EU, enough && any);
 		}
@@ -140,11 +137,15 @@ TEST(only_the_scope_argument_selects_the_region)
 	grant(f, "ann", "eu", ROW_ADMIN);
 	for (size_t i = 0; (c = rpc_command_at(m.rpc, i)) != NULL; i++) {
 		if (c->scope == SCOPE_KEY)
-			check(f, c, "ann", "{\"key\":\"us/a/b/c\","
-			    "\"region\":\"eu\"}", false);
+			check(f, c, "ann",
+			    "{\"key\":\"us/a/b/c\","
+			    "\"region\":\"eu\"}",
+			    false);
 		if (c->scope == SCOPE_REGION)
-			check(f, c, "ann", "{\"region\":\"*\","
-			    "\"key\":\"eu/a/b/c\"}", false);
+			check(f, c, "ann",
+			    "{\"region\":\"*\","
+			    "\"key\":\"eu/a/b/c\"}",
+			    false);
 	}
 }
 
@@ -154,12 +155,12 @@ TEST(the_error_names_the_role)
 	const struct rpc_command *c = find_command("bundle push");
 
 	check(f, c, "ann", IN_EU, false);
-	assert_string_equal(f->diag.text, "bundle push requires the role "
-	    "author in region eu; ann has no role there");
+	assert_string_equal(f->diag.text,
+	    "bundle push requires the role author in region eu; ann has no role there");
 	grant(f, "ann", "*", ROW_OPERATOR);
 	check(f, c, "ann", IN_EU, false);
-	assert_string_equal(f->diag.text, "bundle push requires the role "
-	    "author in region eu; ann is operator there");
+	assert_string_equal(f->diag.text,
+	    "bundle push requires the role author in region eu; ann is operator there");
 }
 
 TEST(revoke_removes_all_roles_of_a_principal)
@@ -172,8 +173,8 @@ TEST(revoke_removes_all_roles_of_a_principal)
 	does(f, STATE_REVOKE_ROLE, json(f, "{\"principal\":\"ann\"}"));
 	check(f, find_command("status"), "ann", "{}", false);
 	check(f, find_command("status"), "ann@1", "{}", true);
-	assert_int_equal(apply(f, STATE_REVOKE_ROLE,
-	    json(f, "{\"principal\":\"ann\"}"))->code, ERR_NOTFOUND);
+	assert_int_equal(apply(f, STATE_REVOKE_ROLE, json(f, "{\"principal\":\"ann\"}"))->code,
+	    ERR_NOTFOUND);
 }
 
 TEST(namespace_role_covers_only_its_objects)
@@ -181,18 +182,22 @@ TEST(namespace_role_covers_only_its_objects)
 	static const struct {
 		const char *path;
 		bool visible;
-	} cases[] = { { "eu/shop/a/b", true }, { "eu/shop", true },
-		{ "us/web/a/b", true }, { "eu/shops/a/b", false },
-		{ "us/shop/a/b", false }, { "eu/*/a/b", false }, { "eu//shop", false },
-		{ "*/shop", false }, { "eu", false }, { "*", false }, { "", false } };
+	} cases[] = { { "eu/shop/a/b", true }, { "eu/shop", true }, { "us/web/a/b", true },
+		{ "eu/shops/a/b", false }, { "us/shop/a/b", false }, { "eu/*/a/b", false },
+		{ "eu//shop", false }, { "*/shop", false }, { "eu", false }, { "*", false },
+		{ "", false } };
 	const struct rpc_principal ann = { .name = "ann" };
 	struct fixture *f = *state;
 	const struct state_access *access;
 
-	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"eu\","
-	    "\"namespace\":\"shop\",\"role\":\"admin\"}"));
-	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"*\","
-	    "\"namespace\":\"web\",\"role\":\"viewer\"}"));
+	does(f, STATE_GRANT_ROLE,
+	    json(f,
+		"{\"principal\":\"ann\",\"region\":\"eu\","
+		"\"namespace\":\"shop\",\"role\":\"admin\"}"));
+	does(f, STATE_GRANT_ROLE,
+	    json(f,
+		"{\"principal\":\"ann\",\"region\":\"*\","
+		"\"namespace\":\"web\",\"role\":\"viewer\"}"));
 	access = rbac_load(&m.replica, &ann, f->arena);
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
 		if (state_access_can_read(access, str_from_c(cases[i].path)) != cases[i].visible)
@@ -239,13 +244,12 @@ TEST(principal_names_are_validated)
 	static const struct {
 		const char *who;
 		enum err e;
-	} cases[] = { { "ann", OK }, { "ann.b-c_1", OK }, { "root@1", OK },
-		{ "", ERR_INVAL }, { "operator/ann", ERR_INVAL },
-		{ "ann@", ERR_INVAL }, { "@1", ERR_INVAL },
+	} cases[] = { { "ann", OK }, { "ann.b-c_1", OK }, { "root@1", OK }, { "", ERR_INVAL },
+		{ "operator/ann", ERR_INVAL }, { "ann@", ERR_INVAL }, { "@1", ERR_INVAL },
 		{ "ann@x", ERR_INVAL }, { "ann b", ERR_INVAL } };
 	struct diag diag;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		assert_int_equal(state_principal_check(str_from_c(cases[i].who),
-		    &diag), cases[i].e);
+		assert_int_equal(state_principal_check(str_from_c(cases[i].who), &diag),
+		    cases[i].e);
 }

@@ -18,8 +18,7 @@ setup(void **state)
 	certs = *state;
 	certs_issue(certs, "ours", "member/2", 100 * NS_PER_S, "two");
 	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS / 2, "n1");
-	config = (struct controller_config){ .id = 2, .pki_dir = "",
-		.front_proxy = "" };
+	config = (struct controller_config){ .id = 2, .pki_dir = "", .front_proxy = "" };
 	rt = (struct runtime){ .config = &config, .loop = &loop };
 	credentials = (struct credentials){ .watcher = NULL };
 	rt.metrics = metrics_new();

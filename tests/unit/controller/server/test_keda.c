@@ -7,7 +7,9 @@
 
 #define KEY "eu/shop/deployment/checkout"
 #define REFERENCE "\n\bcheckout\x12\x04shop"
-#define METRICS "\n\x10" REFERENCE "\x12\x07" "desired"
+#define METRICS \
+	"\n\x10" REFERENCE "\x12\x07" \
+	"desired"
 
 static struct { /* the client's view of one call */
 	struct grpc_call call;
@@ -78,18 +80,16 @@ static int
 open_all(void **state)
 {
 	member_open_with_commands(state);
-	server = (struct api_server){ .rt = &m.rt,
-		.replica = &m.replica,
-		.rpc = m.rpc,
-		.keda_streams.max = 1 };
+	server = (struct api_server){
+		.rt = &m.rt, .replica = &m.replica, .rpc = m.rpc, .keda_streams.max = 1
+	};
 	return 0;
 }
 
 TEST_FIXTURE(open_all, member_close);
 
 static void
-call_method(void (*handler)(struct grpc_call *call, struct str message),
-    const char *message)
+call_method(void (*handler)(struct grpc_call *call, struct str message), const char *message)
 {
 	memset(&client, 0, sizeof(client));
 	client.call.owner = &server;
@@ -114,8 +114,11 @@ expect_error(enum grpc_status status, const char *text)
 static void
 set_replicas(unsigned replicas)
 {
-	does(m.f, STATE_OVERRIDE_TARGET, json(m.f, "{\"key\":\"" KEY "\","
-	    "\"replicas\":%u}", replicas));
+	does(m.f, STATE_OVERRIDE_TARGET,
+	    json(m.f,
+		"{\"key\":\"" KEY "\","
+		"\"replicas\":%u}",
+		replicas));
 }
 
 TEST(unary_call_has_one_response)
@@ -123,15 +126,21 @@ TEST(unary_call_has_one_response)
 	put_target(m.f, KEY, 0, 20);
 	set_replicas(12);
 	call_method(keda_get_metric_spec, REFERENCE);
-	expect_message("\n\v\n\x07" "desired\x10\x01", 13);
+	expect_message("\n\v\n\x07"
+		       "desired\x10\x01",
+	    13);
 	call_method(keda_get_metrics, METRICS);
-	expect_message("\n\v\n\x07" "desired\x10\f", 13);
+	expect_message("\n\v\n\x07"
+		       "desired\x10\f",
+	    13);
 	assert_true(client.ended);
 	call_method(keda_is_active, REFERENCE);
 	expect_message("\b\x01", 2);
 	set_replicas(0);
 	call_method(keda_get_metrics, METRICS);
-	expect_message("\n\v\n\x07" "desired\x10\0", 13);
+	expect_message("\n\v\n\x07"
+		       "desired\x10\0",
+	    13);
 	call_method(keda_is_active, REFERENCE);
 	expect_message("\b\0", 2);
 }
@@ -141,9 +150,13 @@ TEST(missing_value_is_an_error)
 	put_target(m.f, KEY, 0, 20);
 	call_method(keda_get_metrics, METRICS);
 	expect_error(GRPC_UNAVAILABLE, "no policy decision for " KEY);
-	call_method(keda_is_active, "\n\x07" "chekout");
+	call_method(keda_is_active,
+	    "\n\x07"
+	    "chekout");
 	expect_error(GRPC_NOT_FOUND, "did you mean " KEY);
-	call_method(keda_is_active, "\n\x03" "a/b");
+	call_method(keda_is_active,
+	    "\n\x03"
+	    "a/b");
 	expect_error(GRPC_INVALID_ARGUMENT, "");
 	call_method(keda_get_metrics, REFERENCE); /* the wrong message type */
 	expect_error(GRPC_INVALID_ARGUMENT, "ScaledObjectRef");
@@ -208,19 +221,24 @@ TEST(operator_needs_a_role_in_the_region)
 {
 	put_target(m.f, KEY, 0, 20);
 	set_replicas(1);
-	caller = (struct http_principal){ .certified = true, .identity = {
-	    .kind = PKI_OPERATOR, .name = "ann" } };
-	call_method(keda_is_active, REFERENCE "\x1a\f\n\x06region\x12\x02" "eu");
-	expect_error(GRPC_PERMISSION_DENIED,
-	    "requires the role viewer in region eu");
-	does(m.f, STATE_GRANT_ROLE, json(m.f, "{\"principal\":\"ann\","
-	    "\"region\":\"eu\",\"role\":\"viewer\"}"));
+	caller = (struct http_principal){ .certified = true,
+		.identity = { .kind = PKI_OPERATOR, .name = "ann" } };
+	call_method(keda_is_active,
+	    REFERENCE "\x1a\f\n\x06region\x12\x02"
+		      "eu");
+	expect_error(GRPC_PERMISSION_DENIED, "requires the role viewer in region eu");
+	does(m.f, STATE_GRANT_ROLE,
+	    json(m.f,
+		"{\"principal\":\"ann\","
+		"\"region\":\"eu\",\"role\":\"viewer\"}"));
 	call_method(keda_stream_is_active,
 	    REFERENCE "\x1a\f\n\x06region\x12\x02"
 		      "eu");
 	expect_message("\b\x01", 2);
-	does(m.f, STATE_REVOKE_ROLE, json(m.f, "{\"principal\":\"ann\","
-	    "\"region\":\"eu\"}"));
+	does(m.f, STATE_REVOKE_ROLE,
+	    json(m.f,
+		"{\"principal\":\"ann\","
+		"\"region\":\"eu\"}"));
 	poll_once();
 	expect_error(GRPC_PERMISSION_DENIED, "ann has no role");
 	assert_null(m.timer);

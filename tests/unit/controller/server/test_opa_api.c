@@ -13,8 +13,7 @@ static struct fixture *f;
 struct opa_server *__wrap_opa_server_new(uv_loop_t *loop, unsigned n_threads,
     const struct opa_owner *of);
 struct opa_server *
-__wrap_opa_server_new(uv_loop_t *loop, unsigned n_threads,
-    const struct opa_owner *of)
+__wrap_opa_server_new(uv_loop_t *loop, unsigned n_threads, const struct opa_owner *of)
 {
 	UNUSED(loop);
 	UNUSED(n_threads);
@@ -40,11 +39,10 @@ __wrap_pthread_mutex_unlock(pthread_mutex_t *mutex)
 	return __real_pthread_mutex_unlock(mutex);
 }
 
-enum err __wrap_replica_open_view(const struct replica *replica,
-    struct state_view **ret, struct diag *diag);
+enum err __wrap_replica_open_view(const struct replica *replica, struct state_view **ret,
+    struct diag *diag);
 enum err
-__wrap_replica_open_view(const struct replica *replica, struct state_view **ret,
-    struct diag *diag)
+__wrap_replica_open_view(const struct replica *replica, struct state_view **ret, struct diag *diag)
 {
 	views++;
 	assert_int_equal(locks, 1);
@@ -60,8 +58,7 @@ TEST(view_is_opened_under_the_lock)
 	const struct opa_request request = { .method = STR("GET"),
 		.principal = str_from((const char *)&principal, sizeof(principal)),
 		.target = STR("/v1/data") };
-	const struct controller_config config = {
-		.http_address = "127.0.0.1:0" };
+	const struct controller_config config = { .http_address = "127.0.0.1:0" };
 	const struct runtime rt = { .config = &config };
 	struct opa_api *api;
 	struct opa_response response = { 0 };

@@ -117,16 +117,19 @@ static void
 run_for(struct env *w, int seconds)
 {
 	for (int i = 0; i < seconds; i++) {
-		struct metric_bucket bucket = { .key = STR(WEB),
-			.start_s = wall_s, .sums = { .requests = 3 } };
+		struct metric_bucket bucket = {
+			.key = STR(WEB), .start_s = wall_s, .sums = { .requests = 3 }
+		};
 		struct metric_report report = { .agent = STR("a"),
-			.region = STR("eu"), .epoch = 1, .seq = ++w->seq,
-			.buckets = &bucket, .n_buckets = 1 };
+			.region = STR("eu"),
+			.epoch = 1,
+			.seq = ++w->seq,
+			.buckets = &bucket,
+			.n_buckets = 1 };
 
 		wall_s++;
 		window_store_tick(windows_store(w->windows), wall_s);
-		assert_int_equal(window_store_add(windows_store(w->windows),
-				     &report, wall_s),
+		assert_int_equal(window_store_add(windows_store(w->windows), &report, wall_s),
 		    WINDOW_ACCEPTED);
 		for (int k = 0; k < w->n_others; k++) {
 			char key[64];
@@ -134,7 +137,8 @@ run_for(struct env *w, int seconds)
 			bucket.key = str_from(key, (size_t)snprintf(key, sizeof(key), WEB "%d", k));
 			report.seq = ++w->seq;
 			assert_int_equal(window_store_add(windows_store(w->windows), &report,
-			    wall_s), WINDOW_ACCEPTED);
+					     wall_s),
+			    WINDOW_ACCEPTED);
 		}
 		block_store_poll(w->blocks, wall_s);
 		job.run(job.data);
@@ -149,8 +153,7 @@ last_minute_requests(struct env *w)
 	struct window_stats *stats = mem_zalloc(sizeof(*stats));
 	uint64_t n;
 
-	window_store_read(windows_store(w->windows), STR(WEB), 60,
-	    wall_s - wall_s % 10, stats);
+	window_store_read(windows_store(w->windows), STR(WEB), 60, wall_s - wall_s % 10, stats);
 	n = stats->sums.requests;
 	mem_free(stats);
 	return n;
@@ -232,15 +235,13 @@ TEST(blocks_are_read_by_width)
 		size_t size, n = 0;
 
 		do
-			position = block_store_read(w->blocks, widths[i],
-			    START_S + 300, position, &records);
+			position = block_store_read(w->blocks, widths[i], START_S + 300, position,
+			    &records);
 		while (position != 0);
 		for (struct str rest = buf_str(&records); rest.len != 0; n++) {
 			struct block_span span;
 
-			assert_int_equal(metric_block_peek(rest, &size, &span,
-					     NULL),
-			    OK);
+			assert_int_equal(metric_block_peek(rest, &size, &span, NULL), OK);
 			assert_int_equal(span.width_s, widths[i]);
 			assert_true(span.start_s >= MAX(last_s, START_S + 300));
 			last_s = span.start_s;
@@ -252,18 +253,15 @@ TEST(blocks_are_read_by_width)
 	assert_int_equal(block_store_read(NULL, WINDOW_INTERVAL_S, 0, 0, NULL), 0);
 	/* Only the last moments and the time before the start are missing. */
 	for (size_t i = 0; i < ARRAY_LEN(widths); i++) {
-		assert_in_range(block_store_missing_s(w->blocks, widths[i],
-				    START_S + 300, START_S + 1300),
+		assert_in_range(block_store_missing_s(w->blocks, widths[i], START_S + 300,
+				    START_S + 1300),
 		    0, 150);
-		assert_in_range(block_store_missing_s(w->blocks, widths[i],
-				    START_S - 5000, START_S + 1300),
+		assert_in_range(block_store_missing_s(w->blocks, widths[i], START_S - 5000,
+				    START_S + 1300),
 		    5000, 5150);
 	}
-	assert_int_equal(block_store_missing_s(NULL, WINDOW_INTERVAL_S, 10, 30),
-	    20);
-	assert_int_equal(block_store_missing_s(NULL, WINDOW_INTERVAL_S, INT64_MIN,
-			     30),
-	    30);
+	assert_int_equal(block_store_missing_s(NULL, WINDOW_INTERVAL_S, 10, 30), 20);
+	assert_int_equal(block_store_missing_s(NULL, WINDOW_INTERVAL_S, INT64_MIN, 30), 30);
 }
 
 /* The newest data survives any quota. */
@@ -300,8 +298,8 @@ TEST(minute_blocks_outlive_ten_second_blocks)
 	w->blocks->max_bytes = w->blocks->bytes;
 	run_for(w, 1800);
 	assert_in_range(block_store_missing_s(w->blocks, BLOCK_MINUTE_S, START_S, wall_s), 0, 150);
-	assert_in_range(block_store_missing_s(w->blocks, WINDOW_INTERVAL_S, START_S, wall_s),
-	    1800, 3600);
+	assert_in_range(block_store_missing_s(w->blocks, WINDOW_INTERVAL_S, START_S, wall_s), 1800,
+	    3600);
 	assert_true(w->blocks->lost_until_s[0] > wall_s);
 	assert_int_equal(w->blocks->lost_until_s[1], 0);
 	assert_true(limit_was_reached(LIMIT_ID_FINE_METRICS));

@@ -20,16 +20,21 @@ acquire(struct fixture *f, struct forecasters *set, uint64_t job)
 static void
 commit(struct fixture *f, struct value checkpoint)
 {
-	does(f, STATE_DECIDE, value_object_with(f->arena, json(f, "{\"rows\":[]}"),
-	    value_string_c("forecasts"), value_array(&checkpoint, 1)));
+	does(f, STATE_DECIDE,
+	    value_object_with(f->arena, json(f, "{\"rows\":[]}"), value_string_c("forecasts"),
+		value_array(&checkpoint, 1)));
 }
 
 /* Runs a leader for ten minutes, and returns its only checkpoint. */
 static struct value
 lead(struct fixture *f)
 {
-	struct forecast_sample sample = { .completed = 100, .cpu = 0.5, .ready = 4,
-		.desired = 4, .latency_s = -1, .slow_share = -1 };
+	struct forecast_sample sample = { .completed = 100,
+		.cpu = 0.5,
+		.ready = 4,
+		.desired = 4,
+		.latency_s = -1,
+		.slow_share = -1 };
 	struct value checkpoint = VALUE_UNDEF, row;
 	struct forecasters set = { 0 };
 

@@ -59,16 +59,19 @@ is_actuator(void *arg, struct str key, struct str agent, uint64_t token)
 static void
 update(struct env *w, const char *agent, struct value list, int64_t wall_ns)
 {
-	observed_replicas_update(&w->map, str_from_c(agent), list, wall_ns,
-	    is_actuator, w);
+	observed_replicas_update(&w->map, str_from_c(agent), list, wall_ns, is_actuator, w);
 }
 
 /* Reports PAY with these JSON fields, and returns the observation. */
 static struct pipeline_observed
 report(struct env *w, int64_t at_s, const char *fields)
 {
-	update(w, "n1", json(w->arena, "[{\"key\":\"eu/shop/deployment/"
-	    "pay\",%s}]", fields), T(at_s));
+	update(w, "n1",
+	    json(w->arena,
+		"[{\"key\":\"eu/shop/deployment/"
+		"pay\",%s}]",
+		fields),
+	    T(at_s));
 	return observed_replicas_get(&w->map, PAY);
 }
 
@@ -77,8 +80,7 @@ TEST(malformed_entries_are_ignored)
 	struct env *w = *state;
 
 	assert_false(observed_replicas_get(&w->map, PAY).known);
-	update(w, "n1", json(w->arena, "[7, {}, {\"key\":\"\"}, "
-	    "{\"key\":5}]"), T(1));
+	update(w, "n1", json(w->arena, "[7, {}, {\"key\":\"\"}, {\"key\":5}]"), T(1));
 	update(w, "n1", json(w->arena, "{\"key\":\"a\"}"), T(1));
 	update(w, "n1", VALUE_UNDEF, T(1));
 	assert_int_equal(w->map.n, 0);
@@ -129,8 +131,7 @@ TEST(change_time_is_set_from_the_first_change)
 	assert_int_equal(report(w, 20, "\"replicas\":3").since_ns, 0);
 	assert_int_equal(report(w, 30, "\"replicas\":4").since_ns, T(30));
 	assert_int_equal(report(w, 40, "\"replicas\":4").since_ns, T(30));
-	assert_int_equal(report(w, 50, "\"replicas\":4,\"ready\":3").since_ns,
-	    T(50));
+	assert_int_equal(report(w, 50, "\"replicas\":4,\"ready\":3").since_ns, T(50));
 }
 
 TEST(old_lease_token_is_ignored)
@@ -149,7 +150,8 @@ TEST(old_lease_token_is_ignored)
 TEST(only_the_actuator_is_trusted)
 {
 	struct env *w = *state;
-	struct value nine = json(w->arena, "[{\"key\":\"eu/shop/deployment/"
+	struct value nine = json(w->arena,
+	    "[{\"key\":\"eu/shop/deployment/"
 	    "pay\",\"replicas\":9,\"token\":4611686018427387904}]");
 
 	w->holder = "n1";
@@ -187,8 +189,11 @@ TEST(full_map_still_updates_known_targets)
 			arena_reset(w->arena);
 	}
 	assert_int_equal(w->map.n, LIMIT_TRACKED_TARGETS);
-	update(w, "n1", json(w->arena, "[{\"key\":\"one more\"},"
-	    "{\"key\":\"eu/shop/deployment/pay\",\"replicas\":4}]"), T(11));
+	update(w, "n1",
+	    json(w->arena,
+		"[{\"key\":\"one more\"},"
+		"{\"key\":\"eu/shop/deployment/pay\",\"replicas\":4}]"),
+	    T(11));
 	assert_int_equal(observed_replicas_get(&w->map, PAY).replicas, 4);
 	observed_replicas_expire(&w->map, T(11 + OBSERVED_TTL_S));
 	assert_int_equal(w->map.n, 1);

@@ -7,7 +7,8 @@
 
 enum { TICK_S = 1700000010 };
 
-static struct controller_config config = { .id = 1, .scale_ms = 10000,
+static struct controller_config config = { .id = 1,
+	.scale_ms = 10000,
 	.prometheus = { { { .name = { "default", 7 }, .url = { "http://prom", 11 } } }, 1 } };
 
 static int
@@ -41,9 +42,12 @@ target(const char *name, const char *queries)
 		entries = arena_printf(m.f->arena, "%s%s" QUERY(STR_FMT, STR_FMT), entries,
 		    i == 0 ? "" : ",", STR_ARG(value_str(map.pairs[i].key)),
 		    STR_ARG(value_str(map.pairs[i].val)));
-	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":"
-	    "\"eu/shop/deployment/%s\",\"spec\":{\"min\":1,\"max\":9,"
-	    "\"metrics\":[%s]}}", name, entries));
+	does(m.f, STATE_PUT_TARGET,
+	    json(m.f,
+		"{\"key\":"
+		"\"eu/shop/deployment/%s\",\"spec\":{\"min\":1,\"max\":9,"
+		"\"metrics\":[%s]}}",
+		name, entries));
 }
 
 static bool
@@ -55,17 +59,18 @@ ready(int64_t tick_s)
 static const char *
 number(const char *n)
 {
-	return arena_printf(m.f->arena, "{\"status\":\"success\",\"data\":{"
+	return arena_printf(m.f->arena,
+	    "{\"status\":\"success\",\"data\":{"
 	    "\"resultType\":\"vector\",\"result\":[{\"metric\":{},\"value\":"
-	    "[1,\"%s\"]}]}}", n);
+	    "[1,\"%s\"]}]}}",
+	    n);
 }
 
 /* Checks the results for a tick; NULL expects none. */
 static void
 expect_results(int64_t tick_s, const char *want)
 {
-	struct value actual = prometheus_results(m.prometheus, tick_s * NS_PER_S,
-	    m.f->arena);
+	struct value actual = prometheus_results(m.prometheus, tick_s * NS_PER_S, m.f->arena);
 	struct buf text = { 0 };
 
 	if (want != NULL && value_eq(actual, json(m.f, "%s", want)))
@@ -73,8 +78,7 @@ expect_results(int64_t tick_s, const char *want)
 	if (want == NULL && !value_defined(actual))
 		return;
 	value_to_json(actual, JSON_COMPACT, &text);
-	fail_msg("%s, want %s", buf_cstr(&text),
-	    want == NULL ? "nothing" : want);
+	fail_msg("%s, want %s", buf_cstr(&text), want == NULL ? "nothing" : want);
 }
 
 TEST(tick_waits_for_its_results)
@@ -90,8 +94,7 @@ TEST(tick_waits_for_its_results)
 	expect_results(TICK_S, NULL);
 	respond_to("lag", 200, number("0.5"));
 	assert_true(ready(TICK_S));
-	expect_results(TICK_S,
-	    "{\"eu/shop/deployment/web\":{\"jobs\":7,\"lag\":0.5}}");
+	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"jobs\":7,\"lag\":0.5}}");
 	/* Results belong to exactly one tick. */
 	expect_results(TICK_S + 10, NULL);
 	assert_false(ready(TICK_S + 10));
@@ -103,9 +106,12 @@ static void
 expect_no_delay(const char *slow, const char *fast)
 {
 	for (int i = 0; i < 80; i++)
-		does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"%s/b/t%d\",\"spec\":"
-		    "{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "%s%d") "]}}",
-		    i < 40 ? slow : fast, i, i < 40 && i != 9 ? "slow" : "fast", i == 9 ? 40 : i));
+		does(m.f, STATE_PUT_TARGET,
+		    json(m.f,
+			"{\"key\":\"%s/b/t%d\",\"spec\":"
+			"{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "%s%d") "]}}",
+			i < 40 ? slow : fast, i, i < 40 && i != 9 ? "slow" : "fast",
+			i == 9 ? 40 : i));
 	assert_false(ready(TICK_S));
 	run_jobs();
 	for (int i = 0; i < 40; i++) {
@@ -131,8 +137,10 @@ TEST(namespaces_are_released_as_their_results_arrive)
 {
 	put_target(m.f, "eu/none/deployment/web", 1, 9);
 	target("web", "{\"a\":\"fast\"}");
-	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"eu/blog/b/c\",\"spec\":"
-	    "{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "slow") "]}}"));
+	does(m.f, STATE_PUT_TARGET,
+	    json(m.f,
+		"{\"key\":\"eu/blog/b/c\",\"spec\":"
+		"{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "slow") "]}}"));
 	assert_false(ready(TICK_S));
 	assert_false(prometheus_release(m.prometheus, TICK_S * NS_PER_S));
 	run_jobs();
@@ -143,7 +151,8 @@ TEST(namespaces_are_released_as_their_results_arrive)
 	assert_true(prometheus_release(m.prometheus, TICK_S * NS_PER_S));
 	assert_true(value_eq(prometheus_waiting(m.prometheus, m.f->arena),
 	    json(m.f, "{\"eu/blog\":true}")));
-	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1},"
+	expect_results(TICK_S,
+	    "{\"eu/shop/deployment/web\":{\"a\":1},"
 	    "\"eu/blog/b/c\":{\"a\":\"no response in time\"}}");
 	respond_to("slow", 200, number("2"));
 	assert_true(ready(TICK_S));
@@ -164,7 +173,7 @@ start_trials(const char *key)
 	int n = 0;
 
 	while (prometheus_try(m.prometheus, str_from_c(key),
-	    json(m.f, "{\"metrics\":[" QUERY("a", "a") "]}"), on_tried, NULL) == OK)
+		   json(m.f, "{\"metrics\":[" QUERY("a", "a") "]}"), on_tried, NULL) == OK)
 		n++;
 	return n;
 }
@@ -190,18 +199,22 @@ TEST(exceeded_quota_is_recorded)
 		target(arena_printf(m.f->arena, "t%d", i),
 		    arena_printf(m.f->arena, "{%s}", queries + 1));
 	}
-	does(m.f, STATE_PUT_TARGET, json(m.f, "{\"key\":\"eu/z/b/c\",\"spec\":"
-	    "{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "a") "]}}"));
+	does(m.f, STATE_PUT_TARGET,
+	    json(m.f,
+		"{\"key\":\"eu/z/b/c\",\"spec\":"
+		"{\"min\":1,\"max\":9,\"metrics\":[" QUERY("a", "a") "]}}"));
 	calls.busy = true;
 	assert_false(ready(TICK_S));
 	run_jobs();
-	assert_true(metric_value(m.rt.metrics, METRIC_REGION_LIMITED_AT, "eu/shop",
-	    "queries") > 0);
+	assert_true(metric_value(m.rt.metrics, METRIC_REGION_LIMITED_AT, "eu/shop", "queries") > 0);
 	assert_true(str_starts_with(value_str(value_path_c(prometheus_results(m.prometheus,
-	    TICK_S * NS_PER_S, m.f->arena), (const char *const[]){ "eu/shop/deployment/t99",
-	    "m0", NULL })), STR("not sent: the namespace has too many")));
+							       TICK_S * NS_PER_S, m.f->arena),
+					(const char *const[]){
+					    "eu/shop/deployment/t99", "m0", NULL })),
+	    STR("not sent: the namespace has too many")));
 	assert_true(value_eq(value_path_c(prometheus_results(m.prometheus, TICK_S * NS_PER_S,
-	    m.f->arena), (const char *const[]){ "eu/z/b/c", "a", NULL }),
+					      m.f->arena),
+				 (const char *const[]){ "eu/z/b/c", "a", NULL }),
 	    value_string_c("cannot start the request")));
 }
 
@@ -214,7 +227,8 @@ TEST(identical_queries_are_deduplicated)
 	assert_int_equal(calls.n, 2);
 	respond_to("jobs", 200, number("7"));
 	respond_to("lag", 200, number("1"));
-	expect_results(TICK_S, "{\"eu/shop/deployment/api\":{\"jobs\":7},"
+	expect_results(TICK_S,
+	    "{\"eu/shop/deployment/api\":{\"jobs\":7},"
 	    "\"eu/shop/deployment/web\":{\"todo\":7,\"lag\":1}}");
 }
 
@@ -226,8 +240,7 @@ TEST(request_rate_has_a_lookback_query)
 	assert_false(ready(TICK_S));
 	run_jobs();
 	assert_int_equal(calls.n, 3);
-	assert_non_null(strstr(calls.items[2].url,
-	    "calls&time=1699999950.000"));
+	assert_non_null(strstr(calls.items[2].url, "calls&time=1699999950.000"));
 	respond_to("calls&time=1700000010", 200, number("5"));
 	respond_to("calls&time=1699999950", 200, number("90"));
 	respond_to("jobs", 200, number("1"));
@@ -247,7 +260,8 @@ TEST(failed_query_gives_its_error)
 	respond_to("query=b", 500, "");
 	fail_call("query=c", ERR_TIMEOUT, "no answer");
 	assert_true(ready(TICK_S));
-	expect_results(TICK_S, "{\"eu/shop/deployment/web\":{\"a\":1,\"b\":"
+	expect_results(TICK_S,
+	    "{\"eu/shop/deployment/web\":{\"a\":1,\"b\":"
 	    "\"not a Prometheus response: HTTP status 500\",\"c\":\"no answer\"}}");
 	assert_false(ready(TICK_S + 10));
 	run_jobs();
@@ -267,14 +281,15 @@ TEST(concurrency_is_limited)
 	size_t expect_outcome = 0;
 
 	for (int i = 0; i < TARGETS; i++)
-		target(arena_printf(m.f->arena, "t%d", i), arena_printf(
-		    m.f->arena, "{\"a\":\"a%d\",\"b\":\"b%d\",\"c\":\"c%d\","
-		    "\"d\":\"d%d\"}", i, i, i, i));
+		target(arena_printf(m.f->arena, "t%d", i),
+		    arena_printf(m.f->arena,
+			"{\"a\":\"a%d\",\"b\":\"b%d\",\"c\":\"c%d\","
+			"\"d\":\"d%d\"}",
+			i, i, i, i));
 	assert_false(ready(TICK_S));
 	run_jobs();
 	while (!ready(TICK_S)) {
-		assert_int_equal(calls_open(),
-		    MIN(AT_ONCE, 4 * TARGETS - expect_outcome));
+		assert_int_equal(calls_open(), MIN(AT_ONCE, 4 * TARGETS - expect_outcome));
 		respond_to("query", 200, number("1"));
 		expect_outcome++;
 	}
@@ -319,8 +334,7 @@ TEST(latest_results_exist_only_on_the_leader)
 	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
 	respond_to("query=a", 200, number("3"));
 	assert_true(prometheus_latest(m.prometheus, m.f->arena, &newest));
-	assert_true(value_eq(newest,
-	    json(m.f, "{\"eu/shop/deployment/web\":{\"a\":3}}")));
+	assert_true(value_eq(newest, json(m.f, "{\"eu/shop/deployment/web\":{\"a\":3}}")));
 	m.is_leader = false;
 	assert_false(prometheus_latest(m.prometheus, m.f->arena, &newest));
 }

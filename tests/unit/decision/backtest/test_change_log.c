@@ -27,9 +27,7 @@ TEST(changes_are_returned_in_time_order)
 	struct change change;
 
 	assert_false(change_log_next(&changes, INT64_MAX, &change));
-	add(&changes,
-	    &(struct change){
-		.tick_s = T0, .target = 7, .number = UINT32_MAX });
+	add(&changes, &(struct change){ .tick_s = T0, .target = 7, .number = UINT32_MAX });
 	add(&changes,
 	    &(struct change){ .tick_s = T0 + 60,
 		.kind = CHANGE_QUERIED,
@@ -37,9 +35,7 @@ TEST(changes_are_returned_in_time_order)
 		.queried = STR("abc") });
 	/* This change is out of order. */
 	add(&changes,
-	    &(struct change){ .tick_s = T0 + 50,
-		.kind = CHANGE_OBSERVED,
-		.number = UINT32_MAX });
+	    &(struct change){ .tick_s = T0 + 50, .kind = CHANGE_OBSERVED, .number = UINT32_MAX });
 	assert_false(change_log_next(&changes, T0 - 1, &change));
 	change = next(&changes, T0);
 	assert_true(change.kind == CHANGE_DECIDED && change.target == 7);
@@ -72,8 +68,7 @@ TEST(million_changes_use_few_bytes_each)
 	for (uint32_t i = 0; i < N; i++) {
 		struct change change = next(&changes, T0 + i / TARGETS * 60);
 
-		assert_true(change.target == i % TARGETS &&
-		    change.number == i % 100);
+		assert_true(change.target == i % TARGETS && change.number == i % 100);
 	}
 	change_log_fini(&changes);
 }

@@ -93,8 +93,7 @@ agents(void *ctx, const struct str **ret_agents, size_t *ret_n_first)
 
 /* Demand equals the reported calls, over ten seconds. */
 static inline size_t
-demands(void *ctx, const struct window_share **ret_shares,
-    unsigned *ret_seconds)
+demands(void *ctx, const struct window_share **ret_shares, unsigned *ret_seconds)
 {
 	struct bench *b = ctx;
 
@@ -113,8 +112,9 @@ fleet_of(struct bench *b, size_t n, size_t sick)
 	for (size_t i = 0; i < n; i++) {
 		IGNORE_RESULT(snprintf(names[i], sizeof(names[i]), "n%03zu", i));
 		b->agents[i] = str_from_c(names[i]);
-		b->shares[i] = (struct window_share){ .agent = b->agents[i],
-			.requests = 100, .errors = i < sick ? 100 : 1 };
+		b->shares[i] = (struct window_share){
+			.agent = b->agents[i], .requests = 100, .errors = i < sick ? 100 : 1
+		};
 	}
 }
 
@@ -134,12 +134,17 @@ bench_new(size_t n, size_t sick)
 	b->open = true;
 	b->breaker.since_ns = S(START_S);
 	b->input = (struct breaker_input){ .settings = &b->settings,
-		.key = KEY, .tick_ns = S(START_S + 1000), .evidence = {
-		.warm = true, .samples = 1000, .coverage = 1,
-		.agents_now = 3 }, .evaluate = fake_evaluate,
+		.key = KEY,
+		.tick_ns = S(START_S + 1000),
+		.evidence = { .warm = true, .samples = 1000, .coverage = 1, .agents_now = 3 },
+		.evaluate = fake_evaluate,
 		.cause = cause,
-		.flows = flows, .voters = voters, .agrees = agrees, .agents = agents,
-		.demands = demands, .rate = 300000,
+		.flows = flows,
+		.voters = voters,
+		.agrees = agrees,
+		.agents = agents,
+		.demands = demands,
+		.rate = 300000,
 		.ctx = b };
 	fleet_of(b, n, sick);
 	return b;

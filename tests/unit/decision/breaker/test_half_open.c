@@ -102,13 +102,11 @@ TEST(permits_are_proportional_and_sum_to_total)
 		size_t n_permits;
 
 		for (size_t i = 0; i < b->n_shares; i++) {
-			b->shares[i].requests = rng_below(&rng, 4) == 0 ?
-			    UINT64_C(60000000000) :
-			    rng_below(&rng, 100);
+			b->shares[i].requests = rng_below(&rng, 4) == 0 ? UINT64_C(60000000000) :
+									  rng_below(&rng, 100);
 			total += b->shares[i].requests + b->shares[i].rejected;
 		}
-		n_permits = breaker_apportion(b->arena, n, b->shares,
-		    b->n_shares, &permits);
+		n_permits = breaker_apportion(b->arena, n, b->shares, b->n_shares, &permits);
 		for (size_t i = 0; i < n_permits; i++)
 			sum += permits[i].n;
 		assert_true(sum == (total == 0 ? 0 : n));
@@ -148,14 +146,12 @@ assert_invariants(const struct bench *b, const struct breaker *was)
 	if (b->decision.over_ms == 0)
 		assert_true(sum <= PERMITS);
 	else
-		assert_true(sum <= MAX(b->n_shares * 10 *
-		    (uint64_t)b->settings.ramp_s, PERMITS));
+		assert_true(sum <= MAX(b->n_shares * 10 * (uint64_t)b->settings.ramp_s, PERMITS));
 	/* CLOSED never goes to HALF_OPEN, nor OPEN to CLOSED. */
 	assert_false(was->state == ROW_CLOSED && is->state == ROW_HALF_OPEN);
 	assert_false(was->state == ROW_OPEN && is->state == ROW_CLOSED);
 	/* A closed circuit stays closed without evidence. */
-	assert_false(was->state == ROW_CLOSED && is->state == ROW_OPEN &&
-	    !b->input.evidence.warm);
+	assert_false(was->state == ROW_CLOSED && is->state == ROW_OPEN && !b->input.evidence.warm);
 }
 
 /* After any history, a healthy service with calls closes the circuit. A new
@@ -175,9 +171,10 @@ TEST(no_history_deadlocks)
 		for (unsigned i = 0; i < SECONDS; i++) {
 			struct breaker was;
 
-			assert_int_equal(breaker_memory_read(
-			    breaker_memory_value(b->arena, &b->breaker),
-			    &b->breaker, NULL), OK);
+			assert_int_equal(breaker_memory_read(breaker_memory_value(b->arena,
+								 &b->breaker),
+					     &b->breaker, NULL),
+			    OK);
 			was = b->breaker;
 			random_second(b, &rng, rng_below(&rng, 3) != 0);
 			tick(b);
@@ -222,14 +219,12 @@ TEST(a_thousand_agents_admit_no_more_than_there_are_permits)
 				generation = b->breaker.generation;
 				admitted = 0;
 				n_newest = b->decision.n_permits;
-				memcpy(newest, b->decision.permits,
-				    n_newest * sizeof(*newest));
+				memcpy(newest, b->decision.permits, n_newest * sizeof(*newest));
 			}
 			for (size_t k = 0; k < n_newest; k++) {
 				size_t a = (size_t)atoi(newest[k].agent.p + 1);
 
-				if (known[a] != generation &&
-				    rng_below(&rng, 2) == 0) {
+				if (known[a] != generation && rng_below(&rng, 2) == 0) {
 					known[a] = generation;
 					left[a] = newest[k].n;
 				}

@@ -6,7 +6,8 @@
 #include "decision/breaker/limiter.h"
 
 /* Five instances serve 50 calls per second, and keep working on calls that have timed out. */
-#define DEPENDENCY "circuit: {}, instances: 5, capacity: 10, load: 25, max_queue_time: 10m, " \
+#define DEPENDENCY \
+	"circuit: {}, instances: 5, capacity: 10, load: 25, max_queue_time: 10m, " \
 	"slow_call_duration: 5s, anonymous: true, duration: 125s, from: 30s, to: 90s, "
 
 enum { FAULT_END_S = 90 };
@@ -31,8 +32,11 @@ play(const char *breaker, const char *keys)
 	struct sim_scenario s = scenario_of(arena, arena_printf(arena, DEPENDENCY "%s", keys));
 	struct seen seen = { 0 };
 
-	seen.result = run_of(&s, (struct sim_run_options){ .policy = pipeline_default_policy(),
-	    .breaker = sim_breaker_find(breaker), .second = on_second, .ctx = &seen });
+	seen.result = run_of(&s,
+	    (struct sim_run_options){ .policy = pipeline_default_policy(),
+		.breaker = sim_breaker_find(breaker),
+		.second = on_second,
+		.ctx = &seen });
 	arena_free(arena);
 	return seen;
 }
@@ -54,8 +58,8 @@ TEST(overload_is_served_from_its_onset)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct seen seen;
 
-		snprintf(keys, sizeof(keys), "max_goodput: 50, %s, "
-		    "events: [{from: 30s, to: 90s, load: 6}]", cases[i].keys);
+		snprintf(keys, sizeof(keys),
+		    "max_goodput: 50, %s, events: [{from: 30s, to: 90s, load: 6}]", cases[i].keys);
 		seen = play("regent", keys);
 		if (seen.result.good < cases[i].good || seen.result.opened != 0 ||
 		    seen.last_loss_s >= FAULT_END_S + cases[i].recovery_s)
@@ -81,8 +85,9 @@ TEST(faults_without_a_fatal_queue_reject_nothing)
 /* The overload ends, but the latency stays far above the earlier one. */
 TEST(limit_that_only_costs_goodput_is_raised)
 {
-	struct seen seen = play("regent", "agents: 1, events: [{from: 30s, to: 50s, load: 6}, "
-	    "{from: 45s, added_latency: 500ms}]");
+	struct seen seen = play("regent",
+	    "agents: 1, events: [{from: 30s, to: 50s, load: 6}, {from: 45s, added_latency: "
+	    "500ms}]");
 
 	assert_in_range(seen.last_loss_s, 45, 70);
 }
@@ -159,7 +164,10 @@ struct queueless { /* A dependency on which no call delays another. */
 static int
 run_queueless(struct limiter *limiter, struct queueless *d, struct rng *rng, int64_t from_ns)
 {
-	static struct { int end_ms; double ms; } calls[IN_FLIGHT_MAX];
+	static struct {
+		int end_ms;
+		double ms;
+	} calls[IN_FLIGHT_MAX];
 	int rejected_ms = 0;
 	uint32_t n = 0;
 
@@ -184,7 +192,8 @@ run_queueless(struct limiter *limiter, struct queueless *d, struct rng *rng, int
 				continue;
 			}
 			limiter_add_started(limiter, 1);
-			calls[n].ms = rng_double(rng) < d->hangs ? TIMEOUT_MS :
+			calls[n].ms = rng_double(rng) < d->hangs ?
+			    TIMEOUT_MS :
 			    d->call_ms * (1 + d->spread * (2 * rng_double(rng) - 1));
 			calls[n].ms = MIN(calls[n].ms, TIMEOUT_MS);
 			calls[n].end_ms = ms + (int)calls[n].ms;
@@ -260,7 +269,10 @@ struct host {
 static int
 run_host(const struct host *h)
 {
-	static struct { int start_ms, end_ms; unsigned process; } calls[CALLS_MAX];
+	static struct {
+		int start_ms, end_ms;
+		unsigned process;
+	} calls[CALLS_MAX];
 	uint32_t in_flight[PROCESSES_MAX] = { 0 };
 	struct limiter limiter = { 0 };
 	int begun = 0, ended = 0, good = 0;
@@ -269,8 +281,9 @@ run_host(const struct host *h)
 		unsigned process = (unsigned)(rng_mix((uint64_t)ms) % h->busy);
 		uint32_t limit = limiter_divide(limiter_get(&limiter), h->processes);
 
-		for (; ended < begun && (ms >= calls[ended].end_ms ||
-		    ms >= calls[ended].start_ms + h->timeout_ms); ended++) {
+		for (; ended < begun &&
+		     (ms >= calls[ended].end_ms || ms >= calls[ended].start_ms + h->timeout_ms);
+		     ended++) {
 			in_flight[calls[ended].process]--;
 			limiter_add_ended(&limiter, 1, ms >= calls[ended].end_ms,
 			    ms - calls[ended].start_ms, ms * NS_PER_MS);

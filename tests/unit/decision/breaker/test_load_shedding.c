@@ -23,8 +23,7 @@ struct loop {
 static struct loop
 loop_new(void)
 {
-	struct loop loop = { .b = bench_new(1, 0), .wanted = 300,
-		.capacity = 350 };
+	struct loop loop = { .b = bench_new(1, 0), .wanted = 300, .capacity = 350 };
 
 	loop.b->rest_percent = 10;
 	loop.b->settings.ramp_s = -1;
@@ -68,8 +67,7 @@ window(struct loop *loop)
 	uint64_t calls = 0, bad = 0, failed = 0;
 
 	for (int64_t i = 1; i <= MIN(since_s, (int64_t)30); i++) {
-		const struct metric_flow *f =
-		    &loop->b->flows.all[WINDOW_EXACT_S - i];
+		const struct metric_flow *f = &loop->b->flows.all[WINDOW_EXACT_S - i];
 
 		calls += f->good + f->failed + f->late;
 		bad += f->failed + f->late;
@@ -79,8 +77,9 @@ window(struct loop *loop)
 	in->bad = bad;
 	in->rate = (uint64_t)loop->wanted * 1000;
 	loop->b->open = failed * 10 >= calls || bad * 2 >= calls;
-	loop->b->shares[0] = (struct window_share){ .agent =
-	    loop->b->agents[0], .requests = calls, .errors = calls };
+	loop->b->shares[0] = (struct window_share){
+		.agent = loop->b->agents[0], .requests = calls, .errors = calls
+	};
 }
 
 static void
@@ -104,15 +103,15 @@ pass(struct loop *loop)
 	bool probes = loop->b->breaker.state == ROW_HALF_OPEN &&
 	    loop->b->breaker.stage == BREAKER_PROBES;
 	uint64_t n_ok = loop->queue >= loop->capacity ? 0 :
-	    (uint64_t)(10 * (1 - loop->fails) + 0.5);
+							(uint64_t)(10 * (1 - loop->fails) + 0.5);
 
-	memmove(flows->all, flows->all + 1,
-	    sizeof(flows->all) - sizeof(flows->all[0]));
+	memmove(flows->all, flows->all + 1, sizeof(flows->all) - sizeof(flows->all[0]));
 	memmove(flows->current, flows->current + 1,
 	    sizeof(flows->current) - sizeof(flows->current[0]));
 	flows->all[WINDOW_EXACT_S - 1] = f;
-	flows->current[WINDOW_EXACT_S - 1] = loop->shares[LAG_S] ==
-	    loop->b->breaker.share / 100 ? f : (struct metric_flow){ 0 };
+	flows->current[WINDOW_EXACT_S - 1] = loop->shares[LAG_S] == loop->b->breaker.share / 100 ?
+	    f :
+	    (struct metric_flow){ 0 };
 	window(loop);
 	loop->b->input.demand = true;
 	loop->b->input.probes_ok = probes ? n_ok : 0;
@@ -155,8 +154,7 @@ TEST(ineffective_shedding_admits_all_calls)
 	pass_until(&loop, ROW_HALF_OPEN);
 	assert_int_equal(b->breaker.stage, BREAKER_TRIAL);
 	assert_in_range(pass_until(&loop, ROW_CLOSED), 8, 22);
-	assert_non_null(strstr(b->decision.reason, "rejecting calls does not "
-	    "help: 15% fail, "));
+	assert_non_null(strstr(b->decision.reason, "rejecting calls does not help: 15% fail, "));
 	assert_string_equal(b->decision.limited_by, "no_help");
 	/* The next trial is after ten minutes, and the one after that after twenty. */
 	pass_all(&loop, 595);
@@ -348,9 +346,12 @@ TEST(distant_stored_times_take_bounded_work)
 		loop.fails = 0.7;
 		pass_all(&loop, 10);
 		memcpy(loop.b->flows.current, loop.b->flows.all, sizeof(loop.b->flows.all));
-		*b = (struct breaker){ .state = ROW_HALF_OPEN, .stage = i / 16,
-			.share = 50, .failures_before = 0.7,
-			.since_ns = times[i % 4], .stage_ns = times[i / 4 % 4] };
+		*b = (struct breaker){ .state = ROW_HALF_OPEN,
+			.stage = i / 16,
+			.share = 50,
+			.failures_before = 0.7,
+			.since_ns = times[i % 4],
+			.stage_ns = times[i / 4 % 4] };
 		tick(loop.b);
 		assert_true(b->share >= 0 && b->share <= 100);
 		bench_free(loop.b);
@@ -375,12 +376,15 @@ TEST(probe_that_succeeds_after_its_round_closes)
 	struct loop loop = loop_new();
 	struct bench *b = loop.b;
 
-	b->breaker = (struct breaker){ .state = ROW_OPEN, .failures_before = 1,
-		.failed_rounds = 1, .open_until_ns = b->input.tick_ns + S(5) };
+	b->breaker = (struct breaker){ .state = ROW_OPEN,
+		.failures_before = 1,
+		.failed_rounds = 1,
+		.open_until_ns = b->input.tick_ns + S(5) };
 	tick(b);
 	assert_int_equal(b->breaker.state, ROW_OPEN);
-	b->flows.all[WINDOW_EXACT_S - 1] = (struct metric_flow){ .good = 5, .succeeded = 5,
-		.ended = 5 };
+	b->flows.all[WINDOW_EXACT_S - 1] = (struct metric_flow){
+		.good = 5, .succeeded = 5, .ended = 5
+	};
 	tick(b);
 	assert_int_equal(b->breaker.state, ROW_CLOSED);
 	bench_free(b);
@@ -422,8 +426,9 @@ assert_memory_is_whole(const struct bench *b)
 	struct breaker copy = b->breaker;
 	struct diag diag;
 
-	assert_int_equal(breaker_memory_read(breaker_memory_value(b->arena,
-	    &b->breaker), &copy, &diag), OK);
+	assert_int_equal(breaker_memory_read(breaker_memory_value(b->arena, &b->breaker), &copy,
+			     &diag),
+	    OK);
 	assert_memory_equal(&copy, &b->breaker, sizeof(copy));
 }
 
@@ -440,13 +445,11 @@ TEST(random_histories_recover)
 		rng_seed(&rng, seed);
 		for (int i = 0; i < 600; i++) {
 			if (rng_below(&rng, 40) == 0)
-				loop.fails = rng_below(&rng, 2) == 0 ? 0 :
-				    rng_double(&rng);
+				loop.fails = rng_below(&rng, 2) == 0 ? 0 : rng_double(&rng);
 			if (rng_below(&rng, 40) == 0)
 				loop.wanted = (double)rng_below(&rng, 2000);
 			pass(&loop);
-			trial = b->breaker.stage == BREAKER_TRIAL ?
-			    trial + 1 : 0;
+			trial = b->breaker.stage == BREAKER_TRIAL ? trial + 1 : 0;
 			trials += trial == 1;
 			assert_in_range(trial, 0, 10);
 			if (b->breaker.stage >= BREAKER_TRIAL)

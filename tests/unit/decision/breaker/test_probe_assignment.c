@@ -31,20 +31,18 @@ TEST(permits_never_exceed_the_total)
 	rng_seed(&rng, 1);
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		size_t n_agents = (size_t)rng_below(&rng, AGENTS + 1);
-		size_t n_first = n_agents == 0 ? 0 :
-		    (size_t)rng_below(&rng, n_agents + 1);
+		size_t n_first = n_agents == 0 ? 0 : (size_t)rng_below(&rng, n_agents + 1);
 		uint32_t n = (uint32_t)rng_below(&rng, 2000);
 		const struct breaker_permit *permits;
-		size_t n_permits = breaker_assign_permits(arena, KEY, round, n,
-		    agents, n_agents, n_first, &permits);
+		size_t n_permits = breaker_assign_permits(arena, KEY, round, n, agents, n_agents,
+		    n_first, &permits);
 		uint64_t sum = 0;
 
 		for (size_t i = 0; i < n_permits; i++) {
 			assert_true(permits[i].n >= 1);
 			sum += permits[i].n;
 			if (i > 0)
-				assert_true(str_cmp(permits[i - 1].agent,
-				    permits[i].agent) < 0);
+				assert_true(str_cmp(permits[i - 1].agent, permits[i].agent) < 0);
 		}
 		assert_int_equal(sum, n_agents == 0 ? 0 : n);
 		arena_reset(arena);
@@ -57,9 +55,7 @@ TEST(agents_with_demand_get_all_permits)
 	struct arena *arena = arena_new();
 	const struct breaker_permit *permits;
 
-	assert_int_equal(breaker_assign_permits(arena, KEY, 3, 10, agents,
-			     AGENTS, 4, &permits),
-	    4);
+	assert_int_equal(breaker_assign_permits(arena, KEY, 3, 10, agents, AGENTS, 4, &permits), 4);
 	for (unsigned i = 0; i < 4; i++) {
 		assert_true(str_eq(permits[i].agent, agents[i]));
 		assert_true(permits[i].n == 2 || permits[i].n == 3);
@@ -75,12 +71,8 @@ TEST(the_order_of_agents_does_not_matter)
 
 	for (unsigned i = 0; i < AGENTS; i++)
 		backwards[i] = agents[AGENTS - 1 - i];
-	assert_int_equal(breaker_assign_permits(arena, KEY, 9, 10, agents,
-			     AGENTS, 0, &a),
-	    10);
-	assert_int_equal(breaker_assign_permits(arena, KEY, 9, 10, backwards,
-			     AGENTS, 0, &b),
-	    10);
+	assert_int_equal(breaker_assign_permits(arena, KEY, 9, 10, agents, AGENTS, 0, &a), 10);
+	assert_int_equal(breaker_assign_permits(arena, KEY, 9, 10, backwards, AGENTS, 0, &b), 10);
 	for (unsigned i = 0; i < 10; i++)
 		assert_true(str_eq(a[i].agent, b[i].agent));
 	arena_free(arena);
@@ -94,8 +86,7 @@ TEST(assignment_is_fair_over_generations)
 
 	for (unsigned round = 0; round < 5000; round++) {
 		const struct breaker_permit *permits;
-		size_t n = breaker_assign_permits(arena, KEY, round, 1, agents,
-		    100, 0, &permits);
+		size_t n = breaker_assign_permits(arena, KEY, round, 1, agents, 100, 0, &permits);
 
 		assert_int_equal(n, 1);
 		for (unsigned i = 0; i < 100; i++)

@@ -6,14 +6,10 @@
 TEST(policy_is_not_evaluated_without_evidence)
 {
 	static const struct decision_evidence poor[] = {
-		{ .warm = false, .samples = 1000, .coverage = 1,
-		.agents_now = 3 },
-		{ .warm = true, .samples = 99, .coverage = 1,
-		.agents_now = 3 },
-		{ .warm = true, .samples = 1000, .coverage = 0.4,
-		.agents_now = 3 },
-		{ .warm = true, .samples = 1000, .coverage = 1,
-		.agents_now = 0 },
+		{ .warm = false, .samples = 1000, .coverage = 1, .agents_now = 3 },
+		{ .warm = true, .samples = 99, .coverage = 1, .agents_now = 3 },
+		{ .warm = true, .samples = 1000, .coverage = 0.4, .agents_now = 3 },
+		{ .warm = true, .samples = 1000, .coverage = 1, .agents_now = 0 },
 		{ .warm = true },
 	};
 	struct bench *b = bench_new(3, 3);
@@ -23,12 +19,12 @@ TEST(policy_is_not_evaluated_without_evidence)
 		for (unsigned k = 0; k < 100; k++)
 			assert_int_equal(tick(b), ROW_CLOSED);
 		assert_false(b->decision.changed);
-		assert_string_equal(b->decision.limited_by,
-		    poor[i].samples == 0 ? "" : "evidence");
+		assert_string_equal(b->decision.limited_by, poor[i].samples == 0 ? "" : "evidence");
 	}
 	assert_int_equal(b->n_evaluations, 0);
-	b->input.evidence = (struct decision_evidence){ .warm = true,
-		.samples = 100, .coverage = 0.5, .agents_now = 1 };
+	b->input.evidence = (struct decision_evidence){
+		.warm = true, .samples = 100, .coverage = 0.5, .agents_now = 1
+	};
 	assert_int_equal(tick(b), ROW_OPEN);
 	bench_free(b);
 }
@@ -133,8 +129,7 @@ TEST(rejections_are_no_vote)
 	struct bench *b = bench_new(10, 10);
 
 	for (unsigned i = 1; i < 10; i++)
-		b->shares[i] = (struct window_share){
-			.agent = b->agents[i], .rejected = 1000 };
+		b->shares[i] = (struct window_share){ .agent = b->agents[i], .rejected = 1000 };
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_int_equal(b->votes, 1);
 	bench_free(b);
@@ -196,8 +191,7 @@ TEST(jitter_is_bounded_and_the_same_everywhere)
 		assert_true(ns == breaker_open_ns(&s, KEY, opens, 2));
 		low = MIN(low, ns);
 		high = MAX(high, ns);
-		assert_true(breaker_open_ns(&s, KEY, opens,
-		    BREAKER_LEVEL_MAX) <= S(300));
+		assert_true(breaker_open_ns(&s, KEY, opens, BREAKER_LEVEL_MAX) <= S(300));
 	}
 	assert_in_range(low, S(18), S(18) + S(1));
 	assert_in_range(high, S(22) - S(1), S(22));

@@ -14,8 +14,9 @@
 	" \"open_duration\": \"5s\", \"max_open_duration\": \"1m\"," \
 	" \"ramp_step_duration\": \"5s\"}}}"
 #define CIRCUIT "package circuit_breaker\n"
-#define BY_ERRORS CIRCUIT "open if input.metrics.error_rate >= 0.1\n" \
-	"else := false if input.metrics.error_rate\n"
+#define BY_ERRORS \
+	CIRCUIT "open if input.metrics.error_rate >= 0.1\n" \
+		"else := false if input.metrics.error_rate\n"
 
 static inline void
 circuit_fixture(struct fixture *w, const char *source, const char *row)
@@ -39,9 +40,10 @@ second(struct fixture *w, unsigned n_agents, uint64_t requests, uint64_t errors)
 
 	for (i = 0; i < n_agents; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
-		fixture_report(w, name, &(struct metric_bucket){
-		    .key = STR(KEY), .start_s = fixture_now(w) - 1,
-		    .sums = { .requests = requests, .errors = errors } });
+		fixture_report(w, name,
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = fixture_now(w) - 1,
+			.sums = { .requests = requests, .errors = errors } });
 	}
 	fixture_circuit(w);
 }
@@ -56,11 +58,13 @@ probing_second(struct fixture *w, unsigned n_agents, uint64_t ok, uint64_t faile
 
 	for (i = 0; i < n_agents; i++) {
 		IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", i));
-		fixture_report(w, name, &(struct metric_bucket){
-		    .key = STR(KEY), .start_s = fixture_now(w) - 1,
-		    .sums = { .requests = ok + failed, .errors = failed,
-		    .rejected = 10 }, .probe_generation = generation,
-		    .probes_ok = ok, .probes_failed = failed });
+		fixture_report(w, name,
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = fixture_now(w) - 1,
+			.sums = { .requests = ok + failed, .errors = failed, .rejected = 10 },
+			.probe_generation = generation,
+			.probes_ok = ok,
+			.probes_failed = failed });
 	}
 	fixture_circuit(w);
 }

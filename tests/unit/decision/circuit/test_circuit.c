@@ -10,17 +10,22 @@ TEST(retry_storm_opens_despite_invalid_settings)
 	static const char *const agents[] = { "a0", "a1", "a2" };
 	struct fixture w;
 
-	circuit_fixture(&w, CIRCUIT "settings := {\"retries\": -1}\nopen if {\n"
-	    "input.metrics.retry_rate > 0.5; input.metrics.overload_rate > 0.5 }", ROW);
+	circuit_fixture(&w,
+	    CIRCUIT "settings := {\"retries\": -1}\nopen if {\n"
+		    "input.metrics.retry_rate > 0.5; input.metrics.overload_rate > 0.5 }",
+	    ROW);
 	for (int i = 0; i < 60 && strcmp(state_of(&w), "closed") == 0; i++) {
 		for (size_t k = 0; k < ARRAY_LEN(agents); k++)
-			fixture_report(&w, agents[k], &(struct metric_bucket){
-			    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
-			    .sums = { .requests = 9, .errors = 9, .retries = 6, .overloads = 9 } });
+			fixture_report(&w, agents[k],
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = fixture_now(&w) - 1,
+				.sums = {
+				    .requests = 9, .errors = 9, .retries = 6, .overloads = 9 } });
 		fixture_circuit(&w);
 		assert_non_null(w.result.settings_error);
 		assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"),
-		    "settings_error"), w.result.settings_error);
+					"settings_error"),
+		    w.result.settings_error);
 	}
 	assert_string_not_equal(state_of(&w), "closed");
 	assert_int_equal(w.result.failure, PIPELINE_OK);
@@ -76,10 +81,9 @@ TEST(failures_open_and_record_the_input)
 	assert_true(fixture_int(w.row, "open_until") > fixture_int(w.row, "since"));
 	frozen = fixture_get(fixture_get(w.row, "frozen"), "metrics");
 	assert_true(value_to_double(fixture_get(frozen, "error_rate")) >= 0.1);
-	assert_string_equal(fixture_text(&w, fixture_get(row, "input"), "service"),
-	    "pay");
-	assert_int_equal(fixture_get(fixture_get(fixture_get(w.row, "settings"), "custom"),
-	    "a").tag,
+	assert_string_equal(fixture_text(&w, fixture_get(row, "input"), "service"), "pay");
+	assert_int_equal(fixture_get(fixture_get(fixture_get(w.row, "settings"), "custom"), "a")
+			     .tag,
 	    VALUE_ARRAY);
 	assert_int_equal(fixture_get(row, "trace").len, 3);
 	fixture_fini(&w);
@@ -101,10 +105,10 @@ TEST(client_settings_update_while_closed)
 	struct fixture w;
 	int i, rows = 0;
 
-	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout\": \"900ms\"} if "
-	    "input.metrics.request_rate > 15\n"
-	    "settings := {\"timeout\": \"100ms\"} if "
-	    "input.metrics.request_rate < 5\n", ROW);
+	circuit_fixture(&w,
+	    BY_ERRORS "settings := {\"timeout\": \"900ms\"} if input.metrics.request_rate > 15\n"
+		      "settings := {\"timeout\": \"100ms\"} if input.metrics.request_rate < 5\n",
+	    ROW);
 	for (i = 0; i < 60; i++) {
 		second(&w, 3, 10, 0);
 		rows += value_defined(w.result.row) && !w.result.memory_only;
@@ -136,16 +140,16 @@ TEST(one_failing_agent_of_ten_does_not_open)
 	for (i = 0; i < 100; i++) {
 		for (k = 0; k < 10; k++) {
 			IGNORE_RESULT(snprintf(name, sizeof(name), "a%d", k));
-			fixture_report(&w, name, &(struct metric_bucket){
-			    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
-			    .sums = { .requests = k == 0 ? 1000 : 10,
-			    .errors = k == 0 ? 1000 : 0 } });
+			fixture_report(&w, name,
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = fixture_now(&w) - 1,
+				.sums = { .requests = k == 0 ? 1000 : 10,
+				    .errors = k == 0 ? 1000 : 0 } });
 		}
 		fixture_circuit(&w);
 	}
 	assert_string_equal(state_of(&w), "closed");
-	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "limited_by"),
-	    "quorum");
+	assert_string_equal(fixture_text(&w, fixture_get(w.row, "status"), "limited_by"), "quorum");
 	/* The reason was recorded once. */
 	assert_false(value_defined(w.result.row));
 	fixture_fini(&w);
@@ -186,23 +190,22 @@ TEST(display_shows_the_effective_state)
 	static const struct {
 		const char *row, *state, *machine, *mode, *share;
 	} cases[] = {
-		{ "{\"state\": \"closed\", \"mode\": \"forced_open\"}", "open",
-		    "closed", "forced_open", "" },
-		{ "{\"state\": \"open\", \"mode\": \"forced_closed\"}",
-		    "closed", "open", "forced_closed", "" },
-		{ "{\"state\": \"open\", \"mode\": \"auto\", \"spec\": "
-		  "{\"mode\": \"observe\"}}", "closed", "open", "observe", "" },
-		{ "{\"state\": \"open\", \"mode\": \"forced_open\", "
-		  "\"spec\": {\"mode\": \"observe\"}}",
+		{ "{\"state\": \"closed\", \"mode\": \"forced_open\"}", "open", "closed",
+		    "forced_open", "" },
+		{ "{\"state\": \"open\", \"mode\": \"forced_closed\"}", "closed", "open",
+		    "forced_closed", "" },
+		{ "{\"state\": \"open\", \"mode\": \"auto\", \"spec\": {\"mode\": \"observe\"}}",
+		    "closed", "open", "observe", "" },
+		{ "{\"state\": \"open\", \"mode\": \"forced_open\", \"spec\": {\"mode\": "
+		  "\"observe\"}}",
 		    "open", "open", "forced_open", "" },
-		{ "{\"state\": \"closed\", \"mode\": \"auto\", \"zones\": "
-		  "{\"a\": {\"state\": \"open\"}, \"b\": {\"state\": "
-		  "\"closed\"}}}", "open", "open", "auto", "" },
-		{ "{\"state\": \"half_open\", \"mode\": \"auto\", "
-		  "\"permits\": {\"share\": 43.5}}",
+		{ "{\"state\": \"closed\", \"mode\": \"auto\", \"zones\": {\"a\": {\"state\": "
+		  "\"open\"}, \"b\": {\"state\": \"closed\"}}}",
+		    "open", "open", "auto", "" },
+		{ "{\"state\": \"half_open\", \"mode\": \"auto\", \"permits\": {\"share\": 43.5}}",
 		    "half_open", "half_open", "auto", "43.5" },
-		{ "{\"state\": \"half_open\", \"mode\": \"forced_open\", "
-		  "\"permits\": {\"share\": 43.5}}",
+		{ "{\"state\": \"half_open\", \"mode\": \"forced_open\", \"permits\": {\"share\": "
+		  "43.5}}",
 		    "open", "half_open", "forced_open", "" },
 	};
 	struct fixture w;
@@ -213,16 +216,12 @@ TEST(display_shows_the_effective_state)
 		    fixture_json(&w, cases[i].row));
 		struct buf share = { 0 };
 
-		assert_string_equal(fixture_text(&w, shown, "state"),
-		    cases[i].state);
-		assert_string_equal(fixture_text(&w, shown, "computed_state"),
-		    cases[i].machine);
+		assert_string_equal(fixture_text(&w, shown, "state"), cases[i].state);
+		assert_string_equal(fixture_text(&w, shown, "computed_state"), cases[i].machine);
 		if (value_defined(fixture_get(shown, "share")))
-			value_to_json(fixture_get(shown, "share"), JSON_COMPACT,
-			    &share);
+			value_to_json(fixture_get(shown, "share"), JSON_COMPACT, &share);
 		assert_string_equal(buf_cstr(&share), cases[i].share);
-		assert_string_equal(fixture_text(&w, shown, "mode"),
-		    cases[i].mode);
+		assert_string_equal(fixture_text(&w, shown, "mode"), cases[i].mode);
 		buf_fini(&share);
 	}
 	fixture_fini(&w);
@@ -237,8 +236,9 @@ TEST(a_circuit_in_observe_mode_is_decided_and_freezes_nothing)
 
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	w.row = value_object_with(w.arena, w.row, value_string_c("spec"),
-	    fixture_json(&w, "{\"mode\": \"observe\", \"settings\": {\"min_volume\": 50}, "
-	    "\"service\": \"pay\"}"));
+	    fixture_json(&w,
+		"{\"mode\": \"observe\", \"settings\": {\"min_volume\": 50}, \"service\": "
+		"\"pay\"}"));
 	for (i = 0; i < 60 && !opened; i++) {
 		second(&w, 3, 10, 10);
 		opened = strcmp(state_of(&w), "open") == 0;
@@ -246,8 +246,8 @@ TEST(a_circuit_in_observe_mode_is_decided_and_freezes_nothing)
 	assert_true(opened);
 	assert_int_equal(w.result.mode, BREAKER_OBSERVE);
 	/* The effective state did not change. */
-	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
-	    "state"), "closed");
+	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"), "state"),
+	    "closed");
 	assert_memory_equal(fixture_text(&w, w.row, "reason"), "observe mode: ", 14);
 	tick = w.tick;
 	pipeline_tick_circuits(&tick, w.arena, value_array(&w.row, 1));
@@ -278,14 +278,15 @@ TEST(all_result_forms_are_parsed)
 		{ "decision := 1", PIPELINE_UNUSABLE, false },
 		/* The article's policy. */
 		{ "allow if input.metrics.error_rate < 0.10\n"
-		    "allow if input.request.metadata.role == \"admin\"\n"
-		    "deny if not allow", PIPELINE_OK, true },
+		  "allow if input.request.metadata.role == \"admin\"\n"
+		  "deny if not allow",
+		    PIPELINE_OK, true },
 		{ "default allow := false", PIPELINE_OK, true },
 		{ "allow if input.metrics.error_rate <= 1\n"
-		    "deny if not allow", PIPELINE_OK, false },
+		  "deny if not allow",
+		    PIPELINE_OK, false },
 		{ "allow if false", PIPELINE_UNDEFINED, false },
-		{ "open := 1\nopen := 2 if input.service", PIPELINE_ERROR,
-		    false },
+		{ "open := 1\nopen := 2 if input.service", PIPELINE_ERROR, false },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(answers); i++) {
@@ -297,11 +298,9 @@ TEST(all_result_forms_are_parsed)
 		circuit_fixture(&w, buf_cstr(&source), ROW);
 		for (k = 0; k < 40 && strcmp(state_of(&w), "closed") == 0; k++)
 			second(&w, 3, 10, 10);
-		if (w.result.failure != answers[i].failure ||
-		    w.result.opened != answers[i].opens)
+		if (w.result.failure != answers[i].failure || w.result.opened != answers[i].opens)
 			fail_msg("%s: %s (%s)", answers[i].source,
-			    pipeline_failure_name(w.result.failure),
-			    w.result.text);
+			    pipeline_failure_name(w.result.failure), w.result.text);
 		fixture_fini(&w);
 		buf_fini(&source);
 	}
@@ -313,13 +312,14 @@ TEST(the_only_agent_opens_by_a_percentile)
 	struct fixture w;
 	int i;
 
-	circuit_fixture(&w, CIRCUIT "open := input.metrics.p99_latency_ms > 1000",
-	    ROW);
+	circuit_fixture(&w, CIRCUIT "open := input.metrics.p99_latency_ms > 1000", ROW);
 	for (i = 0; i < 30 && strcmp(state_of(&w), "closed") == 0; i++) {
-		fixture_report(&w, "a0", &(struct metric_bucket){
-		    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
-		    .sums = { .requests = 100 }, .latency = slow,
-		    .n_latency = 1 });
+		fixture_report(&w, "a0",
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = fixture_now(&w) - 1,
+			.sums = { .requests = 100 },
+			.latency = slow,
+			.n_latency = 1 });
 		fixture_circuit(&w);
 	}
 	assert_string_equal(state_of(&w), "open");
@@ -335,8 +335,7 @@ TEST(successful_probes_close_without_reopening)
 
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
-	assert_int_equal(permits_of(&w, "a0") + permits_of(&w, "a1") +
-	    permits_of(&w, "a2"), 10);
+	assert_int_equal(permits_of(&w, "a0") + permits_of(&w, "a1") + permits_of(&w, "a2"), 10);
 	probing_second(&w, 3, 3, 0);
 	/* The ramp admits a share of the earlier traffic. */
 	assert_string_equal(state_of(&w), "half_open");
@@ -344,8 +343,7 @@ TEST(successful_probes_close_without_reopening)
 	for (i = 0; i < 15; i++)
 		probing_second(&w, 3, 1, 0);
 	assert_string_equal(state_of(&w), "closed");
-	assert_int_equal(fixture_get(fixture_get(w.row, "permits"), "agents").tag,
-	    VALUE_UNDEFINED);
+	assert_int_equal(fixture_get(fixture_get(w.row, "permits"), "agents").tag, VALUE_UNDEFINED);
 	/* The calls that opened the circuit are still in the windows. */
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 0);
@@ -398,8 +396,7 @@ TEST(consecutive_failures_are_an_input)
 	struct value metrics;
 	int i;
 
-	circuit_fixture(&w,
-	    CIRCUIT "open := input.metrics.consecutive_failures >= 20", ROW);
+	circuit_fixture(&w, CIRCUIT "open := input.metrics.consecutive_failures >= 20", ROW);
 	for (i = 0; i < 40; i++)
 		second(&w, 3, 10, i % 2 * 10);
 	assert_string_equal(state_of(&w), "closed");
@@ -415,14 +412,14 @@ TEST(one_agents_run_of_failures_opens_nothing)
 {
 	struct fixture w;
 
-	circuit_fixture(&w,
-	    CIRCUIT "open := input.metrics.consecutive_failures >= 5", ROW);
+	circuit_fixture(&w, CIRCUIT "open := input.metrics.consecutive_failures >= 5", ROW);
 	for (int i = 0; i < 40; i++)
 		second(&w, 3, 10, 0);
 	for (int i = 0; i < 5; i++) {
-		fixture_report(&w, "a0", &(struct metric_bucket){
-		    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
-		    .sums = { .requests = 10, .errors = 10 } });
+		fixture_report(&w, "a0",
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = fixture_now(&w) - 1,
+			.sums = { .requests = 10, .errors = 10 } });
 		fixture_circuit(&w);
 	}
 	assert_string_equal(state_of(&w), "closed");
@@ -442,8 +439,7 @@ TEST(agent_scope_is_not_decided_by_controller)
 	assert_string_equal(state_of(&w), "closed");
 	assert_int_equal(w.result.failure, PIPELINE_NOT_EVALUATED);
 	/* A circuit that was open when its scope changed closes. */
-	w.row = value_object_with(w.arena, w.row, value_string_c("state"),
-	    value_string_c("open"));
+	w.row = value_object_with(w.arena, w.row, value_string_c("state"), value_string_c("open"));
 	second(&w, 3, 10, 10);
 	assert_string_equal(state_of(&w), "closed");
 	fixture_fini(&w);
@@ -477,9 +473,12 @@ TEST(outcomes_of_another_generation_do_not_count)
 
 	circuit_fixture(&w, BY_ERRORS, ROW);
 	half_open_it(&w, 3);
-	fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
-	    .start_s = fixture_now(&w) - 1, .sums = { .requests = 10 },
-	    .probe_generation = 77, .probes_ok = 10 });
+	fixture_report(&w, "a0",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(&w) - 1,
+		.sums = { .requests = 10 },
+		.probe_generation = 77,
+		.probes_ok = 10 });
 	fixture_circuit(&w);
 	assert_string_equal(state_of(&w), "half_open");
 	fixture_fini(&w);
@@ -494,13 +493,18 @@ TEST(probe_outcomes_are_capped_at_permits)
 	half_open_it(&w, 10);
 	generation = (uint64_t)fixture_int(w.row, "generation");
 	assert_int_equal(permits_of(&w, "a0"), 1);
-	fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
-	    .start_s = fixture_now(&w) - 1, .sums = { .requests = 1000 },
-	    .probe_generation = generation, .probes_ok = 1000 });
-	fixture_report(&w, "stranger", &(struct metric_bucket){
-	    .key = STR(KEY), .start_s = fixture_now(&w) - 1,
-	    .sums = { .requests = 1000 },
-	    .probe_generation = generation, .probes_ok = 1000 });
+	fixture_report(&w, "a0",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(&w) - 1,
+		.sums = { .requests = 1000 },
+		.probe_generation = generation,
+		.probes_ok = 1000 });
+	fixture_report(&w, "stranger",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(&w) - 1,
+		.sums = { .requests = 1000 },
+		.probe_generation = generation,
+		.probes_ok = 1000 });
 	fixture_circuit(&w);
 	assert_string_equal(state_of(&w), "half_open");
 	fixture_fini(&w);
@@ -539,25 +543,18 @@ TEST(histories_keep_permits_and_never_lock)
 			struct value agents;
 
 			if (rng_below(&rng, 3) == 0)
-				probing_second(&w, n, rng_below(&rng, 2),
-				    rng_below(&rng, 2));
+				probing_second(&w, n, rng_below(&rng, 2), rng_below(&rng, 2));
 			else
 				second(&w, n, 10, rng_below(&rng, 2) * 9);
-			halves = strcmp(state_of(&w), "half_open") == 0 ?
-			    halves + 1 : 0;
-			agents = fixture_get(fixture_get(w.row, "permits"),
-			    "agents");
-			for (uint32_t k = 0; agents.tag == VALUE_OBJECT &&
-			    k < agents.len; k++)
+			halves = strcmp(state_of(&w), "half_open") == 0 ? halves + 1 : 0;
+			agents = fixture_get(fixture_get(w.row, "permits"), "agents");
+			for (uint32_t k = 0; agents.tag == VALUE_OBJECT && k < agents.len; k++)
 				total += agents.pairs[k].val.i;
-			if (value_defined(fixture_get(fixture_get(w.row,
-			    "permits"), "over_ms")))
+			if (value_defined(fixture_get(fixture_get(w.row, "permits"), "over_ms")))
 				total = 0; /* Of the ramp. */
 			if (total > 10 || halves > 80)
-				fail_msg("seed %llu second %d: %lld permits, "
-				    "%d s half open",
-				    (unsigned long long)seed, i,
-				    (long long)total, halves);
+				fail_msg("seed %llu second %d: %lld permits, %d s half open",
+				    (unsigned long long)seed, i, (long long)total, halves);
 		}
 		opens += (uint64_t)fixture_int(w.row, "opens");
 		generations += (uint64_t)fixture_int(w.row, "generation");
@@ -589,8 +586,9 @@ TEST(an_undefined_verdict_does_not_fall_back_to_allow)
 	struct fixture w;
 	int i;
 
-	circuit_fixture(&w, CIRCUIT "open if input.metrics.error_rate > 0.5\n"
-	    "default allow := false\nallow if input.request.role == \"x\"\n",
+	circuit_fixture(&w,
+	    CIRCUIT "open if input.metrics.error_rate > 0.5\n"
+		    "default allow := false\nallow if input.request.role == \"x\"\n",
 	    ROW);
 	for (i = 0; i < 60; i++)
 		second(&w, 3, 10, 0);
@@ -607,10 +605,14 @@ slow_second(struct fixture *w, uint64_t ok, double us)
 {
 	struct hist_pair pair = { (uint16_t)hist_index(us), 10 };
 
-	fixture_report(w, "a0", &(struct metric_bucket){ .key = STR(KEY),
-	    .start_s = fixture_now(w) - 1, .sums.requests = 60,
-	    .latency = &pair, .n_latency = 1, .probes_ok = ok,
-	    .probe_generation = (uint64_t)fixture_int(w->row, "generation") });
+	fixture_report(w, "a0",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(w) - 1,
+		.sums.requests = 60,
+		.latency = &pair,
+		.n_latency = 1,
+		.probes_ok = ok,
+		.probe_generation = (uint64_t)fixture_int(w->row, "generation") });
 	fixture_circuit(w);
 }
 
@@ -620,8 +622,10 @@ TEST(slow_calls_that_opened_it_do_not_open_it_again)
 	struct fixture w;
 	int i;
 
-	circuit_fixture(&w, CIRCUIT "open if input.metrics.p99_latency_ms > "
-	    "1000\nelse := false if input.metrics.error_rate >= 0\n", ROW);
+	circuit_fixture(&w,
+	    CIRCUIT "open if input.metrics.p99_latency_ms > 1000\nelse := false if "
+		    "input.metrics.error_rate >= 0\n",
+	    ROW);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "open") != 0; i++)
 		slow_second(&w, 0, 5e6);
 	assert_string_equal(state_of(&w), "open");
@@ -660,8 +664,8 @@ expect_why(struct fixture *w, const char *part)
 
 	assert_int_equal(why.len, 1);
 	if (str_find(value_str(why.items[0]), str_from_c(part), 0) < 0)
-		fail_msg("%.*s\ndoes not contain: %s", (int)why.items[0].len,
-		    why.items[0].text, part);
+		fail_msg("%.*s\ndoes not contain: %s", (int)why.items[0].len, why.items[0].text,
+		    part);
 }
 
 /* An explanation is available even without a recorded decision. */
@@ -684,8 +688,7 @@ TEST(explanation_describes_each_state)
 	expect_why(&w, "30 calls in 30 s, 100% failed, 0% slow; min_volume is 50");
 	for (i = 0; i < 30; i++)
 		second(&w, 3, 10, 0);
-	expect_why(&w, "the policy keeps the circuit closed; 900 calls in 30 "
-	    "s, 0%");
+	expect_why(&w, "the policy keeps the circuit closed; 900 calls in 30 s, 0%");
 	probing_second(&w, 3, 0, 0);
 	expect_why(&w, "0% slow, and 30 more rejected");
 	open_it(&w, 3);
@@ -716,8 +719,8 @@ TEST(ineffective_trial_is_recorded_once)
 	    "rejecting calls does not help: 15% fail, "));
 	w.tick.explain = true;
 	second(&w, 3, 20, 3);
-	expect_why(&w, "rejecting calls did not help (15% still failed); no "
-	    "new trial before 2023-");
+	expect_why(&w,
+	    "rejecting calls did not help (15% still failed); no new trial before 2023-");
 	fixture_fini(&w);
 }
 
@@ -727,8 +730,8 @@ TEST(share_is_published_and_explained)
 	struct value permits;
 	int i;
 
-	circuit_fixture(&w, CIRCUIT "admit := 0.4 if input.metrics.error_rate >= "
-	    "0.1\nopen := false", ROW);
+	circuit_fixture(&w,
+	    CIRCUIT "admit := 0.4 if input.metrics.error_rate >= 0.1\nopen := false", ROW);
 	for (i = 0; i < 60 && strcmp(state_of(&w), "closed") == 0; i++)
 		second(&w, 3, 10, 3);
 	assert_string_equal(state_of(&w), "half_open");
@@ -769,10 +772,10 @@ TEST(override_expires_at_first_tick_after_its_end)
 	struct value row;
 	int i;
 
-	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
-	    "\"revision\": 3, \"state\": \"closed\", \"since\": "
-	    "1600000000000000000, \"mode\": \"forced_closed\", "
-	    "\"changed\": {\"revision\": 3}, \"override\": {\"user\": \"0@1\","
+	circuit_fixture(&w, BY_ERRORS,
+	    "{\"key\": \"" KEY
+	    "\", \"revision\": 3, \"state\": \"closed\", \"since\": 1600000000000000000, \"mode\": "
+	    "\"forced_closed\", \"changed\": {\"revision\": 3}, \"override\": {\"user\": \"0@1\","
 	    " \"until\": 1700000030000000000}, \"spec\": {}}");
 	second(&w, 3, 10, 10);
 	row = w.result.row;
@@ -796,17 +799,16 @@ TEST(removed_override_is_recorded)
 {
 	struct fixture w;
 
-	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", "
-	    "\"revision\": 5, \"state\": \"closed\", \"since\": "
-	    "1600000000000000000, \"mode\": \"auto\", \"version\": 1, "
-	    "\"changed\": {\"revision\": 5, \"user\": \"ann\"}, "
-	    "\"decided\": {\"revision\": 4}, "
-	    "\"status\": {\"state\": \"open\"}, \"spec\": {}}");
+	circuit_fixture(&w, BY_ERRORS,
+	    "{\"key\": \"" KEY
+	    "\", \"revision\": 5, \"state\": \"closed\", \"since\": 1600000000000000000, \"mode\": "
+	    "\"auto\", \"version\": 1, \"changed\": {\"revision\": 5, \"user\": \"ann\"}, "
+	    "\"decided\": {\"revision\": 4}, \"status\": {\"state\": \"open\"}, \"spec\": {}}");
 	second(&w, 3, 10, 0);
 	assert_string_equal(fixture_text(&w, w.result.row, "reason"),
 	    "open -> closed: override removed by ann");
-	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"),
-	    "state"), "closed");
+	assert_string_equal(fixture_text(&w, fixture_get(w.result.row, "status"), "state"),
+	    "closed");
 	assert_false(w.result.memory_only);
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
 	    fixture_json(&w, "{\"revision\": 6}"));
@@ -830,9 +832,12 @@ TEST(hang_opens_after_an_explained_wait)
 	for (int i = 0; i < 50; i++)
 		second(&w, 1, 1, 0);
 	for (int i = 0; i < 8; i++) {
-		fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
-		    .start_s = fixture_now(&w) - 1, .sums = { .requests = 200, .slow = 200 },
-		    .flows = &hung, .n_flows = 1 });
+		fixture_report(&w, "a0",
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = fixture_now(&w) - 1,
+			.sums = { .requests = 200, .slow = 200 },
+			.flows = &hung,
+			.n_flows = 1 });
 		fixture_circuit(&w);
 		if (i < 6)
 			expect_why(&w, "the policy would open the circuit, but");

@@ -55,7 +55,8 @@ TEST(reason_names_the_deciding_comparison)
 		{ "open if 0.1 <= " RATE, NULL },
 		{ "open if not " RATE " < 0.1", NULL },
 		{ "open if { m := input.metrics; r := m.error_rate; bad := r > 0.1; bad }", NULL },
-		{ "allow if " RATE " < 0.1\nallow if input.role == \"a\"\ndeny if not allow", NULL },
+		{ "allow if " RATE " < 0.1\nallow if input.role == \"a\"\ndeny if not allow",
+		    NULL },
 		{ "default allow := false\nallow if " RATE " < 0.1", NULL },
 		{ "decision := \"allow\" if " RATE " < 0.1\nelse := \"deny\"", NULL },
 		{ "over(limit, v) if limit < v\nopen if over(0.1, " RATE ")", NULL },
@@ -77,8 +78,9 @@ TEST(reason_names_the_deciding_comparison)
 		circuit_fixture(&w, arena_printf(arena, CIRCUIT "%s", cases[i].policy),
 		    ROW_WITH(THRESHOLD));
 		fail_until_tripped(&w, 97);
-		assert_reason(&w, arena_printf(arena, "closed -> open: %s (",
-		    cases[i].cause == NULL ? "error rate 97% > 10%" : cases[i].cause));
+		assert_reason(&w,
+		    arena_printf(arena, "closed -> open: %s (",
+			cases[i].cause == NULL ? "error rate 97% > 10%" : cases[i].cause));
 		assert_reason(&w, " calls in 30 s, 3 of 3 agents)");
 		fixture_fini(&w);
 	}
@@ -115,12 +117,13 @@ TEST(threshold_opens_on_a_hang_unless_error_percent_is_set)
 	struct fixture w;
 
 	for (int set = 0; set < 2; set++) {
-		circuit_fixture(&w, NULL, set ? ROW_WITH(THRESHOLD ", \"error_percent\": 10") :
-		    ROW_WITH(THRESHOLD));
+		circuit_fixture(&w, NULL,
+		    set ? ROW_WITH(THRESHOLD ", \"error_percent\": 10") : ROW_WITH(THRESHOLD));
 		for (int i = 0; i < 60 && is_in(&w, "closed"); i++) {
-			fixture_report(&w, "a0", &(struct metric_bucket){ .key = STR(KEY),
-			    .start_s = fixture_now(&w) - 1,
-			    .sums = { .requests = 10, .slow = 10 } });
+			fixture_report(&w, "a0",
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = fixture_now(&w) - 1,
+				.sums = { .requests = 10, .slow = 10 } });
 			fixture_circuit(&w);
 		}
 		assert_string_equal(state_of(&w), set ? "closed" : "open");
@@ -209,9 +212,12 @@ trip_it(struct fixture *w, const char *row)
 	circuit_fixture(w, BY_ERRORS, row);
 	for (int i = 0; i < 40; i++)
 		second(w, 1, 10, 0);
-	fixture_report(w, "a0", &(struct metric_bucket){ .key = STR(KEY),
-	    .start_s = fixture_now(w) - 1, .sums = { .requests = 5, .errors = 5, .rejected = 5 },
-	    .probe_generation = TRIP_GENERATION, .probes_failed = 5 });
+	fixture_report(w, "a0",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(w) - 1,
+		.sums = { .requests = 5, .errors = 5, .rejected = 5 },
+		.probe_generation = TRIP_GENERATION,
+		.probes_failed = 5 });
 	fixture_circuit(w);
 	assert_string_equal(state_of(w), "open");
 }
@@ -220,8 +226,10 @@ TEST(threshold_strategy_probes_in_rounds_after_a_trip)
 {
 	struct fixture w;
 
-	trip_it(&w, "{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", "
-	    "\"mode\": \"auto\", \"spec\": {\"strategy\": \"threshold\"}}");
+	trip_it(&w,
+	    "{\"key\": \"" KEY
+	    "\", \"revision\": 3, \"state\": \"closed\", \"mode\": \"auto\", \"spec\": "
+	    "{\"strategy\": \"threshold\"}}");
 	assert_int_equal(permits_of(&w, "a0"), 0);
 	half_open_it(&w, 1);
 	for (int i = 0; i < 5; i++) {
@@ -236,12 +244,15 @@ TEST(turn_of_a_departed_agent_is_reassigned)
 {
 	struct fixture w;
 
-	trip_it(&w, "{\"key\": \"" KEY "\", \"revision\": 3, \"state\": \"closed\", "
-	    "\"mode\": \"auto\", \"spec\": {}}");
+	trip_it(&w,
+	    "{\"key\": \"" KEY
+	    "\", \"revision\": 3, \"state\": \"closed\", \"mode\": \"auto\", \"spec\": {}}");
 	assert_int_equal(permits_of(&w, "a0"), 1);
 	for (int i = 0; i < 20; i++) {
-		fixture_report(&w, "new", &(struct metric_bucket){ .key = STR(KEY),
-		    .start_s = fixture_now(&w) - 1, .sums = { .rejected = 10 } });
+		fixture_report(&w, "new",
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = fixture_now(&w) - 1,
+			.sums = { .rejected = 10 } });
 		fixture_circuit(&w);
 	}
 	assert_int_equal(permits_of(&w, "new"), 1);

@@ -15,8 +15,7 @@ static unsigned gone = INSTANCES; /* The instance without calls, if any. */
 static struct value
 instance(struct fixture *w, unsigned i)
 {
-	return fixture_get(fixture_get(w->row, "instances"),
-	    arena_printf(w->arena, "i-%u", i));
+	return fixture_get(fixture_get(w->row, "instances"), arena_printf(w->arena, "i-%u", i));
 }
 
 static const char *
@@ -33,8 +32,9 @@ instance_state(struct fixture *w, unsigned i)
 static void
 called(struct fixture *w, const uint64_t failed[INSTANCES])
 {
-	struct window_watch watch = { .key = STR(KEY), .windows_s = { 30 },
-		.n_windows = 1, .by_instance = true };
+	struct window_watch watch = {
+		.key = STR(KEY), .windows_s = { 30 }, .n_windows = 1, .by_instance = true
+	};
 
 	window_store_watch_begin(w->fleet);
 	window_store_watch(w->fleet, &watch);
@@ -50,13 +50,14 @@ called(struct fixture *w, const uint64_t failed[INSTANCES])
 			continue;
 		fixture_report(w, arena_printf(w->arena, "a%u", i % AGENTS),
 		    &(struct metric_bucket){ .key = STR(KEY),
-		    .instance = str_from_c(arena_printf(w->arena, "i-%u",
-		    to)), .start_s = fixture_now(w) - 1, .sums = {
-		    .requests = n, .errors = bad, .rejected = 10 - n },
-		    .probe_generation = half ? METRIC_INSTANCE_GEN_MIN + (uint64_t)
-		    fixture_int(instance(w, to), "generation") : 0,
-		    .probes_ok = half ? n - bad : 0,
-		    .probes_failed = half ? bad : 0 });
+			.instance = str_from_c(arena_printf(w->arena, "i-%u", to)),
+			.start_s = fixture_now(w) - 1,
+			.sums = { .requests = n, .errors = bad, .rejected = 10 - n },
+			.probe_generation = half ? METRIC_INSTANCE_GEN_MIN +
+				(uint64_t)fixture_int(instance(w, to), "generation") :
+						   0,
+			.probes_ok = half ? n - bad : 0,
+			.probes_failed = half ? bad : 0 });
 	}
 	fixture_circuit(w);
 }
@@ -82,8 +83,7 @@ TEST(outlier_is_ejected)
 		called(&w, bad);
 	assert_string_equal(instance_state(&w, 3), "open");
 	assert_in_range(i, 1, 5);
-	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "instance i-3: "));
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "instance i-3: "));
 	/* The service has 14% failures, all from one instance. */
 	for (i = 0; i < 60; i++) {
 		called(&w, bad);
@@ -124,10 +124,11 @@ TEST(healthy_instances_are_called_if_half_fail)
 	circuit_fixture(&w, BY_ERRORS, EACH(""));
 	for (int i = 0; i < 120; i++) {
 		called(&w, bad);
-		held += strcmp(fixture_text(&w, fixture_get(w.row, "status"),
-		    "limited_by"), "max_open") == 0;
-		n_published += !w.result.memory_only && strstr(fixture_text(&w, w.row,
-		    "reason"), "max_ejection_percent is reached") != NULL;
+		held += strcmp(fixture_text(&w, fixture_get(w.row, "status"), "limited_by"),
+			    "max_open") == 0;
+		n_published += !w.result.memory_only &&
+		    strstr(fixture_text(&w, w.row, "reason"), "max_ejection_percent is reached") !=
+			NULL;
 		assert_string_equal(state_of(&w), "closed");
 		assert_in_range(count_open(&w), i < 5 ? 0 : 2, 2);
 		for (unsigned k = 1; k < INSTANCES; k += 2)
@@ -184,8 +185,7 @@ TEST(uncalled_instance_is_removed)
 	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
 	    "instance i-3: open -> closed: the instance is no longer called"));
 	called(&w, (const uint64_t[INSTANCES]){ 0 });
-	assert_false(value_defined(fixture_get(fixture_get(w.row, "memory"),
-	    "instances")));
+	assert_false(value_defined(fixture_get(fixture_get(w.row, "memory"), "instances")));
 	fixture_fini(&w);
 }
 
@@ -212,7 +212,8 @@ TEST(outlier_is_ejected_after_ineffective_trial)
 	const uint64_t bad[INSTANCES] = { 5, 5, 5, 10, 5, 5, 5 };
 	struct fixture w;
 
-	circuit_fixture(&w, BY_ERRORS, "{\"key\": \"" KEY "\", \"revision\": 3,"
+	circuit_fixture(&w, BY_ERRORS,
+	    "{\"key\": \"" KEY "\", \"revision\": 3,"
 	    " \"state\": \"half_open\", \"mode\": \"auto\","
 	    " \"since\": 1699999990000000000, \"generation\": 5,"
 	    " \"permits\": {\"share\": 100}, \"memory\": {\"format\": 3,"

@@ -12,7 +12,7 @@ static int64_t
 fixture_zone_int(struct fixture *w, const char *zone, const char *name)
 {
 	struct value row = zone[0] == '\0' ? w->row :
-	    fixture_get(fixture_get(w->row, "zones"), zone);
+					     fixture_get(fixture_get(w->row, "zones"), zone);
 
 	return value_defined(row) ? fixture_int(row, name) : 0;
 }
@@ -25,8 +25,9 @@ zoned_second(struct fixture *w, uint64_t in_a, uint64_t in_b, uint64_t in_none)
 {
 	static const char *const zones[] = { "a", "b", "" };
 	const uint64_t errors[] = { in_a, in_b, in_none };
-	struct window_watch watch = { .key = STR(KEY), .windows_s = { 30 },
-		.n_windows = 1, .by_zone = true };
+	struct window_watch watch = {
+		.key = STR(KEY), .windows_s = { 30 }, .n_windows = 1, .by_zone = true
+	};
 
 	window_store_watch_begin(w->fleet);
 	window_store_watch(w->fleet, &watch);
@@ -34,17 +35,20 @@ zoned_second(struct fixture *w, uint64_t in_a, uint64_t in_b, uint64_t in_none)
 	for (unsigned i = 0; i < 7; i++) {
 		const char *name = arena_printf(w->arena, "a%u", i);
 		struct metric_bucket bucket = { .key = STR(KEY),
-			.start_s = fixture_now(w) - 1, .sums = { .requests = 10,
-			.errors = errors[i / 3] },
-			.probe_generation = errors[i / 3] == 0 ? (uint64_t)
-			fixture_zone_int(w, zones[i / 3], "generation") : 0,
+			.start_s = fixture_now(w) - 1,
+			.sums = { .requests = 10, .errors = errors[i / 3] },
+			.probe_generation = errors[i / 3] == 0 ?
+			    (uint64_t)fixture_zone_int(w, zones[i / 3], "generation") :
+			    0,
 			.probes_ok = 1 };
 		struct metric_report report = { .agent = str_from_c(name),
-			.zone = str_from_c(zones[i / 3]), .epoch = 1,
-			.seq = ++w->seq, .buckets = &bucket, .n_buckets = 1 };
+			.zone = str_from_c(zones[i / 3]),
+			.epoch = 1,
+			.seq = ++w->seq,
+			.buckets = &bucket,
+			.n_buckets = 1 };
 
-		assert_int_equal(window_store_add(w->fleet, &report,
-				     fixture_now(w)),
+		assert_int_equal(window_store_add(w->fleet, &report, fixture_now(w)),
 		    WINDOW_ACCEPTED);
 	}
 	fixture_circuit(w);
@@ -53,8 +57,7 @@ zoned_second(struct fixture *w, uint64_t in_a, uint64_t in_b, uint64_t in_none)
 static const char *
 zone_state(struct fixture *w, const char *zone)
 {
-	return fixture_text(w, fixture_get(fixture_get(w->row, "zones"), zone),
-	    "state");
+	return fixture_text(w, fixture_get(fixture_get(w->row, "zones"), zone), "state");
 }
 
 TEST(a_zone_that_fails_is_open_for_its_own_agents_only)
@@ -76,12 +79,11 @@ TEST(a_zone_that_fails_is_open_for_its_own_agents_only)
 	for (i = 0; i < 30 && strcmp(zone_state(&w, "b"), "open") == 0; i++)
 		zoned_second(&w, 0, 0, 0);
 	assert_string_equal(zone_state(&w, "b"), "half_open");
-	zone = fixture_get(fixture_get(fixture_get(fixture_get(w.row, "zones"), "b"),
-	    "permits"), "agents");
+	zone = fixture_get(fixture_get(fixture_get(fixture_get(w.row, "zones"), "b"), "permits"),
+	    "agents");
 	assert_int_equal(zone.len, 3);
 	for (i = 0; i < (int)zone.len; i++)
-		assert_true(zone.pairs[i].key.text[1] >= '3' &&
-		    zone.pairs[i].key.text[1] <= '5');
+		assert_true(zone.pairs[i].key.text[1] >= '3' && zone.pairs[i].key.text[1] <= '5');
 	for (i = 0; i < 60 && strcmp(zone_state(&w, "b"), "closed") != 0; i++)
 		zoned_second(&w, 0, 0, 0);
 	assert_string_equal(zone_state(&w, "b"), "closed");
@@ -140,11 +142,13 @@ TEST(a_policy_sees_all_zones)
 	assert_string_equal(second_zone(&w, BY_ERRORS), "open");
 	fixture_fini(&w);
 	/* This policy allows only one open zone. */
-	assert_string_equal(second_zone(&w, CIRCUIT "others contains z if {\n"
-	    "some z, r in input.zones\nz != input.zone\n"
-	    "r.state != \"closed\"\nr.metrics.error_rate > 0.1\n}\n"
-	    "open := false if count(others) > 0\n"
-	    "else := input.metrics.error_rate >= 0.1\n"), "");
+	assert_string_equal(second_zone(&w,
+				CIRCUIT "others contains z if {\n"
+					"some z, r in input.zones\nz != input.zone\n"
+					"r.state != \"closed\"\nr.metrics.error_rate > 0.1\n}\n"
+					"open := false if count(others) > 0\n"
+					"else := input.metrics.error_rate >= 0.1\n"),
+	    "");
 	fixture_fini(&w);
 }
 

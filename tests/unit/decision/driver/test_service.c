@@ -16,7 +16,8 @@ TEST(each_replica_is_ready_after_its_own_startup)
 
 		for (int64_t now = 0; now < 500; now += (int64_t)rng_below(&rng, 3)) {
 			uint32_t size = (set.size + REPLICAS - 2 + (uint32_t)rng_below(&rng, 5)) %
-			    REPLICAS, ready = 0;
+			    REPLICAS,
+				 ready = 0;
 
 			for (uint32_t i = set.size; i < size; i++)
 				ready_at[i] = now + startup;
@@ -45,8 +46,9 @@ TEST(range_covers_only_the_startup_time)
 
 TEST(overload_without_a_backlog_is_dropped_at_once)
 {
-	struct fluid_service service = { .step_s = 5, .capacity = 8, .idle_min = 0.125,
-		.replicas = { 2, 2 } };
+	struct fluid_service service = {
+		.step_s = 5, .capacity = 8, .idle_min = 0.125, .replicas = { 2, 2 }
+	};
 	struct fluid_step step = fluid_service_step(&service, 20, 1);
 
 	assert_true(step.served == 16 && step.dropped == 4 && step.cpu == 1);
@@ -58,8 +60,12 @@ TEST(overload_without_a_backlog_is_dropped_at_once)
 
 TEST(every_request_is_served_dropped_or_queued)
 {
-	struct fluid_service service = { .step_s = 5, .startup_s = 30, .capacity = 50,
-		.backlog_max_s = 3, .idle_min = 0.02, .replicas = { 4, 4 } };
+	struct fluid_service service = { .step_s = 5,
+		.startup_s = 30,
+		.capacity = 50,
+		.backlog_max_s = 3,
+		.idle_min = 0.02,
+		.replicas = { 4, 4 } };
 	double queued = 0;
 	struct rng rng;
 

@@ -33,8 +33,11 @@ struct service {
 static struct service
 service_new(uint32_t replicas)
 {
-	struct service s = { .forecaster = forecaster_new(), .desired = replicas,
-		.cpu_factor = 1, .has_slo = true, .has_calls = true };
+	struct service s = { .forecaster = forecaster_new(),
+		.desired = replicas,
+		.cpu_factor = 1,
+		.has_slo = true,
+		.has_calls = true };
 
 	rng_seed(&s.rng, 1);
 	for (size_t i = 0; i < ARRAY_LEN(s.past); i++)
@@ -58,18 +61,20 @@ serve(struct service *s, double rate)
 	spare = CAPACITY * MAX(1 - busy, 0.01);
 	s->offered += rate;
 	s->dropped += rate - served;
-	s->sample = (struct forecast_sample){
-		.time_s = BEGIN_S + ++s->step * FORECAST_STEP_S,
+	s->sample = (struct forecast_sample){ .time_s = BEGIN_S + ++s->step * FORECAST_STEP_S,
 		.completed = s->has_calls ? served : -1,
 		.rejected = s->has_calls ? rate - served : 0,
 		.error_share = s->error_share,
-		.slow_share = s->has_slo ?
-		    exp(-MAX(0.5 - s->dependency_s, 0) * spare) : -1,
-		.latency_s = s->dependency_s + 1 / spare, .has_proxy_latency = s->has_proxy,
+		.slow_share = s->has_slo ? exp(-MAX(0.5 - s->dependency_s, 0) * spare) : -1,
+		.latency_s = s->dependency_s + 1 / spare,
+		.has_proxy_latency = s->has_proxy,
 		.cpu = s->cpu_factor * (0.02 + 0.98 * busy),
-		.ready = s->ready, .desired = s->desired,
-		.slo_s = s->has_slo ? 0.5 : 0, .budget = s->has_slo ? 0.01 : 0,
-		.backlog = -1, .constrained = s->constrained };
+		.ready = s->ready,
+		.desired = s->desired,
+		.slo_s = s->has_slo ? 0.5 : 0,
+		.budget = s->has_slo ? 0.01 : 0,
+		.backlog = -1,
+		.constrained = s->constrained };
 }
 
 /* Follows the forecast for the last sample, behind a scale-in window. */
@@ -83,8 +88,7 @@ decide(struct service *s)
 	assert_true(s->forecast.provide >= s->forecast.load);
 	if (s->forecast.basis == FORECAST_NO_BASIS || s->constrained)
 		return;
-	assert_true(s->forecast.replicas * s->forecast.per_replica >=
-	    0.999 * s->forecast.load);
+	assert_true(s->forecast.replicas * s->forecast.per_replica >= 0.999 * s->forecast.load);
 	s->advice[s->step % WINDOW_STEPS] = s->forecast.replicas;
 	for (size_t i = 0; i < WINDOW_STEPS; i++)
 		highest = MAX(highest, s->advice[i]);
@@ -186,8 +190,9 @@ TEST(checkpoint_of_a_noisy_day_fits_and_keeps_the_profile)
 	rng_seed(&rng, 1);
 	for (size_t k = 0; k < ARRAY_LEN(noises); k++) {
 		struct forecaster *learned = forecaster_new(), *restored = forecaster_new();
-		struct forecast_sample sample = { .cpu = 0.5, .ready = 4, .desired = 4,
-			.latency_s = 0.02, .slow_share = -1 };
+		struct forecast_sample sample = {
+			.cpu = 0.5, .ready = 4, .desired = 4, .latency_s = 0.02, .slow_share = -1
+		};
 		struct buf text = { 0 };
 
 		for (int i = 0; i < 26 * HOUR; i++) {
@@ -204,7 +209,7 @@ TEST(checkpoint_of_a_noisy_day_fits_and_keeps_the_profile)
 		/* A slot is a 16-bit float, in which 1,024 steps are a factor of two. */
 		for (size_t i = 0; i < MINUTES_PER_DAY; i++)
 			assert_true(abs(learned->model.profiles.daily[i] -
-			    restored->model.profiles.daily[i]) <= 1024 * tolerances[k]);
+					restored->model.profiles.daily[i]) <= 1024 * tolerances[k]);
 		buf_fini(&text);
 		mem_free(learned);
 		mem_free(restored);
@@ -219,16 +224,15 @@ TEST(damaged_checkpoint_is_rejected_or_harmless)
 	run(&s, 200, HOUR);
 	forecaster_encode(s.forecaster, &text);
 	for (size_t len = 0; len < text.len; len += 97)
-		assert_int_equal(forecaster_decode(s.forecaster,
-		    str_from(text.data, len)), ERR_CORRUPT);
+		assert_int_equal(forecaster_decode(s.forecaster, str_from(text.data, len)),
+		    ERR_CORRUPT);
 	for (size_t i = 0; i < text.len; i++) {
 		char original = text.data[i];
 
 		text.data[i] = "A_f-"[i % 4];
 		if (forecaster_decode(s.forecaster, buf_str(&text)) == OK) {
 			forecaster_observe(s.forecaster, &s.sample);
-			IGNORE_RESULT(forecaster_recommend(s.forecaster, &s.sample,
-			    &s.forecast));
+			IGNORE_RESULT(forecaster_recommend(s.forecaster, &s.sample, &s.forecast));
 			assert_in_range(s.forecast.replicas, 0, 100000);
 			assert_true(isfinite(s.forecast.provide));
 		}
@@ -475,10 +479,18 @@ query_range(const struct scraped *p)
 		seconds += p->steps[i].calls * p->steps[i].p99_s / P99_OVER_MEAN;
 	}
 	return (struct forecast_sample){ .time_s = BEGIN_S + s->step * FORECAST_STEP_S,
-		.completed = calls / n, .error_share = errors / calls, .cpu = -1,
-		.slow_share = 0.01 * p99_s * p99_s * p99_s, .latency_s = seconds / calls,
-		.ready = s->ready, .desired = s->desired, .slo_s = 1, .budget = 0.01, .backlog = -1,
-		.constrained = s->constrained, .range_s = p->range_s };
+		.completed = calls / n,
+		.error_share = errors / calls,
+		.cpu = -1,
+		.slow_share = 0.01 * p99_s * p99_s * p99_s,
+		.latency_s = seconds / calls,
+		.ready = s->ready,
+		.desired = s->desired,
+		.slo_s = 1,
+		.budget = 0.01,
+		.backlog = -1,
+		.constrained = s->constrained,
+		.range_s = p->range_s };
 }
 
 /* Runs the loop with 10% noise. Excess calls time out. */
@@ -497,8 +509,8 @@ run_scraped(struct scraped *p, double rate, int steps)
 		memmove(p->steps + 1, p->steps, sizeof(p->steps) - sizeof(*p->steps));
 		p->steps[0].calls = calls;
 		p->steps[0].errors = calls * MAX(1 - 1 / busy, s->error_share);
-		p->steps[0].p99_s = MIN(2.5, 0.25 + s->dependency_s +
-		    0.08 * busy / MAX(1 - busy, 0.01));
+		p->steps[0].p99_s = MIN(2.5,
+		    0.25 + s->dependency_s + 0.08 * busy / MAX(1 - busy, 0.01));
 		p->bad_steps += p->steps[0].p99_s > 1;
 		if (++s->step == 1)
 			continue;
@@ -510,7 +522,8 @@ run_scraped(struct scraped *p, double rate, int steps)
 static struct scraped
 scraped_new(int i)
 {
-	struct scraped p = { .service = service_new(2), .range_s = i % 2 == 0 ? 60 : 240,
+	struct scraped p = { .service = service_new(2),
+		.range_s = i % 2 == 0 ? 60 : 240,
 		.startup_steps = i < 2 ? 0 : MINUTE };
 
 	run_scraped(&p, 10, 5 * MINUTE);

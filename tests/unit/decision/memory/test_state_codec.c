@@ -58,8 +58,7 @@ TEST(state_round_trips)
 		struct value v;
 
 		value_to_msgpack(scale_memory_value(arena, &m), &bytes);
-		assert_int_equal(value_from_msgpack(arena, buf_str(&bytes),
-		    NULL, &v, NULL), OK);
+		assert_int_equal(value_from_msgpack(arena, buf_str(&bytes), NULL, &v, NULL), OK);
 		assert_int_equal(scale_memory_read(v, &back, NULL), OK);
 		assert_int_equal(back.last_ready, m.last_ready);
 		assert_int_equal(back.readied[0].n, 2);
@@ -83,20 +82,23 @@ TEST(state_round_trips)
 
 TEST(largest_state_fits_in_a_decision)
 {
-	struct scale_memory m = { .used = true, .activation = UINT64_MAX,
-		.has_last = true, .last = SCALE_REPLICAS_MAX,
-		.n_slots = SCALE_SLOTS_MAX, .n_ups = SCALE_SLOTS_MAX,
-		.n_downs = SCALE_SLOTS_MAX, .n_history = SCALE_HISTORY_MAX,
+	struct scale_memory m = { .used = true,
+		.activation = UINT64_MAX,
+		.has_last = true,
+		.last = SCALE_REPLICAS_MAX,
+		.n_slots = SCALE_SLOTS_MAX,
+		.n_ups = SCALE_SLOTS_MAX,
+		.n_downs = SCALE_SLOTS_MAX,
+		.n_history = SCALE_HISTORY_MAX,
 		.direction = 1,
-		.compared = true, .compared_ns = INT64_MAX };
+		.compared = true,
+		.compared_ns = INT64_MAX };
 	struct arena *arena = arena_new();
 	struct buf bytes = { 0 };
 
 	for (unsigned i = 0; i < SCALE_SLOTS_MAX; i++) {
-		m.slots[i] = (struct scale_slot){ INT64_MAX, UINT32_MAX,
-			UINT32_MAX };
-		m.ups[i] = m.downs[i] = (struct scale_event){ INT64_MAX,
-			UINT32_MAX };
+		m.slots[i] = (struct scale_slot){ INT64_MAX, UINT32_MAX, UINT32_MAX };
+		m.ups[i] = m.downs[i] = (struct scale_event){ INT64_MAX, UINT32_MAX };
 	}
 	value_to_msgpack(scale_memory_value(arena, &m), &bytes);
 	assert_in_range(bytes.len, 1, 2048);
@@ -119,11 +121,9 @@ TEST(damaged_state_reads_as_zero)
 		struct scale_memory m;
 		struct breaker b = { .level = 3, .carried = 2 };
 
-		assert_int_equal(value_from_json(arena, str_from_c(texts[i]),
-		    NULL, &v, NULL), OK);
+		assert_int_equal(value_from_json(arena, str_from_c(texts[i]), NULL, &v, NULL), OK);
 		assert_int_equal(scale_memory_read(v, &m, NULL), OK);
-		assert_int_equal(m.n_slots + m.n_ups + m.n_downs + m.n_history,
-		    0);
+		assert_int_equal(m.n_slots + m.n_ups + m.n_downs + m.n_history, 0);
 		assert_int_equal(m.scaled_ns, 0);
 		assert_true(m.activation == 0);
 		assert_string_equal(m.cause, "");
@@ -135,9 +135,8 @@ TEST(damaged_state_reads_as_zero)
 
 TEST(newer_format_is_rejected)
 {
-	static const char *const newer[] = { "{\"format\": 2}",
-		"{\"format\": \"1\"}", "{\"format\": 0}",
-		"{\"format\": 1e300}" };
+	static const char *const newer[] = { "{\"format\": 2}", "{\"format\": \"1\"}",
+		"{\"format\": 0}", "{\"format\": 1e300}" };
 	struct arena *arena = arena_new();
 	struct scale_memory m;
 	struct breaker b;
@@ -146,12 +145,9 @@ TEST(newer_format_is_rejected)
 	for (size_t i = 0; i < ARRAY_LEN(newer); i++) {
 		struct diag diag = { 0 };
 
-		assert_int_equal(value_from_json(arena,
-		    str_from_c(newer[i]), NULL, &v, NULL), OK);
-		assert_int_equal(scale_memory_read(v, &m, &diag),
-		    ERR_VERSION);
-		assert_int_equal(breaker_memory_read(v, &b, &diag),
-		    ERR_VERSION);
+		assert_int_equal(value_from_json(arena, str_from_c(newer[i]), NULL, &v, NULL), OK);
+		assert_int_equal(scale_memory_read(v, &m, &diag), ERR_VERSION);
+		assert_int_equal(breaker_memory_read(v, &b, &diag), ERR_VERSION);
 		assert_non_null(strstr(diag.text, "format"));
 	}
 	arena_free(arena);
@@ -159,14 +155,19 @@ TEST(newer_format_is_rejected)
 
 TEST(breaker_level_round_trips)
 {
-	struct breaker b = { .level = 4, .carried = 3, .demand_ns = 99,
-		.step = 2, .rate_before = 77, .stage = BREAKER_TRIAL,
-		.share = 43.217, .failure_floor = 0.001 }, back;
+	struct breaker b = { .level = 4,
+		.carried = 3,
+		.demand_ns = 99,
+		.step = 2,
+		.rate_before = 77,
+		.stage = BREAKER_TRIAL,
+		.share = 43.217,
+		.failure_floor = 0.001 },
+		       back;
 	struct arena *arena = arena_new();
 
 	back = (struct breaker){ .opens = 7 };
-	assert_int_equal(breaker_memory_read(breaker_memory_value(arena, &b),
-	    &back, NULL), OK);
+	assert_int_equal(breaker_memory_read(breaker_memory_value(arena, &b), &back, NULL), OK);
 	assert_int_equal(back.step, 2);
 	assert_int_equal(back.rate_before, 77);
 	assert_int_equal(back.stage, BREAKER_TRIAL);

@@ -29,20 +29,21 @@ fixture_json(struct fixture *w, const char *text)
 	struct diag diag = { 0 };
 	struct value v;
 
-	if (value_from_json(w->arena, str_from_c(text), &json_limits_default,
-	    &v, &diag) != OK)
+	if (value_from_json(w->arena, str_from_c(text), &json_limits_default, &v, &diag) != OK)
 		fail_msg("%s: %s", text, diag.text);
 	return v;
 }
 
 static inline enum err
-fixture_policy_try(struct fixture *w, const char *source, const char *data,
-    struct diag *diag)
+fixture_policy_try(struct fixture *w, const char *source, const char *data, struct diag *diag)
 {
-	struct rego_source sources[] = { { .file = "policy.rego",
-		.text = str_from_c(source), .version = REGO_V1 } };
-	struct bundle bundle = { .sources = sources, .n_sources = 1,
-		.n_policies = 1, .data = fixture_json(w, data),
+	struct rego_source sources[] = {
+		{ .file = "policy.rego", .text = str_from_c(source), .version = REGO_V1 }
+	};
+	struct bundle bundle = { .sources = sources,
+		.n_sources = 1,
+		.n_policies = 1,
+		.data = fixture_json(w, data),
 		.scaling = "data.scaling",
 		.circuit = "data.circuit_breaker" };
 	struct rego_errors errors = { .arena = w->arena };
@@ -62,15 +63,13 @@ fixture_policy_try(struct fixture *w, const char *source, const char *data,
 }
 
 static inline void
-fixture_init(struct fixture *w, const char *source, const char *data,
-    const char *row)
+fixture_init(struct fixture *w, const char *source, const char *data, const char *row)
 {
 	struct diag diag = { 0 };
 
 	*w = (struct fixture){ .arena = arena_new(), .fleet = window_store_new() };
 	w->row = fixture_json(w, row);
-	w->tick = pipeline_tick_init(w->fleet, T0 * NS_PER_S, 10 * NS_PER_S,
-	    NULL);
+	w->tick = pipeline_tick_init(w->fleet, T0 * NS_PER_S, 10 * NS_PER_S, NULL);
 	if (source != NULL && fixture_policy_try(w, source, data, &diag) != OK)
 		fail_msg("%s", diag.text);
 }
@@ -91,35 +90,35 @@ fixture_now(const struct fixture *w)
 
 /* Reports one agent's bucket for one second. */
 static inline void
-fixture_report(struct fixture *w, const char *agent,
-    const struct metric_bucket *bucket)
+fixture_report(struct fixture *w, const char *agent, const struct metric_bucket *bucket)
 {
 	struct metric_report report = { .agent = str_from_c(agent),
-		.epoch = 1, .seq = ++w->seq, .buckets = bucket,
+		.epoch = 1,
+		.seq = ++w->seq,
+		.buckets = bucket,
 		.n_buckets = 1 };
 
-	assert_int_equal(window_store_add(w->fleet, &report, bucket->start_s + 1),
-	    WINDOW_ACCEPTED);
+	assert_int_equal(window_store_add(w->fleet, &report, bucket->start_s + 1), WINDOW_ACCEPTED);
 }
 
 /* Reports the same calls for each of the `seconds` before the tick. */
 static inline void
-fixture_calls(struct fixture *w, const char *agent, const char *key,
-    int64_t seconds, uint64_t requests, uint64_t errors)
+fixture_calls(struct fixture *w, const char *agent, const char *key, int64_t seconds,
+    uint64_t requests, uint64_t errors)
 {
 	int64_t s;
 
 	for (s = fixture_now(w) - seconds; s < fixture_now(w); s++)
-		fixture_report(w, agent, &(struct metric_bucket){
-		    .key = str_from_c(key), .start_s = s,
-		    .sums = { .requests = requests, .errors = errors } });
+		fixture_report(w, agent,
+		    &(struct metric_bucket){ .key = str_from_c(key),
+			.start_s = s,
+			.sums = { .requests = requests, .errors = errors } });
 }
 
 static inline struct value
 fixture_get(struct value v, const char *name)
 {
-	const struct value *found = v.tag == VALUE_OBJECT ?
-	    value_object_get_c(v, name) : NULL;
+	const struct value *found = v.tag == VALUE_OBJECT ? value_object_get_c(v, name) : NULL;
 
 	return found == NULL ? VALUE_UNDEF : *found;
 }
@@ -139,16 +138,14 @@ fixture_text(struct fixture *w, struct value v, const char *name)
 {
 	struct value text = fixture_get(v, name);
 
-	return text.tag != VALUE_STRING ? "" :
-	    arena_strndup(w->arena, text.text, text.len);
+	return text.tag != VALUE_STRING ? "" : arena_strndup(w->arena, text.text, text.len);
 }
 
 /* Returns the object after the row is committed. */
 static inline void
 fixture_commit(struct fixture *w)
 {
-	static const char *const always[] = { "tick", "status", "memory",
-		"baseline" };
+	static const char *const always[] = { "tick", "status", "memory", "baseline" };
 	static const char *const fields[] = { "desired", "version", "reason" };
 	struct value row = w->result.row, machine = fixture_get(row, "circuit");
 	size_t i;
@@ -157,19 +154,18 @@ fixture_commit(struct fixture *w)
 		return;
 	for (i = 0; i < ARRAY_LEN(always); i++)
 		if (value_defined(fixture_get(row, always[i])))
-			w->row = value_object_with(w->arena, w->row,
-			    value_string_c(always[i]),
+			w->row = value_object_with(w->arena, w->row, value_string_c(always[i]),
 			    fixture_get(row, always[i]));
 	for (i = 0; !w->result.memory_only && i < ARRAY_LEN(fields); i++)
 		if (value_defined(fixture_get(row, fields[i])))
-			w->row = value_object_with(w->arena, w->row,
-			    value_string_c(fields[i]), fixture_get(row, fields[i]));
+			w->row = value_object_with(w->arena, w->row, value_string_c(fields[i]),
+			    fixture_get(row, fields[i]));
 	if (!w->result.memory_only)
-		w->row = value_object_with(w->arena, w->row,
-		    value_string_c("decided"), value_object_from(NULL, 0));
+		w->row = value_object_with(w->arena, w->row, value_string_c("decided"),
+		    value_object_from(NULL, 0));
 	for (i = 0; machine.tag == VALUE_OBJECT && i < machine.len; i++)
-		w->row = value_object_with(w->arena, w->row,
-		    machine.pairs[i].key, machine.pairs[i].val);
+		w->row = value_object_with(w->arena, w->row, machine.pairs[i].key,
+		    machine.pairs[i].val);
 }
 
 /* Asserts that replaying the recorded decision gives the same result. */
@@ -183,21 +179,18 @@ fixture_assert_replays(struct fixture *w, enum row_object kind)
 
 	if (!value_defined(w->result.row) || w->result.memory_only)
 		return;
-	tape = pipeline_record(&w->tick,
-	    (struct window_store *)(uintptr_t)w->tick.windows, kind, w->row,
-	    &w->observed, w->arena);
+	tape = pipeline_record(&w->tick, (struct window_store *)(uintptr_t)w->tick.windows, kind,
+	    w->row, &w->observed, w->arena);
 	value_to_msgpack(row_write(&row_history_entry_table, w->arena,
-			     &(struct row_history_entry_values){
-				 .decision = w->result.row,
+			     &(struct row_history_entry_values){ .decision = w->result.row,
 				 .object_before = w->row,
 				 .recorded_inputs = tape }),
 	    &bytes);
-	assert_int_equal(value_from_msgpack(w->arena, buf_str(&bytes),
-			     &msgpack_limits_default, &past, &diag),
+	assert_int_equal(value_from_msgpack(w->arena, buf_str(&bytes), &msgpack_limits_default,
+			     &past, &diag),
 	    OK);
 	buf_fini(&bytes);
-	if (pipeline_replay(w->tick.active.policy, past, w->arena, &again,
-		&diag) != OK)
+	if (pipeline_replay(w->tick.active.policy, past, w->arena, &again, &diag) != OK)
 		fail_msg("replay failed: %s", diag.text);
 	if (again.difference != NULL)
 		fail_msg("replay failed: %s", again.difference);

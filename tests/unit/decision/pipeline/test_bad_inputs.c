@@ -4,12 +4,15 @@
 
 #define KEY "eu/shop/deployment/web"
 #define CIRCUIT "eu/shop/circuit/payments"
-#define TARGET_ROW "{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 6," \
+#define TARGET_ROW \
+	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": 6," \
 	" \"spec\": {\"min\": 1, \"max\": 50}}"
-#define CIRCUIT_ROW "{\"key\": \"" CIRCUIT "\", \"revision\": 3, \"state\":" \
+#define CIRCUIT_ROW \
+	"{\"key\": \"" CIRCUIT "\", \"revision\": 3, \"state\":" \
 	" \"closed\", \"mode\": \"auto\", \"since\": 1600000000000000000," \
 	" \"opens\": 0, \"spec\": {\"settings\": {\"min_volume\": 10}}}"
-#define AT_ONCE "{\"regent\": {\"targets\": {\"*\": {\"scale_down\": {\"stabilization\": 0}, " \
+#define AT_ONCE \
+	"{\"regent\": {\"targets\": {\"*\": {\"scale_down\": {\"stabilization\": 0}, " \
 	"\"cooldown\": 0}}}}"
 
 static void
@@ -43,8 +46,7 @@ static const struct {
 	{ "n := numbers.range(1, 100000)\ndesired_replicas := 3 if "
 	  "{ some x in n; some y in n; x + y < 0 }",
 	    PIPELINE_OUT_OF_FUEL },
-	{ "desired_replicas := count(numbers.range(1, 1e15))",
-	    PIPELINE_OUT_OF_FUEL },
+	{ "desired_replicas := count(numbers.range(1, 1e15))", PIPELINE_OUT_OF_FUEL },
 	/* This takes few steps, but 100 MB. */
 	{ "s := concat(\"\", [\"0123456789\" | some _ in numbers.range(1, 1000)])\n"
 	  "desired_replicas := count(replace(s, \"\", s)) % 7",
@@ -68,13 +70,13 @@ TEST(a_targets_last_decision_stays_with_the_reason)
 		busy(&w, KEY);
 		fixture_target(&w);
 		status = fixture_get(w.row, "status");
-		if (w.result.failure != targets[i].failure ||
-		    w.result.desired != 6 || w.result.text[0] == '\0' ||
+		if (w.result.failure != targets[i].failure || w.result.desired != 6 ||
+		    w.result.text[0] == '\0' ||
 		    strcmp(fixture_text(&w, status, "failure"),
-		    pipeline_failure_name(targets[i].failure)) != 0)
+			pipeline_failure_name(targets[i].failure)) != 0)
 			fail_msg("%s: %s (%s), %u", targets[i].answer,
-			    pipeline_failure_name(w.result.failure),
-			    w.result.text, w.result.desired);
+			    pipeline_failure_name(w.result.failure), w.result.text,
+			    w.result.desired);
 		/* The failure is recorded once, and again only when it changes. */
 		assert_false(w.result.memory_only);
 		assert_string_not_equal(fixture_text(&w, w.row, "reason"), "");
@@ -98,7 +100,8 @@ static const struct {
 	{ "open := true if input.nothing", PIPELINE_UNDEFINED },
 	{ "open := b if { some b in [true, false] }", PIPELINE_ERROR },
 	{ "n := numbers.range(1, 100000)\nopen if { some x in n; "
-	    "some y in n; x + y < 0 }", PIPELINE_OUT_OF_FUEL },
+	  "some y in n; x + y < 0 }",
+	    PIPELINE_OUT_OF_FUEL },
 	{ "allow := {}", PIPELINE_UNUSABLE },
 };
 
@@ -108,17 +111,15 @@ TEST(a_circuits_state_stays_with_the_reason)
 		struct buf source = { 0 };
 		struct fixture w;
 
-		buf_printf(&source, "package circuit_breaker\n%s",
-		    circuits[i].answer);
+		buf_printf(&source, "package circuit_breaker\n%s", circuits[i].answer);
 		fixture_init(&w, buf_cstr(&source), "{}", CIRCUIT_ROW);
 		w.tick.period_ns = NS_PER_S;
 		fixture_calls(&w, "a", CIRCUIT, 30, 10, 10);
 		fixture_circuit(&w);
-		if (w.result.failure != circuits[i].failure ||
-		    w.result.state != ROW_CLOSED || w.result.text[0] == '\0')
+		if (w.result.failure != circuits[i].failure || w.result.state != ROW_CLOSED ||
+		    w.result.text[0] == '\0')
 			fail_msg("%s: %s (%s)", circuits[i].answer,
-			    pipeline_failure_name(w.result.failure),
-			    w.result.text);
+			    pipeline_failure_name(w.result.failure), w.result.text);
 		fixture_fini(&w);
 		buf_fini(&source);
 	}
@@ -130,7 +131,10 @@ TEST(a_circuits_state_stays_with_the_reason)
 TEST(damaged_rows_are_decided_or_left_alone)
 {
 	static const char *const rows[] = {
-		"{}", "[]", "{\"key\": \"web\"}", "{\"key\": 7}",
+		"{}",
+		"[]",
+		"{\"key\": \"web\"}",
+		"{\"key\": 7}",
 		"{\"key\": \"a/b/c/\"}",
 		"{\"key\": \"" KEY "\"}",
 		"{\"key\": \"" KEY "\", \"desired\": -3, \"spec\": 7}",
@@ -151,14 +155,12 @@ TEST(damaged_rows_are_decided_or_left_alone)
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		struct fixture w;
 
-		fixture_init(&w, "package scaling\ndesired_replicas := 4",
-		    AT_ONCE, rows[i]);
+		fixture_init(&w, "package scaling\ndesired_replicas := 4", AT_ONCE, rows[i]);
 		for (int k = 0; k < 3; k++) {
 			busy(&w, KEY);
 			fixture_target(&w);
 			fixture_circuit(&w);
-			assert_in_range(w.result.desired, 0,
-			    SCALE_REPLICAS_MAX);
+			assert_in_range(w.result.desired, 0, SCALE_REPLICAS_MAX);
 		}
 		fixture_fini(&w);
 	}
@@ -176,9 +178,10 @@ TEST(impossible_observations_are_ignored)
 	for (size_t i = 0; i < ARRAY_LEN(seen); i++) {
 		struct fixture w;
 
-		fixture_init(&w, "package scaling\n"
-		    "desired_replicas := input.current_replicas + 1", AT_ONCE,
-		    TARGET_ROW);
+		fixture_init(&w,
+		    "package scaling\n"
+		    "desired_replicas := input.current_replicas + 1",
+		    AT_ONCE, TARGET_ROW);
 		busy(&w, KEY);
 		w.observed = seen[i];
 		fixture_target(&w);
@@ -194,8 +197,7 @@ TEST(a_clock_that_goes_back_decides_nothing_twice)
 {
 	struct fixture w;
 
-	fixture_init(&w, "package scaling\ndesired_replicas := 9", AT_ONCE,
-	    TARGET_ROW);
+	fixture_init(&w, "package scaling\ndesired_replicas := 9", AT_ONCE, TARGET_ROW);
 	busy(&w, KEY);
 	fixture_target(&w);
 	assert_int_equal(w.result.desired, 9);
@@ -203,8 +205,7 @@ TEST(a_clock_that_goes_back_decides_nothing_twice)
 	fixture_target(&w);
 	assert_false(value_defined(w.result.row));
 	/* A row without a tick, as after a restore. */
-	w.row = value_object_with(w.arena, w.row, value_string_c("tick"),
-	    VALUE_NIL);
+	w.row = value_object_with(w.arena, w.row, value_string_c("tick"), VALUE_NIL);
 	w.tick.tick_ns -= 7200 * NS_PER_S;
 	for (int i = 0; i < 20; i++) {
 		fixture_target(&w);
@@ -222,23 +223,25 @@ TEST(an_agent_that_lies_moves_replicas_within_the_rates)
 	struct fixture w;
 	uint32_t before = 6;
 
-	fixture_init(&w, "package scaling\n"
+	fixture_init(&w,
+	    "package scaling\n"
 	    "desired_replicas := ceil(input.metrics.cpu_avg * 10 +\n"
-	    "	input.metrics.request_rate)", AT_ONCE, TARGET_ROW);
+	    "	input.metrics.request_rate)",
+	    AT_ONCE, TARGET_ROW);
 	for (int i = 0; i < 12; i++) {
 		int64_t s;
 
 		for (s = fixture_now(&w) - 10; s < fixture_now(&w); s++)
-			fixture_report(&w, "liar", &(struct metric_bucket){
-			    .key = STR(KEY), .start_s = s,
-			    .sums = { .requests = METRIC_COUNT_MAX,
-			    .errors = METRIC_COUNT_MAX,
-			    .cpu_sum = METRIC_GAUGE_MAX, .cpu_n = 1 } });
-		w.observed = (struct pipeline_observed){ true, before,
-			w.tick.tick_ns };
+			fixture_report(&w, "liar",
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = s,
+				.sums = { .requests = METRIC_COUNT_MAX,
+				    .errors = METRIC_COUNT_MAX,
+				    .cpu_sum = METRIC_GAUGE_MAX,
+				    .cpu_n = 1 } });
+		w.observed = (struct pipeline_observed){ true, before, w.tick.tick_ns };
 		fixture_target(&w);
-		assert_in_range(w.result.desired, before,
-		    MIN(MAX(before + 4, before * 2), 50));
+		assert_in_range(w.result.desired, before, MIN(MAX(before + 4, before * 2), 50));
 		before = w.result.desired;
 	}
 	fixture_fini(&w);
@@ -248,10 +251,15 @@ TEST(an_agent_that_lies_moves_replicas_within_the_rates)
 TEST(reports_that_are_impossible_are_refused)
 {
 	static const char *const buckets[] = {
-		"\"requests\": -1", "\"requests\": 1e300",
-		"\"requests\": 9223372036854775808", "\"requests\": 1.5",
-		"\"requests\": \"1\"", "\"requests\": 1, \"errors\": 2",
-		"\"cpu\": -0.1", "\"cpu\": 1e300", "\"cpu\": \"NaN\"",
+		"\"requests\": -1",
+		"\"requests\": 1e300",
+		"\"requests\": 9223372036854775808",
+		"\"requests\": 1.5",
+		"\"requests\": \"1\"",
+		"\"requests\": 1, \"errors\": 2",
+		"\"cpu\": -0.1",
+		"\"cpu\": 1e300",
+		"\"cpu\": \"NaN\"",
 		"\"start\": -5",
 	};
 
@@ -261,11 +269,15 @@ TEST(reports_that_are_impossible_are_refused)
 		struct fixture w;
 
 		fixture_init(&w, NULL, NULL, "{}");
-		assert_int_equal(metric_report_parse(w.arena, fixture_json(&w,
-		    arena_printf(w.arena, "{\"agent\": \"a\", \"epoch\": 1,"
-		    " \"seq\": 1, \"buckets\": [{\"key\": \"" KEY "\","
-		    " \"start\": 1700000000, %s}]}", buckets[i])), &report,
-		    &diag), ERR_INVAL);
+		assert_int_equal(metric_report_parse(w.arena,
+				     fixture_json(&w,
+					 arena_printf(w.arena,
+					     "{\"agent\": \"a\", \"epoch\": 1,"
+					     " \"seq\": 1, \"buckets\": [{\"key\": \"" KEY "\","
+					     " \"start\": 1700000000, %s}]}",
+					     buckets[i])),
+				     &report, &diag),
+		    ERR_INVAL);
 		assert_string_not_equal(diag.text, "");
 		fixture_fini(&w);
 	}
@@ -275,8 +287,7 @@ TEST(unknown_fields_are_ignored)
 {
 	struct fixture w;
 
-	fixture_init(&w, "package scaling\ndesired_replicas := 2", AT_ONCE,
-	    TARGET_ROW);
+	fixture_init(&w, "package scaling\ndesired_replicas := 2", AT_ONCE, TARGET_ROW);
 	fixture_calls(&w, "a", "eu/shop/deployment/another", 60, 10, 1);
 	for (int i = 0; i < 20; i++) {
 		fixture_target(&w);

@@ -63,11 +63,15 @@ load(struct fixture *w, int seconds, size_t n_agents, uint64_t first, uint64_t o
 		for (size_t i = 0; i < n_agents; i++) {
 			uint64_t n = i == 0 ? first : others;
 
-			fixture_report(w, agents[i], &(struct metric_bucket){ .key = STR(WEB),
-			    .start_s = fixture_now(w) - 1, .sums.requests = n, .n_gauges = 1,
-			    .gauges = &(struct metric_gauge){ STR("queue"), (double)n } });
-			w->observed = (struct pipeline_observed){ .known = true, .replicas = 4,
-				.at_ns = w->tick.tick_ns };
+			fixture_report(w, agents[i],
+			    &(struct metric_bucket){ .key = STR(WEB),
+				.start_s = fixture_now(w) - 1,
+				.sums.requests = n,
+				.n_gauges = 1,
+				.gauges = &(struct metric_gauge){ STR("queue"), (double)n } });
+			w->observed = (struct pipeline_observed){
+				.known = true, .replicas = 4, .at_ns = w->tick.tick_ns
+			};
 			decide_event(w, fixture_target);
 		}
 	}
@@ -170,14 +174,15 @@ TEST(stalls_and_batches_are_no_surge)
 			uint64_t end = stall + flush + between(&rng, 0, 1) * between(&rng, 0, 90);
 
 			for (uint64_t s = 0; s < end; s++) {
-				uint64_t n = s < stall ? rate - held : owed == 0 ? rate :
-				    rate + owed / (stall + flush - s);
+				uint64_t n = s < stall ? rate - held :
+				    owed == 0	       ? rate :
+							 rate + owed / (stall + flush - s);
 
 				owed = owed + rate - n;
 				if (n == 0 && is_silent)
 					w.tick.tick_ns += NS_PER_S;
 				else if (surges_after(&w,
-				    (struct metric_bucket){ .sums.requests = n }))
+					     (struct metric_bucket){ .sums.requests = n }))
 					fail_msg("case %d: %d of %d for %d s", i, (int)held,
 					    (int)rate, (int)stall);
 			}
@@ -210,9 +215,11 @@ TEST(failed_calls_are_no_surge)
 	load(&w, 70, 1, 400, 0);
 	/* Neither their burst, nor the successes after a minute of failures. */
 	for (int s = 0; s < 90; s++)
-		assert_false(surges_after(&w, (struct metric_bucket){
-		    .sums = { .requests = s < 5 ? 1200 : 400,
-			.errors = s < 5 ? 1200 : s < 80 ? 300 : 0 } }));
+		assert_false(surges_after(&w,
+		    (struct metric_bucket){ .sums = { .requests = s < 5 ? 1200 : 400,
+						.errors = s < 5 ? 1200 :
+						    s < 80	? 300 :
+								  0 } }));
 	fixture_fini(&w);
 }
 
@@ -239,8 +246,10 @@ TEST(repeated_gauge_sample_is_no_surge)
 			struct metric_gauge gauge = { STR("queue"),
 				s >= 70 && s < 75 ? 1200 + s * cases[i].step : 400 };
 
-			surged |= surges_after(&w, (struct metric_bucket){ .gauges = &gauge,
-			    .n_gauges = 1, .sources[MEASURE_GAUGE] = cases[i].source });
+			surged |= surges_after(&w,
+			    (struct metric_bucket){ .gauges = &gauge,
+				.n_gauges = 1,
+				.sources[MEASURE_GAUGE] = cases[i].source });
 		}
 		assert_int_equal(surged, cases[i].surges);
 		fixture_fini(&w);
@@ -295,9 +304,11 @@ TEST(surge_waits_for_the_tick_after_a_scale_in)
 static void
 announce(struct fixture *w, const char *agent)
 {
-	fixture_report(w, agent, &(struct metric_bucket){ .key = STR(KEY),
-	    .start_s = fixture_now(w), .probe_generation = METRIC_TRIP_EVENT_GEN,
-	    .probes_failed = 5 });
+	fixture_report(w, agent,
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(w),
+		.probe_generation = METRIC_TRIP_EVENT_GEN,
+		.probes_failed = 5 });
 	decide_event(w, fixture_circuit);
 }
 
@@ -344,10 +355,12 @@ TEST(circuit_opens_once_every_calling_agent_has_tripped)
 static int
 call_from_fleet(struct fixture *w, const char *key, int n)
 {
-	struct metric_bucket bucket = { .key = str_from_c(key), .start_s = fixture_now(w) - 1,
-		.sums.requests = 1 };
-	struct metric_report report = { .epoch = 1, .seq = ++w->seq, .buckets = &bucket,
-		.n_buckets = 1 };
+	struct metric_bucket bucket = {
+		.key = str_from_c(key), .start_s = fixture_now(w) - 1, .sums.requests = 1
+	};
+	struct metric_report report = {
+		.epoch = 1, .seq = ++w->seq, .buckets = &bucket, .n_buckets = 1
+	};
 	int n_accepted = 0;
 	char name[16];
 
@@ -423,8 +436,11 @@ TEST(settings_of_a_quiet_circuit_follow_the_time)
 {
 	struct fixture w;
 
-	circuit_fixture(&w, BY_ERRORS "settings := {\"timeout\": \"700ms\"} if "
-	    "time.now_ns() > 1700000100000000000\nelse := {\"timeout\": \"500ms\"}", ROW);
+	circuit_fixture(&w,
+	    BY_ERRORS
+	    "settings := {\"timeout\": \"700ms\"} if time.now_ns() > 1700000100000000000\nelse := "
+	    "{\"timeout\": \"500ms\"}",
+	    ROW);
 	assert_in_range(count_evaluations(&w, 100), 10, 12);
 	assert_string_equal(fixture_text(&w, fixture_get(w.row, "settings"), "timeout"), "500ms");
 	w.tick.period_ns = 5 * NS_PER_S; /* Four of five ticks are missed. */

@@ -24,12 +24,11 @@ enum {
 static const char source[] =
     "package scaling\n"
     "desired_replicas := ceil(input.metrics.request_rate / 50)\n"
-    "reasons contains sprintf(\"%v calls/s, cpu %v\", "
-    "[input.metrics.request_rate, input.metrics.cpu_avg])\n";
-static const char breaker_source[] =
-    "package circuit_breaker\n"
-    "open if input.metrics.error_rate >= 0.2\n"
-    "else := false if input.metrics.error_rate\n";
+    "reasons contains sprintf(\"%v calls/s, cpu %v\", [input.metrics.request_rate, "
+    "input.metrics.cpu_avg])\n";
+static const char breaker_source[] = "package circuit_breaker\n"
+				     "open if input.metrics.error_rate >= 0.2\n"
+				     "else := false if input.metrics.error_rate\n";
 
 struct loop {
 	struct fixture target, circuit; /* Only one fixture's policy and rows are used. */
@@ -48,12 +47,13 @@ loop_init(struct loop *l, uint64_t seed, bool killing)
 	int i;
 
 	*l = (struct loop){ .killing = killing };
-	fixture_init(&l->target, source, "{\"regent\": {\"targets\": {\"*\": "
-	    "{\"scale_up\": {\"replicas\": 4, \"percent\": 100}}}}}",
+	fixture_init(&l->target, source,
+	    "{\"regent\": {\"targets\": {\"*\": {\"scale_up\": {\"replicas\": 4, \"percent\": "
+	    "100}}}}}",
 	    "{\"key\": \"" TARGET_KEY "\","
 	    " \"desired\": 4, \"spec\": {\"min\": 2, \"max\": 20}}");
-	fixture_init(&l->circuit, breaker_source, "{}", "{\"key\": \""
-	    CIRCUIT_KEY "\", \"state\": \"closed\", \"mode\": \"auto\","
+	fixture_init(&l->circuit, breaker_source, "{}",
+	    "{\"key\": \"" CIRCUIT_KEY "\", \"state\": \"closed\", \"mode\": \"auto\","
 	    " \"since\": 1600000000000000000, \"spec\": {}}");
 	l->circuit.tick.period_ns = NS_PER_S;
 	for (i = 0; i < CONTROLLERS; i++) {
@@ -84,32 +84,30 @@ struct bucket_pair {
 };
 
 static void
-bucket_fill(struct loop *l, struct bucket_pair *pair, int64_t second,
-    double rate, bool broken)
+bucket_fill(struct loop *l, struct bucket_pair *pair, int64_t second, double rate, bool broken)
 {
 	uint64_t calls = (uint64_t)(rate / AGENTS) +
 	    rng_below(&l->load, 1 + (uint64_t)(rate / AGENTS / 5));
-	bool half_open = strcmp(fixture_text(&l->circuit, l->circuit.row,
-	    "state"), "half_open") == 0;
+	bool half_open = strcmp(fixture_text(&l->circuit, l->circuit.row, "state"), "half_open") ==
+	    0;
 	struct metric_bucket *web = &pair->buckets[0];
 	struct metric_bucket *pay = &pair->buckets[1];
 	/* All calls fail, or only some. */
 	uint64_t failing = second / 100 % 2 == 0 ? calls : calls / 4;
 
-	pair->latency = (struct hist_pair){
-		(uint16_t)(400 + rng_below(&l->load, 200)), (uint32_t)calls + 1
-	};
+	pair->latency = (struct hist_pair){ (uint16_t)(400 + rng_below(&l->load, 200)),
+		(uint32_t)calls + 1 };
 	*web = (struct metric_bucket){ .key = STR(TARGET_KEY),
-		.start_s = second, .sums = { .requests = calls,
-		.cpu_sum = rng_double(&l->load), .cpu_n = 1 },
-		.latency = &pair->latency, .n_latency = 1 };
+		.start_s = second,
+		.sums = { .requests = calls, .cpu_sum = rng_double(&l->load), .cpu_n = 1 },
+		.latency = &pair->latency,
+		.n_latency = 1 };
 	*pay = (struct metric_bucket){ .key = STR(CIRCUIT_KEY),
-		.start_s = second, .sums = { .requests = calls,
-		.errors = broken ? failing : 0, .rejected = 3 } };
+		.start_s = second,
+		.sums = { .requests = calls, .errors = broken ? failing : 0, .rejected = 3 } };
 	if (!half_open)
 		return;
-	pay->probe_generation = (uint64_t)fixture_int(l->circuit.row,
-	    "generation");
+	pay->probe_generation = (uint64_t)fixture_int(l->circuit.row, "generation");
 	pay->probes_failed = broken ? 3 : 0;
 	pay->probes_ok = broken ? 0 : 3;
 }
@@ -131,14 +129,15 @@ report_second(struct loop *l, int64_t second, double rate, bool broken)
 		for (a = 0; a < AGENTS; a++) {
 			unsigned at = (first + a) % AGENTS;
 			char name[8];
-			struct metric_report report = {
-				.epoch = 1, .seq = l->seq[at],
-				.buckets = pairs[at].buckets, .n_buckets = 2 };
+			struct metric_report report = { .epoch = 1,
+				.seq = l->seq[at],
+				.buckets = pairs[at].buckets,
+				.n_buckets = 2 };
 
 			IGNORE_RESULT(snprintf(name, sizeof(name), "a%u", at));
 			report.agent = str_from_c(name);
-			assert_int_equal(window_store_add(l->fleets[i], &report,
-			    second + 1), WINDOW_ACCEPTED);
+			assert_int_equal(window_store_add(l->fleets[i], &report, second + 1),
+			    WINDOW_ACCEPTED);
 		}
 	}
 }
@@ -161,8 +160,7 @@ decide(struct loop *l, struct fixture *w, bool circuit)
 static void
 step(struct loop *l, unsigned i, double rate, bool broken)
 {
-	struct pipeline_observed observed = { .known = true,
-		.at_ns = l->target.tick.tick_ns };
+	struct pipeline_observed observed = { .known = true, .at_ns = l->target.tick.tick_ns };
 	int64_t second = fixture_now(&l->target) - STEP_S;
 	int k;
 
@@ -172,8 +170,7 @@ step(struct loop *l, unsigned i, double rate, bool broken)
 		decide(l, &l->circuit, true);
 	}
 	/* Replicas appear START_S after the decision. */
-	observed.replicas =
-	    l->desired[i < START_S / STEP_S ? 0 : i - START_S / STEP_S];
+	observed.replicas = l->desired[i < START_S / STEP_S ? 0 : i - START_S / STEP_S];
 	l->target.observed = observed;
 	decide(l, &l->target, false);
 	l->desired[i + 1] = (uint32_t)fixture_int(l->target.row, "desired");
@@ -213,10 +210,8 @@ TEST(leader_changes_do_not_alter_decisions)
 		run(&killed);
 		opens += (size_t)fixture_int(calm.circuit.row, "opens");
 		if (calm.rows.len != killed.rows.len ||
-		    memcmp(calm.rows.data, killed.rows.data,
-		    calm.rows.len) != 0)
-			fail_msg("seed %llu: leaders disagree",
-			    (unsigned long long)seed);
+		    memcmp(calm.rows.data, killed.rows.data, calm.rows.len) != 0)
+			fail_msg("seed %llu: leaders disagree", (unsigned long long)seed);
 		loop_fini(&calm);
 		loop_fini(&killed);
 	}

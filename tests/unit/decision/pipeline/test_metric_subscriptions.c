@@ -3,7 +3,8 @@
 #include "fixture.h"
 
 #define SOURCE "package scaling\ndesired_replicas := 1"
-#define DATA "{\"regent\": {\"targets\": {\"*\": {\"window\": \"10m\"}, " \
+#define DATA \
+	"{\"regent\": {\"targets\": {\"*\": {\"window\": \"10m\"}, " \
 	"\"shop/deployment/web\": {\"window\": \"1h\", \"short_window\": \"30s\"" \
 	"}}, \"circuits\": {\"*\": {\"window\": \"90s\"}}}}"
 
@@ -12,8 +13,7 @@ watch(struct fixture *w, const char *row, enum row_object kind)
 {
 	struct window_watch watch;
 
-	assert_true(pipeline_subscription(w->policy, kind, fixture_json(w, row),
-	    w->arena, &watch));
+	assert_true(pipeline_subscription(w->policy, kind, fixture_json(w, row), w->arena, &watch));
 	return watch;
 }
 
@@ -23,20 +23,22 @@ TEST(windows_are_those_of_the_settings)
 	struct fixture w;
 
 	fixture_init(&w, SOURCE, DATA, "{}");
-	got = watch(&w, "{\"key\": \"eu/shop/deployment/web\", \"spec\": {},"
-	    " \"tick\": 99}", ROW_TARGET);
+	got = watch(&w,
+	    "{\"key\": \"eu/shop/deployment/web\", \"spec\": {},"
+	    " \"tick\": 99}",
+	    ROW_TARGET);
 	assert_true(str_eq_c(got.key, "eu/shop/deployment/web"));
 	assert_int_equal(got.n_windows, 2);
 	assert_int_equal(got.windows_s[0], 3600);
 	assert_int_equal(got.windows_s[1], 30);
 	assert_int_equal(got.n_agents, 0);
-	got = watch(&w, "{\"key\": \"eu/shop/deployment/other\", \"spec\": "
-	    "{\"service\": \"front\", \"settings\": {\"window\": \"20s\"}}}",
+	got = watch(&w,
+	    "{\"key\": \"eu/shop/deployment/other\", \"spec\": {\"service\": \"front\", "
+	    "\"settings\": {\"window\": \"20s\"}}}",
 	    ROW_TARGET);
 	assert_true(str_eq_c(got.key, "eu/shop/service/front"));
 	assert_int_equal(got.windows_s[0], 20);
-	got = watch(&w, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": {}}",
-	    ROW_CIRCUIT);
+	got = watch(&w, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": {}}", ROW_CIRCUIT);
 	assert_int_equal(got.n_windows, 1);
 	assert_int_equal(got.windows_s[0], 90);
 	fixture_fini(&w);
@@ -48,8 +50,9 @@ TEST(without_a_policy_the_defaults_are_kept)
 	struct fixture w;
 
 	fixture_init(&w, NULL, NULL, "{}");
-	got = watch(&w, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": "
-	    "{\"agents\": [\"a\", \"b\"]}}", ROW_CIRCUIT);
+	got = watch(&w,
+	    "{\"key\": \"eu/shop/circuit/pay\", \"spec\": {\"agents\": [\"a\", \"b\"]}}",
+	    ROW_CIRCUIT);
 	assert_int_equal(got.windows_s[0], 30);
 	assert_int_equal(got.n_agents, 2);
 	assert_true(str_eq_c(got.agents[1], "b"));
@@ -72,16 +75,14 @@ TEST(window_with_a_gap_blocks_scale_in)
 
 	for (i = 0; i < ARRAY_LEN(gaps); i++) {
 		fixture_init(&w, SOURCE, "{}",
-		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 5, "
-		    "\"spec\": {\"min\": 1, \"max\": 9}}");
-		w.observed = (struct pipeline_observed){ true, 5,
-			w.tick.tick_ns };
+		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 5, \"spec\": {\"min\": 1, "
+		    "\"max\": 9}}");
+		w.observed = (struct pipeline_observed){ true, 5, w.tick.tick_ns };
 		fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
 		for (s = 0; s < 60; s++)
 			if (s < gaps[i].from_s || s >= gaps[i].from_s + gaps[i].length_s)
 				window_store_tick(w.fleet, fixture_now(&w) - 59 + s);
-		pipeline_target(&w.tick, w.row, &w.observed, w.arena,
-		    &w.result);
+		pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
 		assert_int_equal(w.result.evidence.warm, gaps[i].warm);
 		assert_int_equal(w.result.proposed, 1);
 		/* With evidence, a different guard limits the count. */

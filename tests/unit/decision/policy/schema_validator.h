@@ -14,8 +14,7 @@ schema_is_type(struct value v, struct str type)
 	return str_eq_c(type, value_type_name(v));
 }
 
-static inline bool schema_accepts(struct value schema, struct value v,
-    struct buf *why);
+static inline bool schema_accepts(struct value schema, struct value v, struct buf *why);
 
 static inline bool
 schema_error(struct buf *why, const char *keyword, struct value v)
@@ -35,12 +34,10 @@ schema_has(struct value pattern, struct value text, bool without)
 
 	if (pattern.tag != VALUE_STRING)
 		return without;
-	assert_true(text.len < sizeof(name) &&
-	    pattern.len < sizeof(expression));
+	assert_true(text.len < sizeof(name) && pattern.len < sizeof(expression));
 	*(char *)mempcpy(name, text.text, text.len) = '\0';
 	*(char *)mempcpy(expression, pattern.text, pattern.len) = '\0';
-	assert_int_equal(regcomp(&regex, expression, REG_EXTENDED | REG_NOSUB),
-	    0);
+	assert_int_equal(regcomp(&regex, expression, REG_EXTENDED | REG_NOSUB), 0);
 	has = regexec(&regex, name, 0, NULL, 0) == 0;
 	regfree(&regex);
 	return has;
@@ -51,8 +48,7 @@ static inline bool
 schema_name(struct value names, struct value name)
 {
 	return schema_has(fixture_get(names, "pattern"), name, true) &&
-	    !schema_has(fixture_get(fixture_get(names, "not"), "pattern"), name,
-	    false);
+	    !schema_has(fixture_get(fixture_get(names, "not"), "pattern"), name, false);
 }
 
 static inline bool
@@ -62,25 +58,21 @@ schema_object(struct value schema, struct value v, struct buf *why)
 	struct value more = fixture_get(schema, "additionalProperties");
 	struct value required = fixture_get(schema, "required");
 
-	for (uint32_t i = 0; required.tag == VALUE_ARRAY && i < required.len;
-	    i++)
+	for (uint32_t i = 0; required.tag == VALUE_ARRAY && i < required.len; i++)
 		if (value_object_get(v, required.items[i]) == NULL)
 			return schema_error(why, "required", required.items[i]);
 	for (uint32_t i = 0; i < v.len; i++) {
 		const struct value *known = properties.tag != VALUE_OBJECT ?
-		    NULL : value_object_get(properties, v.pairs[i].key);
+		    NULL :
+		    value_object_get(properties, v.pairs[i].key);
 
-		if (!schema_name(fixture_get(schema, "propertyNames"),
-		    v.pairs[i].key))
-			return schema_error(why, "propertyNames",
-			    v.pairs[i].key);
+		if (!schema_name(fixture_get(schema, "propertyNames"), v.pairs[i].key))
+			return schema_error(why, "propertyNames", v.pairs[i].key);
 		if (known == NULL && more.tag == VALUE_FALSE)
-			return schema_error(why, "additionalProperties",
-			    v.pairs[i].key);
+			return schema_error(why, "additionalProperties", v.pairs[i].key);
 		if (known == NULL && more.tag != VALUE_OBJECT)
 			continue;
-		if (!schema_accepts(known != NULL ? *known : more,
-		    v.pairs[i].val, why))
+		if (!schema_accepts(known != NULL ? *known : more, v.pairs[i].val, why))
 			return false;
 	}
 	return true;
@@ -88,12 +80,11 @@ schema_object(struct value schema, struct value v, struct buf *why)
 
 /* Checks one keyword; schema_object() checks those of objects. */
 static inline bool
-schema_keyword(struct value schema, const char *keyword, struct value is,
-    struct value v)
+schema_keyword(struct value schema, const char *keyword, struct value is, struct value v)
 {
-	static const char *const silent[] = { "$schema", "title", "description",
-		"default", "properties", "required", "additionalProperties",
-		"propertyNames", "format", "anyOf" };
+	static const char *const silent[] = { "$schema", "title", "description", "default",
+		"properties", "required", "additionalProperties", "propertyNames", "format",
+		"anyOf" };
 
 	for (size_t i = 0; i < ARRAY_LEN(silent); i++)
 		if (strcmp(keyword, silent[i]) == 0)
@@ -116,27 +107,23 @@ schema_keyword(struct value schema, const char *keyword, struct value is,
 		return !value_is_number(v) || value_cmp(v, is) >= 0;
 	if (strcmp(keyword, "maximum") == 0)
 		return !value_is_number(v) || value_cmp(v, is) <= 0;
-	if (strcmp(keyword, "maxItems") == 0 ||
-	    strcmp(keyword, "maxLength") == 0 ||
+	if (strcmp(keyword, "maxItems") == 0 || strcmp(keyword, "maxLength") == 0 ||
 	    strcmp(keyword, "maxProperties") == 0)
 		return (int64_t)v.len <= is.i;
 	if (strcmp(keyword, "minLength") == 0)
 		return (int64_t)v.len >= is.i;
 	if (strcmp(keyword, "items") != 0)
-		fail_msg("unsupported schema keyword %s (schema has %u keys)",
-		    keyword, schema.len);
+		fail_msg("unsupported schema keyword %s (schema has %u keys)", keyword, schema.len);
 	return true;
 }
 
-static inline bool schema_accepts(struct value schema, struct value v,
-    struct buf *why);
+static inline bool schema_accepts(struct value schema, struct value v, struct buf *why);
 
 /* If no alternative matches, `why` holds the last one's error. */
 static inline bool
 schema_any_of(struct value schemas, struct value v, struct buf *why)
 {
-	for (uint32_t i = 0; schemas.tag == VALUE_ARRAY && i < schemas.len;
-	    i++) {
+	for (uint32_t i = 0; schemas.tag == VALUE_ARRAY && i < schemas.len; i++) {
 		struct buf one = { 0 };
 		bool accepted = schema_accepts(schemas.items[i], v, &one);
 
@@ -167,8 +154,7 @@ schema_accepts(struct value schema, struct value v, struct buf *why)
 		if (!schema_keyword(schema, keyword, schema.pairs[i].val, v))
 			return schema_error(why, keyword, v);
 	}
-	for (uint32_t i = 0; items.tag == VALUE_OBJECT &&
-	    v.tag == VALUE_ARRAY && i < v.len; i++)
+	for (uint32_t i = 0; items.tag == VALUE_OBJECT && v.tag == VALUE_ARRAY && i < v.len; i++)
 		if (!schema_accepts(items, v.items[i], why))
 			return false;
 	return v.tag != VALUE_OBJECT || schema_object(schema, v, why);

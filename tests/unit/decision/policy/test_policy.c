@@ -4,7 +4,8 @@
 #include <stdlib.h>
 
 #define SCALING "package scaling\n"
-#define ROW "{\"key\": \"eu/shop/deployment/web\", \"desired\": 3, " \
+#define ROW \
+	"{\"key\": \"eu/shop/deployment/web\", \"desired\": 3, " \
 	"\"spec\": {}}"
 
 TEST(compile_error_has_a_position)
@@ -13,8 +14,7 @@ TEST(compile_error_has_a_position)
 	struct fixture w;
 
 	fixture_init(&w, NULL, NULL, ROW);
-	assert_int_equal(fixture_policy_try(&w, SCALING "x := y", "{}", &diag),
-	    ERR_SYNTAX);
+	assert_int_equal(fixture_policy_try(&w, SCALING "x := y", "{}", &diag), ERR_SYNTAX);
 	assert_non_null(strstr(diag.text, "policy.rego:2"));
 	fixture_fini(&w);
 }
@@ -25,8 +25,9 @@ TEST(data_on_the_path_of_a_rule_is_refused)
 	struct fixture w;
 
 	fixture_init(&w, NULL, NULL, ROW);
-	assert_int_equal(fixture_policy_try(&w, SCALING "x := 1",
-	    "{\"scaling\": {\"x\": 2}}", &diag), ERR_SYNTAX);
+	assert_int_equal(fixture_policy_try(&w, SCALING "x := 1", "{\"scaling\": {\"x\": 2}}",
+			     &diag),
+	    ERR_SYNTAX);
 	fixture_fini(&w);
 }
 
@@ -37,22 +38,17 @@ TEST(settings_of_a_bundle_are_checked)
 	} bad[] = {
 		{ "{\"regent\": 1}", "data.regent: expected an object" },
 		{ "{\"regent\": {\"target\": {}}}", "unknown key \"target\"" },
-		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown_s\": 1}}}}",
-		    "\"cooldown\"" },
-		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": \"1\"}}}}",
-		    "cooldown" },
-		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": 1.5}}}}",
-		    "cooldown" },
-		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": 1e300}}}}",
-		    "cooldown" },
-		{ "{\"regent\": {\"rollout\": {\"shadow_s\": 1}}}", "data.regent.rollout: unknown "
-		    "rollout rule \"shadow_s\"; did you mean \"shadow\"?" },
-		{ "{\"regent\": {\"circuits\": {\"a/circuit/b\": "
-		  "{\"max\": 1}}}}",
+		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown_s\": 1}}}}", "\"cooldown\"" },
+		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": \"1\"}}}}", "cooldown" },
+		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": 1.5}}}}", "cooldown" },
+		{ "{\"regent\": {\"targets\": {\"*\": {\"cooldown\": 1e300}}}}", "cooldown" },
+		{ "{\"regent\": {\"rollout\": {\"shadow_s\": 1}}}",
+		    "data.regent.rollout: unknown rollout rule \"shadow_s\"; did you mean "
+		    "\"shadow\"?" },
+		{ "{\"regent\": {\"circuits\": {\"a/circuit/b\": {\"max\": 1}}}}",
 		    "data.regent.circuits[\"a/circuit/b\"]: unknown" },
 		{ "{\"regent\": {\"targets\": {\"web\": {}}}}",
-		    "data.regent.targets[\"web\"]: the key must be *, "
-		    "NAMESPACE/KIND/NAME" },
+		    "data.regent.targets[\"web\"]: the key must be *, NAMESPACE/KIND/NAME" },
 		{ "{\"regent\": {\"circuits\": [1]}}", "data.regent.circuits" },
 	};
 
@@ -61,8 +57,8 @@ TEST(settings_of_a_bundle_are_checked)
 		struct fixture w;
 
 		fixture_init(&w, NULL, NULL, ROW);
-		assert_int_equal(fixture_policy_try(&w, SCALING "x := 1",
-		    bad[i].data, &diag), ERR_INVAL);
+		assert_int_equal(fixture_policy_try(&w, SCALING "x := 1", bad[i].data, &diag),
+		    ERR_INVAL);
 		if (strstr(diag.text, bad[i].text) == NULL)
 			fail_msg("%s: %s", bad[i].data, diag.text);
 		fixture_fini(&w);
@@ -92,12 +88,11 @@ TEST(more_specific_layer_takes_precedence)
 		struct buf data = { 0 }, row = { 0 };
 		struct fixture w;
 
-		buf_printf(&data, "{\"regent\": {\"targets\": %s}}",
-		    layers[i].targets);
-		buf_printf(&row, "{\"key\": \"eu/shop/deployment/web\", "
-		    "\"desired\": 3, \"spec\": %s}", layers[i].spec);
-		fixture_init(&w, SCALING "desired_replicas := 7",
-		    buf_cstr(&data), buf_cstr(&row));
+		buf_printf(&data, "{\"regent\": {\"targets\": %s}}", layers[i].targets);
+		buf_printf(&row,
+		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 3, \"spec\": %s}",
+		    layers[i].spec);
+		fixture_init(&w, SCALING "desired_replicas := 7", buf_cstr(&data), buf_cstr(&row));
 		fixture_target(&w);
 		assert_int_equal(w.result.desired, layers[i].max);
 		fixture_fini(&w);
@@ -108,7 +103,8 @@ TEST(more_specific_layer_takes_precedence)
 
 TEST(a_circuits_settings_can_be_read_without_a_tick)
 {
-	static const char data[] = "{\"regent\": {\"circuits\": {"
+	static const char data[] =
+	    "{\"regent\": {\"circuits\": {"
 	    "\"*\": {\"open_duration\": \"1s\", \"probes\": 4, \"jitter_percent\": 0},"
 	    "\"shop/circuit/pay\": {\"open_duration\": \"2s\", \"probes\": 5},"
 	    "\"eu/shop/circuit/pay\": {\"probes\": 6},"
@@ -118,15 +114,14 @@ TEST(a_circuits_settings_can_be_read_without_a_tick)
 
 	fixture_init(&w, "package nothing", data, ROW);
 	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
-	    fixture_json(&w, "{\"settings\": {\"window\": \"20s\", "
-	    "\"trip_failures\": 9}}"), &settings);
+	    fixture_json(&w, "{\"settings\": {\"window\": \"20s\", \"trip_failures\": 9}}"),
+	    &settings);
 	assert_int_equal(settings.open_ms, 2000);
 	assert_int_equal(settings.permits, 6);
 	assert_int_equal(settings.jitter, 0);
 	assert_int_equal(settings.window_s, 20);
 	assert_int_equal(settings.trip_failures, 9);
-	pipeline_breaker_settings(NULL, STR("eu/shop/circuit/pay"), VALUE_UNDEF,
-	    &settings);
+	pipeline_breaker_settings(NULL, STR("eu/shop/circuit/pay"), VALUE_UNDEF, &settings);
 	assert_int_equal(settings.open_ms, 5000);
 	/* Invalid spec settings are ignored. */
 	pipeline_breaker_settings(w.tick.active.policy, STR("eu/shop/circuit/pay"),
@@ -148,8 +143,7 @@ TEST(an_operators_spec_is_checked)
 		{ ROW_TARGET, "{\"min\": -1}", "min" },
 		{ ROW_TARGET, "{\"max\": 100001}", "max" },
 		{ ROW_TARGET, "[]", "a map" },
-		{ ROW_CIRCUIT, "{\"settings\": {\"window\": \"20s\", \"probes\": 3}}",
-		    NULL },
+		{ ROW_CIRCUIT, "{\"settings\": {\"window\": \"20s\", \"probes\": 3}}", NULL },
 		{ ROW_CIRCUIT, "{\"settings\": {\"window\": \"5s\"}}", "window" },
 		{ ROW_CIRCUIT, "{\"window\": \"20s\"}", "under \"settings\"" },
 		{ ROW_TARGET, "{\"scale_down\": {}}", "under \"settings\"" },
@@ -179,8 +173,9 @@ TEST(the_policies_of_the_project_decide)
 	static const struct hist_pair slow = { 700, 10 };
 	/* The manifests there belong to the regions' bundles. */
 	static const char *const manifest = ".manifest";
-	const struct bundle_options pack_options = { .unverified = true,
-		.ignore = &manifest, .n_ignore = 1 };
+	const struct bundle_options pack_options = {
+		.unverified = true, .ignore = &manifest, .n_ignore = 1
+	};
 	const char *srcdir = getenv("srcdir");
 	struct rego_errors errors = { 0 };
 	struct diag diag = { 0 };
@@ -190,19 +185,21 @@ TEST(the_policies_of_the_project_decide)
 
 	fixture_init(&w, NULL, NULL, ROW);
 	errors.arena = w.arena;
-	assert_int_equal(bundle_read_with(w.arena, arena_printf(w.arena,
-	    "%s/policies", srcdir == NULL ? "." : srcdir), &pack_options, &bundle,
-	    &diag), OK);
+	assert_int_equal(bundle_read_with(w.arena,
+			     arena_printf(w.arena, "%s/policies", srcdir == NULL ? "." : srcdir),
+			     &pack_options, &bundle, &diag),
+	    OK);
 	bundle.scaling = "data.step_scaling";
-	assert_int_equal(pipeline_policy_new(&bundle, &w.policy, &errors,
-	    &diag), OK);
+	assert_int_equal(pipeline_policy_new(&bundle, &w.policy, &errors, &diag), OK);
 	w.tick.active.policy = w.policy;
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	for (s = fixture_now(&w) - 60; s < fixture_now(&w); s++)
-		fixture_report(&w, "a", &(struct metric_bucket){
-		    .key = STR("eu/shop/deployment/web"), .start_s = s,
-		    .sums = { .requests = 10 }, .latency = &slow,
-		    .n_latency = 1 });
+		fixture_report(&w, "a",
+		    &(struct metric_bucket){ .key = STR("eu/shop/deployment/web"),
+			.start_s = s,
+			.sums = { .requests = 10 },
+			.latency = &slow,
+			.n_latency = 1 });
 	fixture_target(&w);
 	assert_int_equal(w.result.failure, PIPELINE_OK);
 	assert_int_equal(w.result.desired, 4);
@@ -221,22 +218,23 @@ TEST(built_in_policy_is_the_default_and_can_be_imported)
 		{ NULL, 5 },
 		{ "package circuit_breaker\nopen := false", 5 },
 		{ "package scaling\ndesired_replicas := 9", 9 },
-		{ IMPORT "desired_replicas := base.desired_replicas + "
-		    "input.spec.parameters.spare", 7 },
-		{ IMPORT "desired_replicas := n if n := base.desired_replicas "
-		    "with base.tolerance as 1", 3 },
+		{ IMPORT "desired_replicas := base.desired_replicas + input.spec.parameters.spare",
+		    7 },
+		{ IMPORT
+		    "desired_replicas := n if n := base.desired_replicas with base.tolerance as 1",
+		    3 },
 		{ IMPORT "desired_replicas := base.for_ratio(2)", 6 },
 		{ "package scaling\ndesired_replicas := "
-		    "input.spec.slo.p99_latency_ms * input.spec.slo.budget", 4 },
+		  "input.spec.slo.p99_latency_ms * input.spec.slo.budget",
+		    4 },
 	};
 	struct fixture w;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		fixture_init(&w, cases[i].source, "{}", "{\"key\": "
-		    "\"eu/shop/deployment/web\", \"desired\": 3, \"spec\": "
-		    "{\"min\": 1, \"max\": 20, \"parameters\": {\"spare\": 2}, "
-		    "\"slo\": {\"p99_latency\": \"0.2s\", \"budget\": \"2%\"}, "
-		    "\"metrics\": [{\"name\": \"request_rate\", "
+		fixture_init(&w, cases[i].source, "{}",
+		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 3, \"spec\": {\"min\": 1, "
+		    "\"max\": 20, \"parameters\": {\"spare\": 2}, \"slo\": {\"p99_latency\": "
+		    "\"0.2s\", \"budget\": \"2%\"}, \"metrics\": [{\"name\": \"request_rate\", "
 		    "\"per_replica\": 2}]}}");
 		w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 		fixture_calls(&w, "a", "eu/shop/deployment/web", 60, 10, 0);
@@ -253,27 +251,23 @@ TEST(service_selects_the_metric_key)
 	struct str key;
 
 	fixture_init(&w, NULL, NULL, ROW);
-	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"),
-	    STR("front"));
+	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"), STR("front"));
 	assert_true(str_eq_c(key, "eu/shop/service/front"));
-	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"),
-	    STR(""));
+	key = pipeline_metric_key(w.arena, STR("eu/shop/deployment/web"), STR(""));
 	assert_true(str_eq_c(key, "eu/shop/deployment/web"));
 	fixture_fini(&w);
 }
 
 TEST(invalid_keys_are_not_decided)
 {
-	static const char *const keys[] = { "", "a", "a/b/c", "/b/c/d",
-		"a//c/d", "a/b/c/" };
+	static const char *const keys[] = { "", "a", "a/b/c", "/b/c/d", "a//c/d", "a/b/c/" };
 
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
 		struct buf row = { 0 };
 		struct fixture w;
 
 		buf_printf(&row, "{\"key\": \"%s\", \"spec\": {}}", keys[i]);
-		fixture_init(&w, SCALING "desired_replicas := 7", "{}",
-		    buf_cstr(&row));
+		fixture_init(&w, SCALING "desired_replicas := 7", "{}", buf_cstr(&row));
 		fixture_target(&w);
 		assert_false(value_defined(w.result.row));
 		fixture_fini(&w);

@@ -9,9 +9,9 @@
 static struct pipeline_policy *
 policy_of(struct fixture *w, const char *text)
 {
-	const struct rego_source source = { .file = "other.rego",
-		.text = str_from_c(text),
-		.version = REGO_V1 };
+	const struct rego_source source = {
+		.file = "other.rego", .text = str_from_c(text), .version = REGO_V1
+	};
 	const struct bundle bundle = { .sources = &source,
 		.n_sources = 1,
 		.n_policies = 1,
@@ -22,8 +22,7 @@ policy_of(struct fixture *w, const char *text)
 	struct pipeline_policy *policy = NULL;
 	struct diag diag = { 0 };
 
-	assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, &diag),
-	    OK);
+	assert_int_equal(pipeline_policy_new(&bundle, &policy, &errors, &diag), OK);
 	return policy;
 }
 
@@ -44,13 +43,12 @@ TEST(shadow_version_does_not_affect_decisions)
 	pipeline_target(&w.tick, w.row, &w.observed, w.arena, &w.result);
 	assert_non_null(w.result.candidate_divergence); /* The only visible effect. */
 	watched = ROW_REWRITE(w.arena, w.result.row, proposed_decision,
-	    .status = ROW_REWRITE(w.arena, fixture_get(w.result.row, "status"),
-		status, .candidate_divergence = VALUE_NIL));
+	    .status = ROW_REWRITE(w.arena, fixture_get(w.result.row, "status"), status,
+		.candidate_divergence = VALUE_NIL));
 	assert_true(value_eq(alone, watched));
 	assert_true(beside.evaluated);
 	assert_int_equal(beside.active_result.settled, 12);
-	assert_int_equal(beside.candidate_result.settled,
-	    20); /* The target's maximum. */
+	assert_int_equal(beside.candidate_result.settled, 20); /* The target's maximum. */
 	assert_int_equal(beside.memory.activation, 900);
 	assert_true(beside.candidate_result.desired > beside.active_result.desired);
 	pipeline_policy_free(other);
@@ -63,15 +61,12 @@ stop_reason(struct fixture *w, uint64_t differing, uint64_t ticks)
 {
 	struct row_rollout rollout;
 
-	row_rollout_read(ROW_WRITE(w->arena, rollout,
-			     .user = value_string_c("ann"),
-			     .step = row_enum_value(ROW_ENUM_step,
-				 ROW_STEP_SHADOW)),
+	row_rollout_read(ROW_WRITE(w->arena, rollout, .user = value_string_c("ann"),
+			     .step = row_enum_value(ROW_ENUM_step, ROW_STEP_SHADOW)),
 	    &rollout);
 	rollout.comparison.differing = differing;
 	rollout.comparison.ticks = ticks;
-	return pipeline_check_rollout(w->policy, &rollout, w->tick.tick_ns,
-	    w->arena);
+	return pipeline_check_rollout(w->policy, &rollout, w->tick.tick_ns, w->arena);
 }
 
 TEST(region_deny_rules_stop_a_rollout)
@@ -80,12 +75,10 @@ TEST(region_deny_rules_stop_a_rollout)
 
 	fixture_init(&w,
 	    "package regent.rollout\n"
-	    "deny contains sprintf(\"%d differ at %s, by %s\", "
-	    "[input.comparison.differing, input.step, input.user]) if "
-	    "input.comparison.differing > 0",
+	    "deny contains sprintf(\"%d differ at %s, by %s\", [input.comparison.differing, "
+	    "input.step, input.user]) if input.comparison.differing > 0",
 	    "{}", ROW);
 	assert_null(stop_reason(&w, 0, 3));
-	assert_string_equal(stop_reason(&w, 30, 3),
-	    "30 differ at shadow, by ann");
+	assert_string_equal(stop_reason(&w, 30, 3), "30 differ at shadow, by ann");
 	fixture_fini(&w);
 }

@@ -16,7 +16,8 @@ schema_read(struct fixture *w, const char *name)
 	struct value v;
 
 	if (file_read(arena_printf(w->arena, "%s/src/decision/policy/schema/%s.json",
-	    top == NULL ? "." : top, name), 1 << 20, &text, &diag) != OK)
+			  top == NULL ? "." : top, name),
+		1 << 20, &text, &diag) != OK)
 		fail_msg("%s", diag.text);
 	v = fixture_json(w, buf_cstr(&text));
 	buf_fini(&text);
@@ -61,8 +62,7 @@ TEST(settings_are_checked_alike)
 		{ "{\"target\": {}}", false },
 		{ "{\"rollout\": {}}", true },
 		{ "{\"rollout\": {\"canary_objects\": [\"shop/\"]}}", true },
-		{ "{\"rollout\": {\"canary_labels\": {\"zone\": \"a\"}}}",
-		    true },
+		{ "{\"rollout\": {\"canary_labels\": {\"zone\": \"a\"}}}", true },
 		{ "{\"rollout\": {\"canary_labels\": {\"zone\": 1}}}", false },
 		{ "{\"rollout\": {\"canary\": -1}}", false },
 		{ "{\"rollout\": {\"canary_percent\": 101}}", false },
@@ -73,8 +73,7 @@ TEST(settings_are_checked_alike)
 		{ "{\"targets\": {\"*\": {\"cooldown\": 300}}}", false },
 		{ "{\"targets\": {\"*\": {\"cooldown\": \"auto\"}}}", false },
 		{ "{\"targets\": {\"*\": {\"scale_to_zero\": \"true\"}}}", false },
-		{ "{\"targets\": {\"*\": {\"schedule\": [{\"min\": 1, \"up\": 1}]}}}",
-		    false },
+		{ "{\"targets\": {\"*\": {\"schedule\": [{\"min\": 1, \"up\": 1}]}}}", false },
 		{ "{\"targets\": {\"*\": {\"schedule\": [{\"time_zone\":"
 		  " \"UTC\"}]}}}",
 		    false },
@@ -100,11 +99,9 @@ TEST(settings_are_checked_alike)
 
 		fixture_init(&w, NULL, NULL, "{}");
 		e = fixture_policy_try(&w, "package scaling\n",
-		    arena_printf(w.arena, "{\"regent\": %s}", cases[i].regent),
-		    &diag);
+		    arena_printf(w.arena, "{\"regent\": %s}", cases[i].regent), &diag);
 		if ((e == OK) != cases[i].good ||
-		    accepts(&w, bundle_settings_schema(w.arena),
-		    cases[i].regent) != cases[i].good)
+		    accepts(&w, bundle_settings_schema(w.arena), cases[i].regent) != cases[i].good)
 			fail_msg("%s: %s", cases[i].regent, diag.text);
 		fixture_fini(&w);
 	}
@@ -115,24 +112,26 @@ TEST(inputs_of_targets_obey_their_schema)
 	struct fixture w;
 	struct value schema, input;
 
-	fixture_init(&w, "package scaling\ndesired_replicas := 3 + "
-	    "count(input.history)", "{}", "{\"key\": \"" TARGET "\","
+	fixture_init(&w,
+	    "package scaling\ndesired_replicas := 3 + "
+	    "count(input.history)",
+	    "{}",
+	    "{\"key\": \"" TARGET "\","
 	    " \"desired\": 2, \"spec\": {\"labels\": {\"a\": \"b\"},"
 	    " \"depends_on\": [\"" CIRCUIT "\"]}}");
 	schema = schema_read(&w, "scaling-input");
-	w.tick.circuits = fixture_json(&w, "{\"" CIRCUIT "\": {\"key\": \""
-	    CIRCUIT "\", \"state\": \"half_open\"}}");
+	w.tick.circuits = fixture_json(&w,
+	    "{\"" CIRCUIT "\": {\"key\": \"" CIRCUIT "\", \"state\": \"half_open\"}}");
 	for (int i = 0; i < 5; i++) {
 		fixture_calls(&w, "a", TARGET, 10, 10, 1);
 		fixture_target(&w);
 		input = fixture_get(w.result.row, "input");
 		assert_accepts(schema, input);
-		w.observed = (struct pipeline_observed){ true, 3,
-			w.tick.tick_ns };
+		w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	}
 	assert_false(accepts(&w, schema, "{}"));
-	assert_false(accepts(&w, fixture_get(fixture_get(schema, "properties"),
-	    "metrics"), "{\"error_rate\": \"0\"}"));
+	assert_false(accepts(&w, fixture_get(fixture_get(schema, "properties"), "metrics"),
+	    "{\"error_rate\": \"0\"}"));
 	fixture_fini(&w);
 }
 
@@ -141,8 +140,10 @@ TEST(inputs_of_circuits_obey_their_schema)
 	struct fixture w;
 	struct value schema;
 
-	fixture_init(&w, "package circuit_breaker\n"
-	    "open := input.metrics.error_rate > 0.1", "{}",
+	fixture_init(&w,
+	    "package circuit_breaker\n"
+	    "open := input.metrics.error_rate > 0.1",
+	    "{}",
 	    "{\"key\": \"" CIRCUIT "\", \"state\": \"closed\", \"spec\":"
 	    " {\"zone\": \"a\", \"labels\": {}}}");
 	schema = schema_read(&w, "circuit-input");
@@ -162,8 +163,10 @@ TEST(result_schemas_accept_usable_results)
 		bool good;
 	} cases[] = {
 		{ "scaling-answer", "{\"desired_replicas\": 4}", true },
-		{ "scaling-answer", "{\"proposals\": {\"a\": 4.5}, \"mine\":"
-		    " \"x\", \"reasons\": [\"r\"]}", true },
+		{ "scaling-answer",
+		    "{\"proposals\": {\"a\": 4.5}, \"mine\":"
+		    " \"x\", \"reasons\": [\"r\"]}",
+		    true },
 		{ "scaling-answer", "{\"desired_replicas\": \"4\"}", false },
 		{ "scaling-answer", "{\"desired_replicas\": 1e300}", false },
 		{ "scaling-answer", "{\"proposals\": {\"a\": -1}}", false },
@@ -179,8 +182,7 @@ TEST(result_schemas_accept_usable_results)
 
 	fixture_init(&w, NULL, NULL, "{}");
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		if (accepts(&w, schema_read(&w, cases[i].name),
-		    cases[i].answer) != cases[i].good)
+		if (accepts(&w, schema_read(&w, cases[i].name), cases[i].answer) != cases[i].good)
 			fail_msg("%s", cases[i].answer);
 	fixture_fini(&w);
 }

@@ -57,8 +57,13 @@ add(int ticks, struct observe_sample sample)
 static struct observe_sample
 sizes(uint32_t actual, uint32_t ready, uint32_t regent, double need)
 {
-	return (struct observe_sample){ .reason = "", .actual = actual, .ready_known = true,
-		.ready = ready, .regent = regent, .goal = OBSERVE_GOAL_METRICS, .need = need };
+	return (struct observe_sample){ .reason = "",
+		.actual = actual,
+		.ready_known = true,
+		.ready = ready,
+		.regent = regent,
+		.goal = OBSERVE_GOAL_METRICS,
+		.need = need };
 }
 
 static struct value
@@ -78,8 +83,9 @@ number_at(struct value v, const char *path)
 	while (*path != '\0') {
 		size_t len = strcspn(path, ".");
 
-		v = value_get(v, v.tag == VALUE_ARRAY ? value_int(*path - '0') :
-		    value_string(str_from(path, len)));
+		v = value_get(v,
+		    v.tag == VALUE_ARRAY ? value_int(*path - '0') :
+					   value_string(str_from(path, len)));
 		path += len + (path[len] == '.');
 	}
 	assert_true(value_is_number(v));
@@ -173,8 +179,8 @@ TEST(only_time_that_serves_the_load_is_a_saving)
 			s.goal = rng_below(&rng, 8) == 0 ? OBSERVE_GOAL_NONE : s.goal;
 			add(2, s);
 			limited += s.is_limited / 3.0;
-			if (hours < 0 || (s.goal != OBSERVE_GOAL_NONE && s.regent >= s.need &&
-			    !s.is_limited))
+			if (hours < 0 ||
+			    (s.goal != OBSERVE_GOAL_NONE && s.regent >= s.need && !s.is_limited))
 				saving += hours;
 			else
 				uncounted += hours;
@@ -196,23 +202,24 @@ intercept(const struct pipeline_tick *tick, struct value row,
 
 	real.requested = real.replicas;
 	real.own_size = &t.own_size;
-	pipeline_target(tick, value_object_with(arena, row, value_string_c("spec"), t.spec),
-	    &real, arena, ret);
+	pipeline_target(tick, value_object_with(arena, row, value_string_c("spec"), t.spec), &real,
+	    arena, ret);
 	if (ret->sample.known)
 		add(1, ret->sample);
 }
 
 static unsigned
-decide(struct trace_agent *agent, const struct fluid_step *step, const char *mode,
-    const char *goal)
+decide(struct trace_agent *agent, const struct fluid_step *step, const char *mode, const char *goal)
 {
 	struct arena *arena = arena_new();
 	struct diag diag = { 0 };
 	unsigned desired = 0;
 
-	assert_int_equal(value_from_json(arena, str_from_c(arena_printf(arena,
-	    "{\"min\": 1, \"max\": 500, \"mode\": \"%s\"%s}", mode, goal)), &json_limits_default,
-	    &t.spec, &diag), OK);
+	assert_int_equal(value_from_json(arena,
+			     str_from_c(arena_printf(arena,
+				 "{\"min\": 1, \"max\": 500, \"mode\": \"%s\"%s}", mode, goal)),
+			     &json_limits_default, &t.spec, &diag),
+	    OK);
 	assert_int_equal(trace_agent_decide(agent, step, &desired, &diag), OK);
 	arena_free(arena);
 	return desired;
@@ -222,8 +229,12 @@ decide(struct trace_agent *agent, const struct fluid_step *step, const char *mod
 static struct value
 observe(const struct sim_trace *trace, const char *observing, const char *enforcing)
 {
-	const struct sim_trace_options options = { .startup_s = 90, .latency_ms = 500,
-		.budget = 0.01, .mean_replicas = 20, .seed = 1, .policy = pipeline_default_policy() };
+	const struct sim_trace_options options = { .startup_s = 90,
+		.latency_ms = 500,
+		.budget = 0.01,
+		.mean_replicas = 20,
+		.seed = 1,
+		.policy = pipeline_default_policy() };
 	struct trace_load load = trace_load_init(trace, &options);
 	struct trace_agent *observer, *enforcer;
 	struct fluid_service service = trace_service_init(&options, load.offered);
@@ -253,8 +264,11 @@ TEST(estimate_is_close_to_an_enforcing_run)
 	struct sim_trace trace;
 	struct diag diag = { 0 };
 
-	assert_int_equal(sim_trace_read(t.arena, STR("minute,load\n0,10\n10,10\n30,20\n40,20\n"
-	    "41,30\n55,30\n70,12\n75,12\n76,18\n90,18\n"), "t.csv", &trace, &diag), OK);
+	assert_int_equal(sim_trace_read(t.arena,
+			     STR("minute,load\n0,10\n10,10\n30,20\n40,20\n"
+				 "41,30\n55,30\n70,12\n75,12\n76,18\n90,18\n"),
+			     "t.csv", &trace, &diag),
+	    OK);
 	for (size_t i = 0; i < ARRAY_LEN(goals); i++) {
 		struct value real = observe(&trace, goals[i], goals[i]);
 		struct value estimate = observe(&trace, goals[i], CPU(50));
@@ -281,8 +295,10 @@ TEST(target_that_a_guard_holds_saves_nothing)
 	struct value report;
 
 	assert_int_equal(sim_trace_read(t.arena, STR("minute,load\n0,4\n2,4\n3,24\n60,24\n"),
-	    "t.csv", &trace, NULL), OK);
-	report = observe(&trace, CPU(70) ", \"settings\": {\"scale_up\": {\"select\": \"disabled\"}}", CPU(70));
+			     "t.csv", &trace, NULL),
+	    OK);
+	report = observe(&trace,
+	    CPU(70) ", \"settings\": {\"scale_up\": {\"select\": \"disabled\"}}", CPU(70));
 	assert_true(number_at(report, REGENT) < 0.3 * number_at(report, ACTUAL));
 	assert_true(number_at(report, SAVING) < 0.5);
 	assert_true(number_at(report, "largest_differences.0.estimated_saved_replica_hours") < 0.1);

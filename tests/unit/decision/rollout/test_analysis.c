@@ -27,23 +27,30 @@ run_step_with(struct metric_sums usual, struct metric_sums shrunk, const char *f
 	fixture_init(&w, "package scaling\ndesired_replicas := 10", "{}", "{}");
 	baseline = w.policy;
 	assert_int_equal(fixture_policy_try(&w, "package scaling\ndesired_replicas := 7", "{}",
-	    NULL), OK);
-	w.row = fixture_json(&w, arena_printf(w.arena, "{\"key\": \"" CANARY "\", "
-	    "\"desired\": 10, \"spec\": {\"min\": 1, \"max\": 50}%s}", fields));
-	row_rollout_read(fixture_json(&w, "{\"step\": \"canary\", "
-	    "\"rules\": {\"canary\": \"1m\"}}"), &rollout);
+			     NULL),
+	    OK);
+	w.row = fixture_json(&w,
+	    arena_printf(w.arena,
+		"{\"key\": \"" CANARY "\", \"desired\": 10, \"spec\": {\"min\": 1, \"max\": 50}%s}",
+		fields));
+	row_rollout_read(fixture_json(&w,
+			     "{\"step\": \"canary\", \"rules\": {\"canary\": \"1m\"}}"),
+	    &rollout);
 	for (int t = -7; t < 100 && judgment.verdict == ROW_VERDICT_PENDING; t++) {
 		uint32_t size = (uint32_t)fixture_int(w.row, "desired");
 
 		w.tick.tick_ns = (T0 + 10 * t) * NS_PER_S;
 		for (int64_t at_s = fixture_now(&w) - 10; at_s < fixture_now(&w); at_s++)
-			fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(CANARY),
-			    .start_s = at_s, .sums = size < 10 ? shrunk : usual });
+			fixture_report(&w, "a",
+			    &(struct metric_bucket){ .key = STR(CANARY),
+				.start_s = at_s,
+				.sums = size < 10 ? shrunk : usual });
 		if (t < 0)
 			continue;
 		result.shrunk_s += size < 10 ? 10 : 0;
-		w.observed = (struct pipeline_observed){ .known = true, .at_ns = w.tick.tick_ns,
-			.replicas = size };
+		w.observed = (struct pipeline_observed){
+			.known = true, .at_ns = w.tick.tick_ns, .replicas = size
+		};
 		rollout_analysis_sync(analysis, &rollout,
 		    &(struct pipeline_active){ baseline, 1, 1, "" },
 		    &(struct pipeline_active){ w.policy, 2, 2, "" });

@@ -18,7 +18,8 @@ create_objects(void **state)
 	region_arena = arena_new();
 	objects = (struct rollout_objects){ .n = 0 };
 	for (int i = 0; i < N_OBJECTS; i++) {
-		all[i] = (struct rollout_object){ .kind = ROW_TARGET, .enforced = true,
+		all[i] = (struct rollout_object){ .kind = ROW_TARGET,
+			.enforced = true,
 			.key = str_from_c(arena_printf(region_arena, "%02d", i)),
 			.step = { .seconds = STEP_S, .has_traffic = true } };
 		avec_push(region_arena, &objects, &all[i]);
@@ -115,7 +116,8 @@ TEST(new_leader_counts_no_tick_twice)
 	rollout_analysis_sync(first, &row, &tick.active, &tick.active);
 	rollout_analysis_judge(first, &tick, region_arena, &judgment);
 	row_rollout_read(ROW_REWRITE(region_arena, row.raw, rollout,
-	    .comparison = judgment.comparison), &row);
+			     .comparison = judgment.comparison),
+	    &row);
 	rollout_analysis_sync(second, &row, &tick.active, &tick.active);
 	assert_true(rollout_analysis_has_counted(second, &tick));
 	tick.tick_ns += NS_PER_S;

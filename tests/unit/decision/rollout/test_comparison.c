@@ -14,8 +14,9 @@
 #define TIMEOUT(ms) CALLS("\"timeout\": \"" #ms "ms\"")
 #define FLOOR(n) TARGETS("\"schedule\": [{\"min\": " #n "}]")
 #define AT "(time.now_ns() / 1e10 - 170000000)" /* The number of the tick. */
-#define STEP_DOWN(ms) WANTS "input.current_replicas - 1 if input.metrics.p99_latency_ms < " #ms \
-	"\nelse := input.current_replicas"
+#define STEP_DOWN(ms) \
+	WANTS "input.current_replicas - 1 if input.metrics.p99_latency_ms < " #ms \
+	      "\nelse := input.current_replicas"
 
 enum { OBJECTS_MAX = 30, EVENT_TICK = 20, EVENT_TICKS = 12, TICKS = 40 };
 
@@ -41,17 +42,21 @@ struct run {
 static void
 report(struct fixture *w, const struct scenario *s, struct str key, int tick)
 {
-	double level = tick < EVENT_TICK || tick >= EVENT_TICK + EVENT_TICKS ? 0 :
+	double level = tick < EVENT_TICK || tick >= EVENT_TICK + EVENT_TICKS ?
+	    0 :
 	    MIN((tick - EVENT_TICK + 1) / 6.0, 1);
 	uint64_t calls = (uint64_t)MAX(100, level * s->rate);
 	struct hist_pair latency = { (uint16_t)hist_index(1000 * MAX(100, level * s->latency_ms)),
 		(uint32_t)calls };
 
 	for (int64_t at_s = fixture_now(w) - 10; !s->idle && at_s < fixture_now(w); at_s++)
-		fixture_report(w, "a", &(struct metric_bucket){ .key = key, .start_s = at_s,
-		    .sums = { .requests = calls,
-			.errors = (uint64_t)((double)calls * level * s->errors) },
-		    .latency = &latency, .n_latency = 1 });
+		fixture_report(w, "a",
+		    &(struct metric_bucket){ .key = key,
+			.start_s = at_s,
+			.sums = { .requests = calls,
+			    .errors = (uint64_t)((double)calls * level * s->errors) },
+			.latency = &latency,
+			.n_latency = 1 });
 }
 
 static struct comparison_status
@@ -60,7 +65,8 @@ decide(struct fixture *w, struct comparison *c, struct comparison_subject *subje
 	struct comparison_status status;
 
 	w->row = subject->row;
-	w->observed = (struct pipeline_observed){ .known = true, .at_ns = w->tick.tick_ns,
+	w->observed = (struct pipeline_observed){ .known = true,
+		.at_ns = w->tick.tick_ns,
 		.replicas = (uint32_t)fixture_int(w->row, "desired") };
 	comparison_begin(c, subject, &w->tick);
 	if (subject->kind == ROW_TARGET)
@@ -95,10 +101,14 @@ play(const struct scenario *s, struct run *r)
 		    circuits ? "circuit" : "deployment", i);
 
 		subjects[i] = (struct comparison_subject){ circuits ? ROW_CIRCUIT : ROW_TARGET,
-		    fixture_json(w, arena_printf(w->arena, "{\"key\": \"%s\", \"desired\": %d, "
-			"\"spec\": {\"service\": \"%s\", \"min\": 0, \"max\": 500}}", key,
-			s->replicas ? s->replicas : 10, circuits ? strrchr(key, '/') + 1 : "")),
-		    str_from_c(key), { baseline, 1, 1, "" }, { w->policy, 2, 2, "" }, s->treated };
+			fixture_json(w,
+			    arena_printf(w->arena,
+				"{\"key\": \"%s\", \"desired\": %d, \"spec\": {\"service\": "
+				"\"%s\", \"min\": 0, \"max\": 500}}",
+				key, s->replicas ? s->replicas : 10,
+				circuits ? strrchr(key, '/') + 1 : "")),
+			str_from_c(key), { baseline, 1, 1, "" }, { w->policy, 2, 2, "" },
+			s->treated };
 	}
 	for (int t = -7; t < (s->ticks ? s->ticks : TICKS); t++) {
 		w->tick.tick_ns = (T0 + 10 * t) * NS_PER_S;
@@ -131,8 +141,8 @@ check(const struct scenario *scenarios, size_t n, enum row_verdict verdict)
 	for (size_t i = 0; i < n; i++) {
 		play(&scenarios[i], &r);
 		if (r.verdict != verdict || strstr(r.reason, scenarios[i].reason) == NULL) {
-			print_error("%zu: %s: %s\n", i, row_enum_name(ROW_ENUM_verdict,
-			    (int)r.verdict), r.reason);
+			print_error("%zu: %s: %s\n", i,
+			    row_enum_name(ROW_ENUM_verdict, (int)r.verdict), r.reason);
 			n_wrong++;
 		}
 		fixture_fini(&r.w);
@@ -150,7 +160,8 @@ TEST(harm_to_one_target_fails)
 		{ WANTS "10", WANTS "1", "30 objects are beyond", .objects = 30, .ticks = 3 },
 		{ WANTS "10", WANTS "1", "10 -> 1", .treated = true, .ticks = 3 },
 		{ WANTS "10", WANTS "2", "10 -> 2", .ticks = 3,
-		    .data = TARGETS("\"scale_down\": {\"percent\": 1, \"stabilization\": \"1h\"}") },
+		    .data =
+			TARGETS("\"scale_down\": {\"percent\": 1, \"stabilization\": \"1h\"}") },
 		{ WANTS "10", WANTS "input.current_replicas - 1", "10 -> 1 ", .ticks = 3 },
 		{ WANTS "300", WANTS "input.current_replicas - 1", "300 -> ", .replicas = 300 },
 		{ WANTS "10", WANTS "input.current_replicas + 1", "10 -> 40", .ticks = 3 },
@@ -213,7 +224,8 @@ TEST(harmless_changes_pass_and_are_listed)
 		{ ERRORS(0.1), CALLS("\"retries\": {\"max\": 2}"), "retries.max", .ticks = 5 },
 		{ ERRORS(0.1), ERRORS(0.1), "open_duration 5s -> 6s",
 		    .data = CIRCUITS("\"open_duration\": \"6s\"") },
-		{ ERRORS(0.1), BREAKER "open := true", "open", .rules = "{\"max_affected_calls_percent\": 100}" },
+		{ ERRORS(0.1), BREAKER "open := true", "open",
+		    .rules = "{\"max_affected_calls_percent\": 100}" },
 	};
 
 	check(cases, ARRAY_LEN(cases), ROW_VERDICT_PASSED);
@@ -222,7 +234,8 @@ TEST(harmless_changes_pass_and_are_listed)
 TEST(recent_excess_holds_the_step)
 {
 	check(&(struct scenario){ WANTS "10", WANTS "1 if " AT " > 37 else := 10", "10 -> 1",
-	    .ticks = 40 }, 1, ROW_VERDICT_PENDING);
+		  .ticks = 40 },
+	    1, ROW_VERDICT_PENDING);
 }
 
 TEST(only_applied_differences_are_in_effect)
@@ -248,7 +261,8 @@ TEST(only_applied_differences_are_in_effect)
 		play(&cases[i].s, &r);
 		if (r.status.changes != cases[i].changes || r.was_in_effect != cases[i].in_effect ||
 		    r.status.has_traffic == cases[i].s.idle)
-			fail_msg("%zu: changes %u, in effect %d", i, r.status.changes, r.was_in_effect);
+			fail_msg("%zu: changes %u, in effect %d", i, r.status.changes,
+			    r.was_in_effect);
 		assert_int_equal(r.compared.targets + r.compared.circuits,
 		    cases[i].s.ticks ? cases[i].s.ticks : TICKS);
 		fixture_fini(&r.w);
@@ -277,8 +291,9 @@ TEST(timeline_merges_periods_and_keeps_two_days)
 		struct value periods;
 
 		for (; s < cases[i].seconds; s += 10)
-			rollout_timeline_add(&timeline, (struct timeline_period){ s, 0, 1, 1,
-			    s / 3600 == 1, 5, s / 3600 == 1 ? 3 : 5 });
+			rollout_timeline_add(&timeline,
+			    (struct timeline_period){
+				s, 0, 1, 1, s / 3600 == 1, 5, s / 3600 == 1 ? 3 : 5 });
 		periods = rollout_timeline_value(&timeline, w.arena);
 		assert_int_equal(periods.len, cases[i].n);
 		assert_true(value_eq(periods.items[cases[i].index],

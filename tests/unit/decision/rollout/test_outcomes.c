@@ -83,8 +83,13 @@ report(struct run *r, const char *key, struct fault f, int t)
 	bucket.n_latency = (size_t)(latency[0].count != 0) + (latency[1].count != 0);
 	bucket.flows = &flow;
 	bucket.n_flows = f.hanging;
-	IGNORE_RESULT(window_store_add(r->w.fleet, &(struct metric_report){ .agent = STR("a"),
-	    .epoch = 1, .seq = ++r->w.seq, .buckets = &bucket, .n_buckets = 1 }, T0 + t));
+	IGNORE_RESULT(window_store_add(r->w.fleet,
+	    &(struct metric_report){ .agent = STR("a"),
+		.epoch = 1,
+		.seq = ++r->w.seq,
+		.buckets = &bucket,
+		.n_buckets = 1 },
+	    T0 + t));
 }
 
 static void
@@ -106,18 +111,21 @@ tick(struct run *r, int t)
 		struct fault f = faults_at(r, i, t - r->s.tick_s);
 
 		if (r->s.queried)
-			w->tick.queried = fixture_json(w, arena_printf(w->arena,
-			    "{\"%s\": {\"error_rate\": %g, \"p99_latency_ms\": %g}}", key, f.errors,
-			    250 * f.slower));
+			w->tick.queried = fixture_json(w,
+			    arena_printf(w->arena,
+				"{\"%s\": {\"error_rate\": %g, \"p99_latency_ms\": %g}}", key,
+				f.errors, 250 * f.slower));
 		else
 			report(r, key, f, t);
 		if (t >= 0 || !r->s.no_shadow)
-			outcomes_observe(r->outcomes, &w->tick, &(struct outcomes_subject){
-			    .kind = circuit ? ROW_CIRCUIT : ROW_TARGET,
-			    .row = fixture_json(w, arena_printf(w->arena,
-				"{\"key\": \"%s\", \"spec\": {%s}}", key, r->s.spec ? r->s.spec : "")),
-			    .treated = t >= 0 && (i == 0 || r->s.promoted),
-			    .differs = t >= r->s.differs_s }, w->arena);
+			outcomes_observe(r->outcomes, &w->tick,
+			    &(struct outcomes_subject){ .kind = circuit ? ROW_CIRCUIT : ROW_TARGET,
+				.row = fixture_json(w,
+				    arena_printf(w->arena, "{\"key\": \"%s\", \"spec\": {%s}}", key,
+					r->s.spec ? r->s.spec : "")),
+				.treated = t >= 0 && (i == 0 || r->s.promoted),
+				.differs = t >= r->s.differs_s },
+			    w->arena);
 	}
 	outcomes_judge(r->outcomes, 100, w->arena, &r->result);
 }
@@ -137,8 +145,8 @@ play(const struct scenario *s, int seed)
 	rng_seed(&r.rng, (uint64_t)seed);
 	fixture_init(&r.w, NULL, NULL, "{}");
 	for (int t = s->past_s ? -s->past_s : -300; r.result.verdict != ROW_VERDICT_FAILED &&
-	    t <= end_s + (s->want == ROW_VERDICT_PASSED && r.result.suspect ? 300 : 0);
-	    t += r.s.tick_s)
+	     t <= end_s + (s->want == ROW_VERDICT_PASSED && r.result.suspect ? 300 : 0);
+	     t += r.s.tick_s)
 		tick(&r, t);
 	ok = r.result.verdict == s->want &&
 	    (s->reason == NULL || strcmp(s->reason, r.result.reason) == 0);
@@ -168,7 +176,9 @@ check(const struct scenario *scenarios, size_t n, enum row_verdict want)
 	assert_true(ok);
 }
 
+/* clang-format off */
 #define CASE(text, ...) { .name = text, __VA_ARGS__ }
+/* clang-format on */
 #define FAULT(mask, ...) .faults[0] = { .objects = mask, __VA_ARGS__ }
 #define ALSO(mask, ...) .faults[1] = { .objects = mask, __VA_ARGS__ }
 
@@ -180,7 +190,8 @@ TEST(harm_fails_in_time)
 		    .within_s = 60, .runs = 50),
 		CASE("latency", FAULT(CART, .slower = 9.6),
 		    .reason = "cart: p99 250 ms -> 2.4 s; other objects unchanged"),
-		CASE("SLO", FAULT(CART, .slower = 2), .spec = "\"slo\": {\"p99_latency\": \"300ms\"}"),
+		CASE("SLO", FAULT(CART, .slower = 2),
+		    .spec = "\"slo\": {\"p99_latency\": \"300ms\"}"),
 		CASE("rejections", FAULT(CART, .rejected = 0.2), .circuits = true),
 		CASE("callers", FAULT(SECOND, .errors = 0.15), .caller = true, .election_s = 30,
 		    .within_s = 60),
@@ -197,8 +208,9 @@ TEST(harm_fails_in_time)
 		CASE("election", FAULT(CART, .errors = 0.06), .election_s = 30, .within_s = 50),
 		CASE("promoted", FAULT(ALL, .errors = 0.06), .promoted = true, .within_s = 50),
 		CASE("queries", FAULT(CART, .errors = 0.06, .slower = 9.6), .queried = true,
-		    .no_shadow = true, .reason = "cart: error rate 0% -> 6%, "
-		    "p99 250 ms -> 2.4 s; other objects unchanged"),
+		    .no_shadow = true,
+		    .reason =
+			"cart: error rate 0% -> 6%, p99 250 ms -> 2.4 s; other objects unchanged"),
 	};
 
 	check(scenarios, ARRAY_LEN(scenarios), ROW_VERDICT_FAILED);
@@ -249,9 +261,13 @@ TEST(result_is_bounded_and_a_malformed_checkpoint_is_safe)
 	outcomes = outcomes_new(fixture_json(&w,
 	    "{\"tested\": {\"\": [-1, 1e300, \"x\"], \"a\": 1}, \"controls\": []}"));
 	for (int i = 0; i < 200; i++)
-		outcomes_observe(outcomes, &w.tick, &(struct outcomes_subject){ .kind = ROW_TARGET,
-		    .row = fixture_json(&w, arena_printf(w.arena, "{\"key\": \"eu/a/b/%d\"}", i)),
-		    .treated = i % 2, .differs = true }, w.arena);
+		outcomes_observe(outcomes, &w.tick,
+		    &(struct outcomes_subject){ .kind = ROW_TARGET,
+			.row = fixture_json(&w,
+			    arena_printf(w.arena, "{\"key\": \"eu/a/b/%d\"}", i)),
+			.treated = i % 2,
+			.differs = true },
+		    w.arena);
 	outcomes_judge(outcomes, 1, w.arena, &result);
 	assert_int_equal(result.outcomes.len, OUTCOMES_LISTED_MAX);
 	assert_int_equal(wire_get(result.checkpoint, "tested").len, OUTCOMES_SAVED_MAX);

@@ -9,7 +9,8 @@
 
 #define TARGETS(settings) "{\"regent\": {\"targets\": {\"*\": {" settings "}}}}"
 #define CIRCUITS(settings) "{\"regent\": {\"circuits\": {\"*\": {" settings "}}}}"
-#define CALLS "\"request_rate\": 300, \"error_rate\": 0.001, \"slow_rate\": 0, " \
+#define CALLS \
+	"\"request_rate\": 300, \"error_rate\": 0.001, \"slow_rate\": 0, " \
 	"\"rejected_rate\": 0, \"p99_latency_ms\": 120"
 #define LIVE "\"metrics\": {\"cpu_avg\": 0.65, " CALLS "}"
 #define THRESHOLD "{\"strategy\": \"threshold\"}"
@@ -48,7 +49,9 @@ read_source(struct fixture *w, const char *name)
 	struct buf file = { 0 };
 
 	assert_int_equal(file_read(arena_printf(w->arena, "%s/policies/%s.rego",
-	    top != NULL ? top : ".", name), 1 << 20, &file, &diag), OK);
+				       top != NULL ? top : ".", name),
+			     1 << 20, &file, &diag),
+	    OK);
 	text = arena_strdup(w->arena, buf_cstr(&file));
 	buf_fini(&file);
 	return text;
@@ -70,7 +73,8 @@ compile(struct fixture *w, const struct setup *setup, const struct change *chang
 	bool replaced = change->from == NULL;
 
 	for (size_t i = 0; i < ARRAY_LEN(sources) && (i == 0 || setup->files[i] != NULL); i++) {
-		const char *text = setup->rules == NULL ? read_source(w, setup->files[i]) :
+		const char *text = setup->rules == NULL ?
+		    read_source(w, setup->files[i]) :
 		    arena_printf(w->arena, "package %s\n%s\n", setup->package, setup->rules);
 		const char *at = replaced ? NULL : strstr(text, change->from);
 
@@ -79,7 +83,8 @@ compile(struct fixture *w, const struct setup *setup, const struct change *chang
 			    change->to, at + strlen(change->from));
 		replaced |= at != NULL;
 		sources[i] = (struct rego_source){ .file = arena_printf(w->arena, "%zu.rego", i),
-			.text = str_from_c(text), .version = REGO_V1 };
+			.text = str_from_c(text),
+			.version = REGO_V1 };
 		bundle.n_sources = bundle.n_policies = i + 1;
 	}
 	assert_true(replaced);
@@ -92,11 +97,14 @@ static void
 begin(struct fixture *w, const struct setup *setup)
 {
 	fixture_init(w, NULL, NULL, "{}");
-	w->row = fixture_json(w, setup->kind == ROW_CIRCUIT ?
-	    arena_printf(w->arena, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": %s}",
-		setup->spec == NULL ? "{}" : setup->spec) :
-	    arena_printf(w->arena, "{\"key\": \"eu/shop/deployment/web\", \"desired\": 6, "
-		"\"spec\": {\"min\": 1, \"max\": 200%s}}", or_empty(setup->spec)));
+	w->row = fixture_json(w,
+	    setup->kind == ROW_CIRCUIT ?
+		arena_printf(w->arena, "{\"key\": \"eu/shop/circuit/pay\", \"spec\": %s}",
+		    setup->spec == NULL ? "{}" : setup->spec) :
+		arena_printf(w->arena,
+		    "{\"key\": \"eu/shop/deployment/web\", \"desired\": 6, \"spec\": {\"min\": 1, "
+		    "\"max\": 200%s}}",
+		    or_empty(setup->spec)));
 	w->policy = compile(w, setup, &(struct change){ .scenario = "" });
 }
 
@@ -106,12 +114,17 @@ run(struct fixture *w, const struct setup *setup, const struct change *change)
 	struct pipeline_policy *candidate = compile(w, setup, change);
 	struct stress_result result;
 
-	stress_test(&(struct stress_subject){ .tick = &w->tick, .kind = setup->kind,
-	    .active = { .policy = w->policy, .version = 1, .activation = 1 },
-	    .candidate = { .policy = candidate, .version = 2, .activation = 2 }, .row = w->row,
-	    .candidate_spec = change->spec == NULL ? VALUE_UNDEF : fixture_json(w, change->spec),
-	    .fuel = change->fuel, .input = setup->input == NULL ? VALUE_UNDEF :
-		fixture_json(w, arena_printf(w->arena, "{%s}", setup->input)) },
+	stress_test(&(struct stress_subject){ .tick = &w->tick,
+			.kind = setup->kind,
+			.active = { .policy = w->policy, .version = 1, .activation = 1 },
+			.candidate = { .policy = candidate, .version = 2, .activation = 2 },
+			.row = w->row,
+			.candidate_spec = change->spec == NULL ? VALUE_UNDEF :
+								 fixture_json(w, change->spec),
+			.fuel = change->fuel,
+			.input = setup->input == NULL ?
+			    VALUE_UNDEF :
+			    fixture_json(w, arena_printf(w->arena, "{%s}", setup->input)) },
 	    w->arena, &result);
 	pipeline_policy_free(candidate);
 	return result;
@@ -152,9 +165,10 @@ TEST(guard_settings_fail_only_if_they_prevent_scaling)
 		.spec = ", \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 50}]" };
 
 	CHECK(&setup,
-	    { PEAK, .data = TARGETS("\"scale_up\": {\"select\": \"disabled\"}"), .summary = "web: at 4 times "
-		"the load, the active version has 24 replicas after 3 min and the "
-		"candidate stays at 6" },
+	    { PEAK, .data = TARGETS("\"scale_up\": {\"select\": \"disabled\"}"),
+		.summary =
+		    "web: at 4 times the load, the active version has 24 replicas after 3 min and "
+		    "the candidate stays at 6" },
 	    { PEAK, .data = TARGETS("\"scale_up\": {\"tolerance\": 1000}") },
 	    { PEAK, .data = TARGETS("\"window\": \"1h\", \"short_window_mode\": \"none\"") },
 	    { PEAK, .data = TARGETS("\"scale_up\": {\"stabilization\": \"10m\"}") },
@@ -165,8 +179,11 @@ TEST(guard_settings_fail_only_if_they_prevent_scaling)
 	    { "reaction time", .data = TARGETS("\"scale_up\": {\"stabilization\": \"100s\"}"),
 		.held = true },
 	    { "", .data = TARGETS("\"schedule\": [{\"min\": 3}]") },
-	    { "", .data = TARGETS("\"scale_down\": {\"stabilization\": \"10m\", \"percent\": 10}") },
-	    { "", .data = TARGETS("\"scale_up\": {\"stabilization\": \"30s\"}, \"window\": \"2m\"") });
+	    { "",
+		.data = TARGETS("\"scale_down\": {\"stabilization\": \"10m\", \"percent\": 10}") },
+	    { "",
+		.data =
+		    TARGETS("\"scale_up\": {\"stabilization\": \"30s\"}, \"window\": \"2m\"") });
 }
 
 TEST(metrics_of_every_source_follow_the_load)
@@ -183,7 +200,7 @@ TEST(metrics_of_every_source_follow_the_load)
 		"\"window\": \"45s\", \"short_window\": \"7s\"" };
 	struct setup setup = { ROW_TARGET, "scaling", { "scaling/scaling" },
 		.input = "\"metrics\": {\"cpu_avg\": 1, \"jobs\": 300, \"request_rate\": 300}, "
-		    "\"hpa_replicas\": {\"cpu_avg\": 6}" };
+			 "\"hpa_replicas\": {\"cpu_avg\": 6}" };
 	struct arena *arena = arena_new();
 
 	for (size_t i = 0; i < ARRAY_LEN(entries) * ARRAY_LEN(settings); i++) {
@@ -223,8 +240,7 @@ TEST(tracking_passes_with_small_changes)
 
 	CHECK(&setup, { PEAK, "\"high\": 1.2", .to = "\"high\": 12" },
 	    { PEAK, "\"low\": 0.9", .to = "\"low\": 0.09" },
-	    { PEAK, "\"low\": 0.9", "\"low\": 9",
-		.data = TARGETS("\"scale_in_check\": false") },
+	    { PEAK, "\"low\": 0.9", "\"low\": 9", .data = TARGETS("\"scale_in_check\": false") },
 	    { PEAK, .data = "{\"tracked\": {\"*\": {\"cpu\": 6}}}" },
 	    { PEAK, "needed > now", .to = "needed < now" },
 	    { PEAK, ":= ceil(needed) if", .to = ":= ceil(needed * 10) if" },
@@ -308,8 +324,8 @@ TEST(request_rules_are_compared_by_what_they_admit)
 {
 	const struct setup setup = { ROW_CIRCUIT, "p", .data = "{\"vips\": {\"ann\": true}}",
 		.rules = "open := input.metrics.error_rate > 0.1\ndefault allow := false\n"
-		    "allow if data.vips[input.request.user]\nallow if input.request.rank > 5\n"
-		    "deny if input.request.batch" };
+			 "allow if data.vips[input.request.user]\nallow if input.request.rank > 5\n"
+			 "deny if input.request.batch" };
 
 	CHECK(&setup, { "per-request rules", "> 5", "> 4", .held = true },
 	    { "per-request rules", "batch", "bulk", .held = true },
@@ -326,8 +342,10 @@ other_value(struct fixture *w, const struct setting_info *info)
 		{ "schedule", "[{\"from\": \"08:00\", \"to\": \"09:00\", \"min\": 2}]" } };
 	char *path = arena_strdup(w->arena, info->name), *dot = strchr(path, '.');
 	/* Large values keep the pairs in order, such as open_duration and max_open_duration. */
-	struct value v = setting_value(w->arena, info, info->max == 0 ? info->initial == 0 :
-	    info->initial == info->max ? info->max - 1 : MAX(info->max / 2, info->initial + 1));
+	struct value v = setting_value(w->arena, info,
+	    info->max == 0		   ? info->initial == 0 :
+		info->initial == info->max ? info->max - 1 :
+					     MAX(info->max / 2, info->initial + 1));
 
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
 		if (strcmp(lists[i][0], info->name) == 0)
@@ -341,7 +359,7 @@ static void
 assert_listed(struct fixture *w, const char *changes, const char *name)
 {
 	if (strstr(arena_printf(w->arena, ", %s", changes),
-	    arena_printf(w->arena, ", %s ", name)) == NULL)
+		arena_printf(w->arena, ", %s ", name)) == NULL)
 		fail_msg("%s is not in: %s", name, changes);
 }
 
@@ -356,9 +374,11 @@ TEST(summary_lists_every_changed_setting)
 	*calls = before.spec;
 	for (const struct call_field *f = call_fields; f->name != NULL; f++)
 		if (f->type != CALL_FIELD_GROUP)
-			*calls = value_merge(w.arena, *calls, value_nest(w.arena, str_from_c(
-			    arena_printf(w.arena, "%s%s%s", f->group, f->group[0] ? "/" : "",
-				f->key)), value_int(1)));
+			*calls = value_merge(w.arena, *calls,
+			    value_nest(w.arena,
+				str_from_c(arena_printf(w.arena, "%s%s%s", f->group,
+				    f->group[0] ? "/" : "", f->key)),
+				value_int(1)));
 	for (enum row_object kind = ROW_TARGET; kind <= ROW_CIRCUIT; kind++) {
 		const struct setting_table *table = setting_table(kind);
 		struct value settings = before.spec;
@@ -374,7 +394,8 @@ TEST(summary_lists_every_changed_setting)
 		if (f->type != CALL_FIELD_GROUP)
 			assert_listed(&w, changes, f->path);
 	after = (struct object_version){
-		.spec = fixture_json(&w, "{\"strategy\": \"threshold\", \"error_percent\": 5}") };
+		.spec = fixture_json(&w, "{\"strategy\": \"threshold\", \"error_percent\": 5}")
+	};
 	assert_string_equal(setting_changes(ROW_CIRCUIT, STR("eu/a/b/c"), &before, &after, w.arena),
 	    "strategy adaptive -> threshold, error_percent 0 -> 5, ramp_step_duration auto -> 0s");
 	fixture_fini(&w);
@@ -382,8 +403,10 @@ TEST(summary_lists_every_changed_setting)
 
 TEST(weaker_protection_of_a_dependency_needs_a_review)
 {
-	const struct setup setup = { ROW_CIRCUIT, "p",
-		.rules = "open := input.metrics.error_rate > 0.1\nsettings := {\"timeout\": \"2s\"}" };
+	const struct setup setup = {
+		ROW_CIRCUIT, "p",
+		.rules = "open := input.metrics.error_rate > 0.1\nsettings := {\"timeout\": \"2s\"}"
+	};
 
 	CHECK(&setup, { "overload", .spec = THRESHOLD, .held = true },
 	    { "probes", .data = CIRCUITS("\"probes\": 100"), .held = true },

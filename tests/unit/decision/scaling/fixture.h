@@ -30,8 +30,7 @@ struct bench {
 static inline struct scale_proposal
 number(uint32_t n)
 {
-	return (struct scale_proposal){ .outcome = POLICY_DEFINED,
-		.replicas = n };
+	return (struct scale_proposal){ .outcome = POLICY_DEFINED, .replicas = n };
 }
 
 static inline struct scale_proposal
@@ -45,8 +44,9 @@ propose(void *ctx, const struct scale_variant *question)
 	if (question->short_window)
 		return number((uint32_t)b->narrow);
 	if (b->per_replica > 0)
-		return number((uint32_t)ceil(b->cpu_avg * question->load *
-		    question->observed / b->per_replica - 1e-9));
+		return number((uint32_t)ceil(b->cpu_avg * question->load * question->observed /
+			b->per_replica -
+		    1e-9));
 	if (!b->relative)
 		return b->input.proposal;
 	return number((uint32_t)((int)question->observed + b->step));
@@ -66,8 +66,7 @@ metric(void *ctx, struct str name, double *ret)
 static inline struct scale_proposal
 step(struct bench *b, uint32_t observed)
 {
-	return propose(b,
-	    &(struct scale_variant){ .observed = observed, .load = 1 });
+	return propose(b, &(struct scale_variant){ .observed = observed, .load = 1 });
 }
 
 /* Disables every guard except the bounds; tests enable what they need. */
@@ -81,10 +80,13 @@ bench_init(struct bench *b, uint32_t desired)
 	b->settings.scale_in_check = 0;
 	b->settings.scale_to_zero = 1;
 	b->input = (struct scale_input){ .settings = &b->settings,
-		.tick_ns = S(START_S), .period_ns = S(PERIOD_S),
-		.desired = desired, .min = 0, .max = 100000,
-		.evidence = { .warm = true, .samples = 1000, .coverage = 1,
-		.agents_now = 3 }, .propose = propose,
+		.tick_ns = S(START_S),
+		.period_ns = S(PERIOD_S),
+		.desired = desired,
+		.min = 0,
+		.max = 100000,
+		.evidence = { .warm = true, .samples = 1000, .coverage = 1, .agents_now = 3 },
+		.propose = propose,
 		.metric = metric };
 	b->input.ctx = b;
 }
@@ -118,8 +120,7 @@ assert_trace(const struct bench *b, const char *want)
 	struct buf line = { 0 };
 
 	for (size_t i = 0; i < b->decision.n_trace; i++)
-		buf_printf(&line, "%s%s", i == 0 ? "" : " → ",
-		    b->decision.trace[i]);
+		buf_printf(&line, "%s%s", i == 0 ? "" : " → ", b->decision.trace[i]);
 	assert_string_equal(buf_cstr(&line), want);
 	buf_fini(&line);
 }

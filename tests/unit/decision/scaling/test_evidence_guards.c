@@ -150,8 +150,7 @@ TEST(a_missing_proposal_stops_scale_in_only)
 	p.parts = "queue 8";
 	p.missing = "cpu";
 	assert_int_equal(decide(&b, p), 10);
-	assert_trace(&b, "raw 8 (queue 8) → freshness 10 (the proposal cpu is "
-	    "missing) → final 10");
+	assert_trace(&b, "raw 8 (queue 8) → freshness 10 (the proposal cpu is missing) → final 10");
 	p.replicas = 12;
 	assert_int_equal(decide(&b, p), 12);
 	bench_fini(&b);
@@ -170,8 +169,8 @@ TEST(scale_in_needs_consecutive_votes)
 	assert_int_equal(propose_count(&b, 10), 10); /* The count of votes restarts. */
 	assert_int_equal(propose_count(&b, 8), 10);
 	assert_int_equal(propose_count(&b, 8), 10);
-	assert_trace(&b, "raw 8 → stabilization 10 (the highest proposal of the last 30 s) → "
-	    "final 10");
+	assert_trace(&b,
+	    "raw 8 → stabilization 10 (the highest proposal of the last 30 s) → final 10");
 	assert_int_equal(propose_count(&b, 8), 8);
 	bench_fini(&b);
 }
@@ -217,8 +216,7 @@ TEST(scale_in_stops_before_triggering_scale_out)
 	b.cpu_avg = 0.3;
 	/* The policy overshoots: with two replicas it would propose five. */
 	assert_int_equal(propose_count(&b, 2), 5);
-	assert_trace(&b, "raw 2 → scale_in_check 5 (with 2 the policy would "
-	    "propose 5) → final 5");
+	assert_trace(&b, "raw 2 → scale_in_check 5 (with 2 the policy would propose 5) → final 5");
 	assert_in_range(b.n_evaluations, 1, SCALE_WHAT_IF_MAX);
 	assert_int_equal(propose_count(&b, 5), 5);
 	bench_fini(&b);
@@ -254,8 +252,7 @@ TEST(scale_in_is_never_reversed_immediately)
 		n = propose_count(&b, (uint32_t)rng_below(&rng, desired + 1));
 		assert_in_range(b.n_evaluations, 0, SCALE_WHAT_IF_MAX);
 		if (n < desired && n != 0)
-			assert_true(ceil(b.cpu_avg * desired /
-			    b.per_replica - 1e-9) <= n);
+			assert_true(ceil(b.cpu_avg * desired / b.per_replica - 1e-9) <= n);
 		bench_fini(&b);
 	}
 }
@@ -333,8 +330,7 @@ TEST(less_evidence_never_removes_more_replicas)
 		poor = good;
 		poor.input.ctx = &poor;
 		poor.input.settings = &poor.settings;
-		poor.input.evidence = (struct decision_evidence){
-			.warm = rng_below(&rng, 2) == 0,
+		poor.input.evidence = (struct decision_evidence){ .warm = rng_below(&rng, 2) == 0,
 			.samples = rng_below(&rng, 2),
 			.coverage = rng_double(&rng),
 			.agents_now = (unsigned)rng_below(&rng, 3) };

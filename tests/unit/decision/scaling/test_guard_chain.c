@@ -16,8 +16,9 @@ TEST(the_trace_names_the_guards_that_changed_the_number)
 	assert_string_equal(b.decision.cause, "");
 	b.input.tick_ns += S(60);
 	assert_int_equal(propose_count(&b, 50), 6);
-	assert_trace(&b, "raw 50 → rates 10 (at most 4 or 100% more in 10 s) → "
-	    "bounds 6 (the maximum) → final 6");
+	assert_trace(&b,
+	    "raw 50 → rates 10 (at most 4 or 100% more in 10 s) → bounds 6 (the maximum) → final "
+	    "6");
 	assert_string_equal(b.decision.cause, "bounds");
 	/* If two guards cancel out, nothing is reported as limiting. */
 	b.input.evidence.warm = false;
@@ -32,8 +33,7 @@ TEST(missing_evidence_blocks_scale_in)
 {
 	static const struct decision_evidence poor[] = {
 		{ .warm = false, .samples = 9, .coverage = 1, .agents_now = 1 },
-		{ .warm = true, .samples = 9, .coverage = 0.49,
-		.agents_now = 1 },
+		{ .warm = true, .samples = 9, .coverage = 0.49, .agents_now = 1 },
 		{ .warm = true, .samples = 9, .coverage = 1, .agents_now = 0 },
 	};
 
@@ -45,8 +45,9 @@ TEST(missing_evidence_blocks_scale_in)
 		assert_int_equal(propose_count(&b, 4), 5);
 		assert_string_equal(b.decision.cause, "freshness");
 		assert_int_equal(propose_count(&b, 6), 6);
-		b.input.evidence = (struct decision_evidence){ .warm = true,
-			.samples = 9, .coverage = 0.5, .agents_now = 1 };
+		b.input.evidence = (struct decision_evidence){
+			.warm = true, .samples = 9, .coverage = 0.5, .agents_now = 1
+		};
 		assert_int_equal(propose_count(&b, 4), 4);
 		bench_fini(&b);
 	}
@@ -57,18 +58,18 @@ TEST(undefined_result_keeps_the_count)
 	struct bench b;
 
 	bench_init(&b, 5);
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .outcome = POLICY_UNDEFINED }), 5);
+	assert_int_equal(decide(&b, (struct scale_proposal){ .outcome = POLICY_UNDEFINED }), 5);
 	assert_trace(&b, "raw 5 (the policy returned no result: kept) → final 5");
 	assert_string_equal(b.decision.cause, "undefined");
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .outcome = POLICY_FAILED, .reason = "p.rego:3: it is a string" }), 5);
+	assert_int_equal(decide(&b,
+			     (struct scale_proposal){
+				 .outcome = POLICY_FAILED, .reason = "p.rego:3: it is a string" }),
+	    5);
 	assert_trace(&b, "raw 5 (p.rego:3: it is a string: kept) → final 5");
 	assert_string_equal(b.decision.cause, "failed");
 	/* The bounds still apply. */
 	b.input.max = 4;
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .outcome = POLICY_UNDEFINED }), 4);
+	assert_int_equal(decide(&b, (struct scale_proposal){ .outcome = POLICY_UNDEFINED }), 4);
 	bench_fini(&b);
 }
 
@@ -111,8 +112,7 @@ TEST(absolute_proposal_ignores_tolerance)
 
 /* Computes stabilization directly from all recommendations. */
 static uint32_t
-brute_force(const uint32_t *proposals, unsigned now, uint32_t desired, int64_t up_s,
-    int64_t down_s)
+brute_force(const uint32_t *proposals, unsigned now, uint32_t desired, int64_t up_s, int64_t down_s)
 {
 	uint32_t low = proposals[now], high = proposals[now];
 
@@ -145,11 +145,12 @@ TEST(stabilization_equals_brute_force)
 		for (unsigned i = 1; i <= TICKS; i++) {
 			uint32_t desired = b.input.desired;
 
-			proposals[i] = rng_below(&rng, 3) == 0 ? proposals[i - 1] :
+			proposals[i] = rng_below(&rng, 3) == 0 ?
+			    proposals[i - 1] :
 			    40 + (uint32_t)rng_below(&rng, spread);
-			assert_int_equal(propose_count(&b, proposals[i]), brute_force(proposals,
-			    i, desired, b.settings.scale_up_stabilization_s,
-			    b.settings.scale_down_stabilization_s));
+			assert_int_equal(propose_count(&b, proposals[i]),
+			    brute_force(proposals, i, desired, b.settings.scale_up_stabilization_s,
+				b.settings.scale_down_stabilization_s));
 		}
 		bench_fini(&b);
 	}
@@ -170,8 +171,7 @@ TEST(long_windows_are_never_too_short)
 	for (unsigned i = 1; i <= LONG; i++) {
 		uint32_t desired = b.input.desired, got;
 
-		proposals[i] = 1 +
-		    (uint32_t)(rng_below(&rng, 10) * rng_below(&rng, 10));
+		proposals[i] = 1 + (uint32_t)(rng_below(&rng, 10) * rng_below(&rng, 10));
 		got = propose_count(&b, proposals[i]);
 		assert_true(got >= brute_force(proposals, i, desired, 0, 3600));
 		assert_true(got <= brute_force(proposals, i, desired, 0, 3720));
@@ -270,8 +270,7 @@ TEST(rates_are_budgets_over_past_events)
 			most = MAX(most, s->up_percent > 0 ? 1 : 0);
 			assert_true(was[i] <= MAX(most, was[i - 1]));
 			then = was[i >= down ? i - down : 0];
-			least = MIN(then - s->down_replicas,
-			    then * (100 - s->down_percent) / 100);
+			least = MIN(then - s->down_replicas, then * (100 - s->down_percent) / 100);
 			assert_true(was[i] >= MIN(least, was[i - 1]));
 		}
 		bench_fini(&b);
@@ -364,8 +363,8 @@ TEST(next_step_waits_for_measurements)
 	b.input.observed = 5;
 	b.input.observed_since_ns = b.input.tick_ns + S(PERIOD_S - 3);
 	assert_int_equal(decide(&b, step(&b, 5)), 5);
-	assert_trace(&b, "raw 7 → in_progress 5 (5 are running; their effect "
-	    "is not measured yet) → final 5");
+	assert_trace(&b,
+	    "raw 7 → in_progress 5 (5 are running; their effect is not measured yet) → final 5");
 	assert_int_equal(decide(&b, step(&b, 5)), 7);
 	bench_fini(&b);
 }
@@ -556,9 +555,8 @@ random_tick(struct bench *b, struct rng *rng)
 {
 	struct scale_input *in = &b->input;
 
-	in->evidence = (struct decision_evidence){ rng_below(rng, 9) != 0,
-		rng_below(rng, 3), rng_double(rng),
-		(unsigned)rng_below(rng, 3) };
+	in->evidence = (struct decision_evidence){ rng_below(rng, 9) != 0, rng_below(rng, 3),
+		rng_double(rng), (unsigned)rng_below(rng, 3) };
 	in->evidence.rate = rng_double(rng) * 20;
 	in->evidence.rate_before = rng_double(rng) * 20;
 	in->observed_since_ns = in->tick_ns - S(rng_below(rng, 20));
@@ -591,8 +589,7 @@ TEST(random_ticks_respect_bounds_and_evidence)
 
 			random_tick(&b, &rng);
 			decide(&b, b.input.proposal);
-			assert_in_range(b.decision.desired, b.input.min,
-			    b.input.max);
+			assert_in_range(b.decision.desired, b.input.min, b.input.max);
 			if (!e->warm || e->coverage < 0.5 || e->agents_now == 0)
 				assert_true(b.decision.desired >= before);
 		}
@@ -616,8 +613,10 @@ TEST(override_yields_only_to_spec_bounds)
 	b.input.evidence = (struct decision_evidence){ 0 };
 	assert_int_equal(propose_count(&b, 6), 7);
 	assert_string_equal(b.decision.cause, "override");
-	assert_int_equal(decide(&b, (struct scale_proposal){
-	    .outcome = POLICY_FAILED, .reason = "broken" }), 7);
+	assert_int_equal(decide(&b,
+			     (struct scale_proposal){
+				 .outcome = POLICY_FAILED, .reason = "broken" }),
+	    7);
 	assert_string_equal(b.decision.cause, "override");
 	b.input.override_replicas = 100;
 	assert_int_equal(propose_count(&b, 3), 8);
@@ -646,14 +645,15 @@ TEST(decoded_state_decides_identically)
 			in = b.input;
 			in.tick_ns += S(PERIOD_S);
 			if (i > 0)
-				assert_int_equal(scale_memory_read(
-				    scale_memory_value(b.arena, &b.memory),
-				    &other, NULL), OK);
+				assert_int_equal(scale_memory_read(scale_memory_value(b.arena,
+								       &b.memory),
+						     &other, NULL),
+				    OK);
 			decide(&b, b.input.proposal);
 			scale_decide(b.arena, &in, &other, &decision);
 			assert_int_equal(decision.desired, b.decision.desired);
-			assert_true(value_eq(scale_memory_value(b.arena,
-			    &other), scale_memory_value(b.arena, &b.memory)));
+			assert_true(value_eq(scale_memory_value(b.arena, &other),
+			    scale_memory_value(b.arena, &b.memory)));
 		}
 		bench_fini(&b);
 	}

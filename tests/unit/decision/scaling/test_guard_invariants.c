@@ -27,15 +27,14 @@ struct fixture {
 };
 
 static struct scale_proposal
-answer(enum kind kind, const struct policy *policy, uint32_t observed,
-    double load)
+answer(enum kind kind, const struct policy *policy, uint32_t observed, double load)
 {
 	struct scale_proposal p = { .outcome = POLICY_DEFINED };
 	double ratio = policy->load * load;
 
 	if (policy->silent || policy->failed)
-		return (struct scale_proposal){ .outcome = policy->failed ?
-			POLICY_FAILED : POLICY_UNDEFINED };
+		return (struct scale_proposal){ .outcome = policy->failed ? POLICY_FAILED :
+									    POLICY_UNDEFINED };
 	if (kind == OUTRIGHT) {
 		p.replicas = (uint32_t)policy->number;
 	} else if (kind == STEP) {
@@ -45,8 +44,7 @@ answer(enum kind kind, const struct policy *policy, uint32_t observed,
 		p.has_ratio = kind == RATIO;
 		p.ratio = ratio;
 	} else { /* Like policies/tracking. */
-		p.replicas = (uint32_t)MIN(ceil(observed * ratio / 0.9 - 1e-9),
-		    observed);
+		p.replicas = (uint32_t)MIN(ceil(observed * ratio / 0.9 - 1e-9), observed);
 	}
 	return p;
 }
@@ -55,12 +53,11 @@ static struct scale_proposal
 evaluate_policy(void *ctx, const struct scale_variant *variant)
 {
 	const struct fixture *f = ctx;
-	const struct policy *policy = variant->impute ||
-		variant->omit_utilization || variant->omit_queries ||
-		variant->ignored_bad_calls != 0 ?
+	const struct policy *policy = variant->impute || variant->omit_utilization ||
+		variant->omit_queries || variant->ignored_bad_calls != 0 ?
 	    &f->otherwise :
 	    variant->short_window ? &f->narrow :
-				     &f->wide;
+				    &f->wide;
 
 	return answer(f->kind, policy, variant->observed, variant->load);
 }
@@ -144,7 +141,7 @@ policy_any(enum kind kind, struct rng *rng)
 	return (struct policy){ .silent = rng_below(rng, 8) == 0,
 		.failed = rng_below(rng, 20) == 0,
 		.number = kind == STEP ? (int64_t)rng_below(rng, 5) - 2 :
-		    (int64_t)rng_below(rng, 40),
+					 (int64_t)rng_below(rng, 40),
 		.load = rng_double(rng) * 2 };
 }
 
@@ -156,8 +153,7 @@ evidence_any(struct fixture *f, struct rng *rng)
 
 	bool good = rng_below(rng, 2) == 0;
 
-	*evidence = (struct decision_evidence){
-		.warm = good || rng_below(rng, 9) != 0,
+	*evidence = (struct decision_evidence){ .warm = good || rng_below(rng, 9) != 0,
 		.samples = rng_below(rng, 400),
 		.coverage = good ? 1 : rng_double(rng),
 		.agents_now = good ? 3 : (unsigned)rng_below(rng, 4),
@@ -169,8 +165,7 @@ evidence_any(struct fixture *f, struct rng *rng)
 	f->otherwise = policy_any(f->kind, rng);
 	f->missing = !good && rng_below(rng, 9) == 0;
 	for (size_t i = 0; i < ARRAY_LEN(f->values); i++)
-		f->values[i] = !good && rng_below(rng, 4) == 0 ? -1 :
-		    rng_double(rng);
+		f->values[i] = !good && rng_below(rng, 4) == 0 ? -1 : rng_double(rng);
 	evidence->missing_metrics = f->values[0] < 0 ? "cpu_avg is missing" : NULL;
 }
 
@@ -184,16 +179,16 @@ tick_any(struct fixture *f, struct rng *rng)
 	f->narrow = rng_below(rng, 2) == 0 ? f->wide : policy_any(f->kind, rng);
 	in->observed_known = rng_below(rng, 8) != 0;
 	if (rng_below(rng, 3) == 0)
-		in->observed = (uint32_t)MAX((int64_t)in->desired +
-		    (int64_t)rng_below(rng, 20) - 10, 0);
+		in->observed = (uint32_t)MAX((int64_t)in->desired + (int64_t)rng_below(rng, 20) -
+			10,
+		    0);
 	else if (rng_below(rng, 2) == 0)
 		in->observed = in->desired;
 	in->observed_since_ns = in->tick_ns - S(rng_below(rng, 20));
 	in->ready_known = in->observed_known && rng_below(rng, 2) == 0;
 	in->ready = (uint32_t)rng_below(rng, (uint64_t)in->observed + 1);
 	evidence_any(f, rng);
-	in->freeze_in = in->freeze_out = rng_below(rng, 9) == 0 ? "frozen" :
-	    NULL;
+	in->freeze_in = in->freeze_out = rng_below(rng, 9) == 0 ? "frozen" : NULL;
 }
 
 /* A load near zero gives the same result for similar sizes. */
@@ -222,13 +217,11 @@ check(const struct fixture *f, uint32_t was, unsigned round)
 	if (is == 1 && was == 0)
 		return;
 	if (is < MIN(low, was) || is > MAX(high, was))
-		fail_msg("round %u: proposed %u to %u, previous %u, decided %u",
-		    round, low, high, was, is);
-	if (is > was && in->observed_known && high <= in->observed &&
-	    is_relative(f, was))
-		fail_msg("round %u: proposed %u, observed %u, previous %u, "
-		    "decided %u",
-		    round, high, in->observed, was, is);
+		fail_msg("round %u: proposed %u to %u, previous %u, decided %u", round, low, high,
+		    was, is);
+	if (is > was && in->observed_known && high <= in->observed && is_relative(f, was))
+		fail_msg("round %u: proposed %u, observed %u, previous %u, decided %u", round, high,
+		    in->observed, was, is);
 }
 
 /* Returns true if there is enough evidence for a scale-in. */
@@ -252,12 +245,10 @@ check_evidence(const struct fixture *f, uint32_t was, unsigned round)
 	uint32_t is = f->b.decision.desired;
 
 	if (is < was && !is_evident(f))
-		fail_msg("round %u: scaled in from %u to %u without evidence",
-		    round, was, is);
+		fail_msg("round %u: scaled in from %u to %u without evidence", round, was, is);
 	if (is < was && in->evidence.missing_agents != NULL &&
 	    (filled.outcome != POLICY_DEFINED || is < filled.replicas))
-		fail_msg("round %u: scaled in from %u to %u with missing agents",
-		    round, was, is);
+		fail_msg("round %u: scaled in from %u to %u with missing agents", round, was, is);
 }
 
 TEST(result_is_between_proposal_and_current_count)
@@ -269,8 +260,7 @@ TEST(result_is_between_proposal_and_current_count)
 	for (unsigned round = 0; round < ROUNDS; round++) {
 		struct fixture f;
 
-		fixture_init(&f, (enum kind)rng_below(&rng, KINDS),
-		    (uint32_t)rng_below(&rng, 30));
+		fixture_init(&f, (enum kind)rng_below(&rng, KINDS), (uint32_t)rng_below(&rng, 30));
 		settings_any(&f.b.settings, &rng);
 		f.b.input.lacks_inverse_metric = rng_below(&rng, 5) == 0;
 		for (unsigned i = 0; i < TICKS; i++) {
@@ -302,14 +292,12 @@ TEST(step_below_observed_does_not_scale_out)
 		struct fixture f;
 
 		fixture_init(&f, kind == 0 ? OUTRIGHT : STEP, 20);
-		f.wide = f.narrow = (struct policy){ .number = kind == 0 ? 22 :
-		    -1 };
+		f.wide = f.narrow = (struct policy){ .number = kind == 0 ? 22 : -1 };
 		f.b.input.observed_known = true;
 		f.b.input.observed = 23;
 		for (int i = 0; i < 100; i++)
 			assert_int_equal(tick(&f), kind == 0 ? 22 : 20);
-		assert_string_equal(f.b.decision.cause,
-		    kind == 0 ? "" : "in_progress");
+		assert_string_equal(f.b.decision.cause, kind == 0 ? "" : "in_progress");
 		bench_fini(&f.b);
 	}
 }
@@ -333,12 +321,10 @@ TEST(a_rolling_update_changes_nothing)
 			f.narrow.load = 20 * 0.95 / now;
 			f.b.input.observed = now;
 			if (i % 15 == 0)
-				f.b.input.observed_since_ns =
-				    f.b.input.tick_ns + S(PERIOD_S - 1);
+				f.b.input.observed_since_ns = f.b.input.tick_ns + S(PERIOD_S - 1);
 			if (tick(&f) != 20)
-				fail_msg("policy %d, tick %zu: decided %u, "
-				    "expected 20", kind,
-				    i, f.b.decision.desired);
+				fail_msg("policy %d, tick %zu: decided %u, expected 20", kind, i,
+				    f.b.decision.desired);
 		}
 		bench_fini(&f.b);
 	}

@@ -102,8 +102,7 @@ TEST(the_band_stays_while_its_hour_lasts)
 	rng_seed(&rng, 1);
 	for (int i = 0; i < 2 * WEEK; i++) {
 		band = baseline_at(t.usual, t.hour);
-		record_hour(&t, (uint32_t)rng_below(&rng, 100),
-		    (uint32_t)rng_below(&rng, 100));
+		record_hour(&t, (uint32_t)rng_below(&rng, 100), (uint32_t)rng_below(&rng, 100));
 		t.hour--;
 		assert_band(&t, band.days, band.low, band.high);
 		t.hour += 1 + (i % 30 == 0);
@@ -172,12 +171,11 @@ TEST(a_week_is_short_and_any_number_fits)
 
 TEST(damaged_baseline_reads_as_unknown)
 {
-	static const char *const bad[] = { "", " ", "x", "472222", "472222 ",
-		"472222 0!", "472222 0!!(", "472222 0!!)(",
-		"472222 0!!\x7f\x7f", "472222 0!!\xc3\xa4", "-5 0!!((",
-		"99999999999999999999 0!!((", "18446744073709551615 0!!((" };
-	static const char *const bad_bands[] = { "472246 8((((", "472246 /((((",
-		"472246 7)(((", "472246 7\xc3\xa4((" };
+	static const char *const bad[] = { "", " ", "x", "472222", "472222 ", "472222 0!",
+		"472222 0!!(", "472222 0!!)(", "472222 0!!\x7f\x7f", "472222 0!!\xc3\xa4",
+		"-5 0!!((", "99999999999999999999 0!!((", "18446744073709551615 0!!((" };
+	static const char *const bad_bands[] = { "472246 8((((", "472246 /((((", "472246 7)(((",
+		"472246 7\xc3\xa4((" };
 	struct target t = new_target();
 	struct rng rng;
 
@@ -197,8 +195,7 @@ TEST(damaged_baseline_reads_as_unknown)
 		char text[40];
 
 		for (size_t k = 0; k < sizeof(text); k++)
-			text[k] =
-			    "0123456789   (~!\xff\x01"[rng_below(&rng, 18)];
+			text[k] = "0123456789   (~!\xff\x01"[rng_below(&rng, 18)];
 		t.usual = str_from(text, (size_t)rng_below(&rng, sizeof(text)));
 		baseline_add(t.arena, t.usual, (int64_t)rng_below(&rng, 1000), 9);
 		baseline_at(t.usual, (int64_t)rng_below(&rng, 1000));

@@ -28,10 +28,8 @@ TEST(select_chooses_between_rate_limits)
 
 		bench_init(&b, 20);
 		b.settings.up_select = b.settings.down_select = cases[i].select;
-		b.settings.up_replicas = b.settings.down_replicas =
-		    cases[i].replicas;
-		b.settings.up_percent = b.settings.down_percent =
-		    cases[i].percent;
+		b.settings.up_replicas = b.settings.down_replicas = cases[i].replicas;
+		b.settings.up_percent = b.settings.down_percent = cases[i].percent;
 		assert_int_equal(propose_count(&b, 1000), cases[i].up);
 		bench_fini(&b);
 		b.arena = arena_new();
@@ -71,11 +69,9 @@ static const struct {
 	{ "UTC", 1 << 5, 480, 1080, 1741975199 /* 17:59:59 */, true },
 	{ "UTC", 1 << 5, 480, 1080, 1741975200, false },
 	{ "UTC", 1 << 6, 480, 1080, 1741939200, false },
-	{ "Europe/Berlin", 1 << 5, 480, 1080, 1741935600 /* 07:00 UTC */,
-	    true },
+	{ "Europe/Berlin", 1 << 5, 480, 1080, 1741935600 /* 07:00 UTC */, true },
 	{ "Europe/Berlin", 1 << 5, 480, 1080, 1741935599, false },
-	{ "Europe/Berlin", 1 << 1, 480, 1080,
-	    1752472800 /* Mon 2025-07-14 06:00 UTC */, true },
+	{ "Europe/Berlin", 1 << 1, 480, 1080, 1752472800 /* Mon 2025-07-14 06:00 UTC */, true },
 	{ "Europe/Berlin", 1 << 1, 480, 1080, 1752472799, false },
 	/* A period across midnight belongs to its start day. */
 	{ "UTC", 1 << 5, 1320, 360, 1741989600 /* Fri 22:00 */, true },
@@ -88,10 +84,11 @@ static const struct {
 TEST(a_schedule_follows_the_clocks_of_its_zone)
 {
 	for (size_t i = 0; i < ARRAY_LEN(hours); i++) {
-		struct scale_floor floor = { .zone =
-			str_from_c(hours[i].zone), .days = hours[i].days,
+		struct scale_floor floor = { .zone = str_from_c(hours[i].zone),
+			.days = hours[i].days,
 			.from_min = hours[i].from_min,
-			.to_min = hours[i].to_min, .replicas = 7 };
+			.to_min = hours[i].to_min,
+			.replicas = 7 };
 		struct bench b;
 		uint32_t got;
 
@@ -109,9 +106,10 @@ TEST(a_schedule_follows_the_clocks_of_its_zone)
 
 TEST(trace_names_the_schedule)
 {
-	struct scale_floor floors[] = { { .zone = STR("UTC"), .days = 0x7f,
-		.to_min = 1440, .replicas = 5 }, { .zone = STR("UTC"),
-		.days = 0x7f, .to_min = 1440, .replicas = 9 } };
+	struct scale_floor floors[] = {
+		{ .zone = STR("UTC"), .days = 0x7f, .to_min = 1440, .replicas = 5 },
+		{ .zone = STR("UTC"), .days = 0x7f, .to_min = 1440, .replicas = 9 }
+	};
 	struct bench b;
 
 	bench_init(&b, 3);
@@ -119,8 +117,7 @@ TEST(trace_names_the_schedule)
 	floors[1].tz = floors[0].tz;
 	b.settings.schedule = (struct setting_schedule){ floors, 2 };
 	assert_int_equal(propose_count(&b, 3), 9);
-	assert_trace(&b, "raw 3 → schedule 9 (at least 9 from 00:00 to 24:00 "
-	    "UTC) → final 9");
+	assert_trace(&b, "raw 3 → schedule 9 (at least 9 from 00:00 to 24:00 UTC) → final 9");
 	/* The spec's bounds take precedence. */
 	b.input.max = 6;
 	assert_int_equal(propose_count(&b, 3), 6);
@@ -182,8 +179,7 @@ TEST(an_open_circuit_freezes_scale_in)
 	bench_init(&b, 5);
 	b.input.freeze_in = b.input.freeze_out = "circuit payments is open";
 	assert_int_equal(propose_count(&b, 2), 5);
-	assert_trace(&b, "raw 2 → freeze 5 (circuit payments is open) → "
-	    "final 5");
+	assert_trace(&b, "raw 2 → freeze 5 (circuit payments is open) → final 5");
 	assert_int_equal(propose_count(&b, 7), 7); /* Scale-out is allowed. */
 	/* The spec's bounds still apply. */
 	b.input.max = 4;
@@ -216,10 +212,10 @@ TEST(agreement_is_a_share_of_the_time)
 		propose_count(&b, 5);
 	assert_false(b.decision.agrees);
 	/* 80 of 320 seconds. */
-	assert_true(b.decision.agreement > 0.249 &&
-	    b.decision.agreement < 0.251);
-	assert_trace(&b, "raw 5 → final 5 → observed 8 (set by another "
-	    "autoscaler, which agrees 25% of the time)");
+	assert_true(b.decision.agreement > 0.249 && b.decision.agreement < 0.251);
+	assert_trace(&b,
+	    "raw 5 → final 5 → observed 8 (set by another autoscaler, which agrees 25% of the "
+	    "time)");
 	b.input.observe = false;
 	propose_count(&b, 5);
 	assert_false(b.decision.compared);
@@ -245,8 +241,8 @@ TEST(traffic_drop_blocks_scale_in)
 	assert_int_equal(propose_count(&b, 8), 8); /* A small decrease is not a drop. */
 	rates(&b, 100, 5);
 	assert_int_equal(propose_count(&b, 2), 8);
-	assert_trace(&b, "raw 2 → cooldown 8 (traffic dropped 0 s ago, cooldown is 420 s) → "
-	    "final 8");
+	assert_trace(&b,
+	    "raw 2 → cooldown 8 (traffic dropped 0 s ago, cooldown is 420 s) → final 8");
 	rates(&b, 0, 0);
 	for (int i = 1; i < 42; i++)
 		assert_int_equal(propose_count(&b, 2), 8);

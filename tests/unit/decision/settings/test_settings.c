@@ -7,14 +7,12 @@ json(struct arena *arena, const char *text)
 {
 	struct value v = VALUE_UNDEF;
 
-	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v,
-	    NULL), OK);
+	assert_int_equal(value_from_json(arena, str_from_c(text), NULL, &v, NULL), OK);
 	return v;
 }
 
 static enum err
-layer_try(enum row_object kind, const char *text, struct setting_layer **ret,
-    struct diag *diag)
+layer_try(enum row_object kind, const char *text, struct setting_layer **ret, struct diag *diag)
 {
 	struct arena *arena = arena_new();
 	enum err e = setting_layer_new(kind, json(arena, text), ret, diag);
@@ -87,8 +85,10 @@ TEST(every_default_parses_to_itself)
 				continue;
 			if (dot != NULL)
 				*dot = '/';
-			if (setting_layer_new(kind, value_nest(arena, str_from_c(path),
-			    setting_value(arena, info, info->initial)), &l, NULL) != OK)
+			if (setting_layer_new(kind,
+				value_nest(arena, str_from_c(path),
+				    setting_value(arena, info, info->initial)),
+				&l, NULL) != OK)
 				fail_msg("%s", info->name);
 			if (kind == ROW_TARGET)
 				scale_settings_apply(&s, l);
@@ -103,7 +103,8 @@ TEST(every_default_parses_to_itself)
 
 TEST(choices_booleans_and_auto_are_parsed)
 {
-	struct setting_layer *l = layer(ROW_TARGET, "{\"metric_delay\": \"auto\","
+	struct setting_layer *l = layer(ROW_TARGET,
+	    "{\"metric_delay\": \"auto\","
 	    " \"short_window_mode\": \"panic\", \"scale_down\": {\"select\": \"disabled\"},"
 	    " \"scale_to_zero\": true, \"scale_in_check\": false}");
 	struct scale_settings s;
@@ -124,7 +125,8 @@ TEST(choices_booleans_and_auto_are_parsed)
 TEST(lists_are_replaced_as_a_whole)
 {
 	struct setting_layer *wide = layer(ROW_TARGET, "{\"required_proposals\": [\"a\", \"b\"]}");
-	struct setting_layer *narrow = layer(ROW_TARGET, "{\"required_proposals\": [\"c\"],"
+	struct setting_layer *narrow = layer(ROW_TARGET,
+	    "{\"required_proposals\": [\"c\"],"
 	    " \"schedule\": [{\"time_zone\": \"Europe/Berlin\", \"days\":"
 	    " [\"mon\", \"sat\"], \"from\": \"08:30\", \"to\": \"24:00\","
 	    " \"min\": 4}]}");
@@ -141,8 +143,7 @@ TEST(lists_are_replaced_as_a_whole)
 	assert_int_equal(s.schedule.rows[0].to_min, 24 * 60);
 	assert_int_equal(s.schedule.rows[0].replicas, 4);
 	/* A replay needs the version of the time zone database. */
-	assert_true(s.schedule.rows[0].version == NULL ||
-	    s.schedule.rows[0].version[0] == '2');
+	assert_true(s.schedule.rows[0].version == NULL || s.schedule.rows[0].version[0] == '2');
 	setting_layer_free(wide);
 	setting_layer_free(narrow);
 }
@@ -168,22 +169,24 @@ static const struct {
 	{ ROW_TARGET, "{\"emulate\": 1}", "emulate", "did you mean" },
 	{ ROW_TARGET, "{\"required_proposals\": \"cpu\"}", "proposals", "list" },
 	{ ROW_TARGET, "{\"required_proposals\": [1]}", "proposals[0]", "name" },
-	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}",
-	    "schedule[0]", "\"from\"" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"fom\": \"08:00\"}]}", "schedule[0]",
+	    "\"from\"" },
 	{ ROW_TARGET, "{\"schedule\": [{}]}", "schedule[0].min", "integer" },
 	{ ROW_TARGET, "{\"short_window\": \"1m\", \"window\": \"20s\"}",
 	    "short_window must not exceed window", "" },
 	{ ROW_CIRCUIT, "{\"open_duration\": \"2s\", \"max_open_duration\": \"1s\"}",
 	    "open_duration must not exceed max_open_duration", "" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": -1}]}", "schedule[0].min", "0" },
-	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"from\": \"8:00\"}]}",
-	    "schedule[0].from", "08:30" },
-	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"to\": \"24:01\"}]}",
-	    "schedule[0].to", "time of day" },
-	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"from\": \"08:00\","
-	    " \"to\": \"08:00\"}]}", "schedule[0]", "must differ" },
-	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"days\": [\"monday\"]}]}",
-	    "schedule[0].days", "mon" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"from\": \"8:00\"}]}", "schedule[0].from",
+	    "08:30" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"to\": \"24:01\"}]}", "schedule[0].to",
+	    "time of day" },
+	{ ROW_TARGET,
+	    "{\"schedule\": [{\"min\": 1, \"from\": \"08:00\","
+	    " \"to\": \"08:00\"}]}",
+	    "schedule[0]", "must differ" },
+	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"days\": [\"monday\"]}]}", "schedule[0].days",
+	    "mon" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"time_zone\": \"Mars/Base\"}]}",
 	    "schedule[0].time_zone", "Mars/Base" },
 	{ ROW_TARGET, "{\"schedule\": [{\"min\": 1, \"time_zone\": \"../passwd\"}]}",
@@ -196,8 +199,7 @@ TEST(errors_give_position_and_suggestion)
 		struct setting_layer *l = NULL;
 		struct diag diag = { 0 };
 
-		if (layer_try(mistakes[i].kind, mistakes[i].text, &l, &diag) !=
-		    ERR_INVAL)
+		if (layer_try(mistakes[i].kind, mistakes[i].text, &l, &diag) != ERR_INVAL)
 			fail_msg("%s was accepted", mistakes[i].text);
 		if (strstr(diag.text, mistakes[i].expected_error) == NULL ||
 		    strstr(diag.text, mistakes[i].near) == NULL)
@@ -212,15 +214,13 @@ TEST(inconsistent_values_are_rejected)
 		"{\"scale_up\": {\"tolerance\": 1001}}", "{\"scale_up\": {\"tolerance\": \"1\"}}",
 		"{\"fallback_replicas\": 1.5}", "{\"fallback_replicas\": 1e300}",
 		"{\"fallback_replicas\": 9223372036854775808}",
-		"{\"scale_up\": {\"tolerance\": null}}",
-		"[]", "7", "\"x\"" };
+		"{\"scale_up\": {\"tolerance\": null}}", "[]", "7", "\"x\"" };
 
 	for (size_t i = 0; i < ARRAY_LEN(wrong); i++) {
 		struct setting_layer *l = NULL;
 		struct diag diag = { 0 };
 
-		assert_int_equal(layer_try(ROW_TARGET, wrong[i], &l, &diag),
-		    ERR_INVAL);
+		assert_int_equal(layer_try(ROW_TARGET, wrong[i], &l, &diag), ERR_INVAL);
 		assert_int_not_equal(diag.text[0], '\0');
 	}
 }
@@ -235,8 +235,7 @@ TEST(a_list_has_a_limit)
 	for (unsigned i = 0; i < SETTING_LIST_MAX + 1; i++)
 		buf_printf(&text, "%s\"p%u\"", i == 0 ? "" : ",", i);
 	buf_add_c(&text, "]}");
-	assert_int_equal(layer_try(ROW_TARGET, buf_cstr(&text), &l, &diag),
-	    ERR_INVAL);
+	assert_int_equal(layer_try(ROW_TARGET, buf_cstr(&text), &l, &diag), ERR_INVAL);
 	assert_non_null(strstr(diag.text, "33 entries"));
 	buf_fini(&text);
 }

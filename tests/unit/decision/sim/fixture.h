@@ -15,8 +15,9 @@ scenario_of(struct arena *arena, const char *text)
 	struct sim_scenarios all;
 	struct diag diag = { 0 };
 
-	if (sim_scenarios_read(arena, str_from_c(arena_printf(arena,
-	    "scenarios: {one: {%s}}", text)), "test.yaml", &all, &diag) != OK)
+	if (sim_scenarios_read(arena,
+		str_from_c(arena_printf(arena, "scenarios: {one: {%s}}", text)), "test.yaml", &all,
+		&diag) != OK)
 		fail_msg("%s", diag.text);
 	assert_int_equal(all.n, 1);
 	return all.items[0];

@@ -7,8 +7,7 @@ struct totals {
 };
 
 static void
-count_second(void *ctx, int64_t at_s, const struct sim_second *s,
-    const char *expected_error)
+count_second(void *ctx, int64_t at_s, const struct sim_second *s, const char *expected_error)
 {
 	struct totals *seen = ctx;
 
@@ -35,9 +34,13 @@ run_and_count(const struct sim_scenario *s, uint64_t seed, const char *rule)
 {
 	struct totals seen = { 0 };
 
-	IGNORE_RESULT(run_of(s, (struct sim_run_options){ .seed = seed,
-	    .second = count_second, .step = count_step, .ctx = &seen,
-	    .breaker = sim_breaker_find(rule) }).good < 0);
+	IGNORE_RESULT(run_of(s,
+			  (struct sim_run_options){ .seed = seed,
+			      .second = count_second,
+			      .step = count_step,
+			      .ctx = &seen,
+			      .breaker = sim_breaker_find(rule) })
+			  .good < 0);
 	return seen;
 }
 
@@ -47,8 +50,10 @@ run_default(uint64_t seed, const char *text)
 {
 	struct arena *arena = arena_new();
 	struct sim_scenario s = scenario_of(arena, arena_printf(arena, "circuit: {}, %s", text));
-	struct sim_run_result result = run_of(&s, (struct sim_run_options){ .seed = seed,
-		.policy = pipeline_default_policy(), .breaker = sim_breaker_find("regent") });
+	struct sim_run_result result = run_of(&s,
+	    (struct sim_run_options){ .seed = seed,
+		.policy = pipeline_default_policy(),
+		.breaker = sim_breaker_find("regent") });
 
 	arena_free(arena);
 	return result;
@@ -57,9 +62,9 @@ run_default(uint64_t seed, const char *text)
 TEST(run_longer_than_a_day_counts_every_second)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 25h, from: 1450m, "
-	    "to: 25h, load: 0.2, instances: 2, "
-	    "events: [{from: 86000s, added_latency: 300ms}]");
+	struct sim_scenario s = scenario_of(arena,
+	    "duration: 25h, from: 1450m, to: 25h, load: 0.2, instances: 2, events: [{from: 86000s, "
+	    "added_latency: 300ms}]");
 	struct sim_run_result result = run_of(&s, (struct sim_run_options){ 0 });
 
 	assert_float_equal(result.replica_hours, 50, 1e-3);
@@ -74,10 +79,10 @@ TEST(run_longer_than_a_day_counts_every_second)
 TEST(a_seed_gives_the_same_calls_everywhere)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
-	    "tries: 2, events: [{from: 50s, to: 80s, load: 4, ramp: 10s}]");
-	struct totals seen = run_and_count(&s, 1, "none"),
-		      other = run_and_count(&s, 2, "none");
+	struct sim_scenario s = scenario_of(arena,
+	    "duration: 100s, to: 100s, tries: 2, events: [{from: 50s, to: 80s, load: 4, ramp: "
+	    "10s}]");
+	struct totals seen = run_and_count(&s, 1, "none"), other = run_and_count(&s, 2, "none");
 
 	assert_int_equal(seen.made, 52508);
 	assert_int_equal(seen.sent, 88516);
@@ -89,10 +94,9 @@ TEST(a_seed_gives_the_same_calls_everywhere)
 TEST(all_breakers_see_the_same_calls)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
-	    "events: [{from: 20s, load: 4}]");
-	struct totals none = run_and_count(&s, 7, "none"),
-		      envoy = run_and_count(&s, 7, "envoy");
+	struct sim_scenario s = scenario_of(arena,
+	    "duration: 100s, to: 100s, events: [{from: 20s, load: 4}]");
+	struct totals none = run_and_count(&s, 7, "none"), envoy = run_and_count(&s, 7, "envoy");
 
 	assert_int_equal(none.denied, 0);
 	assert_int_equal(none.made, none.sent);
@@ -109,8 +113,9 @@ TEST(all_breakers_see_the_same_calls)
 TEST(clients_retry_rejected_calls)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 100s, to: 100s, "
-	    "tries: 3, retry_rejected: true, events: [{from: 10s, refuses: true}]");
+	struct sim_scenario s = scenario_of(arena,
+	    "duration: 100s, to: 100s, tries: 3, retry_rejected: true, events: [{from: 10s, "
+	    "refuses: true}]");
 	struct totals insist = run_and_count(&s, 1, "gobreaker"), accept;
 
 	s.retry_rejected = 0;
@@ -122,8 +127,9 @@ TEST(clients_retry_rejected_calls)
 
 TEST(one_agent_handles_a_hang_like_a_library)
 {
-	const char *text = "duration: 220s, to: 3m, agents: 1, load: 10, "
-	    "events: [{from: 60s, to: 3m, hangs: true}]";
+	const char *text =
+	    "duration: 220s, to: 3m, agents: 1, load: 10, events: [{from: 60s, to: 3m, hangs: "
+	    "true}]";
 
 	for (uint64_t seed = 1; seed <= 3; seed++) {
 		struct sim_run_result r = run_default(seed, text);
@@ -136,8 +142,9 @@ TEST(one_agent_handles_a_hang_like_a_library)
 
 TEST(fleet_sends_one_probe_at_a_time)
 {
-	const char *text = "duration: 220s, to: 3m, agents: 20, load: 40, "
-	    "events: [{from: 60s, to: 3m, refuses: true}]";
+	const char *text =
+	    "duration: 220s, to: 3m, agents: 20, load: 40, events: [{from: 60s, to: 3m, refuses: "
+	    "true}]";
 
 	for (uint64_t seed = 1; seed <= 3; seed++) {
 		struct sim_run_result r = run_default(seed, text);
@@ -150,9 +157,9 @@ TEST(fleet_sends_one_probe_at_a_time)
 
 TEST(one_faulty_agent_neither_opens_nor_holds_the_circuit)
 {
-	struct sim_run_result r = run_default(1, "duration: 200s, from: 150s, "
-	    "to: 200s, agents: 4, load: 40, events: [{from: 40s, fails: 1, agent: 1}, "
-	    "{from: 100s, to: 130s, refuses: true}]");
+	struct sim_run_result r = run_default(1,
+	    "duration: 200s, from: 150s, to: 200s, agents: 4, load: 40, events: [{from: 40s, "
+	    "fails: 1, agent: 1}, {from: 100s, to: 130s, refuses: true}]");
 
 	assert_int_equal(r.opened, 1);
 	assert_true(r.good > 0.7 && r.sent < 0.8);
@@ -161,8 +168,9 @@ TEST(one_faulty_agent_neither_opens_nor_holds_the_circuit)
 TEST(relapse_recovers_under_a_limit)
 {
 	/* The demand does not rise, so only the relapse shows that load is the cause. */
-	struct sim_run_result r = run_default(1, "duration: 4m, from: 150s, "
-	    "to: 4m, max_goodput: 105, events: [{from: 60s, capacity: 0.3}]");
+	struct sim_run_result r = run_default(1,
+	    "duration: 4m, from: 150s, to: 4m, max_goodput: 105, events: [{from: 60s, capacity: "
+	    "0.3}]");
 
 	assert_in_range(r.good * 100, 25, 105);
 }
@@ -170,15 +178,13 @@ TEST(relapse_recovers_under_a_limit)
 TEST(result_reports_recovery_time)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 200s, to: 100s, "
-	    "from: 50s, events: [{from: 50s, to: 100s, refuses: true}]");
+	struct sim_scenario s = scenario_of(arena,
+	    "duration: 200s, to: 100s, from: 50s, events: [{from: 50s, to: 100s, refuses: true}]");
 	struct sim_run_result r = run_of(&s, (struct sim_run_options){ 0 });
 
 	assert_true(r.good == 0 && r.sent == 1 && r.recovery_s == 0);
 	assert_true(r.overloaded_s == 50);
-	r = run_of(&s,
-	    (struct sim_run_options){
-		.breaker = sim_breaker_find("resilience4j") });
+	r = run_of(&s, (struct sim_run_options){ .breaker = sim_breaker_find("resilience4j") });
 	assert_in_range(r.recovery_s, 1, 6);
 	assert_true(r.opened >= 10);
 	arena_free(arena);
@@ -197,8 +203,8 @@ policy_of(struct arena *arena)
 	struct diag diag = { 0 };
 	struct bundle bundle;
 
-	if (bundle_read_with(arena, arena_printf(arena, "%s/policies",
-	    top == NULL ? "." : top), &pack_options, &bundle, &diag) != OK ||
+	if (bundle_read_with(arena, arena_printf(arena, "%s/policies", top == NULL ? "." : top),
+		&pack_options, &bundle, &diag) != OK ||
 	    pipeline_policy_new(&bundle, &policy, &errors, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return policy;
@@ -214,22 +220,29 @@ TEST(circuit_serves_what_a_degraded_service_can)
 		{ "load: 30, timeout: 30s, events: [{from: 60s, added_latency: 4s}]", 0.95 },
 		{ "load: 30, timeout: 30s, events: [{from: 60s, added_latency: 15s}]", 0.9 },
 		/* Overload, first with an unbounded queue, then with fast rejections. */
-		{ "load: 25, max_goodput: 50, tries: 3, slow_call_duration: 5s, "
-		  "max_queue_time: 10m, events: [{from: 60s, load: 6}]", 0.85 },
-		{ "load: 25, max_goodput: 50, tries: 3, max_queue_time: 100ms, "
-		  "events: [{from: 60s, load: 6}]", 0.85 },
+		{ "load: 25, max_goodput: 50, tries: 3, slow_call_duration: 5s, max_queue_time: "
+		  "10m, events: [{from: 60s, load: 6}]",
+		    0.85 },
+		{ "load: 25, max_goodput: 50, tries: 3, max_queue_time: 100ms, events: [{from: "
+		  "60s, load: 6}]",
+		    0.85 },
 		/* The many calls in flight at a slow service are not a queue. */
 		{ "load: 35, timeout: 4s, slow_call_duration: 5s, events: [{added_latency: 1.5s}, "
-		  "{from: 20s, to: 70s, capacity: 0.25}]", 0.75 },
+		  "{from: 20s, to: 70s, capacity: 0.25}]",
+		    0.75 },
 	};
 	struct arena *arena = arena_new();
 	struct pipeline_policy *policy = policy_of(arena);
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct sim_scenario s = scenario_of(arena, arena_printf(arena, "duration: 380s, "
-		    "to: 6m, agents: 1, instances: 1, anonymous: true, %s", cases[i].scenario));
-		double good = run_of(&s, (struct sim_run_options){ .policy = policy,
-		    .breaker = sim_breaker_find("regent") }).good;
+		struct sim_scenario s = scenario_of(arena,
+		    arena_printf(arena,
+			"duration: 380s, to: 6m, agents: 1, instances: 1, anonymous: true, %s",
+			cases[i].scenario));
+		double good = run_of(&s,
+		    (struct sim_run_options){
+			.policy = policy, .breaker = sim_breaker_find("regent") })
+				  .good;
 
 		if (good < cases[i].good)
 			fail_msg("%s: %.3f < %.3f", cases[i].scenario, good, cases[i].good);
@@ -241,8 +254,8 @@ TEST(circuit_serves_what_a_degraded_service_can)
 TEST(events_cannot_make_endless_calls)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 2s, to: 2s, "
-	    "from: 0s, load: 100000, events: [{load: 1000}, {load: 1000}]");
+	struct sim_scenario s = scenario_of(arena,
+	    "duration: 2s, to: 2s, from: 0s, load: 100000, events: [{load: 1000}, {load: 1000}]");
 
 	assert_in_range(run_and_count(&s, 1, "none").made, 198000, 202000);
 	arena_free(arena);
@@ -252,8 +265,8 @@ TEST(circuit_protects_a_failed_service_and_recovers)
 {
 	struct arena *arena = arena_new();
 	struct pipeline_policy *policy = policy_of(arena);
-	struct sim_scenario s = scenario_of(arena, "duration: 5m, to: 3m, "
-	    "settle_time: 10s, events: [{from: 60s, to: 3m, refuses: true}]");
+	struct sim_scenario s = scenario_of(arena,
+	    "duration: 5m, to: 3m, settle_time: 10s, events: [{from: 60s, to: 3m, refuses: true}]");
 	struct sim_run_options options = { .policy = policy,
 		.breaker = sim_breaker_find("regent") };
 	struct sim_run_result r = run_of(&s, options), again;
@@ -263,8 +276,7 @@ TEST(circuit_protects_a_failed_service_and_recovers)
 	assert_true(r.recovery_s < 90);
 	again = run_of(&s, options);
 	/* Padding bytes are undefined. */
-	assert_memory_equal(&r, &again,
-	    offsetof(struct sim_run_result, opened) + sizeof(r.opened));
+	assert_memory_equal(&r, &again, offsetof(struct sim_run_result, opened) + sizeof(r.opened));
 	pipeline_policy_free(policy);
 	arena_free(arena);
 }

@@ -30,9 +30,9 @@ TEST(hpa_scales_in_after_stabilization_window)
 TEST(scale_out_ends_the_overload)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "duration: 10m, to: 10m, "
-	    "from: 5m, startup: 20s, load: 200, "
-	    "events: [{from: 60s, load: 4}]");
+	struct sim_scenario s = scenario_of(arena,
+	    "duration: 10m, to: 10m, from: 5m, startup: 20s, load: 200, events: [{from: 60s, load: "
+	    "4}]");
 	struct sim_run_result none = run_of(&s, (struct sim_run_options){ 0 });
 	struct sim_run_result hpa = run_of(&s,
 	    (struct sim_run_options){ .scaler = sim_scaler_find("hpa") });

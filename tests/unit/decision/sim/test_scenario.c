@@ -2,12 +2,10 @@
 #include "fixture.h"
 
 static enum err
-reads(struct arena *arena, const char *text, struct sim_scenarios *ret,
-    struct diag *diag)
+reads(struct arena *arena, const char *text, struct sim_scenarios *ret, struct diag *diag)
 {
 	*diag = (struct diag){ 0 };
-	return sim_scenarios_read(arena, str_from_c(text), "s.yaml", ret,
-	    diag);
+	return sim_scenarios_read(arena, str_from_c(text), "s.yaml", ret, diag);
 }
 
 TEST(all_section_provides_defaults)
@@ -16,10 +14,13 @@ TEST(all_section_provides_defaults)
 	struct sim_scenarios all;
 	struct diag diag;
 
-	assert_int_equal(reads(arena, "all: {load: 20, tries: 3}\n"
-	    "scenarios:\n"
-	    "  b: {about: a flood, load: 30, events: [{from: 5s, load: 2}]}\n"
-	    "  a: {}\n", &all, &diag), OK);
+	assert_int_equal(reads(arena,
+			     "all: {load: 20, tries: 3}\n"
+			     "scenarios:\n"
+			     "  b: {about: a flood, load: 30, events: [{from: 5s, load: 2}]}\n"
+			     "  a: {}\n",
+			     &all, &diag),
+	    OK);
 	assert_int_equal(all.n, 2);
 	assert_true(str_eq_c(all.items[0].name, "a"));
 	assert_true(all.items[0].load == 20 && all.items[0].tries == 3);
@@ -39,9 +40,12 @@ TEST(json_and_booleans_are_accepted)
 	struct sim_scenarios all;
 	struct diag diag;
 
-	assert_int_equal(reads(arena, "{\"scenarios\": {\"a\": {\"retry_rejected\": "
-	    "true, \"events\": [{\"hangs\": true}, {\"refuses\": 1}]}}}", &all,
-	    &diag), OK);
+	assert_int_equal(
+	    reads(arena,
+		"{\"scenarios\": {\"a\": {\"retry_rejected\": true, \"events\": [{\"hangs\": "
+		"true}, {\"refuses\": 1}]}}}",
+		&all, &diag),
+	    OK);
 	assert_true(all.items[0].retry_rejected == 1);
 	assert_true(all.items[0].events[0].hangs == 1);
 	assert_true(all.items[0].events[1].refuses == 1);
@@ -51,10 +55,8 @@ TEST(json_and_booleans_are_accepted)
 TEST(errors_name_the_key)
 {
 	static const char *const cases[][2] = {
-		{ "scenarios: {a: {lod: 1}}",
-		    "scenarios.a.lod: unknown key; did you mean load?" },
-		{ "all: {load: fast}\nscenarios: {a: {}}",
-		    "all.load: must be a number" },
+		{ "scenarios: {a: {lod: 1}}", "scenarios.a.lod: unknown key; did you mean load?" },
+		{ "all: {load: fast}\nscenarios: {a: {}}", "all.load: must be a number" },
 		{ "scenarios: {a: {agents: 0}}",
 		    "scenarios.a.agents: must be an integer from 1 to 1000" },
 		{ "scenarios: {a: {agents: 2.5}}",
@@ -65,30 +67,22 @@ TEST(errors_name_the_key)
 		{ "scenarios: {a: {timeout: 3601s}}",
 		    "scenarios.a.timeout: 3601s is not between 50ms and 1h" },
 		{ "scenarios: {a: {timeout: 5}}", "scenarios.a.timeout: 5 needs a unit, as in 5s" },
-		{ "scenarios: {a: {load: true}}",
-		    "scenarios.a.load: must be a number" },
+		{ "scenarios: {a: {load: true}}", "scenarios.a.load: must be a number" },
 		{ "scenarios: {a: {events: [{}, {hang: 1}]}}",
-		    "scenarios.a.events[1].hang: unknown key; did you mean "
-		    "hangs?" },
+		    "scenarios.a.events[1].hang: unknown key; did you mean hangs?" },
 		{ "scenarios: {a: {events: [{from: 9s, to: 9s}]}}",
 		    "scenarios.a.events[0]: `to` must be after `from`" },
 		{ "scenarios: {a: {events: 1}}",
-		    "scenarios.a.events: must be an array of at most 16 "
-		    "events" },
+		    "scenarios.a.events: must be an array of at most 16 events" },
 		{ "scenarios: {a: {duration: 60s}}",
-		    "scenarios.a: expected from < to <= duration, got 60s, "
-		    "660s and 60s" },
+		    "scenarios.a: expected from < to <= duration, got 60s, 660s and 60s" },
 		{ "scenarios: {a: 1}", "scenarios.a: must be an object" },
-		{ "scenarios: {a: {about: 1}}",
-		    "scenarios.a.about: must be a string" },
+		{ "scenarios: {a: {about: 1}}", "scenarios.a.about: must be a string" },
 		{ "scenarios: {a: {circuit: {settings: {window: 1s}}}}",
 		    "scenarios.a.circuit: window: 1s is not between 10s and 1h" },
-		{ "scenarios: {a: {target: 1}}",
-		    "scenarios.a.target: must be an object" },
-		{ "scenario: {}",
-		    "scenario: unknown key; expected all or scenarios" },
-		{ "scenarios: {}",
-		    "scenarios: must be an object of 1 to 1000 scenarios" },
+		{ "scenarios: {a: {target: 1}}", "scenarios.a.target: must be an object" },
+		{ "scenario: {}", "scenario: unknown key; expected all or scenarios" },
+		{ "scenarios: {}", "scenarios: must be an object of 1 to 1000 scenarios" },
 		{ "", "scenarios: must be an object of 1 to 1000 scenarios" },
 	};
 	struct arena *arena = arena_new();
@@ -96,8 +90,7 @@ TEST(errors_name_the_key)
 	struct diag diag;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		assert_int_equal(reads(arena, cases[i][0], &all, &diag),
-		    ERR_INVAL);
+		assert_int_equal(reads(arena, cases[i][0], &all, &diag), ERR_INVAL);
 		assert_string_equal(diag.text, cases[i][1]);
 		assert_string_equal(diag.file, "s.yaml");
 	}
@@ -114,16 +107,14 @@ TEST(errors_give_the_line)
 		{ "scenarios:\n  a:\n    load: 1\n    lod: 1\n", 4 },
 		{ "all:\n  load: fast\nscenarios: {a: {}}\n", 2 },
 		/* Errors inside a list report its first line. */
-		{ "scenarios:\n  a:\n    events:\n      - {}\n      - {x: 1}\n",
-		    3 },
+		{ "scenarios:\n  a:\n    events:\n      - {}\n      - {x: 1}\n", 3 },
 	};
 	struct arena *arena = arena_new();
 	struct sim_scenarios all;
 	struct diag diag;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		assert_int_equal(reads(arena, cases[i].text, &all, &diag),
-		    ERR_INVAL);
+		assert_int_equal(reads(arena, cases[i].text, &all, &diag), ERR_INVAL);
 		assert_int_equal(diag.row, cases[i].row);
 	}
 	arena_free(arena);

@@ -49,8 +49,7 @@ TEST(load_below_capacity_is_served_immediately)
 	assert_true(service_take_utilization(service) < 0.1);
 	service_advance(service, 62000);
 	assert_true(service_take_utilization(service) == 0);
-	assert_true(service_capacity(service) > 139.9 &&
-	    service_capacity(service) < 140.1);
+	assert_true(service_capacity(service) > 139.9 && service_capacity(service) < 140.1);
 	service_free(service);
 	arena_free(arena);
 }
@@ -103,8 +102,8 @@ TEST(new_instances_serve_after_their_start)
 TEST(an_update_adds_instances_for_as_long_as_it_lasts)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "instances: 7, startup: 1s, "
-	    "events: [{from: 10s, to: 20s, surge: 0.25}]");
+	struct sim_scenario s = scenario_of(arena,
+	    "instances: 7, startup: 1s, events: [{from: 10s, to: 20s, surge: 0.25}]");
 	struct service *service = service_new(&s);
 
 	service_advance(service, 9990);
@@ -121,10 +120,10 @@ TEST(an_update_adds_instances_for_as_long_as_it_lasts)
 TEST(events_start_and_end)
 {
 	struct arena *arena = arena_new();
-	struct sim_scenario s = scenario_of(arena, "events: ["
-	    "{from: 10s, to: 20s, refuses: true, warm_up: 10s}, "
-	    "{from: 30s, to: 40s, fails: 1, instance: 3}, "
-	    "{from: 50s, to: 60s, fails: 1, period: 4s}]");
+	struct sim_scenario s = scenario_of(arena,
+	    "events: ["
+	    "{from: 10s, to: 20s, refuses: true, warm_up: 10s}, {from: 30s, to: 40s, fails: 1, "
+	    "instance: 3}, {from: 50s, to: 60s, fails: 1, period: 4s}]");
 	struct service *service = service_new(&s);
 
 	assert_int_equal(serve(service, 9000, 10000, 1).refused, 0);

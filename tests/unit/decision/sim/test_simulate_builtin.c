@@ -34,18 +34,16 @@ evaluate(struct arena *arena, const char *policy, const char *expr, uint64_t fue
 	struct value v;
 	const char *text;
 
-	assert_int_equal(value_from_json(arena, STR("{\"each\": 15}"),
-			     &json_limits_default, &eval.data, &diag),
+	assert_int_equal(value_from_json(arena, STR("{\"each\": 15}"), &json_limits_default,
+			     &eval.data, &diag),
 	    OK);
 	if (rego_compile(&source, 1, &options, &rego, &errors) == OK &&
-	    rego_prepare(rego, str_from_c(expr), &options, &query, &errors) ==
-		OK &&
-	    pipeline_tester_new(rego, "data.scaling", "data.circuit_breaker",
-		&tester, &errors) == OK) {
+	    rego_prepare(rego, str_from_c(expr), &options, &query, &errors) == OK &&
+	    pipeline_tester_new(rego, "data.scaling", "data.circuit_breaker", &tester, &errors) ==
+		OK) {
 		host = sim_tester_host(tester);
 		eval.host = &host;
-		if (rego_eval_value(query, &eval, arena, &v, &errors) == OK &&
-		    value_defined(v))
+		if (rego_eval_value(query, &eval, arena, &v, &errors) == OK && value_defined(v))
 			value_to_json(v, JSON_COMPACT, &out);
 	}
 	if (errors.list.n != 0)
@@ -62,28 +60,26 @@ static const struct {
 	const char *expr, *want;
 } answers[] = {
 	/* With a policy that tracks the load, almost all calls succeed. */
-	{ "[[r.good > 0.6, r.calls > 30000, r.reversals, r.opened, "
-	  "count(r.minutes), r.minutes[0].desired, r.minutes[4].desired, "
-	  "r.decisions[0].object, r.decisions[0].before] | "
-	  "r := regent.simulate(" LOAD_SPIKE "\"max\": 20}})][0]",
+	{ "[[r.good > 0.6, r.calls > 30000, r.reversals, r.opened, count(r.minutes), "
+	  "r.minutes[0].desired, r.minutes[4].desired, r.decisions[0].object, "
+	  "r.decisions[0].before] | r := regent.simulate(" LOAD_SPIKE "\"max\": 20}})][0]",
 	    "[true,true,0,0,5,4,13,\"target\",4]" },
 	/* The policy sees the test's data. */
-	{ "regent.simulate(" LOAD_SPIKE "\"max\": 20}}).minutes[4].desired "
-	  "with data.each as 30",
+	{ "regent.simulate(" LOAD_SPIKE "\"max\": 20}}).minutes[4].desired with data.each as 30",
 	    "7" },
-	{ "regent.simulate(" LOAD_SPIKE "\"max\": 20}}).minutes[4].desired "
-	  "with data.regent as {\"targets\": {\"*\": {\"schedule\": [{\"min\": 19}]}}}",
+	{ "regent.simulate(" LOAD_SPIKE
+	  "\"max\": 20}}).minutes[4].desired with data.regent as {\"targets\": {\"*\": "
+	  "{\"schedule\": [{\"min\": 19}]}}}",
 	    "19" },
 	/* Another package, and an explicit target key. */
 	{ "regent.simulate(" LOAD_SPIKE "\"entry\": \"scaling.hand\"}})"
 	  ".minutes[4].desired",
 	    "9" },
-	{ "regent.simulate(" LOAD_SPIKE "\"entry\": \"scaling.mine\", "
-	  "\"key\": \"eu/shop/deployment/checkout\"}}).minutes[4].desired",
+	{ "regent.simulate(" LOAD_SPIKE "\"entry\": \"scaling.mine\", \"key\": "
+	  "\"eu/shop/deployment/checkout\"}}).minutes[4].desired",
 	    "7" },
 	/* The seed is fixed. */
-	{ "regent.simulate(" LOAD_SPIKE "}}) == regent.simulate(" LOAD_SPIKE "}})",
-	    "true" },
+	{ "regent.simulate(" LOAD_SPIKE "}}) == regent.simulate(" LOAD_SPIKE "}})", "true" },
 };
 
 TEST(simulation_uses_the_tested_policies)
@@ -102,12 +98,10 @@ static const struct {
 	const char *expr, *expected_error;
 } mistakes[] = {
 	{ "regent.simulate(1)", "type" },
-	{ "regent.simulate({\"lod\": 1})",
-	    "scenario.lod: unknown key; did you mean load?" },
+	{ "regent.simulate({\"lod\": 1})", "scenario.lod: unknown key; did you mean load?" },
 	{ "regent.simulate({1: 1})", "scenario.1: unknown key" },
 	{ "regent.simulate({\"duration\": \"10s\"})", "expected from < to <= duration" },
-	{ "regent.simulate({\"target\": {\"min\": -1}})",
-	    "scenario.target: min" },
+	{ "regent.simulate({\"target\": {\"min\": -1}})", "scenario.target: min" },
 	{ "regent.simulate({\"target\": {\"entry\": \"nowhere\"}})",
 	    "target.entry: package data.nowhere does not exist" },
 	{ "regent.simulate({\"circuit\": {\"entry\": 1}})", "circuit.entry" },
@@ -146,8 +140,8 @@ TEST(exhausted_fuel_ends_the_simulation)
 	struct arena *arena = arena_new();
 	const char *got = evaluate(arena,
 	    "package scaling\n"
-	    "desired_replicas := count([1 | n := numbers.range(1, 9999); "
-	    "some a in n; some b in n; a + b == 0])\n",
+	    "desired_replicas := count([1 | n := numbers.range(1, 9999); some a in n; some b in n; "
+	    "a + b == 0])\n",
 	    "regent.simulate({}).good", 0);
 
 	if (strstr(got, "deployment/test: ") == NULL ||
@@ -159,8 +153,7 @@ TEST(exhausted_fuel_ends_the_simulation)
 TEST(the_limits_of_a_test_hold)
 {
 	struct arena *arena = arena_new();
-	const char *got = evaluate(arena, POLICY, "regent.simulate({}).good",
-	    200000);
+	const char *got = evaluate(arena, POLICY, "regent.simulate({}).good", 200000);
 
 	if (strstr(got, "more than 200000 steps") == NULL)
 		fail_msg("%s", got);

@@ -2,7 +2,10 @@
 #include "fixture.h"
 
 static const struct sim_trace_options defaults = { .startup_s = 120,
-	.warm_up_s = 3600, .latency_ms = 500, .budget = 0.01, .mean_replicas = 20,
+	.warm_up_s = 3600,
+	.latency_ms = 500,
+	.budget = 0.01,
+	.mean_replicas = 20,
 	.seed = 1 };
 
 static struct sim_trace
@@ -19,8 +22,7 @@ trace_of(struct arena *arena, const char *text)
 TEST(rows_are_relative_to_the_first_minute)
 {
 	struct arena *arena = arena_new();
-	struct sim_trace trace = trace_of(arena,
-	    "minute,load\r\n10, 1\r\n\r\n12.5,3e0\r\n15.5,8");
+	struct sim_trace trace = trace_of(arena, "minute,load\r\n10, 1\r\n\r\n12.5,3e0\r\n15.5,8");
 
 	assert_int_equal(trace.n, 3);
 	assert_true(trace.rows[1].minute == 2.5 && trace.rows[1].load == 3);
@@ -54,8 +56,9 @@ TEST(invalid_trace_is_rejected_with_its_line)
 		struct sim_trace trace;
 		struct diag diag = { 0 };
 
-		assert_int_equal(sim_trace_read(arena, str_from_c(cases[i].text),
-		    "t.csv", &trace, &diag), cases[i].e);
+		assert_int_equal(sim_trace_read(arena, str_from_c(cases[i].text), "t.csv", &trace,
+				     &diag),
+		    cases[i].e);
 		assert_int_equal(diag.row, cases[i].line);
 	}
 	arena_free(arena);
@@ -85,14 +88,14 @@ TEST(overload_is_queued_then_dropped_until_replicas_start)
 TEST(baselines_match_the_reference)
 {
 	struct arena *arena = arena_new();
-	struct sim_trace trace = trace_of(arena, "minute,load\n0,10\n100,10\n105,25\n"
+	struct sim_trace trace = trace_of(arena,
+	    "minute,load\n0,10\n100,10\n105,25\n"
 	    "130,8\n300,14\n304,30\n320,10\n480,10\n");
 	struct sim_trace_result hpa, optimal;
 	struct diag diag = { 0 };
 
 	assert_int_equal(sim_trace_run(&trace, SIM_TRACE_HPA, &defaults, &hpa, &diag), OK);
-	assert_int_equal(sim_trace_run(&trace, SIM_TRACE_OPTIMAL, &defaults, &optimal,
-	    &diag), OK);
+	assert_int_equal(sim_trace_run(&trace, SIM_TRACE_OPTIMAL, &defaults, &optimal, &diag), OK);
 	assert_float_equal(optimal.replica_hours, 493.8048, 0.5);
 	assert_float_equal(optimal.violating * 100, 0.2381, 0.01);
 	assert_float_equal(optimal.reversals, 325.7143, 0.5);

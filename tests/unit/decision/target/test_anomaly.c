@@ -60,8 +60,7 @@ TEST(daily_pattern_is_not_anomalous)
 	for (int i = 0; i < 9 * 24; i++) {
 		hours(&w, 1);
 		assert_null(w.result.anomaly);
-		assert_int_equal(w.result.desired,
-		    i % 24 >= 8 && i % 24 < 20 ? 12 : 4);
+		assert_int_equal(w.result.desired, i % 24 >= 8 && i % 24 < 20 ? 12 : 4);
 	}
 	fixture_fini(&w);
 }
@@ -74,8 +73,7 @@ TEST(deviation_is_flagged_when_it_begins)
 	hours(&w, 7 * 24 + 12);
 	decides_now(&w, "package scaling\ndesired_replicas := 30");
 	hours(&w, 1);
-	assert_string_equal(mark(&w, "anomaly"),
-	    "about 12 at this hour of the last 7 days");
+	assert_string_equal(mark(&w, "anomaly"), "about 12 at this hour of the last 7 days");
 	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"),
 	    "; anomaly: the baseline is about 12 at this hour"));
 	/* The flag stays in the status without further decisions. */
@@ -123,8 +121,7 @@ TEST(new_or_overridden_target_is_not_flagged)
 	decides_now(&w, DAILY);
 	hours(&w, 3 * 24);
 	w.row = value_object_with(w.arena, w.row, value_string_c("override"),
-	    fixture_json(&w,
-		"{\"kind\": \"set\", \"replicas\": 50, \"user\": \"me\"}"));
+	    fixture_json(&w, "{\"kind\": \"set\", \"replicas\": 50, \"user\": \"me\"}"));
 	hours(&w, 1);
 	assert_int_equal(w.result.desired, 50);
 	assert_null(w.result.anomaly);
@@ -140,8 +137,7 @@ TEST(divergent_candidate_is_flagged)
 
 	begin(&w, "package scaling\ndesired_replicas := 20");
 	beside.active = w.tick.active;
-	if (fixture_policy_try(&w, "package scaling\ndesired_replicas := 4",
-		AT_ONCE, &diag) != OK)
+	if (fixture_policy_try(&w, "package scaling\ndesired_replicas := 4", AT_ONCE, &diag) != OK)
 		fail_msg("%s", diag.text);
 	hours(&w, 1);
 	w.tick.shadow = &beside;
@@ -152,13 +148,11 @@ TEST(divergent_candidate_is_flagged)
 	pipeline_target(&w.tick, w.row, &w.observed, first, &w.result);
 	pipeline_result_copy(&w.result, false, w.arena);
 	arena_free(first);
-	assert_string_equal(w.result.candidate_divergence,
-	    "version 1 would decide 20");
+	assert_string_equal(w.result.candidate_divergence, "version 1 would decide 20");
 	w.tick.shadow = NULL;
 	hours(&w, 1);
 	assert_string_equal(mark(&w, "candidate_divergence"), "");
-	pipeline_policy_free((struct pipeline_policy *)(uintptr_t)
-				 beside.active.policy);
+	pipeline_policy_free((struct pipeline_policy *)(uintptr_t)beside.active.policy);
 	fixture_fini(&w);
 }
 

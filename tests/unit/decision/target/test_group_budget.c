@@ -12,20 +12,20 @@ struct member {
 };
 
 static void
-add(struct group_budgets *budgets, struct arena *arena, const struct member *m,
-    size_t i)
+add(struct group_budgets *budgets, struct arena *arena, const struct member *m, size_t i)
 {
 	const char *text = arena_printf(arena,
-	    "{\"key\": \"eu/%s/deployment/t%zu\", \"spec\": {\"group\": {\"name\": "
-	    "\"db\", \"max\": %u, \"weight\": %u, \"priority\": %d}}}",
-	    m->namespace == NULL ? "shop" : m->namespace, i, m->max, m->weight,
-	    m->priority);
+	    "{\"key\": \"eu/%s/deployment/t%zu\", \"spec\": {\"group\": {\"name\": \"db\", "
+	    "\"max\": %u, \"weight\": %u, \"priority\": %d}}}",
+	    m->namespace == NULL ? "shop" : m->namespace, i, m->max, m->weight, m->priority);
 	struct value row;
 
-	assert_int_equal(value_from_json(arena, str_from_c(text),
-	    &json_limits_default, &row, NULL), OK);
-	group_budgets_add(budgets, arena, row, &(struct pipeline_result){
-	    .grouped = true, .claim = { true, m->min, m->wanted, m->held } }, i);
+	assert_int_equal(value_from_json(arena, str_from_c(text), &json_limits_default, &row, NULL),
+	    OK);
+	group_budgets_add(budgets, arena, row,
+	    &(struct pipeline_result){
+		.grouped = true, .claim = { true, m->min, m->wanted, m->held } },
+	    i);
 }
 
 /* Runs one tick, after which each member holds what it was allowed. */
@@ -43,8 +43,8 @@ tick(struct member *members, size_t n)
 		const struct group_member *divided = &budgets.members.items[i];
 		struct member *m = &members[divided->index];
 
-		m->held = divided->allowance.known ?
-		    (uint32_t)divided->allowance.replicas : m->wanted;
+		m->held = divided->allowance.known ? (uint32_t)divided->allowance.replicas :
+						     m->wanted;
 	}
 	arena_free(arena);
 }
@@ -118,8 +118,7 @@ check_tick(const struct member *before, const struct member *after, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		assert_in_range(after[i].held, after[i].min, after[i].wanted);
 		if (units(before, n) <= max && before[i].priority >= top)
-			assert_true(after[i].held >=
-			    MIN(before[i].held, before[i].wanted));
+			assert_true(after[i].held >= MIN(before[i].held, before[i].wanted));
 	}
 }
 
@@ -154,8 +153,7 @@ TEST(random_groups_keep_the_invariants_and_settle)
 		for (size_t i = 0; i < n; i++) {
 			assert_int_equal(m[i].held, before[i].held);
 			/* No capacity that a member could use stays idle. */
-			assert_true(m[i].held == m[i].wanted ||
-			    units(m, n) + m[i].weight > max);
+			assert_true(m[i].held == m[i].wanted || units(m, n) + m[i].weight > max);
 		}
 	}
 }
@@ -168,9 +166,12 @@ static void
 begin(struct fixture *w, const char *spec, const char *more)
 {
 	fixture_init(w, "package scaling\ndesired_replicas := 8", "{}", "{}");
-	w->row = fixture_json(w, arena_printf(w->arena, "{\"key\": \"" KEY "\", "
-	    "\"desired\": 6, \"decided\": {}, \"spec\": {\"max\": 50, \"group\": "
-	    "{\"name\": \"db\", \"max\": 20, \"weight\": 2}, %s}%s}", spec, more));
+	w->row = fixture_json(w,
+	    arena_printf(w->arena,
+		"{\"key\": \"" KEY
+		"\", \"desired\": 6, \"decided\": {}, \"spec\": {\"max\": 50, \"group\": "
+		"{\"name\": \"db\", \"max\": 20, \"weight\": 2}, %s}%s}",
+		spec, more));
 	fixture_calls(w, "a", KEY, 60, 10, 0);
 	w->observed = (struct pipeline_observed){ true, 7, w->tick.tick_ns };
 }
@@ -180,13 +181,13 @@ TEST(allowance_limits_the_target_and_is_replayed)
 	struct fixture w;
 
 	begin(&w, "\"min\": 2", "");
-	w.tick.allowance = (struct row_allowance){ .known = true,
-		.replicas = 4, .max = 20, .others = 12 };
+	w.tick.allowance = (struct row_allowance){
+		.known = true, .replicas = 4, .max = 20, .others = 12
+	};
 	fixture_target(&w);
 	assert_int_equal(w.result.desired, 4);
 	assert_string_equal(w.result.guard, "group");
-	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"),
-	    "group db"));
+	assert_non_null(strstr(fixture_text(&w, w.result.row, "reason"), "group db"));
 	fixture_fini(&w);
 }
 

@@ -8,26 +8,26 @@
 	", \"spec\": {\"min\": 1, \"max\": 50" spec "}}"
 #define SCALING "package scaling\n"
 /* Settings without delays; `more` adds further settings. */
-#define NOW(more) "{\"regent\": {\"targets\": {\"*\": {" \
-	"\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, \"traffic_drop_cooldown\": 0" \
-	more "}}}}"
+#define NOW(more) \
+	"{\"regent\": {\"targets\": {\"*\": {" \
+	"\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, \"traffic_drop_cooldown\": 0" more \
+	"}}}}"
 #define CIRCUIT "eu/shop/circuit/payments"
 
 static void
-report(struct fixture *w, int64_t from_s, int64_t to_s, uint64_t errors,
-    double cpu)
+report(struct fixture *w, int64_t from_s, int64_t to_s, uint64_t errors, double cpu)
 {
 	for (int64_t s = fixture_now(w) - from_s; s < fixture_now(w) - to_s; s++)
-		fixture_report(w, "a", &(struct metric_bucket){
-		    .key = STR(KEY), .start_s = s, .sums = { .requests = 10,
-		    .errors = errors, .cpu_sum = cpu, .cpu_n = 1 } });
+		fixture_report(w, "a",
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = s,
+			.sums = { .requests = 10, .errors = errors, .cpu_sum = cpu, .cpu_n = 1 } });
 }
 
 static uint32_t
 decide(struct fixture *w, uint32_t observed)
 {
-	w->observed = (struct pipeline_observed){ true, observed,
-		w->tick.tick_ns };
+	w->observed = (struct pipeline_observed){ true, observed, w->tick.tick_ns };
 	fixture_target(w);
 	return w->result.desired;
 }
@@ -40,8 +40,7 @@ line_of(struct fixture *w, const char *guard)
 
 	for (uint32_t i = 0; trace.tag == VALUE_ARRAY && i < trace.len; i++)
 		if (strncmp(trace.items[i].text, guard, strlen(guard)) == 0)
-			return arena_strndup(w->arena, trace.items[i].text,
-			    trace.items[i].len);
+			return arena_strndup(w->arena, trace.items[i].text, trace.items[i].len);
 	return "";
 }
 
@@ -49,15 +48,14 @@ TEST(short_window_blocks_scale_in)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 9 if "
-	    "input.metrics.error_rate > 0.5\n"
-	    "desired_replicas := 2 if input.metrics.error_rate <= 0.5",
+	fixture_init(&w,
+	    SCALING "desired_replicas := 9 if input.metrics.error_rate > 0.5\n"
+		    "desired_replicas := 2 if input.metrics.error_rate <= 0.5",
 	    NOW(""), ROW("6", ""));
 	report(&w, 60, 10, 0, 0);
 	report(&w, 10, 0, 9, 0);
 	assert_int_equal(decide(&w, 6), 6);
-	assert_string_equal(line_of(&w, "windows"),
-	    "windows 6 (the short window proposes 9)");
+	assert_string_equal(line_of(&w, "windows"), "windows 6 (the short window proposes 9)");
 	fixture_fini(&w);
 }
 
@@ -65,11 +63,11 @@ TEST(short_window_without_calls_allows_scale_in)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 2 if "
-	    "input.metrics.error_rate <= 0.5", NOW(""), ROW("6", ""));
+	fixture_init(&w, SCALING "desired_replicas := 2 if input.metrics.error_rate <= 0.5",
+	    NOW(""), ROW("6", ""));
 	report(&w, 60, 10, 0, 0);
-	fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
-	    .start_s = fixture_now(&w) - 1 });
+	fixture_report(&w, "a",
+	    &(struct metric_bucket){ .key = STR(KEY), .start_s = fixture_now(&w) - 1 });
 	assert_int_equal(decide(&w, 6), 2);
 	fixture_fini(&w);
 }
@@ -83,15 +81,17 @@ TEST(one_slow_call_does_not_scale_out)
 	for (int n = 1; n <= 10; n += 9) {
 		struct fixture w;
 
-		fixture_init(&w, SCALING "desired_replicas := "
-		    "input.current_replicas + 1 if "
-		    "input.metrics.p99_latency_ms > 1000", NOW(""),
-		    ROW("2", ""));
+		fixture_init(&w,
+		    SCALING "desired_replicas := input.current_replicas + 1 if "
+			    "input.metrics.p99_latency_ms > 1000",
+		    NOW(""), ROW("2", ""));
 		for (int s = 40; s > 0; s--)
-			fixture_report(&w, "a", &(struct metric_bucket){
-			    .key = STR(KEY), .start_s = fixture_now(&w) - s,
-			    .sums = { .requests = 1 }, .n_latency = 1,
-			    .latency = s <= n ? &slow : &quick });
+			fixture_report(&w, "a",
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = fixture_now(&w) - s,
+				.sums = { .requests = 1 },
+				.n_latency = 1,
+				.latency = s <= n ? &slow : &quick });
 		assert_int_equal(decide(&w, 2), n == 1 ? 2 : 3);
 		fixture_fini(&w);
 	}
@@ -102,14 +102,15 @@ TEST(gradual_fall_within_a_minute_is_a_drop)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 2 if "
-	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"scale_down\": {\"stabilization\": 0}, "
-	    "\"traffic_drop_cooldown\": \"7m\"}}}}", ROW("4", ""));
+	fixture_init(&w, SCALING "desired_replicas := 2 if input.metrics.request_rate < 1000",
+	    "{\"regent\": {\"targets\": {\"*\": {\"scale_down\": {\"stabilization\": 0}, "
+	    "\"traffic_drop_cooldown\": \"7m\"}}}}",
+	    ROW("4", ""));
 	for (int s = 60; s > 0; s--)
-		fixture_report(&w, "a", &(struct metric_bucket){
-		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
-		    .sums = { .requests = (uint64_t)(60 + 140 * s / 60) } });
+		fixture_report(&w, "a",
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = fixture_now(&w) - s,
+			.sums = { .requests = (uint64_t)(60 + 140 * s / 60) } });
 	assert_int_equal(decide(&w, 4), 4);
 	assert_memory_equal(line_of(&w, "cooldown"), "cooldown 4 (traffic dropped", 27);
 	fixture_fini(&w);
@@ -121,20 +122,18 @@ TEST(stale_query_result_does_not_scale_out)
 {
 	static const char *const policies[] = {
 		SCALING "desired_replicas := input.current_replicas + 1 if "
-		    "input.metrics.p99_latency_ms > 1000",
+			"input.metrics.p99_latency_ms > 1000",
 		SCALING "desired_replicas := input.current_replicas + 1 if "
-		    "input.metrics.error_rate > 0.5",
+			"input.metrics.error_rate > 0.5",
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
 		uint32_t n = 4;
 		struct fixture w;
 
-		fixture_init(&w, policies[i],
-		    NOW(", \"scale_out_check\": false"),
+		fixture_init(&w, policies[i], NOW(", \"scale_out_check\": false"),
 		    ROW("4", WITH_METRICS(QUERIED("p99_latency_ms", "q"))));
-		w.tick.queried = fixture_json(&w, "{\"" KEY "\": "
-		    "{\"p99_latency_ms\": 1500}}");
+		w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"p99_latency_ms\": 1500}}");
 		for (int t = 0; t < 14; t++) {
 			report(&w, t == 0 ? 60 : 10, 0, 10, 0);
 			n = decide(&w, n);
@@ -150,15 +149,16 @@ TEST(restarted_controller_detects_a_drop)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 2 if "
-	    "input.metrics.request_rate < 1000", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"window\": \"10s\", \"scale_down\": {\"stabilization\": 0}, "
-	    "\"traffic_drop_cooldown\": \"7m\"}}}}", ROW("4", ""));
+	fixture_init(&w, SCALING "desired_replicas := 2 if input.metrics.request_rate < 1000",
+	    "{\"regent\": {\"targets\": {\"*\": {\"window\": \"10s\", \"scale_down\": "
+	    "{\"stabilization\": 0}, \"traffic_drop_cooldown\": \"7m\"}}}}",
+	    ROW("4", ""));
 	for (int s = 30; s > 0; s--) {
 		window_store_tick(w.fleet, fixture_now(&w) - s);
-		fixture_report(&w, "a", &(struct metric_bucket){
-		    .key = STR(KEY), .start_s = fixture_now(&w) - s,
-		    .sums = { .requests = s > 8 ? 100 : 5 } });
+		fixture_report(&w, "a",
+		    &(struct metric_bucket){ .key = STR(KEY),
+			.start_s = fixture_now(&w) - s,
+			.sums = { .requests = s > 8 ? 100 : 5 } });
 	}
 	window_store_tick(w.fleet, fixture_now(&w));
 	assert_int_equal(decide(&w, 4), 4);
@@ -179,19 +179,22 @@ TEST(drop_is_detected_in_queried_rate)
 		for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 			struct fixture w;
 
-			fixture_init(&w, SCALING "desired_replicas := 2 if "
-			    "input.metrics.request_rate == 100",
-			    "{\"regent\": {\"targets\": {\"*\": "
-			    "{\"scale_down\": {\"stabilization\": 0}, \"traffic_drop_cooldown\": \"7m\"}}}}",
+			fixture_init(&w,
+			    SCALING "desired_replicas := 2 if input.metrics.request_rate == 100",
+			    "{\"regent\": {\"targets\": {\"*\": {\"scale_down\": "
+			    "{\"stabilization\": 0}, \"traffic_drop_cooldown\": \"7m\"}}}}",
 			    ROW("6", WITH_METRICS(QUERIED("request_rate", "r"))));
-			w.tick.queried = fixture_json(&w, arena_printf(w.arena,
-			    "{\"" KEY "\": {\"" PIPELINE_RATE "\": 100, \""
-			    PIPELINE_RATE_BEFORE "\": %s}}", cases[i].before));
+			w.tick.queried = fixture_json(&w,
+			    arena_printf(w.arena,
+				"{\"" KEY "\": {\"" PIPELINE_RATE "\": 100, \"" PIPELINE_RATE_BEFORE
+				"\": %s}}",
+				cases[i].before));
 			if (agents != 0)
 				report(&w, 60, 0, 0, 0);
 			assert_int_equal(decide(&w, 6), cases[i].desired);
 			assert_int_equal(strncmp(line_of(&w, "cooldown"),
-			    "cooldown 6 (traffic dropped", 27) == 0, i == 0);
+					     "cooldown 6 (traffic dropped", 27) == 0,
+			    i == 0);
 			fixture_fini(&w);
 		}
 }
@@ -201,10 +204,10 @@ TEST(scale_in_is_projected_through_the_policy)
 	struct fixture w;
 
 	/* This policy halves below 40% and doubles above 60%. */
-	fixture_init(&w, SCALING "desired_replicas := "
-	    "floor(input.current_replicas / 2) if input.metrics.cpu_avg < 0.4\n"
-	    "desired_replicas := input.current_replicas * 2 if "
-	    "input.metrics.cpu_avg > 0.6",
+	fixture_init(&w,
+	    SCALING
+	    "desired_replicas := floor(input.current_replicas / 2) if input.metrics.cpu_avg < 0.4\n"
+	    "desired_replicas := input.current_replicas * 2 if input.metrics.cpu_avg > 0.6",
 	    NOW(""), ROW("10", ""));
 	report(&w, 60, 0, 0, 0.35);
 	/* The load would be 0.7 with 5 replicas, and 0.583 with 6. */
@@ -219,17 +222,19 @@ TEST(expected_proposals_that_are_missing_hold_scale_in)
 	static const char data[] = NOW(", \"required_proposals\": [\"cpu\", \"queue\"]");
 	struct fixture w;
 
-	fixture_init(&w, SCALING "proposals[\"cpu\"] := "
-	    "ceil(input.metrics.cpu_avg * 10)\nproposals[\"queue\"] := 2 if "
-	    "input.metrics.queue", data, ROW("6", ""));
+	fixture_init(&w,
+	    SCALING
+	    "proposals[\"cpu\"] := ceil(input.metrics.cpu_avg * 10)\nproposals[\"queue\"] := 2 if "
+	    "input.metrics.queue",
+	    data, ROW("6", ""));
 	report(&w, 60, 0, 0, 0.4);
 	assert_int_equal(decide(&w, 6), 6);
 	assert_string_equal(line_of(&w, "raw"), "raw 4 (cpu 4)");
 	assert_string_equal(line_of(&w, "freshness"),
 	    "freshness 6 (the proposal queue is missing)");
 	fixture_fini(&w);
-	fixture_init(&w, SCALING "proposals[\"cpu\"] := "
-	    "ceil(input.metrics.cpu_avg * 10)", data, ROW("6", ""));
+	fixture_init(&w, SCALING "proposals[\"cpu\"] := ceil(input.metrics.cpu_avg * 10)", data,
+	    ROW("6", ""));
 	report(&w, 60, 0, 0, 0.85);
 	assert_int_equal(decide(&w, 6), 9);
 	fixture_fini(&w);
@@ -245,8 +250,10 @@ TEST(count_is_kept_between_the_thresholds_of_a_policy)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct fixture w;
 
-		fixture_init(&w, SCALING "desired_replicas := 5 if input.metrics.cpu_avg < 0.3\n"
-		    "desired_replicas := 7 if input.metrics.cpu_avg > 0.6", NOW(""), ROW("6", ""));
+		fixture_init(&w,
+		    SCALING "desired_replicas := 5 if input.metrics.cpu_avg < 0.3\n"
+			    "desired_replicas := 7 if input.metrics.cpu_avg > 0.6",
+		    NOW(""), ROW("6", ""));
 		report(&w, 60, 0, 0, cases[i].cpu);
 		assert_int_equal(decide(&w, 6), cases[i].desired);
 		fixture_fini(&w);
@@ -258,8 +265,8 @@ TEST(count_is_kept_between_the_thresholds_of_a_policy)
 static void
 circuit_set(struct fixture *w, const char *fields)
 {
-	const char *text = arena_printf(w->arena, "[{\"key\": \"" CIRCUIT
-	    "\", \"spec\": {\"service\": \"pay\"}, %s}]", fields);
+	const char *text = arena_printf(w->arena,
+	    "[{\"key\": \"" CIRCUIT "\", \"spec\": {\"service\": \"pay\"}, %s}]", fields);
 
 	pipeline_tick_circuits(&w->tick, w->arena, fixture_json(w, text));
 }
@@ -269,32 +276,34 @@ static const struct {
 	bool frozen;
 } around[] = {
 	/* The caller, through depends_on. */
-	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
-	    "\"state\": \"open\", \"opens\": 1, \"since\": 0", true },
+	{ ", \"depends_on\": [\"" CIRCUIT "\"]", "\"state\": \"open\", \"opens\": 1, \"since\": 0",
+	    true },
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
 	    "\"state\": \"half_open\", \"opens\": 1, \"since\": 0", true },
-	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
-	    "\"state\": \"closed\", \"mode\": \"forced_open\"", true },
-	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
-	    "\"state\": \"open\", \"mode\": \"forced_closed\"", false },
+	{ ", \"depends_on\": [\"" CIRCUIT "\"]", "\"state\": \"closed\", \"mode\": \"forced_open\"",
+	    true },
+	{ ", \"depends_on\": [\"" CIRCUIT "\"]", "\"state\": \"open\", \"mode\": \"forced_closed\"",
+	    false },
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
 	    "\"state\": \"closed\", \"opens\": 0, \"since\":"
-	    " 1699999999000000000", false },
+	    " 1699999999000000000",
+	    false },
 	/* The circuit closed 59 or 61 seconds ago. */
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
 	    "\"state\": \"closed\", \"opens\": 2, \"since\":"
-	    " 1699999941000000000", true },
+	    " 1699999941000000000",
+	    true },
 	{ ", \"depends_on\": [\"" CIRCUIT "\"]",
 	    "\"state\": \"closed\", \"opens\": 2, \"since\":"
-	    " 1699999939000000000", false },
+	    " 1699999939000000000",
+	    false },
 	/* The protected target, through its service. */
-	{ ", \"service\": \"pay\"",
-	    "\"state\": \"open\", \"opens\": 1, \"since\": 0", true },
+	{ ", \"service\": \"pay\"", "\"state\": \"open\", \"opens\": 1, \"since\": 0", true },
 	{ ", \"service\": \"pay\"",
 	    "\"state\": \"closed\", \"opens\": 1, \"since\":"
-	    " 1699999941000000000", true },
-	{ ", \"service\": \"other\"",
-	    "\"state\": \"open\", \"opens\": 1, \"since\": 0", false },
+	    " 1699999941000000000",
+	    true },
+	{ ", \"service\": \"other\"", "\"state\": \"open\", \"opens\": 1, \"since\": 0", false },
 };
 
 TEST(both_ends_of_an_open_circuit_are_frozen)
@@ -304,8 +313,7 @@ TEST(both_ends_of_an_open_circuit_are_frozen)
 		struct buf row = { 0 };
 
 		buf_printf(&row, ROW("6", "%s"), around[i].spec);
-		fixture_init(&w, SCALING "desired_replicas := 2", NOW(""),
-		    buf_cstr(&row));
+		fixture_init(&w, SCALING "desired_replicas := 2", NOW(""), buf_cstr(&row));
 		circuit_set(&w, around[i].circuit);
 		report(&w, 60, 0, 0, 0);
 		fixture_calls(&w, "a", "eu/shop/service/pay", 60, 1, 0);
@@ -325,10 +333,12 @@ TEST(a_target_is_found_by_its_name_too)
 	struct fixture w;
 
 	fixture_init(&w, SCALING "desired_replicas := 2", NOW(""), ROW("6", ""));
-	pipeline_tick_circuits(&w.tick, w.arena, fixture_json(&w, "[{\"key\":"
-	    " \"eu/shop/circuit/web\", \"state\": \"open\", \"opens\": 1},"
-	    " {\"key\": \"us/shop/circuit/web\","
-	    " \"state\": \"closed\", \"opens\": 0}]"));
+	pipeline_tick_circuits(&w.tick, w.arena,
+	    fixture_json(&w,
+		"[{\"key\":"
+		" \"eu/shop/circuit/web\", \"state\": \"open\", \"opens\": 1},"
+		" {\"key\": \"us/shop/circuit/web\","
+		" \"state\": \"closed\", \"opens\": 0}]"));
 	assert_int_equal(w.tick.by_service.len, 1);
 	report(&w, 60, 0, 0, 0);
 	assert_int_equal(decide(&w, 6), 6);
@@ -361,8 +371,9 @@ TEST(an_observed_scaler_is_compared_and_written_once)
 		decide(&w, i < 5 ? 4 : 7);
 		rows += value_defined(w.result.row);
 		assert_true(w.result.compared);
-		assert_int_equal(fixture_get(fixture_get(w.row, "status"),
-		    "agrees").tag == VALUE_TRUE, i < 5);
+		assert_int_equal(fixture_get(fixture_get(w.row, "status"), "agrees").tag ==
+			VALUE_TRUE,
+		    i < 5);
 	}
 	/* Rows are written for the first decision, the agreement, and its end. */
 	assert_in_range(rows, 2, 3);
@@ -385,10 +396,13 @@ trial_run(struct fixture *w, int ticks, struct traffic t)
 {
 	for (int i = 0; i < ticks; i++) {
 		for (int64_t s = fixture_now(w) - 10; s < fixture_now(w); s++)
-			fixture_report(w, "a", &(struct metric_bucket){
-			    .key = STR(KEY), .start_s = s, .sums = {
-			    .requests = t.requests, .errors = t.errors,
-			    .cpu_sum = MAX(t.cpu, 0), .cpu_n = t.cpu >= 0 } });
+			fixture_report(w, "a",
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = s,
+				.sums = { .requests = t.requests,
+				    .errors = t.errors,
+				    .cpu_sum = MAX(t.cpu, 0),
+				    .cpu_n = t.cpu >= 0 } });
 		decide(w, w->result.desired);
 	}
 	return w->result.desired;
@@ -411,8 +425,9 @@ TEST(scale_out_that_does_not_help_stops)
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
 	assert_int_equal(trial_run(&w, 5, failing), 8);
-	assert_string_equal(line_of(&w, "no_help"), "no_help 8 (growing from 4 "
-	    "to 8 replicas did not improve error_rate, and CPU is at 20%)");
+	assert_string_equal(line_of(&w, "no_help"),
+	    "no_help 8 (growing from 4 to 8 replicas did not improve error_rate, and CPU is at "
+	    "20%)");
 	assert_int_equal(trial_run(&w, 70, failing), 8);
 	assert_string_equal(w.result.guard, "no_help");
 	fixture_fini(&w);
@@ -434,8 +449,7 @@ TEST(stopped_scale_out_resumes_when_the_situation_changes)
 	for (size_t i = 0; i < ARRAY_LEN(changes); i++) {
 		struct fixture w;
 
-		trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD,
-		    "{}");
+		trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
 		assert_int_equal(trial_run(&w, 6, failing), 8);
 		assert_in_range(trial_run(&w, 7, changes[i]), 9, 15);
 		fixture_fini(&w);
@@ -459,11 +473,11 @@ TEST(growth_for_load_is_not_stopped)
 {
 	static const char *const policies[] = {
 		SCALING "proposals.errors := " ON_ERRORS "\n"
-		"proposals.plan := 12 if input.metrics.cpu_avg > 0.35",
+			"proposals.plan := 12 if input.metrics.cpu_avg > 0.35",
 		SCALING "proposals.errors := input.current_replicas * 2\n"
-		"  if input.metrics.error_rate > 0.05\n"
-		"proposals.cpu := input.current_replicas + 2 if {\n"
-		"  input.metrics.cpu_avg > 0.35; input.current_replicas < 12 }",
+			"  if input.metrics.error_rate > 0.05\n"
+			"proposals.cpu := input.current_replicas + 2 if {\n"
+			"  input.metrics.cpu_avg > 0.35; input.current_replicas < 12 }",
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(policies); i++) {
@@ -510,10 +524,11 @@ TEST(limiting_reason_is_recorded_once_per_change)
 	struct fixture w;
 	unsigned n_published = 0;
 
-	fixture_init(&w, SCALING "desired_replicas := 2 if "
-	    "input.metrics.cpu_avg < 0.5\ndesired_replicas := \"x\" if "
-	    "input.metrics.cpu_avg >= 0.5", "{\"regent\": {\"targets\": "
-	    "{\"*\": {\"window\": \"10s\"}}}}", ROW("6", ""));
+	fixture_init(&w,
+	    SCALING
+	    "desired_replicas := 2 if input.metrics.cpu_avg < 0.5\ndesired_replicas := \"x\" if "
+	    "input.metrics.cpu_avg >= 0.5",
+	    "{\"regent\": {\"targets\": {\"*\": {\"window\": \"10s\"}}}}", ROW("6", ""));
 	for (size_t i = 0; i < ARRAY_LEN(cpu); i++) {
 		report(&w, 10, 0, 0, cpu[i]);
 		assert_int_equal(decide(&w, 6), 6);

@@ -9,9 +9,10 @@
 #define SCALING "package scaling\n"
 #define SHRINK SCALING "desired_replicas := input.current_replicas - 1"
 /* Settings without delays; `more` adds further settings. */
-#define NOW(more) "{\"regent\": {\"targets\": {\"*\": {" \
-	"\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, \"traffic_drop_cooldown\": 0" \
-	more "}}}}"
+#define NOW(more) \
+	"{\"regent\": {\"targets\": {\"*\": {" \
+	"\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, \"traffic_drop_cooldown\": 0" more \
+	"}}}}"
 
 enum { CALLS = 1, LATENCY = 2, CPU = 4, GAUGE = 8, ALL = 15 };
 
@@ -20,8 +21,7 @@ watch(struct fixture *w)
 {
 	struct window_watch watch;
 
-	assert_true(pipeline_subscription(w->policy, ROW_TARGET, w->row, w->arena,
-	    &watch));
+	assert_true(pipeline_subscription(w->policy, ROW_TARGET, w->row, w->arena, &watch));
 	window_store_watch_begin(w->fleet);
 	window_store_watch(w->fleet, &watch);
 	window_store_watch_end(w->fleet);
@@ -34,21 +34,26 @@ report(struct fixture *w, int64_t ago_s, unsigned what)
 	static const struct hist_pair latency = { 100, 10 };
 	const struct metric_gauge gauge = { STR("depth"), 5 };
 
-	fixture_report(w, "a", &(struct metric_bucket){ .key = STR(KEY),
-	    .start_s = fixture_now(w) - ago_s,
-	    .sums = { .requests = what & CALLS ? 10 : 0,
-		.cpu_sum = what & CPU ? 0.25 : 0, .cpu_n = (what & CPU) != 0 },
-	    .latency = &latency, .n_latency = (what & LATENCY) != 0,
-	    .gauges = &gauge, .n_gauges = (what & GAUGE) != 0,
-	    .sources = { METRIC_SOURCE_SCRAPE, METRIC_SOURCE_OTLP,
-		METRIC_SOURCE_CGROUP, METRIC_SOURCE_UNKNOWN, METRIC_SOURCE_STATSD } });
+	fixture_report(w, "a",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(w) - ago_s,
+		.sums = { .requests = what & CALLS ? 10 : 0,
+		    .cpu_sum = what & CPU ? 0.25 : 0,
+		    .cpu_n = (what & CPU) != 0 },
+		.latency = &latency,
+		.n_latency = (what & LATENCY) != 0,
+		.gauges = &gauge,
+		.n_gauges = (what & GAUGE) != 0,
+		.sources = { METRIC_SOURCE_SCRAPE, METRIC_SOURCE_OTLP, METRIC_SOURCE_CGROUP,
+		    METRIC_SOURCE_UNKNOWN, METRIC_SOURCE_STATSD } });
 }
 
 static uint32_t
 decide(struct fixture *w, uint32_t observed)
 {
 	w->observed = (struct pipeline_observed){ .known = true,
-		.replicas = observed, .at_ns = w->tick.tick_ns,
+		.replicas = observed,
+		.at_ns = w->tick.tick_ns,
 		.forecaster = w->observed.forecaster };
 	fixture_target(w);
 	return w->result.desired;
@@ -69,8 +74,7 @@ run(struct fixture *w, uint32_t size, int ticks, unsigned what)
 static void
 assert_status(struct fixture *w, const char *name, const char *expected)
 {
-	struct value status = fixture_get(fixture_get(w->result.input,
-	    "metric_status"), name);
+	struct value status = fixture_get(fixture_get(w->result.input, "metric_status"), name);
 	struct buf text = { 0 };
 
 	if (value_defined(status))
@@ -93,8 +97,7 @@ TEST(input_has_age_and_source)
 	watch(&w);
 	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"lag\": 1}}");
 	for (int s = 20; s > 0; s--)
-		report(&w, s, CALLS | LATENCY | (s % 5 == 0 ? CPU : 0) |
-		    (s == 8 ? GAUGE : 0));
+		report(&w, s, CALLS | LATENCY | (s % 5 == 0 ? CPU : 0) | (s == 8 ? GAUGE : 0));
 	report(&w, -1, ALL); /* It is later than the tick. */
 	assert_int_equal(decide(&w, 6), 5);
 	assert_status(&w, "request_rate", "{'age_s':0,'source':'scrape','state':'fresh'}");
@@ -144,8 +147,7 @@ TEST(metric_that_stops_blocks_scale_in_until_it_returns)
 		struct fixture w;
 		uint32_t n;
 
-		fixture_init(&w, SHRINK, NOW(""),
-		    ROW("50", WITH_METRICS(SUMMED("depth"))));
+		fixture_init(&w, SHRINK, NOW(""), ROW("50", WITH_METRICS(SUMMED("depth"))));
 		watch(&w);
 		n = run(&w, run(&w, 50, 3, ALL), cases[i].ticks - 1, ALL - cases[i].lost);
 		assert_int_equal(run(&w, n, 1, ALL - cases[i].lost), n);
@@ -169,13 +171,18 @@ TEST(restart_does_not_make_calls_expected)
 		int64_t now_s = fixture_now(&w);
 
 		for (int s = 10; s > 0; s--)
-			fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
-			    .start_s = now_s - s, .calls = METRIC_CALLS_UNKNOWN,
-			    .gauges = &gauge, .n_gauges = 1 });
+			fixture_report(&w, "a",
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = now_s - s,
+				.calls = METRIC_CALLS_UNKNOWN,
+				.gauges = &gauge,
+				.n_gauges = 1 });
 		if (tick == 1) {
-			assert_int_equal(window_store_write_block(w.fleet, &(struct block_span){
-			    now_s - WINDOW_INTERVAL_S, WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
-			    false, &block), 1);
+			assert_int_equal(window_store_write_block(w.fleet,
+					     &(struct block_span){ now_s - WINDOW_INTERVAL_S,
+						 WINDOW_INTERVAL_S, WINDOW_INTERVAL_S },
+					     false, &block),
+			    1);
 			window_store_free(w.fleet);
 			w.tick.windows = w.fleet = window_store_new();
 			watch(&w);
@@ -232,18 +239,21 @@ TEST(idle_target_needs_no_latency)
 {
 	struct fixture w;
 
-	fixture_init(&w, SHRINK, NOW(""), ROW("50", ", \"metrics\": "
-	    "[{\"name\": \"p99_latency_ms\", \"value\": 100}]"));
+	fixture_init(&w, SHRINK, NOW(""),
+	    ROW("50", ", \"metrics\": [{\"name\": \"p99_latency_ms\", \"value\": 100}]"));
 	assert_int_equal(run(&w, run(&w, 50, 3, ALL), 10, CPU), 37);
 	assert_status(&w, "p99_latency_ms", "");
 	fixture_fini(&w);
 	/* histogram_quantile() has no result without calls. */
 	for (int rate = 0; rate < 2; rate++) {
 		fixture_init(&w, SHRINK, NOW(""),
-		    ROW("6", WITH_METRICS(QUERIED("request_rate", "r") ", "
-		    QUERIED("p99_latency_ms", "p"))));
-		w.tick.queried = fixture_json(&w, arena_printf(w.arena, "{\"" KEY
-		    "\": {\"request_rate\": %d, \"" PIPELINE_RATE_BEFORE "\": 0}}", rate));
+		    ROW("6",
+			WITH_METRICS(QUERIED("request_rate", "r") ", " QUERIED("p99_latency_ms",
+			    "p"))));
+		w.tick.queried = fixture_json(&w,
+		    arena_printf(w.arena,
+			"{\"" KEY "\": {\"request_rate\": %d, \"" PIPELINE_RATE_BEFORE "\": 0}}",
+			rate));
 		assert_int_equal(decide(&w, 6), rate == 0 ? 5 : 6);
 		fixture_fini(&w);
 	}
@@ -251,14 +261,15 @@ TEST(idle_target_needs_no_latency)
 
 TEST(removed_metric_expires_unless_the_spec_names_it)
 {
-	static const char *const rows[] = { ROW("50", ""), ROW("50",
-	    ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 70}]") };
+	static const char *const rows[] = { ROW("50", ""),
+		ROW("50", ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 70}]") };
 
 	for (size_t named = 0; named < 2; named++) {
 		struct fixture w;
 		uint32_t n;
 
-		fixture_init(&w, SHRINK, NOW(", \"missing_metric_timeout\": \"200s\""), rows[named]);
+		fixture_init(&w, SHRINK, NOW(", \"missing_metric_timeout\": \"200s\""),
+		    rows[named]);
 		n = run(&w, run(&w, 50, 3, ALL), 8, CALLS | LATENCY);
 		/* A restarted controller has no samples of the metric. */
 		window_store_free(w.fleet);
@@ -274,8 +285,8 @@ TEST(target_at_zero_expects_no_utilization)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 0", NOW(""), ROW("0",
-	    ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 70}]"));
+	fixture_init(&w, SCALING "desired_replicas := 0", NOW(""),
+	    ROW("0", ", \"metrics\": [{\"resource\": \"cpu\", \"utilization\": 70}]"));
 	decide(&w, 0);
 	assert_null(w.result.evidence.missing_metrics);
 	decide(&w, 1);
@@ -306,11 +317,16 @@ loop_run(struct loop *l)
 	double utilization[TICKS];
 	struct fixture w;
 
-	fixture_init(&w, arena_printf(arena, SCALING "desired_replicas := "
-	    "round(input.current_replicas * input.metrics.%s / 0.5)", l->name),
-	    l->settings, arena_printf(arena, ROW("%u", WITH_METRICS("%s%s")), l->from,
-	    l->spec == NULL ? "" : l->spec, l->query == NULL ?
-	    "" : arena_printf(arena, QUERIED("%s", "%s"), l->name, l->query)));
+	fixture_init(&w,
+	    arena_printf(arena,
+		SCALING
+		"desired_replicas := round(input.current_replicas * input.metrics.%s / 0.5)",
+		l->name),
+	    l->settings,
+	    arena_printf(arena, ROW("%u", WITH_METRICS("%s%s")), l->from,
+		l->spec == NULL ? "" : l->spec,
+		l->query == NULL ? "" :
+				   arena_printf(arena, QUERIED("%s", "%s"), l->name, l->query)));
 	if (l->spec != NULL) {
 		w.tick.active.policy = pipeline_default_policy();
 		w.tick.learn = true;
@@ -321,17 +337,18 @@ loop_run(struct loop *l)
 	for (int t = 0; t < TICKS; t++) {
 		double mean = 0;
 
-		utilization[t] = MIN(0.5 * (t < STEP_TICK ? l->from : l->to) / l->last,
-		    l->ceiling);
+		utilization[t] = MIN(0.5 * (t < STEP_TICK ? l->from : l->to) / l->last, l->ceiling);
 		for (int k = 0; k < 6; k++)
 			mean += utilization[MAX(t - l->delay_s / 10 - k, 0)] / 6;
 		if (l->query != NULL)
-			w.tick.queried = fixture_json(&w, arena_printf(arena,
-			    "{\"" KEY "\": {\"%s\": %f}}", l->name, mean));
+			w.tick.queried = fixture_json(&w,
+			    arena_printf(arena, "{\"" KEY "\": {\"%s\": %f}}", l->name, mean));
 		for (int s = 10; l->query == NULL && s > 0; s--)
-			fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
-			    .start_s = fixture_now(&w) - s, .sums = { .cpu_n = 1,
-			    .cpu_sum = utilization[MAX(t - l->delay_s / 10, 0)] } });
+			fixture_report(&w, "a",
+			    &(struct metric_bucket){ .key = STR(KEY),
+				.start_s = fixture_now(&w) - s,
+				.sums = { .cpu_n = 1,
+				    .cpu_sum = utilization[MAX(t - l->delay_s / 10, 0)] } });
 		l->last = decide(&w, l->last);
 		l->low = MIN(l->low, l->last);
 		l->high = MAX(l->high, l->last);
@@ -358,24 +375,24 @@ TEST(late_query_result_causes_no_overshoot)
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		for (int delay_s = 0; delay_s <= 300; delay_s += 150) {
-			assert_no_overshoot((struct loop){ .name = names[i], "avg(x)",
-			    NOW(""), delay_s, 2, 6, 9 });
-			assert_no_overshoot((struct loop){ .name = names[i], "avg(x)",
-			    NOW(""), delay_s, 2, 6, 1 });
-			assert_no_overshoot((struct loop){ .name = names[i], "avg(x)",
-			    NOW(""), delay_s, 20, 10, 1 });
+			assert_no_overshoot((struct loop){
+			    .name = names[i], "avg(x)", NOW(""), delay_s, 2, 6, 9 });
+			assert_no_overshoot((struct loop){
+			    .name = names[i], "avg(x)", NOW(""), delay_s, 2, 6, 1 });
+			assert_no_overshoot((struct loop){
+			    .name = names[i], "avg(x)", NOW(""), delay_s, 20, 10, 1 });
 		}
 }
 
 TEST(delay_is_taken_from_offset_or_setting)
 {
-	struct loop undeclared = { "cpu_avg", "avg(x)", NOW(", \"metric_delay\": 0"),
-		180, 2, 6, 9 };
+	struct loop undeclared = { "cpu_avg", "avg(x)", NOW(", \"metric_delay\": 0"), 180, 2, 6,
+		9 };
 
-	assert_no_overshoot((struct loop){ "cpu_avg", "avg(rate(x[1m] offset 8m))",
-	    NOW(""), 480, 2, 6, 9 });
-	assert_no_overshoot((struct loop){ "cpu_avg", NULL,
-	    NOW(", \"metric_delay\": \"3m\""), 180, 2, 6, 9 });
+	assert_no_overshoot((struct loop){
+	    "cpu_avg", "avg(rate(x[1m] offset 8m))", NOW(""), 480, 2, 6, 9 });
+	assert_no_overshoot((struct loop){
+	    "cpu_avg", NULL, NOW(", \"metric_delay\": \"3m\""), 180, 2, 6, 9 });
 	loop_run(&undeclared);
 	assert_true(undeclared.high >= 24);
 }
@@ -401,16 +418,17 @@ TEST(trial_outlasts_the_range_of_a_histogram)
 	struct fixture w;
 	uint32_t size = 10, before = 0;
 
-	fixture_init(&w, NULL, NULL, ROW("10", ", \"histogram\": \"x[4m]\", "
-	    "\"slo\": {\"p99_latency\": \"1s\"}"));
+	fixture_init(&w, NULL, NULL,
+	    ROW("10", ", \"histogram\": \"x[4m]\", \"slo\": {\"p99_latency\": \"1s\"}"));
 	w.tick.active.policy = pipeline_default_policy();
 	w.tick.learn = true;
 	w.observed.forecaster = forecaster_new();
 	for (int t = 0; t < 42; t++) {
-		w.tick.queried = fixture_json(&w, arena_printf(arena,
-		    "{\"" KEY "\": {\"request_rate\": 200, "
-		    "\"" PIPELINE_RATE_BEFORE "\": 200, \"error_rate\": 0, "
-		    "\"p99_latency_ms\": %d}}", t < 6 ? 250 : 2500));
+		w.tick.queried = fixture_json(&w,
+		    arena_printf(arena,
+			"{\"" KEY "\": {\"request_rate\": 200, \"" PIPELINE_RATE_BEFORE
+			"\": 200, \"error_rate\": 0, \"p99_latency_ms\": %d}}",
+			t < 6 ? 250 : 2500));
 		before = t <= 6 ? size : before;
 		size = decide(&w, size);
 	}
@@ -435,7 +453,8 @@ TEST(rate_query_is_not_delayed)
 /* Samples from Kubernetes */
 
 #define TRACKS(entry, settings) \
-	", \"metrics\": [" entry "], \"settings\": {\"scale_down\": {\"stabilization\": 0}" settings "}"
+	", \"metrics\": [" entry \
+	"], \"settings\": {\"scale_down\": {\"stabilization\": 0}" settings "}"
 #define CPU_50 "{\"resource\": \"cpu\", \"utilization\": 50}"
 /* A CPU sample of pods that request one core each. */
 #define USAGE(milli, pods, more) \
@@ -449,10 +468,16 @@ decide_sampled(struct fixture *w, uint32_t size, uint32_t ready, const char *sam
 	struct buf bytes = { 0 };
 
 	value_to_msgpack(fixture_json(w, samples), &bytes);
-	w->observed = (struct pipeline_observed){ .known = true, .replicas = size,
-		.requested_known = true, .requested = size, .ready_known = true, .ready = ready,
-		.at_ns = w->tick.tick_ns, .since_ns = w->tick.tick_ns,
-		.samples = buf_str(&bytes), .samples_ns = w->tick.tick_ns,
+	w->observed = (struct pipeline_observed){ .known = true,
+		.replicas = size,
+		.requested_known = true,
+		.requested = size,
+		.ready_known = true,
+		.ready = ready,
+		.at_ns = w->tick.tick_ns,
+		.since_ns = w->tick.tick_ns,
+		.samples = buf_str(&bytes),
+		.samples_ns = w->tick.tick_ns,
 		.forecaster = w->observed.forecaster };
 	fixture_target(w);
 	buf_fini(&bytes);
@@ -495,14 +520,19 @@ TEST(samples_follow_the_hpa_unless_data_is_missing)
 	} cases[] = {
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(13999, 25, ""), 25 }, /* Truncated. */
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(14000, 25, ""), 29 }, /* In binary64. */
-		{ ROW("25", TRACKS(CPU_50, ", \"scale_up\": {\"tolerance\": 1}")), USAGE(12750, 25, ""), 26 },
-		{ ROW("25", ", \"metrics\": [" CPU_50 "], \"settings\": {\"scale_down\": "
-		    "{\"stabilization\": 0, \"tolerance\": 70}}"), USAGE(5000, 25, ""), 25 },
+		{ ROW("25", TRACKS(CPU_50, ", \"scale_up\": {\"tolerance\": 1}")),
+		    USAGE(12750, 25, ""), 26 },
+		{ ROW("25",
+		      ", \"metrics\": [" CPU_50
+		      "], \"settings\": {\"scale_down\": {\"stabilization\": 0, \"tolerance\": "
+		      "70}}"),
+		    USAGE(5000, 25, ""), 25 },
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 35"), 10 },
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(5000, 25, ", \"age_s\": 36"), 25 },
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 36"), 50 },
 		{ ROW("25", TRACKS(CPU_50, "")), USAGE(25000, 25, ", \"age_s\": 61"), 25 },
-		{ ROW("25", TRACKS(CPU_50, "")), "{\"cpu_avg\": {\"source\": 1, \"sum\": -1}}", 25 },
+		{ ROW("25", TRACKS(CPU_50, "")), "{\"cpu_avg\": {\"source\": 1, \"sum\": -1}}",
+		    25 },
 		{ ROW("25", TRACKS(CPU_50, "")), "{\"cpu_avg\": 0.1, \"memory_avg\": []}", 25 },
 		{ ROW("25", LAG), "{\"lag\": {\"source\": 5, \"sum\": 2000, \"pods\": 25}}", 50 },
 		{ ROW("25", LAG), "{\"lag\": {\"source\": 5, \"sum\": 2000}}", 25 },
@@ -585,9 +615,11 @@ TEST(ignored_report_does_not_block_scale_in)
 	struct fixture w;
 
 	fixture_init(&w, NULL, NULL, ROW("8", TRACKS(CPU_50, "")));
-	fixture_report(&w, "a", &(struct metric_bucket){ .key = STR(KEY),
-	    .start_s = fixture_now(&w) - 30, .sums = { .cpu_sum = 50, .cpu_n = 1 },
-	    .calls = METRIC_CALLS_UNKNOWN });
+	fixture_report(&w, "a",
+	    &(struct metric_bucket){ .key = STR(KEY),
+		.start_s = fixture_now(&w) - 30,
+		.sums = { .cpu_sum = 50, .cpu_n = 1 },
+		.calls = METRIC_CALLS_UNKNOWN });
 	assert_int_equal(decide_sampled(&w, 8, 8, USAGE(2000, 8, "")), 4);
 	fixture_fini(&w);
 }
@@ -669,7 +701,7 @@ TEST(plugin_sample_can_be_the_load_or_the_backlog)
 			size = decide_sampled(&w, size, size, JOBS(600000000, ""));
 		}
 		assert_true(value_to_double(fixture_get(fixture_get(w.result.input, "forecast"),
-		    "load")) > 0);
+				"load")) > 0);
 		assert_true(size > 4);
 		mem_free(w.observed.forecaster);
 		fixture_fini(&w);
@@ -682,8 +714,10 @@ TEST(report_does_not_change_a_forecast_from_queries)
 	struct fixture w[2];
 
 	for (size_t i = 0; i < ARRAY_LEN(w); i++) {
-		fixture_init(&w[i], NULL, NULL, ROW("4", ", \"slo\": {\"p99_latency\": \"1s\"}"
-		    WITH_METRICS(QUERIED("request_rate", "r") ", " QUERIED("p99_latency_ms", "p"))));
+		fixture_init(&w[i], NULL, NULL,
+		    ROW("4",
+			", \"slo\": {\"p99_latency\": \"1s\"}" WITH_METRICS(QUERIED("request_rate",
+			    "r") ", " QUERIED("p99_latency_ms", "p"))));
 		w[i].observed.forecaster = forecaster_new();
 		w[i].tick.learn = true;
 		w[i].tick.queried = fixture_json(&w[i],
@@ -707,11 +741,14 @@ TEST(backtest_converts_recorded_samples_to_its_size)
 {
 	struct fixture w;
 
-	fixture_init(&w, NULL, NULL, ROW("8", TRACKS("{\"resource\": \"cpu\", \"average\": 1}", "")));
+	fixture_init(&w, NULL, NULL,
+	    ROW("8", TRACKS("{\"resource\": \"cpu\", \"average\": 1}", "")));
 	w.tick.queried = fixture_json(&w,
 	    "{\"" KEY "\": {\"" PIPELINE_SAMPLED "\": {\"cpu_usage\": 3}}}");
-	pipeline_target(&w.tick, w.row, &(struct pipeline_observed){ .known = true, .replicas = 8,
-	    .measured = 4, .at_ns = w.tick.tick_ns }, w.arena, &w.result);
+	pipeline_target(&w.tick, w.row,
+	    &(struct pipeline_observed){
+		.known = true, .replicas = 8, .measured = 4, .at_ns = w.tick.tick_ns },
+	    w.arena, &w.result);
 	assert_int_equal(w.result.proposed, 12);
 	fixture_fini(&w);
 }
@@ -720,9 +757,9 @@ TEST(unrelated_query_does_not_delay_agent_metrics)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := input.current_replicas * "
-	    "input.metrics.cpu_avg * 8", NOW(""),
-	    ROW("2", WITH_METRICS(QUERIED("jobs", "sum(jobs)"))));
+	fixture_init(&w,
+	    SCALING "desired_replicas := input.current_replicas * input.metrics.cpu_avg * 8",
+	    NOW(""), ROW("2", WITH_METRICS(QUERIED("jobs", "sum(jobs)"))));
 	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"jobs\": 1}}");
 	assert_int_equal(run(&w, 2, 4, CPU), 32);
 	fixture_fini(&w);

@@ -6,7 +6,8 @@
 	" \"desired\": " desired ", \"spec\": {\"min\": 1, \"max\": 20}}"
 #define KEY "eu/production/deployment/checkout"
 #define SCALING "package scaling\n"
-#define AT_ONCE "{\"regent\": {\"targets\": {\"*\": " \
+#define AT_ONCE \
+	"{\"regent\": {\"targets\": {\"*\": " \
 	"{\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0}}}}"
 
 /* Reports a minute of ten calls per second from one agent. */
@@ -14,8 +15,7 @@ static void
 busy(struct fixture *w)
 {
 	/* Skip the seconds reported for the previous tick. */
-	fixture_calls(w, "a", KEY,
-	    w->seq == 0 ? 60 : w->tick.period_ns / NS_PER_S, 10, 1);
+	fixture_calls(w, "a", KEY, w->seq == 0 ? 60 : w->tick.period_ns / NS_PER_S, 10, 1);
 }
 
 /* Runs ticks for `seconds`, with continuous traffic. */
@@ -35,8 +35,10 @@ TEST(a_number_is_decided_with_reasons_trace_and_input)
 	struct fixture w;
 	struct value row, input;
 
-	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
-	    " 2\nreasons contains \"because\"", "{}", ROW("3"));
+	fixture_init(&w,
+	    SCALING "desired_replicas := input.current_replicas +"
+		    " 2\nreasons contains \"because\"",
+	    "{}", ROW("3"));
 	busy(&w);
 	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 	row = fixture_target(&w);
@@ -54,11 +56,10 @@ TEST(a_number_is_decided_with_reasons_trace_and_input)
 	input = fixture_get(row, "input");
 	assert_int_equal(fixture_int(input, "current_replicas"), 3);
 	assert_string_equal(fixture_text(&w, input, "deployment"), "checkout");
-	assert_string_equal(fixture_text(&w, input, "time"),
-	    "2023-11-14T22:13:20Z");
+	assert_string_equal(fixture_text(&w, input, "time"), "2023-11-14T22:13:20Z");
 	assert_int_equal(fixture_int(fixture_get(input, "window"), "samples"), 600);
-	assert_true(value_to_double(fixture_get(fixture_get(input, "metrics"),
-	    "error_rate")) == 0.1);
+	assert_true(value_to_double(fixture_get(fixture_get(input, "metrics"), "error_rate")) ==
+	    0.1);
 	assert_int_equal(fixture_int(fixture_get(row, "status"), "observed"), 3);
 	fixture_fini(&w);
 }
@@ -111,11 +112,9 @@ TEST(copied_result_is_independent_of_its_arena)
 		assert_int_equal(w.result.n_trace, 2);
 		assert_string_equal(w.result.trace[1], "final 5");
 		input = w.result.input;
-		assert_true(value_to_double(fixture_get(fixture_get(input,
-							  "metrics"),
+		assert_true(value_to_double(fixture_get(fixture_get(input, "metrics"),
 				"error_rate")) == 0.1);
-		assert_int_equal(value_defined(fixture_get(input, "region")),
-		    whole);
+		assert_int_equal(value_defined(fixture_get(input, "region")), whole);
 		assert_true(value_defined(fixture_get(fixture_get(input, "window"), "short")));
 		w.tick.tick_ns += w.tick.period_ns;
 	}
@@ -129,9 +128,10 @@ TEST(input_independent_rules_cost_no_fuel)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING
-	    "table[x] := x + 2 if some x in numbers.range(1, 20000)\n"
-	    "desired_replicas := table[input.current_replicas]", AT_ONCE, ROW("5"));
+	fixture_init(&w,
+	    SCALING "table[x] := x + 2 if some x in numbers.range(1, 20000)\n"
+		    "desired_replicas := table[input.current_replicas]",
+	    AT_ONCE, ROW("5"));
 	busy(&w);
 	w.observed = (struct pipeline_observed){ true, 5, w.tick.tick_ns };
 	w.tick.fuel = 2000;
@@ -166,8 +166,7 @@ TEST(new_version_is_recorded_once)
 	busy(&w);
 	fixture_target(&w);
 	pipeline_policy_free(w.policy);
-	assert_int_equal(fixture_policy_try(&w, SCALING
-	    "desired_replicas := 4", "{}", &diag), OK);
+	assert_int_equal(fixture_policy_try(&w, SCALING "desired_replicas := 4", "{}", &diag), OK);
 	busy(&w);
 	fixture_target(&w);
 	assert_false(w.result.memory_only);
@@ -211,8 +210,7 @@ listen_for(struct fixture *w, int64_t seconds)
 	for (int64_t i = 0; i < seconds; i += w->tick.period_ns / NS_PER_S) {
 		int64_t now_s = w->tick.tick_ns / NS_PER_S;
 
-		for (int64_t s = now_s - w->tick.period_ns / NS_PER_S;
-		    s <= now_s; s++)
+		for (int64_t s = now_s - w->tick.period_ns / NS_PER_S; s <= now_s; s++)
 			window_store_tick(w->fleet, s);
 		decide_for(w, 1);
 	}
@@ -222,11 +220,11 @@ TEST(a_cold_controller_only_scales_out)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 2 if "
-	    "input.current_replicas < 9\ndesired_replicas := 9 if "
-	    "input.current_replicas == 9", AT_ONCE, ROW("6"));
-	w.observed = (struct pipeline_observed){ true, 6,
-		w.tick.tick_ns + 60 * NS_PER_S };
+	fixture_init(&w,
+	    SCALING "desired_replicas := 2 if input.current_replicas < 9\ndesired_replicas := 9 if "
+		    "input.current_replicas == 9",
+	    AT_ONCE, ROW("6"));
+	w.observed = (struct pipeline_observed){ true, 6, w.tick.tick_ns + 60 * NS_PER_S };
 	listen_for(&w, 40);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
 	listen_for(&w, 40);
@@ -239,8 +237,10 @@ TEST(steps_wait_for_the_first_observation)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
-	    " 1", "{}", ROW("3"));
+	fixture_init(&w,
+	    SCALING "desired_replicas := input.current_replicas +"
+		    " 1",
+	    "{}", ROW("3"));
 	busy(&w);
 	decide_for(&w, 120);
 	assert_int_equal(fixture_int(w.row, "desired"), 3);
@@ -275,18 +275,16 @@ TEST(unusable_results_keep_the_count)
 		{ "desired_replicas := 7 if false", PIPELINE_UNDEFINED, 5 },
 		{ "other := 7", PIPELINE_UNDEFINED, 5 },
 		{ "desired_replicas := 7\ndesired_replicas := 8 if "
-		    "input.current_replicas", PIPELINE_ERROR, 5 },
+		  "input.current_replicas",
+		    PIPELINE_ERROR, 5 },
 		{ "n := numbers.range(1, 10000)\ndesired_replicas := 7 if "
 		  "{ some x in n; some y in n; x + y < 0 }",
 		    PIPELINE_OUT_OF_FUEL, 5 },
-		{ "proposals[\"a\"] := 6\nproposals[\"b\"] := 7", PIPELINE_OK,
-		    7 },
+		{ "proposals[\"a\"] := 6\nproposals[\"b\"] := 7", PIPELINE_OK, 7 },
 		{ "proposals[\"a\"] := 6 if false", PIPELINE_UNDEFINED, 5 },
 		/* A missing proposal allows scale-out but blocks scale-in. */
-		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 8",
-		    PIPELINE_UNUSABLE, 8 },
-		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 2",
-		    PIPELINE_UNUSABLE, 5 },
+		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 8", PIPELINE_UNUSABLE, 8 },
+		{ "proposals[\"a\"] := \"x\"\nproposals[\"b\"] := 2", PIPELINE_UNUSABLE, 5 },
 		{ "ratio := 1.5", PIPELINE_OK, 8 },
 		{ "ratio := 1.1", PIPELINE_OK, 5 },
 		{ "ratio := \"1.5\"", PIPELINE_UNUSABLE, 5 },
@@ -300,16 +298,14 @@ TEST(unusable_results_keep_the_count)
 		buf_printf(&source, SCALING "%s", answers[i].source);
 		fixture_init(&w, buf_cstr(&source), AT_ONCE, ROW("5"));
 		busy(&w);
-		w.observed = (struct pipeline_observed){ true, 5,
-			w.tick.tick_ns };
+		w.observed = (struct pipeline_observed){ true, 5, w.tick.tick_ns };
 		fixture_target(&w);
 		if (w.result.failure != answers[i].failure ||
 		    w.result.desired != answers[i].desired)
 			fail_msg("%s: %s (%s), %u", answers[i].source,
-			    pipeline_failure_name(w.result.failure),
-			    w.result.text, w.result.desired);
-		assert_int_equal(w.result.text[0] == '\0',
-		    answers[i].failure == PIPELINE_OK);
+			    pipeline_failure_name(w.result.failure), w.result.text,
+			    w.result.desired);
+		assert_int_equal(w.result.text[0] == '\0', answers[i].failure == PIPELINE_OK);
 		fixture_fini(&w);
 		buf_fini(&source);
 	}
@@ -338,7 +334,8 @@ TEST(the_operators_bounds_hold)
 
 	fixture_init(&w, SCALING "desired_replicas := 100000",
 	    "{\"regent\": {\"targets\": {\"*\": {"
-	    "\"scale_up\": {\"replicas\": 100000}}}}}", ROW("5"));
+	    "\"scale_up\": {\"replicas\": 100000}}}}}",
+	    ROW("5"));
 	busy(&w);
 	fixture_target(&w);
 	assert_int_equal(w.result.desired, 20);
@@ -351,12 +348,13 @@ TEST(a_step_is_not_taken_twice_while_it_is_made)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
-	    " 1", "{}", ROW("3"));
+	fixture_init(&w,
+	    SCALING "desired_replicas := input.current_replicas +"
+		    " 1",
+	    "{}", ROW("3"));
 	busy(&w);
 	for (int i = 0; i < 6; i++) {
-		w.observed = (struct pipeline_observed){ true, 3,
-			w.tick.tick_ns };
+		w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 		decide_for(&w, 10);
 	}
 	assert_int_equal(fixture_int(w.row, "desired"), 4);
@@ -364,19 +362,16 @@ TEST(a_step_is_not_taken_twice_while_it_is_made)
 	for (int i = 0; i < 10; i++) {
 		bool was_stuck = w.result.stuck;
 
-		w.observed = (struct pipeline_observed){ true, 3,
-			w.tick.tick_ns };
+		w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns };
 		decide_for(&w, 10);
 		/* The limit is recorded once, when it begins. */
 		assert_int_equal(w.result.stuck && !was_stuck,
 		    value_defined(w.result.row) && !w.result.memory_only);
 	}
 	assert_true(w.result.stuck);
-	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "stuck at 3 "
-	    "of 4"));
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "stuck at 3 of 4"));
 	assert_int_equal(fixture_int(w.row, "desired"), 4);
-	assert_int_equal(fixture_get(fixture_get(w.row, "status"), "stuck").tag,
-	    VALUE_TRUE);
+	assert_int_equal(fixture_get(fixture_get(w.row, "status"), "stuck").tag, VALUE_TRUE);
 	fixture_fini(&w);
 }
 
@@ -384,12 +379,13 @@ TEST(a_step_is_taken_again_when_it_was_made)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
-	    " 1", "{}", ROW("3"));
+	fixture_init(&w,
+	    SCALING "desired_replicas := input.current_replicas +"
+		    " 1",
+	    "{}", ROW("3"));
 	busy(&w);
 	for (uint32_t n = 3; n < 9; n++) {
-		w.observed = (struct pipeline_observed){ true, n,
-			w.tick.tick_ns };
+		w.observed = (struct pipeline_observed){ true, n, w.tick.tick_ns };
 		decide_for(&w, 10);
 		assert_int_equal(fixture_int(w.row, "desired"), n + 1);
 	}
@@ -400,15 +396,12 @@ TEST(stale_observation_is_ignored)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := input.current_replicas",
-	    AT_ONCE, ROW("6"));
+	fixture_init(&w, SCALING "desired_replicas := input.current_replicas", AT_ONCE, ROW("6"));
 	busy(&w);
-	w.observed = (struct pipeline_observed){ true, 3,
-		w.tick.tick_ns - 31 * NS_PER_S };
+	w.observed = (struct pipeline_observed){ true, 3, w.tick.tick_ns - 31 * NS_PER_S };
 	fixture_target(&w);
 	assert_int_equal(w.result.proposed, 6);
-	assert_false(value_defined(fixture_get(fixture_get(w.row, "status"),
-	    "observed")));
+	assert_false(value_defined(fixture_get(fixture_get(w.row, "status"), "observed")));
 	w.observed.at_ns = w.tick.tick_ns - 30 * NS_PER_S;
 	busy(&w);
 	fixture_target(&w);
@@ -426,8 +419,7 @@ TEST(ratio_needs_observed_replicas)
 	assert_int_equal(w.result.failure, PIPELINE_UNDEFINED);
 	assert_int_equal(w.result.desired, 3);
 	assert_string_equal(w.result.trace[0],
-	    "raw 3 (a ratio needs observed replicas, and none were reported: "
-	    "kept)");
+	    "raw 3 (a ratio needs observed replicas, and none were reported: kept)");
 	fixture_fini(&w);
 }
 
@@ -437,8 +429,8 @@ TEST(new_target_adopts_observed_size)
 
 	fixture_init(&w, SCALING "x := 1", "{}", ROW("1"));
 	w.row = value_object_with(w.arena, w.row, value_string_c("changed"),
-	    value_object_with(w.arena, value_object_from(NULL, 0),
-	    value_string_c("time"), value_int(w.tick.tick_ns)));
+	    value_object_with(w.arena, value_object_from(NULL, 0), value_string_c("time"),
+		value_int(w.tick.tick_ns)));
 	/* No size is decided before the actuator's first report. */
 	assert_false(value_defined(fixture_target(&w)));
 	w.observed = (struct pipeline_observed){ true, 7, w.tick.tick_ns };
@@ -459,8 +451,8 @@ TEST(wait_for_first_observation_times_out)
 
 	fixture_init(&w, SCALING "x := 1", "{}", ROW("1"));
 	w.row = value_object_with(w.arena, w.row, value_string_c("changed"),
-	    value_object_with(w.arena, value_object_from(NULL, 0),
-	    value_string_c("time"), value_int(w.tick.tick_ns)));
+	    value_object_with(w.arena, value_object_from(NULL, 0), value_string_c("time"),
+		value_int(w.tick.tick_ns)));
 	while (!value_defined(fixture_target(&w)) && ticks < 10)
 		ticks++;
 	assert_int_equal(ticks, 2); /* 10 s each. */
@@ -473,16 +465,19 @@ TEST(input_has_history_and_circuits)
 	struct fixture w;
 	struct value input;
 
-	fixture_init(&w, SCALING "desired_replicas := 4 if count(input.history)"
-	    " == 0\ndesired_replicas := 5 if {\n"
-	    "input.history[0].desired_replicas == 4\n"
-	    "input.circuits.payments.state == \"open\"\n}", "{}",
+	fixture_init(&w,
+	    SCALING "desired_replicas := 4 if count(input.history)"
+		    " == 0\ndesired_replicas := 5 if {\n"
+		    "input.history[0].desired_replicas == 4\n"
+		    "input.circuits.payments.state == \"open\"\n}",
+	    "{}",
 	    "{\"key\": \"eu/production/deployment/checkout\", \"desired\": 3,"
 	    " \"spec\": {\"depends_on\": [\"eu/production/circuit/payments\","
 	    " \"eu/production/circuit/gone\"]}}");
-	pipeline_tick_circuits(&w.tick, w.arena, fixture_json(&w, "[{\"key\": "
-	    "\"eu/production/circuit/payments\", \"state\": \"closed\", "
-	    "\"mode\": \"forced_open\"}]"));
+	pipeline_tick_circuits(&w.tick, w.arena,
+	    fixture_json(&w,
+		"[{\"key\": \"eu/production/circuit/payments\", \"state\": \"closed\", \"mode\": "
+		"\"forced_open\"}]"));
 	busy(&w);
 	decide_for(&w, 20);
 	assert_int_equal(w.result.desired, 5);
@@ -499,9 +494,10 @@ TEST(the_same_inputs_give_the_same_bytes)
 	for (int i = 0; i < 2; i++) {
 		struct fixture w;
 
-		fixture_init(&w, SCALING "desired_replicas := 4 + "
-		    "rand.intn(\"x\", 3) + (time.now_ns() % 2)\n"
-		    "reasons contains uuid.rfc4122(\"x\")", "{}", ROW("3"));
+		fixture_init(&w,
+		    SCALING "desired_replicas := 4 + rand.intn(\"x\", 3) + (time.now_ns() % 2)\n"
+			    "reasons contains uuid.rfc4122(\"x\")",
+		    "{}", ROW("3"));
 		busy(&w);
 		for (int k = 0; k < 5; k++) {
 			struct value row = fixture_target(&w);
@@ -521,8 +517,10 @@ TEST(a_tick_is_decided_once)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := input.current_replicas +"
-	    " 1", "{}", ROW("3"));
+	fixture_init(&w,
+	    SCALING "desired_replicas := input.current_replicas +"
+		    " 1",
+	    "{}", ROW("3"));
 	busy(&w);
 	fixture_target(&w);
 	assert_true(value_defined(w.result.row));
@@ -543,8 +541,8 @@ TEST(invalid_settings_keep_the_count)
 	fixture_target(&w);
 	assert_int_equal(w.result.failure, PIPELINE_BAD_SPEC);
 	assert_int_equal(w.result.desired, 3);
-	assert_string_equal(w.result.text, "unknown target setting "
-	    "\"up_tolerence\"; did you mean \"scale_up.tolerance\"?");
+	assert_string_equal(w.result.text,
+	    "unknown target setting \"up_tolerence\"; did you mean \"scale_up.tolerance\"?");
 	fixture_fini(&w);
 }
 
@@ -552,14 +550,14 @@ TEST(invalid_settings_keep_the_count)
 static struct value
 queried(struct fixture *w, const char *answer)
 {
-	return fixture_json(w, arena_printf(w->arena, "{\"" KEY "\": "
-	    "{\"queue\": %s, \"error_rate\": 0.5}}", answer));
+	return fixture_json(w,
+	    arena_printf(w->arena, "{\"" KEY "\": {\"queue\": %s, \"error_rate\": 0.5}}", answer));
 }
 
 #define ASKING(desired) \
 	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": " desired "," \
-	" \"spec\": {\"min\": 1, \"max\": 20" \
-	WITH_METRICS(QUERIED("queue", "q") ", " QUERIED("error_rate", "e")) "}}"
+	" \"spec\": {\"min\": 1, \"max\": 20" WITH_METRICS(QUERIED("queue", \
+	    "q") ", " QUERIED("error_rate", "e")) "}}"
 #define BY_QUEUE SCALING "desired_replicas := input.metrics.queue / 10"
 
 #define PINNED(until) \
@@ -575,15 +573,14 @@ TEST(override_keeps_size_until_it_expires)
 	struct value row;
 
 	/* The third tick is the first at or after the override's end. */
-	fixture_init(&w, SCALING "desired_replicas := 9", "{}",
-	    PINNED("1700000015000000000"));
+	fixture_init(&w, SCALING "desired_replicas := 9", "{}", PINNED("1700000015000000000"));
 	busy(&w);
 	row = fixture_target(&w);
 	assert_int_equal(fixture_int(row, "desired"), 4);
 	assert_int_equal(fixture_int(row, "proposed"), 9);
-	assert_string_equal(fixture_text(&w, row, "reason"), "the policy "
-	    "proposes 9; override 4 (paused by 0@1 until "
-	    "2023-11-14T22:13:35Z: incident)");
+	assert_string_equal(fixture_text(&w, row, "reason"),
+	    "the policy proposes 9; override 4 (paused by 0@1 until 2023-11-14T22:13:35Z: "
+	    "incident)");
 	assert_false(value_defined(fixture_get(row, "override_expired")));
 	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
 	    fixture_json(&w, "{\"revision\": 8}"));
@@ -648,8 +645,7 @@ TEST(missing_query_result_is_absent_not_zero)
 	fixture_target(&w);
 	assert_int_equal(w.result.evidence.failed_queries, 2);
 	assert_int_equal(fixture_int(w.row, "desired"), 6);
-	assert_non_null(strstr(fixture_text(&w, w.row, "reason"),
-	    "queue from promql is missing"));
+	assert_non_null(strstr(fixture_text(&w, w.row, "reason"), "queue from promql is missing"));
 	fixture_fini(&w);
 }
 
@@ -663,8 +659,9 @@ TEST(rejected_rate_uses_the_queried_request_rate)
 	    "\"min\": 1, \"max\": 20" WITH_METRICS(QUERIED("request_rate", "q")) "}}");
 	busy(&w);
 	for (int64_t s = fixture_now(&w) - 60; s < fixture_now(&w); s++)
-		fixture_report(&w, "caller", &(struct metric_bucket){ .key = STR(KEY),
-		    .start_s = s, .sums.rejected = 30, .is_passive = true });
+		fixture_report(&w, "caller",
+		    &(struct metric_bucket){
+			.key = STR(KEY), .start_s = s, .sums.rejected = 30, .is_passive = true });
 	w.tick.queried = fixture_json(&w, "{\"" KEY "\": {\"request_rate\": 30}}");
 	metrics = fixture_get(fixture_get(fixture_target(&w), "input"), "metrics");
 	assert_true(value_to_double(fixture_get(metrics, "rejected_rate")) == 0.5);

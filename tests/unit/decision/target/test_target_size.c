@@ -10,21 +10,26 @@
 	"{\"key\": \"" KEY "\", \"revision\": 7, \"desired\": " desired ", " \
 	"\"changed\": {\"revision\": 2}, \"spec\": {\"max\": 50, " spec "}" more "}"
 #define DECIDED ", \"decided\": {\"revision\": 7}"
-#define AT_ONCE "{\"regent\": {\"targets\": {\"*\": " \
+#define AT_ONCE \
+	"{\"regent\": {\"targets\": {\"*\": " \
 	"{\"scale_down\": {\"stabilization\": 0}, \"cooldown\": 0, " \
 	"\"traffic_drop_cooldown\": 0}}}}"
 #define ZERO "\"settings\": {\"scale_to_zero\": true}"
 /* T0 is 22:13:20 UTC. */
-#define SCHEDULE "\"min\": 2, \"settings\": {\"schedule\": " \
+#define SCHEDULE \
+	"\"min\": 2, \"settings\": {\"schedule\": " \
 	"[{\"from\": \"22:00\", \"to\": \"22:20\", \"min\": 5}]}"
 
 static void
 observe(struct fixture *w, uint32_t requested, uint32_t existing, uint32_t ready)
 {
 	w->observed = (struct pipeline_observed){ .known = true,
-		.replicas = existing, .at_ns = w->tick.tick_ns,
-		.ready_known = true, .ready = ready,
-		.requested_known = true, .requested = requested };
+		.replicas = existing,
+		.at_ns = w->tick.tick_ns,
+		.ready_known = true,
+		.ready = ready,
+		.requested_known = true,
+		.requested = requested };
 }
 
 /* Runs `n` ticks with `rate` requests per second, or without any report if it is
@@ -34,8 +39,7 @@ run(struct fixture *w, int n, int rate)
 {
 	for (int i = 0; i < n; i++) {
 		if (rate >= 0)
-			fixture_calls(w, "a", KEY, w->seq == 0 ? 60 : 10,
-			    (uint64_t)rate, 0);
+			fixture_calls(w, "a", KEY, w->seq == 0 ? 60 : 10, (uint64_t)rate, 0);
 		w->observed.at_ns = w->tick.tick_ns;
 		fixture_target(w);
 	}
@@ -54,11 +58,11 @@ stored_size(const struct fixture *w)
 static void
 set_field(struct fixture *w, const char *name, const char *json)
 {
-	w->row = value_object_with(w->arena, w->row, value_string_c(name),
-	    fixture_json(w, json));
+	w->row = value_object_with(w->arena, w->row, value_string_c(name), fixture_json(w, json));
 }
 
-#define EMULATED "\"min\": 1, \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 1}], " \
+#define EMULATED \
+	"\"min\": 1, \"metrics\": [{\"name\": \"request_rate\", \"per_replica\": 1}], " \
 	"\"settings\": {\"emulate\": \"hpa_without_behavior\", \"scale_up\": {\"percent\": 100}}"
 
 /* Only the emulated HPA may go from 1 to 4 replicas at this rate limit. */
@@ -189,8 +193,10 @@ TEST(first_proposal_is_not_limited_by_the_placeholder)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 40 if input.metrics."
-	    "request_rate > 0\nelse := 1", "{}", ROW("2", "\"min\": 2", ""));
+	fixture_init(&w,
+	    SCALING "desired_replicas := 40 if input.metrics."
+		    "request_rate > 0\nelse := 1",
+	    "{}", ROW("2", "\"min\": 2", ""));
 	/* Without metrics, the minimum is not a decision. */
 	run(&w, 3, -1);
 	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
@@ -204,8 +210,10 @@ TEST(restored_count_is_outdated)
 	static const char *const rows[] = {
 		ROW("2", "\"replicas\": 2", DECIDED ", \"fence\": 9"),
 		/* The override has expired since the backup. */
-		ROW("2", "\"min\": 1", DECIDED ", \"fence\": 9, \"override\": {\"kind\": "
-		    "\"set\", \"replicas\": 2, \"time\": 5, \"until\": 6}"),
+		ROW("2", "\"min\": 1",
+		    DECIDED
+		    ", \"fence\": 9, \"override\": {\"kind\": \"set\", \"replicas\": 2, \"time\": "
+		    "5, \"until\": 6}"),
 		/* The target still existed, and had an override. */
 		ROW("2", "\"min\": 1", DECIDED ", \"status\": {\"override_time\": 5}"),
 	};
@@ -228,8 +236,9 @@ TEST(pause_does_not_confirm_a_placeholder)
 {
 	struct fixture w;
 
-	fixture_init(&w, NO_OPINION, "{}", ROW("2", "\"min\": 2",
-	    ", \"override\": {\"kind\": \"pause\", \"replicas\": 2, \"time\": 5}"));
+	fixture_init(&w, NO_OPINION, "{}",
+	    ROW("2", "\"min\": 2",
+		", \"override\": {\"kind\": \"pause\", \"replicas\": 2, \"time\": 5}"));
 	observe(&w, 9, 9, 9);
 	run(&w, 3, -1);
 	assert_int_equal(stored_size(&w), ROW_SIZE_UNKNOWN);
@@ -242,8 +251,9 @@ TEST(override_is_usable_only_while_it_lasts)
 {
 	struct fixture w;
 
-	fixture_init(&w, NO_OPINION, "{}", ROW("3", "\"min\": 1",
-	    ", \"override\": {\"kind\": \"set\", \"replicas\": 3, \"time\": 5}"));
+	fixture_init(&w, NO_OPINION, "{}",
+	    ROW("3", "\"min\": 1",
+		", \"override\": {\"kind\": \"set\", \"replicas\": 3, \"time\": 5}"));
 	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
 	assert_int_equal(run(&w, 2, -1), 3);
 	assert_int_equal(stored_size(&w), ROW_SIZE_CONFIRMED);
@@ -277,8 +287,8 @@ TEST(unready_surge_is_neither_capacity_nor_stuck)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := input.metrics.request_rate / 10",
-	    "{}", ROW("12", "\"min\": 1", DECIDED));
+	fixture_init(&w, SCALING "desired_replicas := input.metrics.request_rate / 10", "{}",
+	    ROW("12", "\"min\": 1", DECIDED));
 	observe(&w, 12, 15, 12);
 	assert_int_equal(run(&w, 40, 120), 12);
 	assert_false(w.result.stuck);
@@ -318,8 +328,7 @@ TEST(only_an_idle_target_goes_to_zero)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 0", AT_ONCE,
-	    ROW("2", ZERO, DECIDED));
+	fixture_init(&w, SCALING "desired_replicas := 0", AT_ONCE, ROW("2", ZERO, DECIDED));
 	assert_int_equal(run(&w, 20, 1), 1);
 	assert_int_equal(run(&w, 7, 0), 0);
 	assert_int_equal(run(&w, 1, 1), 1);
@@ -330,8 +339,7 @@ TEST(woken_target_stays_up_until_the_metrics_arrive)
 {
 	struct fixture w;
 
-	fixture_init(&w, SCALING "desired_replicas := 0", AT_ONCE,
-	    ROW("0", ZERO, DECIDED));
+	fixture_init(&w, SCALING "desired_replicas := 0", AT_ONCE, ROW("0", ZERO, DECIDED));
 	assert_int_equal(run(&w, 2, 0), 0);
 	w.observed.woken = true;
 	assert_int_equal(run(&w, 1, 0), 1);

@@ -20,8 +20,7 @@ bucket_of(double us)
 {
 	double at = us > 1 ? ceil(log2(us) * 32) - 1 : 0;
 
-	return at < 0 ? 0 : at >= RING_LATENCIES ? RING_LATENCIES - 1 :
-	    (unsigned)at;
+	return at < 0 ? 0 : at >= RING_LATENCIES ? RING_LATENCIES - 1 : (unsigned)at;
 }
 
 /* -- Response parsing -- */
@@ -36,10 +35,8 @@ static const struct {
 	{ " { \"allow\" : false , \"reason\" : \"no\\u00e9\\\"\\n\", "
 	  "\"retry_after_ms\" : 1500.75e0 } ",
 	    true, false, "no\303\251\"\n", 1500 },
-	{ "{\"x\":{\"allow\":true,\"y\":[1,-2.5e3,null]},\"allow\":false}",
-	    true, false, "", 0 },
-	{ "{\"reason\":null,\"retry_after_ms\":null,\"allow\":true}", true,
-	    true, "", 0 },
+	{ "{\"x\":{\"allow\":true,\"y\":[1,-2.5e3,null]},\"allow\":false}", true, false, "", 0 },
+	{ "{\"reason\":null,\"retry_after_ms\":null,\"allow\":true}", true, true, "", 0 },
 	{ "{\"allow\":true,\"retry_after_ms\":-5}", true, true, "", 0 },
 	{ "{\"allow\":true,\"reason\":\"\\ud83d\\ude00\\ud83d\"}", true, true,
 	    "\360\237\230\200\357\277\275", 0 },
@@ -53,7 +50,8 @@ static const struct {
 	{ "{\"allow\":true,\"reason\":\"\\u12\"}", false, false, "", 0 },
 	{ "[[[[[[[[[[[[[[[[[[[[[[[[", false, false, "", 0 },
 	{ "{\"x\":[[[[[[[[[[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]]]]]]]]]],"
-	    "\"allow\":true}", false, false, "", 0 },
+	  "\"allow\":true}",
+	    false, false, "", 0 },
 };
 
 /* -- Guarded calls -- */
@@ -71,8 +69,9 @@ apply_vector(struct client_breaker *breaker, const char *op, int64_t now_ms,
 		client_breaker_failure(breaker, now_ms, retry_after_ms);
 	else
 		*breaker = (struct client_breaker){ .mode = strcmp(op, "force_open") == 0 ?
-		    REGENT_CIRCUIT_FORCED_OPEN : strcmp(op, "force_closed") == 0 ?
-		    REGENT_CIRCUIT_FORCED_CLOSED : REGENT_CIRCUIT_AUTO };
+			    REGENT_CIRCUIT_FORCED_OPEN :
+			    strcmp(op, "force_closed") == 0 ? REGENT_CIRCUIT_FORCED_CLOSED :
+							      REGENT_CIRCUIT_AUTO };
 	return false;
 }
 
@@ -95,8 +94,9 @@ TEST(local_breaker_passes_the_test_vectors)
 
 		if (line[0] == '#' || line[0] == '\n')
 			continue;
-		assert_int_equal(sscanf(line, "%15s %u %u %u %u %15s", op, &now_ms,
-		    &retry_after_ms, &times, &admitted, want), 6);
+		assert_int_equal(sscanf(line, "%15s %u %u %u %u %15s", op, &now_ms, &retry_after_ms,
+				     &times, &admitted, want),
+		    6);
 		while (times-- > 0)
 			admitted -= apply_vector(&breaker, op, now_ms, retry_after_ms);
 		if (admitted != 0 || strcmp(names[client_breaker_state(&breaker)], want) != 0)
@@ -225,8 +225,8 @@ TEST(late_result_is_returned_and_counts_as_one_failure)
 	struct regent_circuit *circuit;
 
 	assert_int_equal(regent_circuit_open_local(NULL, NULL, &circuit), 0);
-	assert_int_equal(regent_circuit_call(circuit, &options, nest_late_call, circuit,
-	    &decision), REGENT_RESULT_OK);
+	assert_int_equal(regent_circuit_call(circuit, &options, nest_late_call, circuit, &decision),
+	    REGENT_RESULT_OK);
 	options.deadline_ns = 1; /* An expired deadline counts nothing. */
 	assert_int_equal(make_calls(circuit, &options, REGENT_RESULT_ERROR, 9).failures, 1);
 	/* Nor is a rejection by another circuit a failure of this one. */
@@ -279,7 +279,8 @@ TEST(listener_gets_changes_in_order_from_many_threads)
 	regent_circuit_on_state_change(listener.circuit, listen_and_reenter, &listener);
 	for (size_t i = 0; i < THREADS; i++)
 		assert_int_equal(pthread_create(&threads[i], NULL, call_and_force,
-		    listener.circuit), 0);
+				     listener.circuit),
+		    0);
 	for (size_t i = 0; i < THREADS; i++)
 		assert_int_equal(pthread_join(threads[i], NULL), 0);
 	regent_circuit_get_metrics(listener.circuit, &metrics);
@@ -321,8 +322,9 @@ TEST(largest_settings_fit_into_shared_memory)
 	const struct call_settings largest = { 86400000,
 		{ true, 10, 3600000, 3600000, 86400000, ~0u, false },
 		{ true, 0.123456, 99999.123456 }, 1000000,
-		value_nest(arena, STR("a"), value_string_c(arena_printf(arena, "%*s",
-		    CALL_CUSTOM_BYTES_MAX - (int)strlen("{\"a\":\"\"}"), ""))) };
+		value_nest(arena, STR("a"),
+		    value_string_c(arena_printf(arena, "%*s",
+			CALL_CUSTOM_BYTES_MAX - (int)strlen("{\"a\":\"\"}"), ""))) };
 	struct regent_call_settings settings;
 	struct regent_circuit *circuit;
 	struct buf json = { 0 };
@@ -418,8 +420,7 @@ TEST(errno_is_preserved)
 	struct regent_circuit *circuit;
 	unsigned i;
 
-	assert_int_equal(regent_circuit_open("/tmp/regent-no-such", "x",
-	    &circuit), 0);
+	assert_int_equal(regent_circuit_open("/tmp/regent-no-such", "x", &circuit), 0);
 	errno = EDOM;
 	for (i = 0; i < 1000; i++)
 		assert_true(regent_circuit_check(circuit, &result));
@@ -443,8 +444,7 @@ TEST(names_and_directories_have_limits)
 	regent_circuit_close(circuit);
 	memset(text, 'x', sizeof(text) - 1);
 	text[sizeof(text) - 1] = '\0';
-	assert_int_equal(regent_circuit_open(text, "x", &circuit),
-	    ENAMETOOLONG);
+	assert_int_equal(regent_circuit_open(text, "x", &circuit), ENAMETOOLONG);
 }
 
 TEST(responses_are_parsed_strictly)
@@ -454,13 +454,11 @@ TEST(responses_are_parsed_strictly)
 	for (i = 0; i < ARRAY_LEN(responses); i++) {
 		struct check_response result = { 0 };
 
-		if (check_response_parse(str_from_c(responses[i].text), &result) !=
-		    responses[i].ok)
+		if (check_response_parse(str_from_c(responses[i].text), &result) != responses[i].ok)
 			fail_msg("%s", responses[i].text);
 		assert_int_equal(result.allow, responses[i].allow);
 		assert_string_equal(result.reason, responses[i].reason);
-		assert_int_equal(result.retry_after_ms,
-		    responses[i].retry_after_ms);
+		assert_int_equal(result.retry_after_ms, responses[i].retry_after_ms);
 	}
 }
 

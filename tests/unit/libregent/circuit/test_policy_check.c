@@ -37,8 +37,7 @@ fake_serve(struct fake *fake, int fd)
 
 	text[0] = '\0';
 	while (body == NULL || strlen(body) < expected) {
-		ssize_t n = read(fd, text + len,
-		    MIN(sizeof(text) - 1 - len, (size_t)4096));
+		ssize_t n = read(fd, text + len, MIN(sizeof(text) - 1 - len, (size_t)4096));
 
 		if (n <= 0)
 			return false;
@@ -54,8 +53,7 @@ fake_serve(struct fake *fake, int fd)
 	memcpy(fake->request, text, sizeof(fake->request) - 1);
 	atomic_fetch_add(&fake->requests, 1);
 	if (fake->response != NULL)
-		IGNORE_RESULT(file_write_all(fd, fake->response,
-		    strlen(fake->response), NULL));
+		IGNORE_RESULT(file_write_all(fd, fake->response, strlen(fake->response), NULL));
 	return !fake->hang_up;
 }
 
@@ -92,18 +90,14 @@ begin(struct fake *fake, const char *response)
 
 	*fake = (struct fake){ .response = response };
 	shm_env_init(&fake->env, "");
-	IGNORE_RESULT(snprintf(fake->path, sizeof(fake->path), "%s/http",
-	    fake->env.dir));
+	IGNORE_RESULT(snprintf(fake->path, sizeof(fake->path), "%s/http", fake->env.dir));
 	shm_env_restart(&fake->env, fake->path);
 	shm_env_publish(&fake->env, OPEN, 1);
-	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%.100s",
-	    fake->path));
+	IGNORE_RESULT(snprintf(address.sun_path, sizeof(address.sun_path), "%.100s", fake->path));
 	fake->listener = socket(AF_UNIX, SOCK_STREAM, 0);
-	assert_int_equal(bind(fake->listener, (struct sockaddr *)&address,
-	    sizeof(address)), 0);
+	assert_int_equal(bind(fake->listener, (struct sockaddr *)&address, sizeof(address)), 0);
 	assert_int_equal(listen(fake->listener, 8), 0);
-	assert_int_equal(pthread_create(&fake->thread, NULL, fake_run, fake),
-	    0);
+	assert_int_equal(pthread_create(&fake->thread, NULL, fake_run, fake), 0);
 	fake->circuit = shm_env_open(&fake->env, "payments");
 }
 
@@ -129,7 +123,8 @@ check_request(struct fake *fake, uint32_t timeout_us)
 	return decision;
 }
 
-#define HTTP(length, body) "HTTP/1.1 200 OK\r\nContent-Type: " \
+#define HTTP(length, body) \
+	"HTTP/1.1 200 OK\r\nContent-Type: " \
 	"application/json\r\nContent-Length: " length "\r\n\r\n" body
 #define ALLOW HTTP("14", "{\"allow\":true}")
 
@@ -143,7 +138,8 @@ TEST(the_policy_may_allow_what_the_table_denies)
 	assert_true(decision.allow);
 	assert_int_equal(decision.state, REGENT_CIRCUIT_OPEN);
 	assert_string_equal(decision.reason, "");
-	assert_non_null(strstr(fake.request, "POST /v1/circuits/"
+	assert_non_null(strstr(fake.request,
+	    "POST /v1/circuits/"
 	    "eu/shop/circuit/payments/check HTTP/1.1\r\n"));
 	assert_non_null(strstr(fake.request, "Content-Length: 42\r\n"));
 	assert_non_null(strstr(fake.request,
@@ -161,8 +157,10 @@ TEST(a_denial_has_the_policys_reason)
 	struct regent_circuit_decision decision;
 	struct fake fake;
 
-	begin(&fake, HTTP("62", "{\"allow\":false,\"reason\":"
-	    "\"for admins only\",\"retry_after_ms\":77}"));
+	begin(&fake,
+	    HTTP("62",
+		"{\"allow\":false,\"reason\":"
+		"\"for admins only\",\"retry_after_ms\":77}"));
 	decision = check_request(&fake, LONG_US);
 	assert_false(decision.allow);
 	assert_string_equal(decision.reason, "for admins only");
@@ -244,8 +242,7 @@ TEST(a_child_has_its_own_connections)
 	if (pid == 0) {
 		struct regent_circuit_decision decision;
 
-		_exit(!regent_circuit_check_request(fake.circuit, "{}", 2, LONG_US,
-		    &decision));
+		_exit(!regent_circuit_check_request(fake.circuit, "{}", 2, LONG_US, &decision));
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
@@ -263,8 +260,8 @@ TEST(a_long_request_arrives_whole)
 	begin(&fake, ALLOW);
 	memset(request, ' ', sizeof(request));
 	request[0] = '1';
-	assert_true(regent_circuit_check_request(fake.circuit, request,
-	    REGENT_CIRCUIT_REQUEST_MAX, LONG_US, &decision));
+	assert_true(regent_circuit_check_request(fake.circuit, request, REGENT_CIRCUIT_REQUEST_MAX,
+	    LONG_US, &decision));
 	assert_non_null(strstr(fake.request, "Content-Length: 65563\r\n"));
 	/* An oversized request is not sent. */
 	assert_false(regent_circuit_check_request(fake.circuit, request,
@@ -324,13 +321,11 @@ TEST(missing_socket_keeps_the_denial)
 	shm_env_publish(&env, OPEN, 1);
 	circuit = shm_env_open(&env, "payments");
 	errno = EDOM;
-	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US,
-	    &decision));
+	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US, &decision));
 	assert_int_equal(errno, EDOM);
 	shm_env_restart(&env, "/tmp/regent-no-such-socket");
 	shm_env_publish(&env, OPEN, 1);
-	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US,
-	    &decision));
+	assert_false(regent_circuit_check_request(circuit, "{}", 2, LONG_US, &decision));
 	regent_circuit_close(circuit);
 	shm_env_fini(&env);
 }

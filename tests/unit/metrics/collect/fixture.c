@@ -12,8 +12,7 @@ get_totals(struct recorder *recorder, struct str name)
 	for (i = 0; i < recorder->n_names; i++)
 		if (str_eq_c(name, recorder->names[i].name))
 			return &recorder->names[i];
-	assert_true(recorder->n_names < RECORDER_NAMES_MAX &&
-	    name.len <= COLLECTOR_NAME_MAX);
+	assert_true(recorder->n_names < RECORDER_NAMES_MAX && name.len <= COLLECTOR_NAME_MAX);
 	n = &recorder->names[recorder->n_names++];
 	memcpy(n->name, name.p, name.len);
 	return n;
@@ -50,11 +49,9 @@ on_update(void *arg, const struct metric_update *update)
 	n->overflow_index = MAX(n->overflow_index, update->overflow_index);
 	add_sums(&n->sums, &update->sums);
 	for (i = 0; i < update->n_latency; i++) {
-		assert_true(i == 0 ||
-		    update->latency[i - 1].index < update->latency[i].index);
+		assert_true(i == 0 || update->latency[i - 1].index < update->latency[i].index);
 		assert_true(update->latency[i].count != 0);
-		hist_add(&n->latency, update->latency[i].index,
-		    update->latency[i].count);
+		hist_add(&n->latency, update->latency[i].index, update->latency[i].count);
 	}
 	for (i = 0; i < update->n_gauges; i++) {
 		assert_true(str_eq_c(update->gauges[i].name, "depth"));
@@ -89,8 +86,8 @@ on_metric(void *arg, const char *source, const char *what, double value)
 			break;
 	assert_true(i < RECORDER_METRICS_MAX);
 	recorder->n_metrics = MAX(recorder->n_metrics, i + 1);
-	IGNORE_RESULT(snprintf(recorder->metrics[i].what,
-	    sizeof(recorder->metrics[i].what), "%s", what));
+	IGNORE_RESULT(snprintf(recorder->metrics[i].what, sizeof(recorder->metrics[i].what), "%s",
+	    what));
 	recorder->metrics[i].value = value;
 }
 
@@ -103,8 +100,8 @@ on_polled(void *arg, const char *source, const char *error)
 void
 recorder_init(struct recorder *recorder)
 {
-	*recorder = (struct recorder){ .owner = { on_update, on_count,
-	    on_metric, recorder, on_polled } };
+	*recorder = (struct recorder){ .owner = {
+					   on_update, on_count, on_metric, recorder, on_polled } };
 }
 
 const struct recorded_totals *
@@ -147,8 +144,7 @@ fixture_rules(struct arena *arena, const char *yaml, double unit_us)
 	struct mapping_rules rules = { 0 };
 	struct diag diag = { 0 };
 
-	if (mapping_rules_parse(arena, fixture_yaml(arena, yaml), unit_us,
-	    &rules, &diag) != OK)
+	if (mapping_rules_parse(arena, fixture_yaml(arena, yaml), unit_us, &rules, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return rules;
 }

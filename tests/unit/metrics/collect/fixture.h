@@ -37,13 +37,11 @@ struct recorder {
 /* Initializes an empty recorder. */
 void recorder_init(struct recorder *recorder);
 /* Returns the totals of a target or circuit; all zero if it had no update. */
-const struct recorded_totals *recorder_get(const struct recorder *recorder,
-    const char *name);
+const struct recorded_totals *recorder_get(const struct recorder *recorder, const char *name);
 /* Returns the last value of a collector's own metric, or -1. */
 double recorder_metric(const struct recorder *recorder, const char *name);
 /* Parses mapping rules from YAML, failing the test on error. */
-struct mapping_rules fixture_rules(struct arena *arena, const char *yaml,
-    double unit_us);
+struct mapping_rules fixture_rules(struct arena *arena, const char *yaml, double unit_us);
 
 /* Parses YAML, failing the test on error. */
 struct value fixture_yaml(struct arena *arena, const char *yaml);

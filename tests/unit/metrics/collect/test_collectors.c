@@ -23,8 +23,8 @@ struct fixture {
 static enum err
 try_open(struct fixture *f, const char *yaml, struct diag *diag)
 {
-	return collector_set_open(&f->loop, fixture_yaml(f->arena, yaml),
-	    false, &f->recorder.owner, &f->collectors, diag);
+	return collector_set_open(&f->loop, fixture_yaml(f->arena, yaml), false, &f->recorder.owner,
+	    &f->collectors, diag);
 }
 
 static struct fixture *
@@ -88,22 +88,25 @@ TEST(statsd_listens_on_udp_and_unix_sockets)
 	int fd_udp = socket(AF_INET, SOCK_DGRAM, 0);
 	int fd_local = socket(AF_UNIX, SOCK_DGRAM, 0), i;
 
-	if (try_open(f, arena_printf(f->arena,
-	    "statsd: {address: '127.0.0.1:0', socket: '%s/statsd', rules: "
-	    "[{match: '*.ok', target: $1, signal: requests}]}", f->dir),
-	    &diag) != OK)
+	if (try_open(f,
+		arena_printf(f->arena,
+		    "statsd: {address: '127.0.0.1:0', socket: '%s/statsd', rules: [{match: '*.ok', "
+		    "target: $1, signal: requests}]}",
+		    f->dir),
+		&diag) != OK)
 		fail_msg("%s", diag.text);
 	udp.sin_port = htons((uint16_t)collector_set_statsd_port(f->collectors));
-	IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s/statsd",
-	    f->dir));
+	IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s/statsd", f->dir));
 	for (i = 0; i < 100; i++) { /* More than one read batch. */
 		assert_int_equal(sendto(fd_udp, "a.ok:1|c\nb.ok:1|c", 17, 0,
-		    (struct sockaddr *)&udp, sizeof(udp)), 17);
+				     (struct sockaddr *)&udp, sizeof(udp)),
+		    17);
 		IGNORE_RESULT(uv_run(&f->loop, UV_RUN_NOWAIT));
 	}
 	wait_requests(f, 100);
-	assert_int_equal(sendto(fd_local, "a.ok:5|c", 8, 0,
-	    (struct sockaddr *)&local, sizeof(local)), 8);
+	assert_int_equal(sendto(fd_local, "a.ok:5|c", 8, 0, (struct sockaddr *)&local,
+			     sizeof(local)),
+	    8);
 	wait_requests(f, 105);
 	close(fd_udp);
 	close(fd_local);
@@ -114,8 +117,8 @@ TEST(stale_socket_file_is_replaced_and_removed)
 {
 	struct fixture *f = fixture_new();
 	const char *path = arena_printf(f->arena, "%s/statsd", f->dir);
-	const char *yaml = arena_printf(f->arena, "statsd: {socket: '%s', "
-	    "rules: [{match: m, target: t, signal: requests}]}", path);
+	const char *yaml = arena_printf(f->arena,
+	    "statsd: {socket: '%s', rules: [{match: m, target: t, signal: requests}]}", path);
 	struct sockaddr_un local = { .sun_family = AF_UNIX };
 	int fd = socket(AF_UNIX, SOCK_DGRAM, 0);
 	struct diag diag = { 0 };
@@ -141,12 +144,12 @@ TEST(invalid_config_is_rejected)
 	} cases[] = {
 		{ "statsd: {rules: [{match: m, target: t, signal: slow}]}",
 		    "\"address\" or \"socket\"" },
-		{ "statsd: {address: '0.0.0.0:8125', rules: [{match: m, "
-		    "target: t, signal: slow}]}", "--insecure" },
-		{ "statsd: {address: nonsense, rules: [{match: m, target: t, "
-		    "signal: slow}]}", "nonsense" },
-		{ "statsd: {socket: /nonexistent/x, rules: [{match: m, "
-		    "target: t, signal: slow}]}", "/nonexistent/x" },
+		{ "statsd: {address: '0.0.0.0:8125', rules: [{match: m, target: t, signal: slow}]}",
+		    "--insecure" },
+		{ "statsd: {address: nonsense, rules: [{match: m, target: t, signal: slow}]}",
+		    "nonsense" },
+		{ "statsd: {socket: /nonexistent/x, rules: [{match: m, target: t, signal: slow}]}",
+		    "/nonexistent/x" },
 		{ "statsd: [1]", "\"statsd\" is not a map" },
 		{ "statsf: {}", "unknown field \"statsf\"" },
 		{ "scrape: [1]", "scrape[0]" },
@@ -197,8 +200,9 @@ TEST(empty_config_is_valid)
 	struct fixture *f = fixture_new();
 	struct diag diag = { 0 };
 
-	assert_int_equal(collector_set_open(&f->loop, VALUE_UNDEF, false,
-	    &f->recorder.owner, &f->collectors, &diag), OK);
+	assert_int_equal(collector_set_open(&f->loop, VALUE_UNDEF, false, &f->recorder.owner,
+			     &f->collectors, &diag),
+	    OK);
 	assert_int_equal(collector_set_statsd_port(f->collectors), 0);
 	fixture_free(f);
 }
@@ -214,20 +218,19 @@ TEST(continuous_pushes_are_throttled)
 	struct diag diag = { 0 };
 	enum err e;
 
-	assert_int_equal(try_open(f, "otlp: {rules: [{match: m, target: t, "
-	    "signal: requests}]}", &diag), OK);
+	assert_int_equal(try_open(f, "otlp: {rules: [{match: m, target: t, signal: requests}]}",
+			     &diag),
+	    OK);
 	memset(text, ' ', 1 << 20);
 	memcpy(text, "{\"a\":[0", 7);
 	for (size_t i = 7; i < (1 << 20) - 3; i += 2)
 		memcpy(text + i, ",0", 2);
 	memcpy(text + (1 << 20) - 2, "]}", 2);
-	while ((e = collector_set_otlp(f->collectors, &body, &response, &diag)) ==
-	    OK)
+	while ((e = collector_set_otlp(f->collectors, &body, &response, &diag)) == OK)
 		;
 	assert_int_equal(e, ERR_BUSY);
 	buf_clear(&response);
-	while ((e = collector_set_otlp(f->collectors, &body, &response, &diag)) ==
-	    ERR_BUSY)
+	while ((e = collector_set_otlp(f->collectors, &body, &response, &diag)) == ERR_BUSY)
 		uv_sleep(STEP_MS);
 	assert_int_equal(e, OK);
 	assert_string_equal(buf_cstr(&response), "{}");

@@ -28,9 +28,8 @@ fixture_new(const char *rules)
 	f->arena = arena_new();
 	f->now_ms = T0;
 	recorder_init(&f->recorder);
-	if (otlp_open(f->arena, fixture_yaml(f->arena, arena_printf(
-	    f->arena, "rules:\n%s", rules)), &f->recorder.owner,
-	    &f->otlp, &diag) != OK)
+	if (otlp_open(f->arena, fixture_yaml(f->arena, arena_printf(f->arena, "rules:\n%s", rules)),
+		&f->recorder.owner, &f->otlp, &diag) != OK)
 		fail_msg("%s", diag.text);
 	otlp_poll(f->otlp, f->now_ms);
 	return f;
@@ -64,13 +63,13 @@ send_metric(struct fixture *f, int since_s, const char *metric)
 	struct diag diag = { 0 };
 	const char *p;
 
-	buf_add_c(&json, "{\"resourceMetrics\":[{\"resource\":{\"attributes\":[{"
+	buf_add_c(&json,
+	    "{\"resourceMetrics\":[{\"resource\":{\"attributes\":[{"
 	    "\"key\":\"service.name\",\"value\":{\"stringValue\":\"web\"}}]},"
 	    "\"scopeMetrics\":[{\"scope\":{\"name\":\"test\"},\"metrics\":[");
 	for (p = metric; *p != '\0'; p++)
 		if (strncmp(p, "NOW", 3) == 0) {
-			buf_printf(&json, "\"timeUnixNano\":\"%lld000000\"",
-			    (long long)f->now_ms);
+			buf_printf(&json, "\"timeUnixNano\":\"%lld000000\"", (long long)f->now_ms);
 			p += 2;
 		} else if (strncmp(p, "START", 5) == 0) {
 			buf_printf(&json, "\"startTimeUnixNano\":%lld000000",
@@ -82,8 +81,7 @@ send_metric(struct fixture *f, int since_s, const char *metric)
 	buf_add_c(&json, "]}]}]}");
 	f->in_json = !f->in_json;
 	if (!f->in_json) {
-		assert_int_equal(otlp_from_json(buf_str(&json), &message,
-		    &diag), OK);
+		assert_int_equal(otlp_from_json(buf_str(&json), &message, &diag), OK);
 		body.is_json = false;
 	}
 	body.bytes = buf_str(body.is_json ? &json : &message);
@@ -97,10 +95,13 @@ send_metric(struct fixture *f, int since_s, const char *metric)
 static void
 count(struct fixture *f, int since_s, int temporality, int status, int n)
 {
-	send_metric(f, since_s, arena_printf(f->arena, "{'name':'calls','sum':{"
-	    "'aggregationTemporality':%d,'isMonotonic':true,'dataPoints':[{"
-	    "START,NOW,'asInt':'%d','attributes':[{'key':'status','value':{"
-	    "'intValue':%d}}]}]}}", temporality, n, status));
+	send_metric(f, since_s,
+	    arena_printf(f->arena,
+		"{'name':'calls','sum':{"
+		"'aggregationTemporality':%d,'isMonotonic':true,'dataPoints':[{"
+		"START,NOW,'asInt':'%d','attributes':[{'key':'status','value':{"
+		"'intValue':%d}}]}]}}",
+		temporality, n, status));
 }
 
 static const char *const counting =
@@ -150,20 +151,20 @@ TEST(deltas_are_added)
 
 /* Sends two deltas of one series in one request, as a delayed sender does. */
 static void
-send_two_deltas(struct fixture *f, const char *name, const char *kind,
-    const char *value)
+send_two_deltas(struct fixture *f, const char *name, const char *kind, const char *value)
 {
-	send_metric(f, 0, arena_printf(f->arena, "{'name':'%s','%s':{"
-	    "'aggregationTemporality':1,'isMonotonic':true,'dataPoints':["
-	    "{START,'timeUnixNano':'%lld000000',%s},{START,NOW,%s}]}}", name,
-	    kind, (long long)f->now_ms - 1000, value, value));
+	send_metric(f, 0,
+	    arena_printf(f->arena,
+		"{'name':'%s','%s':{"
+		"'aggregationTemporality':1,'isMonotonic':true,'dataPoints':["
+		"{START,'timeUnixNano':'%lld000000',%s},{START,NOW,%s}]}}",
+		name, kind, (long long)f->now_ms - 1000, value, value));
 }
 
 TEST(retried_deltas_count_once)
 {
-	struct fixture *f = fixture_new(
-	    "- {match: calls, target: web, signal: requests}\n"
-	    "- {match: took, target: web, signal: latency}\n");
+	struct fixture *f = fixture_new("- {match: calls, target: web, signal: requests}\n"
+					"- {match: took, target: web, signal: latency}\n");
 	size_t i;
 
 	advance(f, 20);
@@ -179,18 +180,21 @@ TEST(retried_deltas_count_once)
 
 TEST(non_monotonic_sum_is_a_gauge)
 {
-	struct fixture *f = fixture_new(
-	    "- {match: queue.*, target: web, signal: gauge, name: depth}\n");
+	struct fixture *f =
+	    fixture_new("- {match: queue.*, target: web, signal: gauge, name: depth}\n");
 	const struct recorded_totals *web;
 
-	send_metric(f, 9, "{'name':'queue.a','gauge':{'dataPoints':[{NOW,"
+	send_metric(f, 9,
+	    "{'name':'queue.a','gauge':{'dataPoints':[{NOW,"
 	    "'asDouble':2.5}]}}");
-	send_metric(f, 9, "{'name':'queue.b','sum':{'aggregationTemporality':2,"
+	send_metric(f, 9,
+	    "{'name':'queue.b','sum':{'aggregationTemporality':2,"
 	    "'dataPoints':[{START,NOW,'asInt':1}]}}");
 	advance(f, 3);
 	web = recorder_get(&f->recorder, "web");
 	assert_true(web->gauge == 3.5);
-	send_metric(f, 9, "{'name':'queue.b','sum':{'aggregationTemporality':2,"
+	send_metric(f, 9,
+	    "{'name':'queue.b','sum':{'aggregationTemporality':2,"
 	    "'dataPoints':[{START,NOW,'flags':1}]}}");
 	advance(f, 3);
 	assert_true(web->gauge == 2.5);
@@ -199,19 +203,22 @@ TEST(non_monotonic_sum_is_a_gauge)
 
 TEST(histogram_yields_latencies_and_a_count)
 {
-	struct fixture *f = fixture_new(
-	    "- {match: took, target: web, signal: calls, slow_call_duration: 100ms}\n"
-	    "- {match: took_count, target: web, signal: health}\n");
+	struct fixture *f =
+	    fixture_new("- {match: took, target: web, signal: calls, slow_call_duration: 100ms}\n"
+			"- {match: took_count, target: web, signal: health}\n");
 
-	send_metric(f, -1, "{'name':'took','histogram':{'aggregationTemporality':2,"
+	send_metric(f, -1,
+	    "{'name':'took','histogram':{'aggregationTemporality':2,"
 	    "'dataPoints':[{START,NOW,'count':9,'bucketCounts':['6',0,3],"
 	    "'explicitBounds':[0.1,1]}]}}");
 	advance(f, 10);
-	send_metric(f, 0, "{'name':'took','histogram':{'aggregationTemporality':2,"
+	send_metric(f, 0,
+	    "{'name':'took','histogram':{'aggregationTemporality':2,"
 	    "'dataPoints':[{START,NOW,'count':9,'bucketCounts':['6',0,3],"
 	    "'explicitBounds':[0.1,1]}]}}");
 	advance(f, 10);
-	send_metric(f, 0, "{'name':'took','histogram':{'aggregationTemporality':2,"
+	send_metric(f, 0,
+	    "{'name':'took','histogram':{'aggregationTemporality':2,"
 	    "'dataPoints':[{START,NOW,'count':20,'bucketCounts':['12',0,8],"
 	    "'explicitBounds':[0.1,1]}]}}");
 	advance(f, 20);
@@ -225,17 +232,18 @@ TEST(histogram_yields_latencies_and_a_count)
 /* A delta's key has no start time, so the two metrics collide. */
 TEST(sum_with_a_histogram_name_is_rejected)
 {
-	struct fixture *f = fixture_new(
-	    "- {match: took, target: web, signal: latency}\n"
-	    "- {match: took, target: web, signal: requests}\n");
+	struct fixture *f = fixture_new("- {match: took, target: web, signal: latency}\n"
+					"- {match: took, target: web, signal: requests}\n");
 	struct buf response = { 0 };
 
 	advance(f, 10);
-	send_metric(f, 0, "{'name':'took','histogram':{'aggregationTemporality':1,"
+	send_metric(f, 0,
+	    "{'name':'took','histogram':{'aggregationTemporality':1,"
 	    "'dataPoints':[{START,NOW,'count':9,'bucketCounts':[9],"
 	    "'explicitBounds':[1]}]}}");
 	advance(f, 10);
-	send_metric(f, 0, "{'name':'took','sum':{'aggregationTemporality':1,"
+	send_metric(f, 0,
+	    "{'name':'took','sum':{'aggregationTemporality':1,"
 	    "'isMonotonic':true,'dataPoints':[{START,NOW,'asInt':5}]}}");
 	advance(f, 10);
 	assert_int_equal(recorder_get(&f->recorder, "web")->latency.total, 9);
@@ -251,12 +259,13 @@ TEST(sum_with_a_histogram_name_is_rejected)
 /* In microseconds, the OTLP bounds equal the internal ones. */
 TEST(exponential_histograms_merge_exactly)
 {
-	struct fixture *f = fixture_new(
-	    "- {match: took, target: web, signal: latency, unit: us}\n");
+	struct fixture *f =
+	    fixture_new("- {match: took, target: web, signal: latency, unit: us}\n");
 	const struct hist *latency;
 
 	advance(f, 10);
-	send_metric(f, 0, "{'name':'took','exponentialHistogram':{"
+	send_metric(f, 0,
+	    "{'name':'took','exponentialHistogram':{"
 	    "'aggregationTemporality':2,'dataPoints':[{START,NOW,'count':10,"
 	    "'scale':5,'zeroCount':1,'positive':{'offset':320,"
 	    "'bucketCounts':[4,0,0,3,2]}}]}}");
@@ -269,7 +278,8 @@ TEST(exponential_histograms_merge_exactly)
 	/* Halve the scale, add three samples to the first bucket and one to a
 	 * distant bucket. */
 	advance(f, 10);
-	send_metric(f, 0, "{'name':'took','exponentialHistogram':{"
+	send_metric(f, 0,
+	    "{'name':'took','exponentialHistogram':{"
 	    "'aggregationTemporality':2,'dataPoints':[{START,NOW,'count':14,"
 	    "'scale':4,'zeroCount':'1','positive':{'offset':160,"
 	    "'bucketCounts':['7',3,2,0,0,0,0,0,1]}}]}}");
@@ -291,16 +301,14 @@ TEST(names_and_attributes_have_a_limit)
 		"START,NOW,'count':5,'bucketCounts':[5]}]}",
 	};
 	static char name[PUSH_KEY_MAX + 1];
-	struct fixture *f = fixture_new(
-	    "- {match: 'x*', target: web, signal: requests}\n"
-	    "- {match: 'x*', target: web, signal: latency}\n");
+	struct fixture *f = fixture_new("- {match: 'x*', target: web, signal: requests}\n"
+					"- {match: 'x*', target: web, signal: latency}\n");
 	size_t i;
 
 	memset(name, 'x', sizeof(name) - 1);
 	advance(f, 10);
 	for (i = 0; i < ARRAY_LEN(points); i++)
-		send_metric(f, 0, arena_printf(f->arena, "{'name':'%s',%s}",
-		    name, points[i]));
+		send_metric(f, 0, arena_printf(f->arena, "{'name':'%s',%s}", name, points[i]));
 	advance(f, 10);
 	assert_int_equal(f->recorder.n_names, 0);
 	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], ARRAY_LEN(points));
@@ -311,16 +319,18 @@ TEST(names_and_attributes_have_a_limit)
 TEST(attribute_may_exceed_the_key_limit)
 {
 	static char text[2 * PUSH_KEY_MAX];
-	struct fixture *f =
-	    fixture_new("- {match: calls, target: web, signal: requests}\n");
+	struct fixture *f = fixture_new("- {match: calls, target: web, signal: requests}\n");
 
 	for (int i = 0; i < 3; i++) { /* A new process each time. */
 		memset(text, 'a' + i, sizeof(text) - 1);
 		advance(f, 10);
-		send_metric(f, 0, arena_printf(f->arena, "{'name':'calls',"
-		    "'sum':{'isMonotonic':true,'aggregationTemporality':1,"
-		    "'dataPoints':[{START,NOW,'asInt':5,'attributes':[{'key':"
-		    "'args','value':{'stringValue':'%s'}}]}]}}", text));
+		send_metric(f, 0,
+		    arena_printf(f->arena,
+			"{'name':'calls',"
+			"'sum':{'isMonotonic':true,'aggregationTemporality':1,"
+			"'dataPoints':[{START,NOW,'asInt':5,'attributes':[{'key':"
+			"'args','value':{'stringValue':'%s'}}]}]}}",
+			text));
 	}
 	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
 	assert_int_equal(f->recorder.n_names, 1);
@@ -332,8 +342,7 @@ TEST(buckets_of_one_request_have_a_limit)
 {
 	static const unsigned fields[] = { 2, 10, 1, 8, 2 }; /* The field numbers in otlp.c. */
 	enum { EACH = 500, N = PUSH_BUCKETS_READ_MAX / EACH + 2 };
-	struct fixture *f = fixture_new(
-	    "- {match: other, target: web, signal: latency}\n");
+	struct fixture *f = fixture_new("- {match: other, target: web, signal: latency}\n");
 	struct push_body body = { .encoding = "" };
 	struct buf message = { 0 };
 	struct diag diag = { 0 };
@@ -350,11 +359,9 @@ TEST(buckets_of_one_request_have_a_limit)
 	}
 	proto_end(&message, scope);
 	proto_end(&message, resource);
-	assert_int_equal(otlp_ingest(f->otlp, &body, f->now_ms, &diag),
-	    OK);
+	assert_int_equal(otlp_ingest(f->otlp, &body, f->now_ms, &diag), OK);
 	body.bytes = buf_str(&message);
-	assert_int_equal(otlp_ingest(f->otlp, &body, f->now_ms, &diag),
-	    ERR_LIMIT);
+	assert_int_equal(otlp_ingest(f->otlp, &body, f->now_ms, &diag), ERR_LIMIT);
 	assert_non_null(strstr(diag.text, "smaller batches"));
 	buf_fini(&message);
 	fixture_free(f);
@@ -375,8 +382,7 @@ TEST(gzip_is_accepted_and_truncation_rejected)
 {
 	struct fixture *f = fixture_new(counting);
 	z_stream stream = { 0 };
-	unsigned char *plain = mem_zalloc(9 << 20), *packed =
-	    mem_alloc(1 << 20);
+	unsigned char *plain = mem_zalloc(9 << 20), *packed = mem_alloc(1 << 20);
 	size_t len;
 
 	assert_int_equal(post(f, STR(""), "", false), OK);
@@ -386,18 +392,16 @@ TEST(gzip_is_accepted_and_truncation_rejected)
 	assert_int_equal(post(f, STR("\x0a\x09x"), "", false), ERR_SYNTAX);
 	assert_int_equal(post(f, STR("{}"), "br", true), ERR_INVAL);
 	assert_int_equal(post(f, STR("{}"), "gzip", true), ERR_SYNTAX);
-	assert_int_equal(deflateInit2(&stream, 1, Z_DEFLATED, 15 + 16, 8,
-	    Z_DEFAULT_STRATEGY), Z_OK);
+	assert_int_equal(deflateInit2(&stream, 1, Z_DEFLATED, 15 + 16, 8, Z_DEFAULT_STRATEGY),
+	    Z_OK);
 	stream.next_in = memcpy(plain, "{}", 2);
 	stream.avail_in = 2;
 	stream.next_out = packed;
 	stream.avail_out = 1 << 20;
 	assert_int_equal(deflate(&stream, Z_FINISH), Z_STREAM_END);
 	len = stream.total_out;
-	assert_int_equal(post(f, str_from((char *)packed, len), "gzip",
-	    true), OK);
-	assert_int_equal(post(f, str_from((char *)packed, len - 1), "gzip",
-	    true), ERR_SYNTAX);
+	assert_int_equal(post(f, str_from((char *)packed, len), "gzip", true), OK);
+	assert_int_equal(post(f, str_from((char *)packed, len - 1), "gzip", true), ERR_SYNTAX);
 	/* A decompression bomb is stopped at the limit. */
 	assert_int_equal(deflateReset(&stream), Z_OK);
 	stream.next_in = plain;
@@ -405,8 +409,8 @@ TEST(gzip_is_accepted_and_truncation_rejected)
 	stream.next_out = packed;
 	stream.avail_out = 1 << 20;
 	assert_int_equal(deflate(&stream, Z_FINISH), Z_STREAM_END);
-	assert_int_equal(post(f, str_from((char *)packed,
-	    stream.total_out), "gzip", true), ERR_LIMIT);
+	assert_int_equal(post(f, str_from((char *)packed, stream.total_out), "gzip", true),
+	    ERR_LIMIT);
 	assert_int_equal(deflateEnd(&stream), Z_OK);
 	mem_free(plain);
 	mem_free(packed);
@@ -420,11 +424,13 @@ TEST(histogram_uses_its_unit_and_sum)
 
 	for (int i = 1; i <= 2; i++) {
 		advance(f, 10);
-		send_metric(f, 0, arena_printf(f->arena, "{'name':'d','unit':'ms',"
-		    "'histogram':{'aggregationTemporality':2,'dataPoints':[{START,NOW,"
-		    "'count':%d,'sum':%d,'explicitBounds':[39,40],"
-		    "'bucketCounts':[0,%d,%d]}]}}", 100 * i, (90 * 40 + 10 * 700) * i,
-		    90 * i, 10 * i));
+		send_metric(f, 0,
+		    arena_printf(f->arena,
+			"{'name':'d','unit':'ms',"
+			"'histogram':{'aggregationTemporality':2,'dataPoints':[{START,NOW,"
+			"'count':%d,'sum':%d,'explicitBounds':[39,40],"
+			"'bucketCounts':[0,%d,%d]}]}}",
+			100 * i, (90 * 40 + 10 * 700) * i, 90 * i, 10 * i));
 	}
 	web = recorder_get(&f->recorder, "web");
 	assert_in_range((int)hist_quantile(&web->latency, 0.5), 38000, 41000);

@@ -27,9 +27,9 @@ fixture_new(const char *rules)
 	f->arena = arena_new();
 	f->now_ms = T0;
 	recorder_init(&f->recorder);
-	if (remote_write_open(f->arena, fixture_yaml(f->arena, arena_printf(
-	    f->arena, "rules:\n%s", rules)), &f->recorder.owner,
-	    &f->remote, &diag) != OK)
+	if (remote_write_open(f->arena,
+		fixture_yaml(f->arena, arena_printf(f->arena, "rules:\n%s", rules)),
+		&f->recorder.owner, &f->remote, &diag) != OK)
 		fail_msg("%s", diag.text);
 	return f;
 }
@@ -71,10 +71,9 @@ post(struct fixture *f)
 	struct diag diag = { 0 };
 	enum err e;
 
-	assert_int_equal(snappy_compress(buf_cstr(&f->request),
-	    f->request.len, body, &len), SNAPPY_OK);
-	e = remote_write_ingest(f->remote, str_from(body, len), STR(""), f->now_ms,
-	    &diag);
+	assert_int_equal(snappy_compress(buf_cstr(&f->request), f->request.len, body, &len),
+	    SNAPPY_OK);
+	e = remote_write_ingest(f->remote, str_from(body, len), STR(""), f->now_ms, &diag);
 	mem_free(body);
 	return e;
 }
@@ -103,8 +102,7 @@ send_sample(struct fixture *f, const char *labels, double value)
 	flush(f);
 }
 
-static const char *const counting =
-    "- {match: r_total, target: '${job}', signal: requests}\n";
+static const char *const counting = "- {match: r_total, target: '${job}', signal: requests}\n";
 
 TEST(counter_increase_is_spread_over_its_interval)
 {
@@ -171,8 +169,7 @@ TEST(old_backlog_is_dropped)
 	send_sample(f, "__name__=r_total,job=a", 0);
 	f->now_ms += 3600 * 1000;
 	for (time_ms = T0; time_ms <= f->now_ms; time_ms += 15000)
-		add(f, "__name__=r_total,job=a",
-		    (double)(time_ms - T0) / 1000, time_ms);
+		add(f, "__name__=r_total,job=a", (double)(time_ms - T0) / 1000, time_ms);
 	flush(f);
 	advance(f, 200);
 	assert_in_range(recorder_get(&f->recorder, "a")->sums.requests, 15, 75);
@@ -182,8 +179,8 @@ TEST(old_backlog_is_dropped)
 
 TEST(buckets_may_arrive_in_separate_requests)
 {
-	struct fixture *f = fixture_new(
-	    "- {match: lat, target: a, signal: calls, slow_call_duration: 100ms}\n");
+	struct fixture *f =
+	    fixture_new("- {match: lat, target: a, signal: calls, slow_call_duration: 100ms}\n");
 	const struct recorded_totals *a;
 	double round;
 
@@ -211,9 +208,8 @@ TEST(buckets_may_arrive_in_separate_requests)
 
 TEST(gauge_series_are_summed_across_requests)
 {
-	struct fixture *f = fixture_new(
-	    "- {match: depth, target: a, signal: gauge, name: depth}\n"
-	    "- {match: cpu_total, target: a, signal: cpu}\n");
+	struct fixture *f = fixture_new("- {match: depth, target: a, signal: gauge, name: depth}\n"
+					"- {match: cpu_total, target: a, signal: cpu}\n");
 	const struct recorded_totals *a;
 	uint64_t stale = UINT64_C(0x7ff0000000000002);
 	size_t n_emitted;
@@ -244,14 +240,13 @@ TEST(gauge_series_are_summed_across_requests)
 /* "x_bucket" without an "le" label has the same key as the histogram. */
 TEST(series_cannot_change_its_type)
 {
-	static const char *const labels[] = { "__name__=x_bucket,le=1",
-		"__name__=x_bucket" };
+	static const char *const labels[] = { "__name__=x_bucket,le=1", "__name__=x_bucket" };
 	size_t first, i;
 
 	for (first = 0; first < ARRAY_LEN(labels); first++) {
-		struct fixture *f = fixture_new(
-		    "- {match: x, target: a, signal: calls}\n"
-		    "- {match: x_bucket, target: a, signal: requests}\n");
+		struct fixture *f =
+		    fixture_new("- {match: x, target: a, signal: calls}\n"
+				"- {match: x_bucket, target: a, signal: requests}\n");
 
 		for (i = 1; i <= 3; i++) {
 			send_sample(f, labels[first], 10 * (double)i);
@@ -260,8 +255,7 @@ TEST(series_cannot_change_its_type)
 			advance(f, 14);
 		}
 		advance(f, 15);
-		assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests,
-		    20);
+		assert_int_equal(recorder_get(&f->recorder, "a")->sums.requests, 20);
 		assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 3);
 		fixture_free(f);
 	}
@@ -270,13 +264,12 @@ TEST(series_cannot_change_its_type)
 TEST(names_and_labels_have_a_limit)
 {
 	static char long_name[PUSH_KEY_MAX + 1];
-	struct fixture *f = fixture_new("- {match: r_total, tags: {job: '*'}, "
-	    "target: a, signal: requests}\n");
+	struct fixture *f =
+	    fixture_new("- {match: r_total, tags: {job: '*'}, target: a, signal: requests}\n");
 	const char *labels;
 
 	memset(long_name, 'x', sizeof(long_name) - 1);
-	labels = arena_printf(f->arena, "__name__=r_total,job=%s",
-	    long_name);
+	labels = arena_printf(f->arena, "__name__=r_total,job=%s", long_name);
 	send_sample(f, labels, 1);
 	advance(f, 15);
 	send_sample(f, labels, 16);
@@ -316,8 +309,8 @@ TEST(invalid_requests_are_rejected)
 	struct diag diag = { 0 };
 	size_t i;
 
-	assert_int_equal(remote_write_ingest(f->remote, STR("{\"a\": 1}"), STR(""), T0,
-	    &diag), ERR_SYNTAX);
+	assert_int_equal(remote_write_ingest(f->remote, STR("{\"a\": 1}"), STR(""), T0, &diag),
+	    ERR_SYNTAX);
 	buf_add_c(&f->request, "\x0a\x05zz");
 	assert_int_equal(post(f), ERR_SYNTAX);
 	buf_clear(&f->request);

@@ -20,8 +20,9 @@ put(struct fixture *f, const char *name, const char *text)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(file_write_atomic(arena_printf(f->arena, "%s/%s",
-	    f->dir, name), text, strlen(text), &diag), OK);
+	assert_int_equal(file_write_atomic(arena_printf(f->arena, "%s/%s", f->dir, name), text,
+			     strlen(text), &diag),
+	    OK);
 }
 
 static struct fixture *
@@ -53,11 +54,10 @@ static void
 open_groups(struct fixture *f, const char *key, const char *rest)
 {
 	struct diag diag = { 0 };
-	const char *yaml = arena_printf(f->arena, "%s: [{interval: 1s, "
-	    "target: a, %s}]", key, rest);
+	const char *yaml = arena_printf(f->arena, "%s: [{interval: 1s, target: a, %s}]", key, rest);
 
-	if (groups_open(f->arena, fixture_yaml(f->arena, yaml),
-	    &f->recorder.owner, &f->groups, &diag) != OK)
+	if (groups_open(f->arena, fixture_yaml(f->arena, yaml), &f->recorder.owner, &f->groups,
+		&diag) != OK)
 		fail_msg("%s", diag.text);
 }
 
@@ -74,10 +74,10 @@ put_cgroup(struct fixture *f, const char *cpu_stat)
 	put(f, "cpu.max", "150000 100000\n");
 	put(f, "memory.current", "268435456\n");
 	put(f, "memory.max", "1073741824\n");
-	put(f, "cpu.pressure", "some avg10=12.50 avg60=0.00 avg300=0.00 "
-	    "total=1\nfull avg10=0.00 avg60=0.00 avg300=0.00 total=0\n");
-	put(f, "memory.pressure", "some avg10=0.10 avg60=0.00 "
+	put(f, "cpu.pressure",
+	    "some avg10=12.50 avg60=0.00 avg300=0.00 total=1\nfull avg10=0.00 avg60=0.00 "
 	    "avg300=0.00 total=0\n");
+	put(f, "memory.pressure", "some avg10=0.10 avg60=0.00 avg300=0.00 total=0\n");
 }
 
 TEST(cgroup_files_are_parsed)
@@ -86,21 +86,20 @@ TEST(cgroup_files_are_parsed)
 	struct resource_usage usage;
 	struct diag diag = { 0 };
 
-	put_cgroup(f, "usage_usec 2500000\nuser_usec 1\nsystem_usec 1\n"
+	put_cgroup(f,
+	    "usage_usec 2500000\nuser_usec 1\nsystem_usec 1\n"
 	    "nr_periods 10\nnr_throttled 4\nthrottled_usec 100\n");
 	assert_int_equal(group_read_cgroup(f->dir, &usage, &diag), OK);
 	assert_true(usage.cpu_s == 2.5 && usage.cpus == 1.5);
 	assert_true(usage.memory == 268435456 && usage.memory_max == 1073741824);
 	assert_true(usage.periods == 10 && usage.throttled == 4);
-	assert_true(usage.cpu_pressure == 0.125 &&
-	    usage.memory_pressure == 0.001);
+	assert_true(usage.cpu_pressure == 0.125 && usage.memory_pressure == 0.001);
 	put(f, "cpu.max", "max 100000\n");
 	put(f, "memory.max", "max\n");
 	assert_int_equal(group_read_cgroup(f->dir, &usage, &diag), OK);
 	assert_true(usage.cpus >= 1 && usage.memory_max > 0);
 	put(f, "cpu.stat", "nonsense\n");
-	assert_int_equal(group_read_cgroup(f->dir, &usage, &diag),
-	    ERR_SYNTAX);
+	assert_int_equal(group_read_cgroup(f->dir, &usage, &diag), ERR_SYNTAX);
 	fixture_free(f);
 }
 
@@ -108,15 +107,17 @@ TEST(usage_is_a_fraction_of_the_limit)
 {
 	struct fixture *f = fixture_new();
 
-	put_cgroup(f, "usage_usec 1000000\nnr_periods 10\n"
+	put_cgroup(f,
+	    "usage_usec 1000000\nnr_periods 10\n"
 	    "nr_throttled 0\n");
-	open_groups(f, "cgroup", arena_printf(f->arena,
-	    "path: %s, memory_bytes: 536870912", f->dir));
+	open_groups(f, "cgroup",
+	    arena_printf(f->arena, "path: %s, memory_bytes: 536870912", f->dir));
 	groups_poll(f->groups);
 	assert_int_equal(sums(f)->cpu_n, 0); /* The first reading is the baseline. */
 	assert_true(sums(f)->memory_sum == 0.5);
 	usleep(20000);
-	put_cgroup(f, "usage_usec 1001000\nnr_periods 20\n"
+	put_cgroup(f,
+	    "usage_usec 1001000\nnr_periods 20\n"
 	    "nr_throttled 5\n");
 	groups_poll(f->groups);
 	assert_int_equal(sums(f)->cpu_n, 1);
@@ -131,8 +132,8 @@ TEST(throttling_and_pressure_can_be_selected)
 	struct fixture *f = fixture_new();
 
 	put_cgroup(f, "usage_usec 1\nnr_periods 10\nnr_throttled 0\n");
-	open_groups(f, "cgroup", arena_printf(f->arena,
-	    "path: %s, cpu: throttled, memory: pressure", f->dir));
+	open_groups(f, "cgroup",
+	    arena_printf(f->arena, "path: %s, cpu: throttled, memory: pressure", f->dir));
 	groups_poll(f->groups);
 	put_cgroup(f, "usage_usec 2\nnr_periods 14\nnr_throttled 1\n");
 	groups_poll(f->groups);
@@ -147,8 +148,7 @@ TEST(counter_decrease_resets_the_baseline)
 	struct fixture *f = fixture_new();
 
 	put_cgroup(f, "usage_usec 5000000\n");
-	open_groups(f, "cgroup",
-	    arena_printf(f->arena, "path: %s", f->dir));
+	open_groups(f, "cgroup", arena_printf(f->arena, "path: %s", f->dir));
 	groups_poll(f->groups);
 	put_cgroup(f, "usage_usec 1000\n");
 	groups_poll(f->groups);
@@ -160,13 +160,11 @@ TEST(missing_cgroup_is_down_until_it_appears)
 {
 	struct fixture *f = fixture_new();
 
-	open_groups(f, "cgroup",
-	    arena_printf(f->arena, "path: %s/late", f->dir));
+	open_groups(f, "cgroup", arena_printf(f->arena, "path: %s/late", f->dir));
 	groups_poll(f->groups);
 	assert_true(recorder_metric(&f->recorder, "up") == 0);
 	assert_int_equal(recorder_get(&f->recorder, "a")->n_updates, 0);
-	assert_int_equal(file_make_dirs(arena_printf(f->arena, "%s/late",
-	    f->dir), NULL), OK);
+	assert_int_equal(file_make_dirs(arena_printf(f->arena, "%s/late", f->dir), NULL), OK);
 	put(f, "late/cpu.stat", "usage_usec 1\n");
 	groups_poll(f->groups);
 	assert_true(recorder_metric(&f->recorder, "up") == 1);
@@ -188,8 +186,7 @@ TEST(a_process_is_found_by_its_pid_file)
 	assert_int_equal(group_read_process(path, &usage, &diag), OK);
 	assert_true(usage.cpu_s >= 0 && usage.start_time > 0 && usage.cpus >= 1);
 	assert_true(usage.memory > 100000 && usage.memory < usage.memory_max);
-	open_groups(f, "process",
-	    arena_printf(f->arena, "pid_file: %s", path));
+	open_groups(f, "process", arena_printf(f->arena, "pid_file: %s", path));
 	groups_poll(f->groups);
 	groups_poll(f->groups);
 	assert_int_equal(sums(f)->memory_n, 2);
@@ -251,8 +248,9 @@ TEST(invalid_config_error_names_the_field)
 		struct groups *groups;
 		struct diag diag = { 0 };
 
-		assert_int_not_equal(groups_open(arena, fixture_yaml(arena,
-		    cases[i].yaml), &recorder.owner, &groups, &diag), OK);
+		assert_int_not_equal(groups_open(arena, fixture_yaml(arena, cases[i].yaml),
+					 &recorder.owner, &groups, &diag),
+		    OK);
 		if (strstr(diag.text, cases[i].text) == NULL)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);
 	}

@@ -23,8 +23,7 @@ struct fixture {
 };
 
 static void
-serve(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct fixture *f = owner;
 
@@ -44,7 +43,8 @@ fixture_new(const char *rules)
 {
 	struct fixture *f = mem_zalloc(sizeof(*f));
 	struct http_config config = { .listener.address = "127.0.0.1:0",
-		.routes = routes, .n_routes = ARRAY_LEN(routes),
+		.routes = routes,
+		.n_routes = ARRAY_LEN(routes),
 		.listener.owner = f };
 	struct diag diag = { 0 };
 	const char *yaml;
@@ -55,14 +55,13 @@ fixture_new(const char *rules)
 	recorder_init(&f->recorder);
 	log_init("test", LOG_TEXT, LOG_ERROR);
 	assert_int_equal(uv_loop_init(&f->loop), 0);
-	assert_int_equal(http_server_new(&f->loop, &config,
-	    &f->server, &diag), OK);
-	yaml = arena_printf(f->arena, "- url: http://127.0.0.1:%u/metrics\n"
+	assert_int_equal(http_server_new(&f->loop, &config, &f->server, &diag), OK);
+	yaml = arena_printf(f->arena,
+	    "- url: http://127.0.0.1:%u/metrics\n"
 	    "  interval: 2s\n  bytes_max: 4096\n  rules:\n%s",
 	    http_server_port(f->server), rules);
-	if (scrapes_open(&f->loop, f->arena,
-	    fixture_yaml(f->arena, yaml), false, &f->recorder.owner,
-	    &f->scrapes, &diag) != OK)
+	if (scrapes_open(&f->loop, f->arena, fixture_yaml(f->arena, yaml), false,
+		&f->recorder.owner, &f->scrapes, &diag) != OK)
 		fail_msg("%s", diag.text);
 	assert_int_equal(uv_timer_init(&f->loop, &f->step), 0);
 	f->step.data = f;
@@ -170,13 +169,13 @@ TEST(new_series_gets_its_own_baseline)
 
 TEST(gauges_are_averaged_and_replicas_summed)
 {
-	struct fixture *f = fixture_new(
-	    "  - {match: cpu, target: a, signal: cpu, scale: 0.01}\n"
-	    "  - {match: up, target: a, signal: replicas}\n"
-	    "  - {match: ready, target: a, signal: ready}\n");
+	struct fixture *f = fixture_new("  - {match: cpu, target: a, signal: cpu, scale: 0.01}\n"
+					"  - {match: up, target: a, signal: replicas}\n"
+					"  - {match: ready, target: a, signal: ready}\n");
 	const struct recorded_totals *a;
 
-	scrape(f, "# TYPE cpu gauge\ncpu{pod=\"1\"} 20\ncpu{pod=\"2\"} 60\n"
+	scrape(f,
+	    "# TYPE cpu gauge\ncpu{pod=\"1\"} 20\ncpu{pod=\"2\"} 60\n"
 	    "up{pod=\"1\"} 1\nup{pod=\"2\"} 1\ncpu{pod=\"3\"} NaN\n"
 	    "ready{pod=\"1\"} 1\nready{pod=\"2\"} 0\n");
 	a = recorder_get(&f->recorder, "a");
@@ -189,12 +188,13 @@ TEST(gauges_are_averaged_and_replicas_summed)
 
 TEST(custom_gauge_is_summed_and_repeated)
 {
-	struct fixture *f = fixture_new(
-	    "  - {match: waiting, target: a, signal: gauge, name: depth,\n"
-	    "     scale: 2}\n");
+	struct fixture *f =
+	    fixture_new("  - {match: waiting, target: a, signal: gauge, name: depth,\n"
+			"     scale: 2}\n");
 	const struct recorded_totals *a;
 
-	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 20\n"
+	scrape(f,
+	    "# TYPE waiting gauge\nwaiting{queue=\"1\"} 20\n"
 	    "waiting{queue=\"2\"} 60\nwaiting{queue=\"3\"} NaN\n");
 	a = recorder_get(&f->recorder, "a");
 	assert_true(a->gauge == 160);
@@ -202,7 +202,8 @@ TEST(custom_gauge_is_summed_and_repeated)
 	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} -3\n");
 	assert_true(recorder_get(&f->recorder, "a")->gauge == -6);
 	/* One unknown series makes the sum unknown. */
-	scrape(f, "# TYPE waiting gauge\nwaiting{queue=\"1\"} 50\n"
+	scrape(f,
+	    "# TYPE waiting gauge\nwaiting{queue=\"1\"} 50\n"
 	    "waiting{queue=\"2\"} -1\nwaiting{queue=\"3\"} 50\n");
 	assert_true(recorder_get(&f->recorder, "a")->gauge == -2);
 	/* An absent gauge is no longer emitted. */
@@ -210,16 +211,15 @@ TEST(custom_gauge_is_summed_and_repeated)
 	scrape(f, "");
 	a = recorder_get(&f->recorder, "a");
 	scrape(f, "");
-	assert_int_equal(recorder_get(&f->recorder, "a")->n_gauges,
-	    a->n_gauges);
+	assert_int_equal(recorder_get(&f->recorder, "a")->n_gauges, a->n_gauges);
 	fixture_free(f);
 }
 
 TEST(absent_gauge_expires_while_counters_continue)
 {
-	struct fixture *f = fixture_new(
-	    "  - {match: waiting, target: a, signal: gauge, name: depth}\n"
-	    "  - {match: r_total, target: a, signal: requests}\n");
+	struct fixture *f =
+	    fixture_new("  - {match: waiting, target: a, signal: gauge, name: depth}\n"
+			"  - {match: r_total, target: a, signal: requests}\n");
 	size_t n;
 
 	scrape(f, "r_total 1\nwaiting 5\n");
@@ -235,28 +235,28 @@ TEST(absent_gauge_expires_while_counters_continue)
 
 TEST(gauge_can_be_the_rate_of_a_counter)
 {
-	struct fixture *f = fixture_new(
-	    "  - {match: cpu_seconds_total, target: a, signal: cpu}\n"
-	    "  - {match: raw, target: b, signal: cpu, counter: true}\n");
+	struct fixture *f =
+	    fixture_new("  - {match: cpu_seconds_total, target: a, signal: cpu}\n"
+			"  - {match: raw, target: b, signal: cpu, counter: true}\n");
 	const struct recorded_totals *a;
 
-	scrape(f, "# TYPE cpu_seconds_total counter\n"
+	scrape(f,
+	    "# TYPE cpu_seconds_total counter\n"
 	    "cpu_seconds_total 100\nraw 5\n");
 	assert_int_equal(sums(f, "a")->cpu_n, 0);
-	scrape(f, "# TYPE cpu_seconds_total counter\n"
+	scrape(f,
+	    "# TYPE cpu_seconds_total counter\n"
 	    "cpu_seconds_total 101\nraw 5\n");
 	a = recorder_get(&f->recorder, "a");
 	assert_int_equal(a->sums.cpu_n, 1);
 	assert_true(a->sums.cpu_sum > 0 && isfinite(a->sums.cpu_sum));
-	assert_true(sums(f, "b")->cpu_n == 1 &&
-	    sums(f, "b")->cpu_sum == 0);
+	assert_true(sums(f, "b")->cpu_n == 1 && sums(f, "b")->cpu_sum == 0);
 	fixture_free(f);
 }
 
-static const char *const timing =
-    "  - {match: d, target: '${job}', signal: calls, unit: s,"
-    " slow_call_duration: 500ms}\n"
-    "  - {match: d_count, target: n, signal: requests}\n";
+static const char *const timing = "  - {match: d, target: '${job}', signal: calls, unit: s,"
+				  " slow_call_duration: 500ms}\n"
+				  "  - {match: d_count, target: n, signal: requests}\n";
 
 #define HISTOGRAM(a, b, c) \
 	"# TYPE d histogram\nd_bucket{job=\"x\",le=\"0.1\"} " #a "\n" \
@@ -306,7 +306,8 @@ TEST(inconsistent_histogram_is_rejected)
 	scrape(f, HISTOGRAM(9, 5, 10)); /* Not cumulative. */
 	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 1);
 	scrape(f, "# TYPE d histogram\nd_bucket{job=\"x\",le=\"7\"} 99\n");
-	scrape(f, "d_bucket{job=\"x\",le=\"z\"} 9\nd_bucket{job=\"x\"} 9\n"
+	scrape(f,
+	    "d_bucket{job=\"x\",le=\"z\"} 9\nd_bucket{job=\"x\"} 9\n"
 	    "d_bucket{job=\"x\",le=\"NaN\"} 9\n");
 	assert_int_equal(recorder_get(&f->recorder, "x")->latency.total, 0);
 	fixture_free(f);
@@ -343,12 +344,13 @@ TEST(invalid_config_error_names_the_field)
 	static const struct {
 		const char *yaml, *text;
 	} cases[] = {
-		{ "- {url: 'http://10.0.0.1/', rules: [{match: m, target: t, "
-		    "signal: cpu}]}", "--insecure" },
-		{ "- {url: 'http://127.0.0.1@example.org/', rules: [{match: m, "
-		    "target: t, signal: cpu}]}", "--insecure" },
-		{ "- {url: 'file:///etc/passwd', rules: [{match: m, target: t, "
-		    "signal: cpu}]}", "cannot scrape" },
+		{ "- {url: 'http://10.0.0.1/', rules: [{match: m, target: t, signal: cpu}]}",
+		    "--insecure" },
+		{ "- {url: 'http://127.0.0.1@example.org/', rules: [{match: m, target: t, signal: "
+		  "cpu}]}",
+		    "--insecure" },
+		{ "- {url: 'file:///etc/passwd', rules: [{match: m, target: t, signal: cpu}]}",
+		    "cannot scrape" },
 		{ "- {url: 'http://localhost/', rules: []}", "scrape[0]: rules" },
 		{ "- {url: 'http://localhost/', interval: 61s, rules: []}",
 		    "interval: 61s is not between" },
@@ -365,9 +367,9 @@ TEST(invalid_config_error_names_the_field)
 		struct scrapes *scrapes;
 		struct diag diag = { 0 };
 
-		assert_int_not_equal(scrapes_open(&loop, arena,
-		    fixture_yaml(arena, cases[i].yaml), false, &recorder.owner,
-		    &scrapes, &diag), OK);
+		assert_int_not_equal(scrapes_open(&loop, arena, fixture_yaml(arena, cases[i].yaml),
+					 false, &recorder.owner, &scrapes, &diag),
+		    OK);
 		if (strstr(diag.text, cases[i].text) == NULL)
 			fail_msg("%s: %s", cases[i].yaml, diag.text);
 	}
@@ -379,14 +381,13 @@ TEST(invalid_config_error_names_the_field)
 static const char *
 endpoint_id(struct arena *arena, const char *url, const char *rules, double started)
 {
-	struct scrape_endpoint endpoint = { .url = url, .started = started,
-		.list = fixture_yaml(arena, rules) };
+	struct scrape_endpoint endpoint = {
+		.url = url, .started = started, .list = fixture_yaml(arena, rules)
+	};
 	struct buf name = { 0 };
 	const char *text;
 
-	assert_int_equal(mapping_rules_parse(arena, endpoint.list, 1,
-			     &endpoint.rules, NULL),
-	    OK);
+	assert_int_equal(mapping_rules_parse(arena, endpoint.list, 1, &endpoint.rules, NULL), OK);
 	scrape_endpoint_id(&endpoint, ROW_TARGET, STR("b"), &name);
 	text = arena_strdup(arena, buf_cstr(&name));
 	buf_fini(&name);
@@ -400,20 +401,24 @@ TEST(endpoint_id_is_stable_across_agents)
 	const char *id = endpoint_id(arena, "http://127.0.0.1:91/m", rules, 0);
 
 	assert_memory_equal(id, "http://127.0.0.1:91/m #", 23);
-	assert_string_equal(endpoint_id(arena, "http://me:secret@localhost:91/m",
-	    rules, 7), id);
-	assert_string_not_equal(endpoint_id(arena, "http://127.0.0.1:91/m?x=1",
-	    rules, 0), id);
+	assert_string_equal(endpoint_id(arena, "http://me:secret@localhost:91/m", rules, 7), id);
+	assert_string_not_equal(endpoint_id(arena, "http://127.0.0.1:91/m?x=1", rules, 0), id);
 	/* Only the rules that can apply to the target affect the ID. */
-	assert_string_equal(endpoint_id(arena, "http://127.0.0.1:91/m",
-	    "[{match: x, target: c, signal: errors}, {match: y, circuit: b, "
-	    "signal: errors}, {match: a, target: b, signal: requests}]", 0),
+	assert_string_equal(
+	    endpoint_id(arena, "http://127.0.0.1:91/m",
+		"[{match: x, target: c, signal: errors}, {match: y, circuit: b, signal: errors}, "
+		"{match: a, target: b, signal: requests}]",
+		0),
 	    id);
 	assert_string_not_equal(endpoint_id(arena, "http://127.0.0.1:91/m",
-	    "[{match: a, target: b, signal: errors}]", 0), id);
-	assert_string_not_equal(endpoint_id(arena, "http://127.0.0.1:91/m",
-	    "[{match: a, target: b, signal: requests}, {match: 'x.*', "
-	    "target: $1, signal: errors}]", 0), id);
+				    "[{match: a, target: b, signal: errors}]", 0),
+	    id);
+	assert_string_not_equal(
+	    endpoint_id(arena, "http://127.0.0.1:91/m",
+		"[{match: a, target: b, signal: requests}, {match: 'x.*', target: $1, signal: "
+		"errors}]",
+		0),
+	    id);
 	/* Every host may have its own `app`, so the process start time
 	 * distinguishes them. */
 	id = endpoint_id(arena, "http://app/m", rules, 7.5);
@@ -449,8 +454,7 @@ TEST(only_answers_with_counters_count_calls)
 
 TEST(implausible_reset_is_only_a_baseline)
 {
-	static const int values[] = { 900000, 900010, 0, 900030, 900040, 800000,
-		800010, 7, 17 };
+	static const int values[] = { 900000, 900010, 0, 900030, 900040, 800000, 800010, 7, 17 };
 	struct fixture *f = fixture_new(counting);
 
 	for (size_t i = 0; i < ARRAY_LEN(values); i++)
@@ -463,11 +467,12 @@ TEST(implausible_reset_is_only_a_baseline)
 TEST(old_and_repeated_timestamps_are_no_samples)
 {
 	struct fixture *f = fixture_new("  - {match: r, target: a, signal: requests}\n"
-	    "  - {match: g, target: b, signal: gauge, name: depth}\n");
+					"  - {match: g, target: b, signal: gauge, name: depth}\n");
 	long long now_s = clock_wall_ns() / NS_PER_S;
 
-	feed(f, arena_printf(f->arena, "g 1 %lld000\ng 2 %lld.5\nr 5 %lld000\n",
-	    now_s - 3600, now_s - 3600, now_s));
+	feed(f,
+	    arena_printf(f->arena, "g 1 %lld000\ng 2 %lld.5\nr 5 %lld000\n", now_s - 3600,
+		now_s - 3600, now_s));
 	assert_int_equal(f->recorder.outcomes[SAMPLE_LATE], 2);
 	assert_int_equal(recorder_get(&f->recorder, "b")->n_gauges, 0);
 	feed(f, arena_printf(f->arena, "g 3 %lld.5\nr 5 %lld000\n", now_s, now_s));
@@ -487,9 +492,11 @@ p99_of(const char *rule, const char *head, const char *name, int below, int sum)
 	int ms;
 
 	for (int i = 1; i <= 2; i++)
-		feed(f, arena_printf(arena, "%s%s_bucket{le=\"50\"} %d\n"
-		    "%s_bucket{le=\"+Inf\"} %d\n%s_sum %d\n", head, name, i * below,
-		    name, i * 100, name, i * sum));
+		feed(f,
+		    arena_printf(arena,
+			"%s%s_bucket{le=\"50\"} %d\n"
+			"%s_bucket{le=\"+Inf\"} %d\n%s_sum %d\n",
+			head, name, i * below, name, i * 100, name, i * sum));
 	a = recorder_get(&f->recorder, "a");
 	assert_int_equal(a->overflow_index != 0, below != 100);
 	ms = (int)(hist_quantile(&a->latency, 0.99) / 1000);
@@ -524,9 +531,11 @@ expect_latency(int slow, int sum, double mean_s, double p99_s)
 	const struct hist *latency;
 
 	for (int i = 1; i <= 2; i++)
-		feed(f, arena_printf(arena, "d_bucket{le=\"5\"} 0\nd_bucket{le=\"10\"} %d\n"
-		    "d_bucket{le=\"20\"} %d\nd_bucket{le=\"+Inf\"} %d\nd_sum %d\n",
-		    i * (100 - slow), i * 100, i * 100, i * sum));
+		feed(f,
+		    arena_printf(arena,
+			"d_bucket{le=\"5\"} 0\nd_bucket{le=\"10\"} %d\n"
+			"d_bucket{le=\"20\"} %d\nd_bucket{le=\"+Inf\"} %d\nd_sum %d\n",
+			i * (100 - slow), i * 100, i * 100, i * sum));
 	latency = &recorder_get(&f->recorder, "a")->latency;
 	assert_float_equal(hist_mean(latency) / 1e6, mean_s, 0.02 * mean_s);
 	assert_float_equal(hist_quantile(latency, 0.99) / 1e6, p99_s, 0.1 * p99_s);

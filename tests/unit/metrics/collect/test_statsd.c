@@ -96,8 +96,7 @@ TEST(timers_histograms_and_distributions_are_times)
 	assert_int_equal(a->latency.counts[hist_index(20000)], 1);
 	assert_int_equal(a->latency.counts[hist_index(250500)], 2);
 	send_packet(f, "b.only:0.02|ms"); /* The rule sets the unit to seconds. */
-	assert_int_equal(recorder_get(&f->recorder, "b")->latency.counts[
-	    hist_index(20000)], 1);
+	assert_int_equal(recorder_get(&f->recorder, "b")->latency.counts[hist_index(20000)], 1);
 	assert_int_equal(sums(f, "b")->requests, 0);
 	assert_int_equal(sums(f, "b")->health, 1);
 	fixture_free(f);
@@ -162,7 +161,8 @@ TEST(tags_choose_the_circuit)
 {
 	struct fixture *f = fixture_new();
 
-	send_packet(f, "calls:1|c|#to:payments,ok:false,x\n"
+	send_packet(f,
+	    "calls:1|c|#to:payments,ok:false,x\n"
 	    "calls:1|c|#ok:true,to:payments\n"
 	    "calls:2|c|@0.5|#env:x,ok:false,to:users|c:0a1b|T1656581400");
 	assert_int_equal(sums(f, "payments")->errors, 1);
@@ -176,7 +176,8 @@ TEST(unsupported_types_are_ignored)
 {
 	struct fixture *f = fixture_new();
 
-	send_packet(f, "a.ok:user1|s\n_e{5,4}:title|text\n_sc|db|0|#x:y\n"
+	send_packet(f,
+	    "a.ok:user1|s\n_e{5,4}:title|text\n_sc|db|0|#x:y\n"
 	    "a.ok:1|zz\nother:1|c\na.time:1|g");
 	assert_int_equal(f->recorder.outcomes[SAMPLE_UNUSED], 6);
 	assert_int_equal(f->recorder.outcomes[SAMPLE_BAD], 0);
@@ -186,10 +187,9 @@ TEST(unsupported_types_are_ignored)
 
 TEST(malformed_lines_are_counted)
 {
-	static const char *const bad[] = { "a.ok", "a.ok:", "a.ok:|c", "a.ok:1",
-		"a.ok:1|", ":1|c", "a.ok:x|c", "a.ok:1x|c", "a.ok:0x10|c",
-		"a.ok:nan|c", "a.ok:inf|c", "a.ok:1e999|c", "a.ok:1|c|@0",
-		"a.ok:1|c|@2", "a.ok:1|c|@x", "a.ok:-1|c", "a.ok:1e10|c",
+	static const char *const bad[] = { "a.ok", "a.ok:", "a.ok:|c", "a.ok:1", "a.ok:1|", ":1|c",
+		"a.ok:x|c", "a.ok:1x|c", "a.ok:0x10|c", "a.ok:nan|c", "a.ok:inf|c", "a.ok:1e999|c",
+		"a.ok:1|c|@0", "a.ok:1|c|@2", "a.ok:1|c|@x", "a.ok:-1|c", "a.ok:1e10|c",
 		"a.ok:1::2|c", "a.time:-5|ms", "a.ok: 1|c", "a.ok:1|c|@" };
 	struct fixture *f = fixture_new();
 	size_t i;

@@ -10,7 +10,8 @@ TEST(a_query_is_encoded_with_the_time_of_the_tick)
 
 	promql_url("http://127.0.0.1:9090", STR("sum(rate(q{a=\"b c\"}[1m]))"),
 	    INT64_C(1700000010250000000), &url);
-	assert_string_equal(buf_cstr(&url), "http://127.0.0.1:9090/api/v1/"
+	assert_string_equal(buf_cstr(&url),
+	    "http://127.0.0.1:9090/api/v1/"
 	    "query?query=sum%28rate%28q%7Ba%3D%22b%20c%22%7D%5B1m%5D%29%29"
 	    "&time=1700000010.250");
 	buf_fini(&url);
@@ -20,7 +21,8 @@ TEST(a_query_is_encoded_with_the_time_of_the_tick)
 	"{\"status\":\"success\",\"data\":{\"resultType\":\"vector\"," \
 	"\"result\":[" result "]}}"
 #define PARTIAL "the response is partial: see the server's warnings"
-#define WITH(field) "{\"status\":\"success\"," field ",\"data\":{" \
+#define WITH(field) \
+	"{\"status\":\"success\"," field ",\"data\":{" \
 	"\"resultType\":\"scalar\",\"result\":[1,\"3\"]}}"
 #define SERIES(value) "{\"metric\":{},\"value\":[1700000010,\"" value "\"]}"
 
@@ -36,11 +38,12 @@ TEST(response_yields_a_number_or_a_reason)
 		{ 200, VECTOR(SERIES("12.5")), PROMQL_NUMBER, 12.5, "" },
 		{ 200, VECTOR(SERIES("-1e3")), PROMQL_NUMBER, -1000, "" },
 		{ 200, VECTOR(SERIES("0")), PROMQL_NUMBER, 0, "" },
-		{ 200, "{\"status\":\"success\",\"data\":{\"resultType\":"
-		    "\"scalar\",\"result\":[1,\"3\"]}}", PROMQL_NUMBER, 3,
-		    "" },
-		{ 200, WITH("\"warnings\":[\"PromQL info: not a counter\"]"),
+		{ 200,
+		    "{\"status\":\"success\",\"data\":{\"resultType\":"
+		    "\"scalar\",\"result\":[1,\"3\"]}}",
 		    PROMQL_NUMBER, 3, "" },
+		{ 200, WITH("\"warnings\":[\"PromQL info: not a counter\"]"), PROMQL_NUMBER, 3,
+		    "" },
 		/* Missing data is never 0. */
 		{ 200, WITH("\"warnings\":[\"store unreachable\"]"), PROMQL_FAILED, 0, PARTIAL },
 		{ 200, WITH("\"isPartial\":true"), PROMQL_FAILED, 0, PARTIAL },
@@ -48,35 +51,30 @@ TEST(response_yields_a_number_or_a_reason)
 		{ 200, VECTOR(SERIES("NaN")), PROMQL_NOTHING, 0, "" },
 		{ 200, VECTOR(SERIES("+Inf")), PROMQL_NOTHING, 0, "" },
 		{ 200, VECTOR(SERIES("1") "," SERIES("2")), PROMQL_MANY, 0,
-		    "the query returned 2 series: aggregate them, for example "
-		    "with sum()"
-		    },
-		{ 400, "{\"status\":\"error\",\"errorType\":\"bad_data\","
-		    "\"error\":\"parse error\"}", PROMQL_FAILED, 0,
-		    "parse error" },
-		{ 200, "{\"status\":\"success\",\"data\":{\"resultType\":"
-		    "\"matrix\",\"result\":[]}}", PROMQL_FAILED, 0,
-		    "the query returned neither a vector nor a scalar" },
+		    "the query returned 2 series: aggregate them, for example with sum()" },
+		{ 400,
+		    "{\"status\":\"error\",\"errorType\":\"bad_data\","
+		    "\"error\":\"parse error\"}",
+		    PROMQL_FAILED, 0, "parse error" },
+		{ 200,
+		    "{\"status\":\"success\",\"data\":{\"resultType\":"
+		    "\"matrix\",\"result\":[]}}",
+		    PROMQL_FAILED, 0, "the query returned neither a vector nor a scalar" },
 		{ 200, VECTOR(SERIES("many")), PROMQL_FAILED, 0,
 		    "the sample value is not a number" },
-		{ 200, VECTOR(SERIES("")), PROMQL_FAILED, 0,
-		    "the sample value is not a number" },
-		{ 200, VECTOR("7"), PROMQL_FAILED, 0, "the sample value is not "
-		    "a number" },
-		{ 502, "<html>", PROMQL_FAILED, 0,
-		    "not a Prometheus response: HTTP status 502" },
-		{ 200, "", PROMQL_FAILED, 0,
-		    "not a Prometheus response: HTTP status 200" },
-		{ 200, "[]", PROMQL_FAILED, 0,
-		    "not a Prometheus response: HTTP status 200" },
+		{ 200, VECTOR(SERIES("")), PROMQL_FAILED, 0, "the sample value is not a number" },
+		{ 200, VECTOR("7"), PROMQL_FAILED, 0, "the sample value is not a number" },
+		{ 502, "<html>", PROMQL_FAILED, 0, "not a Prometheus response: HTTP status 502" },
+		{ 200, "", PROMQL_FAILED, 0, "not a Prometheus response: HTTP status 200" },
+		{ 200, "[]", PROMQL_FAILED, 0, "not a Prometheus response: HTTP status 200" },
 	};
 	char why[PROMQL_REASON_MAX];
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		double number = 0;
 
-		assert_int_equal(promql_read(cases[i].status,
-		    str_from_c(cases[i].body), &number, why),
+		assert_int_equal(promql_read(cases[i].status, str_from_c(cases[i].body), &number,
+				     why),
 		    cases[i].answer);
 		assert_true(number == cases[i].number);
 		assert_string_equal(why, cases[i].why);

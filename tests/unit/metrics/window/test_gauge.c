@@ -7,8 +7,10 @@ enum { NOW = 1000000 };
 static void
 watch_gauge(struct window_store *store, enum metric_merge merge)
 {
-	struct window_watch watch = { .key = TARGET, .windows_s = { 60, 10 },
-		.n_windows = 2, .gauges = { { DEPTH, merge } },
+	struct window_watch watch = { .key = TARGET,
+		.windows_s = { 60, 10 },
+		.n_windows = 2,
+		.gauges = { { DEPTH, merge } },
 		.n_gauges = 1 };
 
 	window_store_watch_begin(store);
@@ -17,13 +19,14 @@ watch_gauge(struct window_store *store, enum metric_merge merge)
 }
 
 static void
-send_gauge(struct window_store *store, const char *agent, struct str name,
-    int64_t at_s, double value)
+send_gauge(struct window_store *store, const char *agent, struct str name, int64_t at_s,
+    double value)
 {
 	const struct metric_gauge gauge = { name, value };
-	struct report_spec spec = { .agent = agent, .epoch = 1,
-		.seq = (uint64_t)at_s, .bucket = { .key = TARGET,
-		.start_s = at_s, .gauges = &gauge, .n_gauges = 1 } };
+	struct report_spec spec = { .agent = agent,
+		.epoch = 1,
+		.seq = (uint64_t)at_s,
+		.bucket = { .key = TARGET, .start_s = at_s, .gauges = &gauge, .n_gauges = 1 } };
 
 	assert_int_equal(send_report(store, &spec, at_s + 1), WINDOW_ACCEPTED);
 }
@@ -131,8 +134,7 @@ TEST(outlier_agent_is_capped)
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
 		send_gauge(store, names[i], DEPTH, NOW, i == 2 ? 1e15 : 10);
 	assert_true(depth(store, 60, NOW + 1) == 60);
-	assert_string_equal(read_window(store, TARGET, 60, NOW + 1)->capped,
-	    "c");
+	assert_string_equal(read_window(store, TARGET, 60, NOW + 1)->capped, "c");
 	window_store_free(store);
 }
 
@@ -140,8 +142,7 @@ TEST(outlier_agent_is_capped)
 TEST(order_does_not_matter)
 {
 	enum { AGENTS = 6, SECONDS = 40 };
-	static const char *const names[AGENTS] = { "a", "b", "c", "d", "e",
-		"f" };
+	static const char *const names[AGENTS] = { "a", "b", "c", "d", "e", "f" };
 	struct rng rng;
 	double first = 0;
 
@@ -162,17 +163,18 @@ TEST(order_does_not_matter)
 		}
 		for (unsigned i = 0; i < ARRAY_LEN(order); i++) {
 			int64_t at = NOW + order[i] % SECONDS;
-			struct metric_gauge gauge = { DEPTH,
-				(double)(order[i] * 7919 % 1000) / 7 };
-			struct report_spec spec = { .agent = names[order[i] /
-				SECONDS], .epoch = 1, .seq = (uint64_t)at,
-				.bucket = { .key = TARGET, .start_s = at,
-				.gauges = &gauge, .n_gauges = 1 } };
+			struct metric_gauge gauge = { DEPTH, (double)(order[i] * 7919 % 1000) / 7 };
+			struct report_spec spec = { .agent = names[order[i] / SECONDS],
+				.epoch = 1,
+				.seq = (uint64_t)at,
+				.bucket = { .key = TARGET,
+				    .start_s = at,
+				    .gauges = &gauge,
+				    .n_gauges = 1 } };
 
-			assert_int_equal(send_report(store, &spec,
-			    NOW + SECONDS), WINDOW_ACCEPTED);
-			assert_int_equal(send_report(store, &spec,
-			    NOW + SECONDS), WINDOW_DUPLICATE);
+			assert_int_equal(send_report(store, &spec, NOW + SECONDS), WINDOW_ACCEPTED);
+			assert_int_equal(send_report(store, &spec, NOW + SECONDS),
+			    WINDOW_DUPLICATE);
 		}
 		if (round == 0)
 			first = depth(store, 30, NOW + SECONDS);
@@ -185,8 +187,8 @@ TEST(order_does_not_matter)
 /* A member may evaluate a tick after later reports have arrived. */
 TEST(age_ignores_order_and_later_samples)
 {
-	static const int64_t orders[][4] = { { -200, -90, -70, 1 },
-		{ 1, -70, -200, -90 }, { -90, 1, -200, -70 } };
+	static const int64_t orders[][4] = { { -200, -90, -70, 1 }, { 1, -70, -200, -90 },
+		{ -90, 1, -200, -70 } };
 
 	for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
 		struct window_store *store = window_store_new();

@@ -59,8 +59,8 @@ TEST(thinning_preserves_the_distribution)
 		memset(&own, 0, sizeof(own));
 		for (i = 0; i < HIST_BUCKETS; i++)
 			if (rng_below(&rng, 3) == 0)
-				hist_cells_put(&cells, i, 1 +
-				    rng_below(&rng, round % 2 ? 3 : 1000000));
+				hist_cells_put(&cells, i,
+				    1 + rng_below(&rng, round % 2 ? 3 : 1000000));
 		hist_add_cells(&hist, cells);
 		hist_add_folded(&own, cells);
 		assert_int_equal(own.total, hist.total);
@@ -71,13 +71,13 @@ TEST(thinning_preserves_the_distribution)
 		hist_thin(&hist, &own, keep);
 		assert_int_equal(before.total - hist.total, own.total - keep);
 		for (i = 0; i < HIST_BUCKETS / HIST_FOLD; i++) {
-			double removed = 0, expected = (double)own.counts[i] *
+			double removed = 0,
+			       expected = (double)own.counts[i] *
 			    (1 - (double)keep / (double)own.total);
 			unsigned k;
 
 			for (k = i * HIST_FOLD; k < (i + 1) * HIST_FOLD; k++)
-				removed += (double)(before.counts[k] -
-				    hist.counts[k]);
+				removed += (double)(before.counts[k] - hist.counts[k]);
 			assert_true(fabs(removed - expected) <= 1);
 		}
 		mem_free(cells);

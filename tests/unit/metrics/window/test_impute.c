@@ -8,8 +8,10 @@ watched(void)
 {
 	struct window_store *store = window_store_new();
 	const struct window_watch watch = { .key = TARGET,
-		.windows_s = { 60, 10 }, .n_windows = 2,
-		.gauges = { { STR("depth"), METRIC_MERGE_SUM } }, .n_gauges = 1 };
+		.windows_s = { 60, 10 },
+		.n_windows = 2,
+		.gauges = { { STR("depth"), METRIC_MERGE_SUM } },
+		.n_gauges = 1 };
 
 	window_store_watch_begin(store);
 	window_store_watch(store, &watch);
@@ -19,8 +21,7 @@ watched(void)
 
 /* Reports `n` calls in each second of [from_s, to_s). */
 static void
-calls(struct window_store *store, const char *agent, int64_t from_s, int64_t to_s,
-    uint64_t n)
+calls(struct window_store *store, const char *agent, int64_t from_s, int64_t to_s, uint64_t n)
 {
 	for (int64_t s = from_s; s < to_s; s++)
 		send_calls(store, agent, TARGET, s, n, 0);
@@ -29,8 +30,7 @@ calls(struct window_store *store, const char *agent, int64_t from_s, int64_t to_
 static int
 rate(struct window_store *store, unsigned window_s, int64_t at_s, bool all)
 {
-	return (int)(window_request_rate(read_window(store, TARGET, window_s, at_s),
-	    all) + 0.5);
+	return (int)(window_request_rate(read_window(store, TARGET, window_s, at_s), all) + 0.5);
 }
 
 TEST(missing_agent_is_imputed_at_its_mean)
@@ -121,20 +121,17 @@ TEST(imputation_survives_a_restart)
 		calls(store, "b", s, s + (s < OUTAGE), 50);
 		window_store_tick(store, s + 1);
 		if ((s + 1) % WINDOW_INTERVAL_S == 0)
-			assert_int_equal(
-			    window_store_write_block(store,
-				&(struct block_span){ s - 9, WINDOW_INTERVAL_S,
-				    window_store_interval_coverage(store,
-					s - 9) },
-				true, &disk),
+			assert_int_equal(window_store_write_block(store,
+					     &(struct block_span){ s - 9, WINDOW_INTERVAL_S,
+						 window_store_interval_coverage(store, s - 9) },
+					     true, &disk),
 			    1);
 	}
 	for (size_t at = 0, size; at < disk.len; at += size) {
 		struct str rest = str_from(disk.data + at, disk.len - at);
 
 		assert_int_equal(metric_block_peek(rest, &size, &span, &diag), OK);
-		assert_int_equal(window_store_restore_block(later,
-				     str_from(rest.p, size), &diag),
+		assert_int_equal(window_store_restore_block(later, str_from(rest.p, size), &diag),
 		    OK);
 	}
 	window_store_restore_end(later);
@@ -147,15 +144,17 @@ TEST(imputation_survives_a_restart)
 }
 
 static void
-send_gauge(struct window_store *store, const char *agent, int64_t from_s,
-    int64_t to_s, double depth)
+send_gauge(struct window_store *store, const char *agent, int64_t from_s, int64_t to_s,
+    double depth)
 {
 	const struct metric_gauge gauge = { STR("depth"), depth };
 
 	for (int64_t s = from_s; s < to_s; s++) {
-		struct report_spec spec = { .agent = agent, .epoch = 1,
-			.seq = (uint64_t)s, .bucket = { .key = TARGET,
-			.start_s = s, .gauges = &gauge, .n_gauges = 1 } };
+		struct report_spec spec = { .agent = agent,
+			.epoch = 1,
+			.seq = (uint64_t)s,
+			.bucket = {
+			    .key = TARGET, .start_s = s, .gauges = &gauge, .n_gauges = 1 } };
 
 		assert_int_equal(send_report(store, &spec, s + 1), WINDOW_ACCEPTED);
 	}
@@ -184,9 +183,11 @@ TEST(gauge_of_a_failed_source_is_imputed)
 	struct window_store *store = watched();
 
 	for (int64_t s = BEGIN; s < OUTAGE + WINDOW_EXPECTED_S + 5; s++) {
-		struct report_spec spec = { .agent = "a", .epoch = 1, .seq = (uint64_t)s,
-			.bucket = { .key = TARGET, .start_s = s, .gauges = &depth,
-			    .n_gauges = 1 } };
+		struct report_spec spec = { .agent = "a",
+			.epoch = 1,
+			.seq = (uint64_t)s,
+			.bucket = {
+			    .key = TARGET, .start_s = s, .gauges = &depth, .n_gauges = 1 } };
 
 		assert_int_equal(send_report(store, &spec, s + 1), WINDOW_ACCEPTED);
 		spec.agent = "b";

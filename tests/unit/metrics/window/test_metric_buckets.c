@@ -34,8 +34,7 @@ TEST(a_bucket_is_closed_once_when_its_second_is_over)
 
 	add(set, (struct outcome){ .duration_ms = 4 }, 100);
 	assert_int_equal(buckets_flush(set, arena, 100).len, 0);
-	add(set, (struct outcome){ .duration_ms = 4, .error = true,
-	    .slow = true }, 100);
+	add(set, (struct outcome){ .duration_ms = 4, .error = true, .slow = true }, 100);
 	add(set, (struct outcome){ .duration_ms = 4 }, 101);
 	buckets = buckets_flush(set, arena, 101);
 	assert_int_equal(buckets.len, 1);
@@ -57,10 +56,9 @@ TEST(rejections_and_health_checks_are_no_requests)
 	struct arena *arena = arena_new();
 	struct value bucket;
 
-	add(set, (struct outcome){ .duration_ms = -1, .rejected = true,
-	    .error = true, .count = 5 }, 100);
-	add(set, (struct outcome){ .duration_ms = 9, .health = true,
-	    .error = true }, 100);
+	add(set, (struct outcome){ .duration_ms = -1, .rejected = true, .error = true, .count = 5 },
+	    100);
+	add(set, (struct outcome){ .duration_ms = 9, .health = true, .error = true }, 100);
 	bucket = buckets_flush(set, arena, 101).items[0];
 	assert_int_equal(number(bucket, "requests"), 0);
 	assert_int_equal(number(bucket, "errors"), 0);
@@ -112,22 +110,36 @@ TEST(flows_are_reported_by_generation)
 	struct arena *arena = arena_new();
 
 	buckets_add_admitted(set, KEY, 3, 10, 100);
-	add(set, (struct outcome){ .admission_counted = true, .generation = 3,
-	    .count = 4, .duration_ms = 1 }, 100);
-	add(set, (struct outcome){ .admission_counted = true, .generation = 3,
-	    .neutral = true, .duration_ms = -1 }, 100);
-	add(set, (struct outcome){ .admission_counted = true, .generation = 2,
-	    .stale = true, .error = true, .duration_ms = 1 }, 100);
-	add(set, (struct outcome){ .rejected = true, .generation = 3,
-	    .count = 7, .duration_ms = -1 }, 100);
-	assert_string_equal(flush_flows(arena, set, 101),
-	    "[[3,10,7,4,0,0,4,5],[2,0,0,0,1,0,0,1]]");
+	add(set,
+	    (struct outcome){
+		.admission_counted = true, .generation = 3, .count = 4, .duration_ms = 1 },
+	    100);
+	add(set,
+	    (struct outcome){
+		.admission_counted = true, .generation = 3, .neutral = true, .duration_ms = -1 },
+	    100);
+	add(set,
+	    (struct outcome){ .admission_counted = true,
+		.generation = 2,
+		.stale = true,
+		.error = true,
+		.duration_ms = 1 },
+	    100);
+	add(set,
+	    (struct outcome){ .rejected = true, .generation = 3, .count = 7, .duration_ms = -1 },
+	    100);
+	assert_string_equal(flush_flows(arena, set, 101), "[[3,10,7,4,0,0,4,5],[2,0,0,0,1,0,0,1]]");
 	/* A call that hangs and then fails counts as bad once. */
 	buckets_add_hung(set, KEY, 3, 3, true, 101);
-	add(set, (struct outcome){ .admission_counted = true, .generation = 3,
-	    .hung = 3, .count = 3, .error = true, .duration_ms = 1 }, 101);
-	assert_string_equal(flush_flows(arena, set, 102),
-	    "[[3,0,0,0,0,3,0,3]]");
+	add(set,
+	    (struct outcome){ .admission_counted = true,
+		.generation = 3,
+		.hung = 3,
+		.count = 3,
+		.error = true,
+		.duration_ms = 1 },
+	    101);
+	assert_string_equal(flush_flows(arena, set, 102), "[[3,0,0,0,0,3,0,3]]");
 	/* The newest three of five generations are listed, and the others are
 	 * merged. */
 	for (uint64_t i = 5; i > 0; i--)
@@ -170,8 +182,7 @@ TEST(idle_target_is_reported_for_days)
 	struct value buckets;
 	char name[40];
 
-	assert_true(buckets_add_outcome(set, STR("eu/shop/deployment/web"),
-	    &outcome, 100));
+	assert_true(buckets_add_outcome(set, STR("eu/shop/deployment/web"), &outcome, 100));
 	for (int64_t s = 101; s < 5 * 86400; s += 7200)
 		buckets = buckets_flush(set, arena, s);
 	assert_int_equal(buckets.len, 1);
@@ -179,14 +190,11 @@ TEST(idle_target_is_reported_for_days)
 	/* With many keys, targets expire as quickly as circuits. */
 	for (int i = 0; i < BUCKETS_MANY_KEYS; i++) {
 		snprintf(name, sizeof(name), "eu/shop/deployment/n%d", i);
-		assert_true(buckets_add_outcome(set, str_from_c(name),
-		    &outcome, 5 * 86400));
+		assert_true(buckets_add_outcome(set, str_from_c(name), &outcome, 5 * 86400));
 	}
 	buckets_flush(set, arena, 5 * 86400 + BUCKETS_IDLE_S);
-	assert_int_equal(buckets_flush(set, arena, 5 * 86400 +
-	    BUCKETS_IDLE_S).len, 0);
-	buckets = buckets_flush(set, arena, 5 * 86400 +
-	    BUCKETS_IDLE_S + 1);
+	assert_int_equal(buckets_flush(set, arena, 5 * 86400 + BUCKETS_IDLE_S).len, 0);
+	buckets = buckets_flush(set, arena, 5 * 86400 + BUCKETS_IDLE_S + 1);
 	assert_int_equal(buckets.len, BUCKETS_MANY_KEYS);
 	arena_free(arena);
 	buckets_free(set);
@@ -219,8 +227,7 @@ TEST(number_of_keys_is_limited)
 
 	for (i = 0; i < BUCKETS_KEYS_MAX + 10; i++) {
 		IGNORE_RESULT(snprintf(key, sizeof(key), "key-%d", i));
-		accepted += buckets_add_outcome(set, str_from_c(key),
-		    &outcome, 1);
+		accepted += buckets_add_outcome(set, str_from_c(key), &outcome, 1);
 	}
 	assert_int_equal(accepted, BUCKETS_KEYS_MAX);
 	assert_true(buckets_check_overflow(set));
@@ -235,8 +242,8 @@ TEST(namespace_gets_only_its_share_of_keys)
 	const struct outcome outcome = { .duration_ms = -1, .count = 1 };
 	int n = 0;
 
-	while (buckets_add_outcome(set,
-	    str_from_c(arena_printf(arena, "eu/blog/circuit/db@%d", n)), &outcome, 1))
+	while (buckets_add_outcome(set, str_from_c(arena_printf(arena, "eu/blog/circuit/db@%d", n)),
+	    &outcome, 1))
 		n++;
 	assert_int_equal(n, 6000);
 	assert_true(buckets_add_outcome(set, STR("eu/shop/circuit/db"), &outcome, 1));
@@ -267,8 +274,7 @@ TEST(idle_target_outlasts_the_keys_of_another_namespace)
 TEST(large_counts_cannot_starve_single_calls)
 {
 	struct buckets *set = buckets_new();
-	struct outcome outcome = { .duration_ms = 1,
-		.count = OUTCOME_COUNT_MAX };
+	struct outcome outcome = { .duration_ms = 1, .count = OUTCOME_COUNT_MAX };
 	uint64_t accepted = 0;
 	int i;
 
@@ -306,8 +312,7 @@ TEST(every_outcome_is_flushed_once)
 				now -= (int64_t)rng_below(&rng, 100);
 			now += rng_below(&rng, 4) == 0;
 			if (rng_below(&rng, 3) != 0) {
-				add(set,
-				    (struct outcome){ .duration_ms = 1 }, now);
+				add(set, (struct outcome){ .duration_ms = 1 }, now);
 				in++;
 				continue;
 			}
@@ -316,8 +321,7 @@ TEST(every_outcome_is_flushed_once)
 				out += number(buckets.items[k], "requests");
 		}
 		for (i = 0; i < 200; i++) {
-			struct value buckets = buckets_flush(set, arena,
-			    now + i);
+			struct value buckets = buckets_flush(set, arena, now + i);
 
 			for (k = 0; k < buckets.len; k++)
 				out += number(buckets.items[k], "requests");
@@ -361,17 +365,16 @@ static void
 path_step(struct path *p)
 {
 	struct value buckets = buckets_flush(p->set, p->arena, ++p->now_s);
-	struct value_pair fields[] = {
-		{ value_string_c("agent"), value_string_c("a") },
+	struct value_pair fields[] = { { value_string_c("agent"), value_string_c("a") },
 		{ value_string_c("epoch"), value_int(1) },
 		{ value_string_c("seq"), value_int(p->now_s) },
 		{ value_string_c("buckets"), buckets } };
 	struct metric_report report;
 
-	assert_int_equal(metric_report_parse(p->arena,
-	    value_object_from(fields, ARRAY_LEN(fields)), &report, NULL), OK);
-	assert_int_equal(window_store_add(p->store, &report, p->now_s),
-	    WINDOW_ACCEPTED);
+	assert_int_equal(metric_report_parse(p->arena, value_object_from(fields, ARRAY_LEN(fields)),
+			     &report, NULL),
+	    OK);
+	assert_int_equal(window_store_add(p->store, &report, p->now_s), WINDOW_ACCEPTED);
 }
 
 static void
@@ -393,8 +396,7 @@ path_run(struct path *p, int seconds, int first, int second)
 	while (seconds-- > 0) {
 		path_count(p, STR(TARGET "\none"), first, true);
 		path_count(p, STR(TARGET "\ntwo"), second, true);
-		assert_true(buckets_set_utilization(p->set, STR(TARGET), 0.5, -1,
-		    p->now_s));
+		assert_true(buckets_set_utilization(p->set, STR(TARGET), 0.5, -1, p->now_s));
 		path_step(p);
 	}
 }
@@ -563,8 +565,8 @@ TEST(p99_above_the_highest_bound_is_flagged)
 		const struct hist_pair latency[] = { { 400, 1000 }, { 402, slow } };
 		struct path p = path_begin();
 
-		assert_true(buckets_add_sums(p.set, STR(TARGET),
-		    &(struct metric_sums){ 0 }, latency, 2, p.now_s));
+		assert_true(buckets_add_sums(p.set, STR(TARGET), &(struct metric_sums){ 0 },
+		    latency, 2, p.now_s));
 		buckets_mark_overflow(p.set, STR(TARGET), 400, p.now_s);
 		path_step(&p);
 		window_store_read(p.store, STR(TARGET), 60, p.now_s, &stats);

@@ -51,8 +51,7 @@ TEST(spans_equal_brute_force)
 			head = ring.head;
 			if (rng_below(&rng, 20) == 0) {
 				kept = MAX(kept, head - (int64_t)ring.cap + 1);
-				prefix_resize(&ring,
-				    1 + (uint32_t)rng_below(&rng, 40));
+				prefix_resize(&ring, 1 + (uint32_t)rng_below(&rng, 40));
 			}
 			from = MAX(MAX(kept, head - (int64_t)ring.cap + 1), 1);
 			from += (int64_t)rng_below(&rng, 5);

@@ -28,8 +28,8 @@ draw(struct rng *rng, unsigned kind)
 	case 2: /* Heavy-tailed. */
 		return MIN(1000 / pow(1 - rng_double(rng), 1.0 / 1.2), 3e9);
 	case 3: /* Bimodal. */
-		return rng_below(rng, 10) == 0 ? 2e6 * exp(0.1 *
-		    normal(rng)) : 800 * exp(0.2 * normal(rng));
+		return rng_below(rng, 10) == 0 ? 2e6 * exp(0.1 * normal(rng)) :
+						 800 * exp(0.2 * normal(rng));
 	case 4: /* Uniform. */
 		return 1 + rng_double(rng) * 1e6;
 	default: /* Constant. */
@@ -49,8 +49,7 @@ enum { CALLS = 6000, AGENTS = 8 };
 
 /* Reports 50 seconds from eight agents with very different loads. */
 static void
-report_calls(struct window_store *store, struct rng *rng, unsigned kind,
-    double all[])
+report_calls(struct window_store *store, struct rng *rng, unsigned kind, double all[])
 {
 	static struct hist hists[AGENTS][50];
 	unsigned a, s;
@@ -76,12 +75,11 @@ report_calls(struct window_store *store, struct rng *rng, unsigned kind,
 
 			for (i = 0; i < HIST_BUCKETS; i++)
 				if (hists[a][s].counts[i] != 0)
-					pairs[spec.bucket.n_latency++] =
-					    (struct hist_pair){ (uint16_t)i,
-					    (uint32_t)hists[a][s].counts[i] };
+					pairs[spec.bucket.n_latency++] = (struct hist_pair){
+						(uint16_t)i, (uint32_t)hists[a][s].counts[i]
+					};
 			spec.agent = name;
-			assert_int_equal(send_report(store, &spec, NOW),
-			    WINDOW_ACCEPTED);
+			assert_int_equal(send_report(store, &spec, NOW), WINDOW_ACCEPTED);
 		}
 }
 
@@ -106,8 +104,8 @@ TEST(percentiles_of_the_fleet_are_within_their_bound)
 			double got = hist_quantile(&stats->latency, q);
 
 			if (fabs(got - exact) > 0.011 * exact)
-				fail_msg("seed %llu, q %g: %g is not %g",
-				    (unsigned long long)seed, q, got, exact);
+				fail_msg("seed %llu, q %g: %g is not %g", (unsigned long long)seed,
+				    q, got, exact);
 			if (CALLS * (1 - q) < 2)
 				break;
 		}
@@ -120,9 +118,12 @@ TEST(percentiles_of_the_fleet_are_within_their_bound)
 TEST(rejections_and_health_checks_are_not_requests)
 {
 	struct window_store *store = window_store_new();
-	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = {
-		.key = CIRCUIT, .start_s = NOW, .sums = { .requests = 10,
-		.errors = 4, .slow = 3, .rejected = 500, .health = 60 } } };
+	struct report_spec spec = { .agent = "a",
+		.epoch = 1,
+		.bucket = { .key = CIRCUIT,
+		    .start_s = NOW,
+		    .sums = {
+			.requests = 10, .errors = 4, .slow = 3, .rejected = 500, .health = 60 } } };
 	struct window_stats *stats;
 
 	assert_int_equal(send_report(store, &spec, NOW + 1), WINDOW_ACCEPTED);
@@ -138,8 +139,7 @@ TEST(rejections_and_health_checks_are_not_requests)
 /* -- Per-agent cap -- */
 
 static struct window_store *
-store_with_outlier(size_t n, struct str key, int64_t seconds, uint64_t requests,
-    double cpu)
+store_with_outlier(size_t n, struct str key, int64_t seconds, uint64_t requests, double cpu)
 {
 	struct window_store *store = window_store_new();
 	int64_t s;
@@ -148,18 +148,22 @@ store_with_outlier(size_t n, struct str key, int64_t seconds, uint64_t requests,
 	for (s = NOW - seconds; s < NOW; s++)
 		for (a = 0; a < n; a++) {
 			char name[4] = { 'a', (char)('0' + a), '\0' };
-			struct report_spec spec = { .agent = name, .epoch = 1,
-				.seq = (uint64_t)s, .bucket = { .key = key,
-				.start_s = s, .sums = { .requests = 10,
-				.errors = 1, .cpu_sum = 0.5, .cpu_n = 1 } } };
+			struct report_spec spec = { .agent = name,
+				.epoch = 1,
+				.seq = (uint64_t)s,
+				.bucket = { .key = key,
+				    .start_s = s,
+				    .sums = { .requests = 10,
+					.errors = 1,
+					.cpu_sum = 0.5,
+					.cpu_n = 1 } } };
 
 			if (a == 0) {
 				spec.bucket.sums.requests = requests;
 				spec.bucket.sums.errors = requests;
 				spec.bucket.sums.cpu_sum = cpu;
 			}
-			assert_int_equal(send_report(store, &spec, s + 1),
-			    WINDOW_ACCEPTED);
+			assert_int_equal(send_report(store, &spec, s + 1), WINDOW_ACCEPTED);
 		}
 	return store;
 }
@@ -173,24 +177,21 @@ TEST(outlier_among_four_agents_is_capped)
 
 	for (i = 0; i < ARRAY_LEN(outliers); i++)
 		for (k = 0; k < ARRAY_LEN(keys); k++) {
-			struct window_store *store = store_with_outlier(4,
-			    keys[k], 600, outliers[i], 1e6);
+			struct window_store *store = store_with_outlier(4, keys[k], 600,
+			    outliers[i], 1e6);
 
 			for (w = 0; w < ARRAY_LEN(windows); w++) {
-				struct window_stats *stats = read_window(store,
-				    keys[k], windows[w], NOW);
+				struct window_stats *stats = read_window(store, keys[k], windows[w],
+				    NOW);
 
 				assert_string_equal(stats->capped, "a0");
 				/* Each of the three other agents has 10 calls and 1 error
 				 * per second. */
-				assert_int_equal(stats->sums.requests,
-				    60 * windows[w]);
-				assert_in_range(stats->sums.errors,
-				    33 * windows[w] - 1, 33 * windows[w]);
-				assert_true(stats->sums.cpu_sum ==
-				    3.0 * windows[w]);
-				assert_int_equal(stats->sums.cpu_n,
-				    4 * windows[w]);
+				assert_int_equal(stats->sums.requests, 60 * windows[w]);
+				assert_in_range(stats->sums.errors, 33 * windows[w] - 1,
+				    33 * windows[w]);
+				assert_true(stats->sums.cpu_sum == 3.0 * windows[w]);
+				assert_int_equal(stats->sums.cpu_n, 4 * windows[w]);
 			}
 			window_store_free(store);
 		}
@@ -204,10 +205,8 @@ TEST(latencies_without_requests_are_capped)
 	unsigned a;
 
 	for (a = 0; a < 4; a++) {
-		struct hist_pair pair = { a == 2 ? 1000 : 100,
-			a == 2 ? 1000000000 : 10 };
-		struct report_spec spec = { .agent = (const char *[]){ "a", "b",
-						"c", "d" }[a],
+		struct hist_pair pair = { a == 2 ? 1000 : 100, a == 2 ? 1000000000 : 10 };
+		struct report_spec spec = { .agent = (const char *[]){ "a", "b", "c", "d" }[a],
 			.epoch = 1,
 			.bucket = { .key = CIRCUIT,
 			    .start_s = NOW,
@@ -215,8 +214,7 @@ TEST(latencies_without_requests_are_capped)
 			    .n_latency = 1,
 			    .sums.requests = a == 2 ? 0 : 10 } };
 
-		assert_int_equal(send_report(store, &spec, NOW + 1),
-		    WINDOW_ACCEPTED);
+		assert_int_equal(send_report(store, &spec, NOW + 1), WINDOW_ACCEPTED);
 	}
 	stats = read_window(store, CIRCUIT, 30, NOW + 1);
 	assert_string_equal(stats->capped, "c");
@@ -261,14 +259,13 @@ second_draw(struct rng *rng, unsigned agent, int64_t at, unsigned burst)
 	unsigned index = 300 + (unsigned)rng_below(rng, 100);
 
 	if (agent == 0 && rng_below(rng, 100) < burst) {
-		s.pairs[s.n++] = (struct hist_pair){ (uint16_t)hist_index(
-		    1e300), 1 + (uint32_t)rng_below(rng, 1000000000) };
+		s.pairs[s.n++] = (struct hist_pair){ (uint16_t)hist_index(1e300),
+			1 + (uint32_t)rng_below(rng, 1000000000) };
 		return s;
 	}
-	for (; s.n < ARRAY_LEN(s.pairs); index += 1 +
-	    (unsigned)rng_below(rng, 100))
-		s.pairs[s.n++] = (struct hist_pair){ (uint16_t)index, 1 +
-		    (uint32_t)rng_below(rng, 20) };
+	for (; s.n < ARRAY_LEN(s.pairs); index += 1 + (unsigned)rng_below(rng, 100))
+		s.pairs[s.n++] = (struct hist_pair){ (uint16_t)index,
+			1 + (uint32_t)rng_below(rng, 20) };
 	return s;
 }
 
@@ -276,10 +273,14 @@ static void
 second_send(struct window_store *store, const struct second *s, int64_t now_s)
 {
 	char name[4] = { 'a', (char)('0' + s->agent), '\0' };
-	struct report_spec spec = { .agent = name, .epoch = 1,
-		.seq = (uint64_t)s->at, .bucket = { .key = TARGET,
-		.start_s = s->at, .latency = s->pairs, .n_latency = s->n,
-		.sums.requests = 30 } };
+	struct report_spec spec = { .agent = name,
+		.epoch = 1,
+		.seq = (uint64_t)s->at,
+		.bucket = { .key = TARGET,
+		    .start_s = s->at,
+		    .latency = s->pairs,
+		    .n_latency = s->n,
+		    .sums.requests = 30 } };
 
 	assert_int_equal(send_report(store, &spec, now_s), WINDOW_ACCEPTED);
 }
@@ -305,15 +306,13 @@ assert_bounded(const struct hist *got, const struct hist *honest, uint64_t seed)
 
 	if (got->total > 2 * honest->total)
 		fail_msg("seed %llu: %llu of %llu", (unsigned long long)seed,
-		    (unsigned long long)got->total,
-		    (unsigned long long)honest->total);
+		    (unsigned long long)got->total, (unsigned long long)honest->total);
 	for (q = 0.01; q < 1; q += 0.01) {
 		double is = hist_quantile(got, q);
 
 		if (is * fold < hist_quantile(honest, MAX(0, 2 * q - 1)) ||
 		    (q < 0.5 && is > fold * hist_quantile(honest, 2 * q)))
-			fail_msg("seed %llu, q %g: %g",
-			    (unsigned long long)seed, q, is);
+			fail_msg("seed %llu, q %g: %g", (unsigned long long)seed, q, is);
 	}
 }
 
@@ -325,8 +324,7 @@ TEST(outlier_has_bounded_effect_on_percentiles)
 	uint64_t seed;
 
 	for (seed = 0; seed < 30; seed++) {
-		struct window_store *store = window_store_new(),
-				    *late = window_store_new();
+		struct window_store *store = window_store_new(), *late = window_store_new();
 		unsigned agents, burst, a, w;
 		size_t i, k, n = 0;
 		struct rng rng;
@@ -359,8 +357,7 @@ TEST(outlier_has_bounded_effect_on_percentiles)
 				second_send(late, &all[k], s + 1);
 		}
 		for (w = 0; w < ARRAY_LEN(windows); w++) {
-			struct window_stats *stats = read_window(store, TARGET,
-			    windows[w], NOW);
+			struct window_stats *stats = read_window(store, TARGET, windows[w], NOW);
 
 			first[w] = stats->latency;
 			memset(&honest, 0, sizeof(honest));
@@ -391,9 +388,11 @@ TEST(latencies_are_capped_by_the_window)
 	for (s = NOW - 60; s < NOW; s++)
 		for (a = 0; a < 4; a++) {
 			bool its = s < NOW - 50;
-			struct second second = { .agent = a, .at = s, .n = 1,
+			struct second second = { .agent = a,
+				.at = s,
+				.n = 1,
 				.pairs = { { (uint16_t)(a == 0 ? 900 : 100),
-				its == (a == 0) ? 10 : 1 } } };
+				    its == (a == 0) ? 10 : 1 } } };
 
 			second_send(store, &second, s + 1);
 		}
@@ -421,8 +420,7 @@ TEST(rolling_cap_equals_recomputed_cap)
 	uint64_t seed;
 
 	for (seed = 0; seed < 8; seed++) {
-		struct window_store *store = window_store_new(),
-				    *reference = window_store_new();
+		struct window_store *store = window_store_new(), *reference = window_store_new();
 		unsigned heavy = 0, a, w;
 		struct rng rng;
 		int64_t s;
@@ -434,8 +432,7 @@ TEST(rolling_cap_equals_recomputed_cap)
 			if (rng_below(&rng, 40) == 0)
 				heavy = (unsigned)rng_below(&rng, 8);
 			for (a = 0; a < 5; a++) {
-				struct second second = second_draw(&rng, a, s,
-				    0);
+				struct second second = second_draw(&rng, a, s, 0);
 
 				second.pairs[0].count *= a == heavy ? 50 : 1;
 				second_send(store, &second, s + 1);
@@ -445,13 +442,10 @@ TEST(rolling_cap_equals_recomputed_cap)
 				int64_t at = s - (int64_t)rng_below(&rng, 30);
 				struct window_stats *other;
 
-				window_store_read(store, TARGET, windows[w], at,
-				    &moved);
-				other = read_window(reference, TARGET, windows[w],
-				    at);
+				window_store_read(store, TARGET, windows[w], at, &moved);
+				other = read_window(reference, TARGET, windows[w], at);
 				n_capped += other->capped != NULL;
-				assert_memory_equal(&moved.latency,
-				    &other->latency,
+				assert_memory_equal(&moved.latency, &other->latency,
 				    offsetof(struct hist, from));
 			}
 		}
@@ -508,15 +502,15 @@ TEST(late_reports_cover_a_gap)
 
 	tick_range(store, NOW - 100, NOW);
 	for (a = 0; a < 4; a++)
-		send_calls(store, (const char *[]){ "a", "b", "c", "d" }[a],
-		    TARGET, NOW - 1, 5, 0);
+		send_calls(store, (const char *[]){ "a", "b", "c", "d" }[a], TARGET, NOW - 1, 5, 0);
 	tick_range(store, NOW + 21, NOW + 22);
 	assert_int_equal(known(store, 60, NOW + 22), 60 - 20);
 	for (a = 0; a < 2; a++) {
 		for (s = NOW; s < NOW + 20; s++) {
 			struct report_spec spec = { .agent = a == 0 ? "a" : "b",
-				.epoch = 1, .seq = (uint64_t)s, .bucket = {
-				.key = TARGET, .start_s = s } };
+				.epoch = 1,
+				.seq = (uint64_t)s,
+				.bucket = { .key = TARGET, .start_s = s } };
 
 			/* Two reports of one second count as one agent. */
 			IGNORE_RESULT(send_report(store, &spec, NOW + 22));
@@ -524,8 +518,7 @@ TEST(late_reports_cover_a_gap)
 			IGNORE_RESULT(send_report(store, &spec, NOW + 22));
 		}
 		window_store_tick(store, NOW + 23 + a);
-		assert_int_equal(known(store, 60, NOW + 22),
-		    a == 0 ? 60 - 20 : 60);
+		assert_int_equal(known(store, 60, NOW + 22), a == 0 ? 60 - 20 : 60);
 	}
 	window_store_free(store);
 }
@@ -542,8 +535,7 @@ TEST(clock_rewind_discards_all_data)
 		window_store_tick(store, s + 1);
 	}
 	window_store_tick(store, NOW + 80); /* A small step back loses nothing. */
-	assert_int_equal(read_window(store, CIRCUIT, 60, NOW + 80)->
-	    sums.requests, 600);
+	assert_int_equal(read_window(store, CIRCUIT, 60, NOW + 80)->sums.requests, 600);
 	window_store_tick(store, NOW - 3600);
 	stats = read_window(store, CIRCUIT, 60, NOW - 3600);
 	assert_int_equal(stats->sums.requests, 0);
@@ -563,16 +555,17 @@ TEST(clock_rewind_discards_all_data)
 TEST(rates_use_only_covered_seconds)
 {
 	struct arena *arena = arena_new();
-	struct window_stats stats = { .window_s = 60, .known_s = 50,
-		.known = true, .sums.requests = 500 };
+	struct window_stats stats = {
+		.window_s = 60, .known_s = 50, .known = true, .sums.requests = 500
+	};
 	struct buf out = { 0 };
 
-	value_to_json(*value_object_get_c(window_stats_to_value(arena, &stats),
-	    "request_rate"), JSON_COMPACT, &out);
+	value_to_json(*value_object_get_c(window_stats_to_value(arena, &stats), "request_rate"),
+	    JSON_COMPACT, &out);
 	buf_add_byte(&out, ' ');
 	stats.known_s = 1; /* The divisor is at least half the window. */
-	value_to_json(*value_object_get_c(window_stats_to_value(arena, &stats),
-	    "request_rate"), JSON_COMPACT, &out);
+	value_to_json(*value_object_get_c(window_stats_to_value(arena, &stats), "request_rate"),
+	    JSON_COMPACT, &out);
 	assert_string_equal(buf_cstr(&out), "10 16.6667");
 	buf_fini(&out);
 	arena_free(arena);

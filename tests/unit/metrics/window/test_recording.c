@@ -23,8 +23,9 @@ round_trip(struct arena *arena, struct value recording)
 	struct value back;
 
 	value_to_msgpack(recording, &bytes);
-	assert_int_equal(value_from_msgpack(arena, buf_str(&bytes),
-	    &msgpack_limits_default, &back, NULL), OK);
+	assert_int_equal(value_from_msgpack(arena, buf_str(&bytes), &msgpack_limits_default, &back,
+			     NULL),
+	    OK);
 	buf_fini(&bytes);
 	return back;
 }
@@ -41,31 +42,22 @@ TEST(replay_returns_the_recorded_results)
 
 	window_store_record_begin(stores[0], arena, 0);
 	for (size_t i = 0; i < 2; i++) {
-		struct window_stats *stats = read_window(stores[i], CIRCUIT, 30,
-		    NOW);
+		struct window_stats *stats = read_window(stores[i], CIRCUIT, 30, NOW);
 
 		assert_int_equal(stats->sums.requests, 450);
 		assert_int_equal(stats->agents_active, 2);
 		assert_true(stats->coverage == 1);
-		assert_true(window_store_sums(stores[i], CIRCUIT, 10, NOW,
-		    &sums[i]));
-		assert_int_equal(window_store_shares(stores[i], CIRCUIT, 10, NOW,
-		    shares[i], 4), 2);
-		assert_int_equal(window_store_agents(stores[i], CIRCUIT, NOW,
-				     names[i], 4),
+		assert_true(window_store_sums(stores[i], CIRCUIT, 10, NOW, &sums[i]));
+		assert_int_equal(window_store_shares(stores[i], CIRCUIT, 10, NOW, shares[i], 4), 2);
+		assert_int_equal(window_store_agents(stores[i], CIRCUIT, NOW, names[i], 4), 2);
+		assert_int_equal(window_store_streak(stores[i], CIRCUIT, 10, NOW), 0);
+		assert_int_equal(window_store_streaks(stores[i], CIRCUIT, 10, NOW, streaks[i], 4),
 		    2);
-		assert_int_equal(window_store_streak(stores[i], CIRCUIT, 10,
-				     NOW),
-		    0);
-		assert_int_equal(window_store_streaks(stores[i], CIRCUIT, 10,
-				     NOW, streaks[i], 4),
-		    2);
-		IGNORE_RESULT(window_store_flow(stores[i], CIRCUIT, 0,
-		    NOW - WINDOW_EXACT_S, NOW, flows[i]));
+		IGNORE_RESULT(window_store_flow(stores[i], CIRCUIT, 0, NOW - WINDOW_EXACT_S, NOW,
+		    flows[i]));
 		if (i == 0)
 			stores[1] = window_store_from_recording(arena,
-			    round_trip(arena,
-				window_store_record_end(stores[0])));
+			    round_trip(arena, window_store_record_end(stores[0])));
 	}
 	assert_null(window_store_replay_miss(stores[1]));
 	assert_int_equal(sums[1].errors, sums[0].errors);
@@ -101,14 +93,17 @@ TEST(slowest_calls_are_recorded_exactly)
 {
 	enum { WORST = 3 };
 	static struct window_stats stats[2];
-	const struct hist_pair latency[] = { { 100, 900 }, { 200, 95 }, { 300, 2 },
-		{ 400, 3 } };
+	const struct hist_pair latency[] = { { 100, 900 }, { 200, 95 }, { 300, 2 }, { 400, 3 } };
 	struct arena *arena = arena_new();
 	struct window_store *store = window_store_new(), *replay;
-	const struct report_spec calls = { .agent = "a", .epoch = 1, .seq = 1,
-		.bucket = { .key = TARGET, .start_s = NOW - 5,
-		.sums = { .requests = 1000 }, .latency = latency,
-		.n_latency = ARRAY_LEN(latency) } };
+	const struct report_spec calls = { .agent = "a",
+		.epoch = 1,
+		.seq = 1,
+		.bucket = { .key = TARGET,
+		    .start_s = NOW - 5,
+		    .sums = { .requests = 1000 },
+		    .latency = latency,
+		    .n_latency = ARRAY_LEN(latency) } };
 
 	assert_int_equal(send_report(store, &calls, NOW - 4), WINDOW_ACCEPTED);
 	window_store_record_begin(store, arena, WORST);

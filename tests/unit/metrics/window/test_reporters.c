@@ -22,14 +22,15 @@ TEST(no_report_counts_twice)
 	for (i = 0; i < 2000; i++) {
 		unsigned epoch = (unsigned)rng_below(&rng, 3);
 		unsigned seq = (unsigned)rng_below(&rng, 64);
-		struct report_spec spec = { .agent = "a", .epoch = 100 + epoch,
-			.seq = seq, .bucket = { .key = TARGET,
-			.start_s = NOW - 1 - (int64_t)rng_below(&rng, 50),
-			.sums.requests = 1 + seq } };
+		struct report_spec spec = { .agent = "a",
+			.epoch = 100 + epoch,
+			.seq = seq,
+			.bucket = { .key = TARGET,
+			    .start_s = NOW - 1 - (int64_t)rng_below(&rng, 50),
+			    .sums.requests = 1 + seq } };
 		enum window_add_result result = send_report(store, &spec, NOW);
 
-		assert_int_equal(result,
-		    seen[epoch][seq] ? WINDOW_DUPLICATE : WINDOW_ACCEPTED);
+		assert_int_equal(result, seen[epoch][seq] ? WINDOW_DUPLICATE : WINDOW_ACCEPTED);
 		expected += seen[epoch][seq] ? 0 : 1 + seq;
 		seen[epoch][seq] = true;
 	}
@@ -38,16 +39,18 @@ TEST(no_report_counts_twice)
 }
 
 static void
-report_each_second(struct window_store *store, const char *agent, int64_t from_s,
-    int64_t to_s, int64_t ahead_s)
+report_each_second(struct window_store *store, const char *agent, int64_t from_s, int64_t to_s,
+    int64_t ahead_s)
 {
 	int64_t s;
 
 	for (s = from_s; s < to_s; s++) {
-		struct report_spec spec = { .agent = agent, .epoch = 1,
-			.seq = (uint64_t)s, .sent_s = s + ahead_s,
-			.bucket = { .key = TARGET, .start_s = s + ahead_s - 1,
-			.sums.requests = 10 } };
+		struct report_spec spec = { .agent = agent,
+			.epoch = 1,
+			.seq = (uint64_t)s,
+			.sent_s = s + ahead_s,
+			.bucket = {
+			    .key = TARGET, .start_s = s + ahead_s - 1, .sums.requests = 10 } };
 
 		IGNORE_RESULT(send_report(store, &spec, s));
 	}
@@ -83,8 +86,7 @@ TEST(clock_skew_is_reported_and_corrected)
 		report_each_second(store, "a", NOW - 120, NOW + 1, ahead[i]);
 		assert_int_equal(window_store_skew(store, STR("eu/a")), ahead[i]);
 		assert_int_equal(window_store_counters(store, NOW).skewed, 1);
-		assert_int_equal(read_window(store, TARGET, 30,
-		    NOW)->sums.requests, 300);
+		assert_int_equal(read_window(store, TARGET, 30, NOW)->sums.requests, 300);
 		/* The skew clears once the clock is corrected. */
 		report_each_second(store, "a", NOW + 200, NOW + 290, 0);
 		assert_int_equal(window_store_skew(store, STR("eu/a")), 0);
@@ -96,8 +98,9 @@ TEST(clock_skew_is_reported_and_corrected)
 TEST(delayed_reports_are_not_clock_skew)
 {
 	struct window_store *store = window_store_new();
-	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = {
-		.key = TARGET, .sums.requests = 7 } };
+	struct report_spec spec = {
+		.agent = "a", .epoch = 1, .bucket = { .key = TARGET, .sums.requests = 7 }
+	};
 	int64_t s;
 
 	/* Twenty delayed reports arrive at once, oldest first. */
@@ -108,16 +111,16 @@ TEST(delayed_reports_are_not_clock_skew)
 		assert_int_equal(send_report(store, &spec, NOW), WINDOW_ACCEPTED);
 		assert_int_equal(window_store_skew(store, STR("eu/a")), 0);
 	}
-	assert_int_equal(read_window(store, TARGET, 10, NOW - 10)->sums.requests,
-	    70);
+	assert_int_equal(read_window(store, TARGET, 10, NOW - 10)->sums.requests, 70);
 	window_store_free(store);
 }
 
 TEST(old_buckets_are_dropped_and_future_ones_clamped)
 {
 	struct window_store *store = window_store_new();
-	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = {
-		.key = TARGET, .sums.requests = 7 } };
+	struct report_spec spec = {
+		.agent = "a", .epoch = 1, .bucket = { .key = TARGET, .sums.requests = 7 }
+	};
 	static const int64_t wrong[] = { 0, 1, NOW - WINDOW_LATE_MAX_S };
 	static const int64_t ahead[] = { NOW + 3, INT64_MAX / 2, INT64_MAX };
 	size_t i;
@@ -125,16 +128,14 @@ TEST(old_buckets_are_dropped_and_future_ones_clamped)
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
 		spec.seq++;
 		spec.bucket.start_s = wrong[i];
-		assert_int_equal(send_report(store, &spec, NOW),
-		    WINDOW_TOO_LATE);
+		assert_int_equal(send_report(store, &spec, NOW), WINDOW_TOO_LATE);
 	}
 	for (i = 0; i < ARRAY_LEN(ahead); i++) {
 		spec.seq++;
 		spec.bucket.start_s = ahead[i];
 		assert_int_equal(send_report(store, &spec, NOW), WINDOW_ACCEPTED);
 	}
-	assert_int_equal(read_window(store, TARGET, 1, NOW + 1)->sums.requests,
-	    21);
+	assert_int_equal(read_window(store, TARGET, 1, NOW + 1)->sums.requests, 21);
 	assert_int_equal(window_store_counters(store, NOW).late, 3);
 	assert_int_equal(window_store_counters(store, NOW).ahead, 3);
 	window_store_free(store);
@@ -160,8 +161,7 @@ TEST(coverage_is_exact_at_every_second)
 	}
 	/* Agent b last reported at NOW + 4. These queries also read the past. */
 	for (s = NOW + 1; s < NOW + 20; s++)
-		assert_true(coverage(store, s) ==
-		    (s <= NOW + 4 + WINDOW_ACTIVE_S ? 1 : 0.5));
+		assert_true(coverage(store, s) == (s <= NOW + 4 + WINDOW_ACTIVE_S ? 1 : 0.5));
 	send_calls(store, "c", TARGET, NOW + 20, 1, 0);
 	assert_true(coverage(store, NOW + 20) == 0.5);
 	assert_true(coverage(store, NOW + 21) == 2.0 / 3);
@@ -183,13 +183,13 @@ TEST(coverage_is_exact_at_every_second)
 TEST(departure_lasts_until_a_new_epoch)
 {
 	struct window_store *store = window_store_new();
-	struct report_spec bye = {
-		.agent = "b", .epoch = 7, .seq = 9, .bye = true
+	struct report_spec bye = { .agent = "b", .epoch = 7, .seq = 9, .bye = true };
+	struct report_spec late = {
+		.agent = "b", .epoch = 7, .seq = 8, .bucket = { .key = TARGET, .start_s = NOW }
 	};
-	struct report_spec late = { .agent = "b", .epoch = 7, .seq = 8, .bucket = {
-		.key = TARGET, .start_s = NOW } };
-	struct report_spec again = { .agent = "b", .epoch = 8, .bucket = {
-		.key = TARGET, .start_s = NOW + 20 } };
+	struct report_spec again = {
+		.agent = "b", .epoch = 8, .bucket = { .key = TARGET, .start_s = NOW + 20 }
+	};
 
 	send_calls(store, "a", TARGET, NOW, 1, 0);
 	assert_int_equal(send_report(store, &late, NOW + 1), WINDOW_ACCEPTED);
@@ -202,19 +202,15 @@ TEST(departure_lasts_until_a_new_epoch)
 	assert_int_equal(send_report(store, &late, NOW + 20), WINDOW_ACCEPTED);
 	assert_true(coverage(store, NOW + 20) == 1);
 	assert_int_equal(send_report(store, &again, NOW + 21), WINDOW_ACCEPTED);
-	assert_int_equal(read_window(store, TARGET, 60, NOW + 21)->agents_expected,
-	    2);
+	assert_int_equal(read_window(store, TARGET, 60, NOW + 21)->agents_expected, 2);
 	window_store_agent_left(store, STR("eu/b"), 7); /* An earlier epoch. */
-	assert_int_equal(read_window(store, TARGET, 60, NOW + 30)->agents_expected,
-	    2);
+	assert_int_equal(read_window(store, TARGET, 60, NOW + 30)->agents_expected, 2);
 	window_store_agent_left(store, STR("eu/b"), 8);
-	assert_int_equal(read_window(store, TARGET, 60, NOW + 30)->agents_expected,
-	    1);
+	assert_int_equal(read_window(store, TARGET, 60, NOW + 30)->agents_expected, 1);
 	window_store_free(store);
 }
 
-static const char *const more_zones[] = { "c", "d", "e", "f", "g", "h", "i",
-	"j", "k", "l" };
+static const char *const more_zones[] = { "c", "d", "e", "f", "g", "h", "i", "j", "k", "l" };
 
 static uint64_t
 calls_of_zone(struct window_store *store, const char *zone, int64_t at_s)
@@ -222,16 +218,17 @@ calls_of_zone(struct window_store *store, const char *zone, int64_t at_s)
 	char buffer[METRIC_ZONE_KEY_MAX];
 	struct window_stats stats;
 
-	window_store_read(store, metric_zone_key(buffer, CIRCUIT, str_from_c(zone)),
-	    60, at_s, &stats);
+	window_store_read(store, metric_zone_key(buffer, CIRCUIT, str_from_c(zone)), 60, at_s,
+	    &stats);
 	return stats.sums.requests;
 }
 
 static void
 watch_zones(struct window_store *store, bool by_zone)
 {
-	struct window_watch watch = { .key = CIRCUIT, .windows_s = { 60, 600 },
-		.n_windows = 2, .by_zone = by_zone };
+	struct window_watch watch = {
+		.key = CIRCUIT, .windows_s = { 60, 600 }, .n_windows = 2, .by_zone = by_zone
+	};
 
 	window_store_watch_begin(store);
 	window_store_watch(store, &watch);
@@ -248,19 +245,23 @@ TEST(each_zone_has_windows_of_its_own)
 	watch_zones(store, true);
 	for (int64_t s = NOW; s < NOW + 100; s++) {
 		for (unsigned i = 0; i < 40; i++) {
-			const char *zone = i % 2 == 0 ? "b" : i == 1 ? "" :
-			    i < 20 ? "a" : more_zones[i / 2 % 10];
-			struct metric_bucket bucket = { .key = CIRCUIT,
-				.start_s = s, .sums.requests = 1 + i % 2 };
+			const char *zone = i % 2 == 0 ? "b" :
+			    i == 1		      ? "" :
+			    i < 20		      ? "a" :
+							more_zones[i / 2 % 10];
+			struct metric_bucket bucket = {
+				.key = CIRCUIT, .start_s = s, .sums.requests = 1 + i % 2
+			};
 			char name[16];
-			struct metric_report report = { .zone =
-				str_from_c(zone), .epoch = 1, .seq = seq++,
-				.buckets = &bucket, .n_buckets = 1 };
+			struct metric_report report = { .zone = str_from_c(zone),
+				.epoch = 1,
+				.seq = seq++,
+				.buckets = &bucket,
+				.n_buckets = 1 };
 
 			IGNORE_RESULT(snprintf(name, sizeof(name), "n%u", i));
 			report.agent = str_from_c(name);
-			assert_int_equal(window_store_add(store, &report, s),
-			    WINDOW_ACCEPTED);
+			assert_int_equal(window_store_add(store, &report, s), WINDOW_ACCEPTED);
 		}
 		if (s % 7 == 0)
 			watch_zones(store, true);
@@ -274,8 +275,7 @@ TEST(each_zone_has_windows_of_its_own)
 	assert_true(str_eq_c(zones[0], "a"));
 	assert_true(str_eq_c(zones[1], "b"));
 	/* The number of zone keys is bounded. */
-	assert_true(window_store_counters(store, NOW + 100).keys <=
-	    2 + METRIC_ZONES_MAX);
+	assert_true(window_store_counters(store, NOW + 100).keys <= 2 + METRIC_ZONES_MAX);
 	/* Zones are removed when the watch ends, and their keys expire later. */
 	watch_zones(store, false);
 	window_store_expire(store, NOW + 100);
@@ -289,9 +289,10 @@ TEST(each_zone_has_windows_of_its_own)
 TEST(zone_key_cannot_be_reported_directly)
 {
 	struct window_store *store = window_store_new();
-	struct report_spec spec = { .agent = "x", .epoch = 1, .bucket = {
-		.key = STR("eu/shop/circuit/pay@b"), .start_s = NOW,
-		.sums.requests = 100 } };
+	struct report_spec spec = { .agent = "x",
+		.epoch = 1,
+		.bucket = {
+		    .key = STR("eu/shop/circuit/pay@b"), .start_s = NOW, .sums.requests = 100 } };
 
 	assert_int_equal(send_report(store, &spec, NOW), WINDOW_UNAUTHORIZED);
 	window_store_free(store);
@@ -300,11 +301,13 @@ TEST(zone_key_cannot_be_reported_directly)
 TEST(allowlist_and_region_are_enforced)
 {
 	const struct str only[] = { STR("a"), STR("b") };
-	struct window_watch watch = { .key = TARGET, .windows_s = { 60 },
-		.n_windows = 1, .agents = only, .n_agents = 2 };
+	struct window_watch watch = {
+		.key = TARGET, .windows_s = { 60 }, .n_windows = 1, .agents = only, .n_agents = 2
+	};
 	struct window_store *store = window_store_new();
-	struct report_spec spec = { .agent = "x", .epoch = 1, .bucket = {
-		.key = TARGET, .start_s = NOW, .sums.requests = 100 } };
+	struct report_spec spec = { .agent = "x",
+		.epoch = 1,
+		.bucket = { .key = TARGET, .start_s = NOW, .sums.requests = 100 } };
 
 	window_store_watch_begin(store);
 	window_store_watch(store, &watch);
@@ -334,12 +337,20 @@ TEST(allowlist_and_region_are_enforced)
 TEST(scraped_calls_count_only_from_the_scraper)
 {
 	struct window_store *store = window_store_new();
-	struct report_spec spec = { .agent = "a", .epoch = 1, .bucket = { .key = TARGET,
-		.endpoint = STR(METRIC_ENDPOINT_PODS), .start_s = NOW, .sums.requests = 7 } };
+	struct report_spec spec = { .agent = "a",
+		.epoch = 1,
+		.bucket = { .key = TARGET,
+		    .endpoint = STR(METRIC_ENDPOINT_PODS),
+		    .start_s = NOW,
+		    .sums.requests = 7 } };
 
 	window_store_watch_begin(store);
-	window_store_watch(store, &(struct window_watch){ .key = TARGET, .windows_s = { 60 },
-	    .n_windows = 1, .is_scraped = true, .scraper = STR("b") });
+	window_store_watch(store,
+	    &(struct window_watch){ .key = TARGET,
+		.windows_s = { 60 },
+		.n_windows = 1,
+		.is_scraped = true,
+		.scraper = STR("b") });
 	window_store_watch_end(store);
 	spec.bucket.sums.rejected = 2;
 	send_report(store, &spec, NOW);
@@ -359,8 +370,9 @@ TEST(unwatched_keys_cannot_displace_watched_ones)
 	enum { AGENTS = 10 };
 	struct window_store *store = window_store_new();
 	char key[64], agent[16];
-	struct window_watch watch = { .key = str_from(key, 0),
-		.windows_s = { 60 }, .n_windows = 1 };
+	struct window_watch watch = {
+		.key = str_from(key, 0), .windows_s = { 60 }, .n_windows = 1
+	};
 	unsigned i, a, accepted = 0;
 
 	for (a = 0; a < AGENTS; a++) {
@@ -369,20 +381,16 @@ TEST(unwatched_keys_cannot_displace_watched_ones)
 
 			IGNORE_RESULT(snprintf(agent, sizeof(agent), "a%u", a));
 			spec.agent = agent;
-			IGNORE_RESULT(snprintf(key, sizeof(key), "eu/x/y/%u",
-			    a * 10000 + i));
-			spec.bucket = (struct metric_bucket){
-				.key = str_from_c(key), .start_s = NOW
-			};
-			accepted += send_report(store, &spec, NOW) ==
-			    WINDOW_ACCEPTED;
+			IGNORE_RESULT(snprintf(key, sizeof(key), "eu/x/y/%u", a * 10000 + i));
+			spec.bucket = (struct metric_bucket){ .key = str_from_c(key),
+				.start_s = NOW };
+			accepted += send_report(store, &spec, NOW) == WINDOW_ACCEPTED;
 		}
 		if (a == 0)
 			assert_int_equal(accepted, WINDOW_UNKNOWN_PER_AGENT_MAX);
 	}
 	assert_int_equal(accepted, WINDOW_UNKNOWN_MAX);
-	assert_int_equal(window_store_counters(store, NOW).unknown,
-	    WINDOW_UNKNOWN_MAX);
+	assert_int_equal(window_store_counters(store, NOW).unknown, WINDOW_UNKNOWN_MAX);
 	window_store_watch_begin(store);
 	for (i = 0; i < 2000; i++) {
 		IGNORE_RESULT(snprintf(key, sizeof(key), "eu/shop/target/%u", i));
@@ -390,8 +398,7 @@ TEST(unwatched_keys_cannot_displace_watched_ones)
 		window_store_watch(store, &watch);
 	}
 	window_store_watch_end(store);
-	assert_int_equal(window_store_counters(store, NOW).keys,
-	    WINDOW_UNKNOWN_MAX + 2000);
+	assert_int_equal(window_store_counters(store, NOW).keys, WINDOW_UNKNOWN_MAX + 2000);
 	send_calls(store, "a0", STR("eu/shop/target/1999"), NOW + 2000, 5, 0);
 	window_store_expire(store, NOW + WINDOW_EXPECTED_S + 1);
 	assert_int_equal(window_store_counters(store, NOW).unknown, 0);
@@ -410,9 +417,11 @@ TEST(clock_that_is_slow_from_the_start_survives_expiry)
 	struct window_store *store = window_store_new();
 
 	for (int64_t s = NOW - 40; s <= NOW; s++) {
-		const struct report_spec spec = { .agent = "a", .epoch = 1,
-			.seq = (uint64_t)s, .sent_s = s - 90, .bucket = { .key = TARGET,
-			.start_s = s - 91, .sums.requests = 7 } };
+		const struct report_spec spec = { .agent = "a",
+			.epoch = 1,
+			.seq = (uint64_t)s,
+			.sent_s = s - 90,
+			.bucket = { .key = TARGET, .start_s = s - 91, .sums.requests = 7 } };
 
 		send_report(store, &spec, s);
 		window_store_expire(store, s);

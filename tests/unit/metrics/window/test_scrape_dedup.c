@@ -8,14 +8,19 @@ static uint64_t seq;
 
 /* Reports `n` calls and their latencies as scraped from `endpoint`. */
 static void
-scraped(struct window_store *store, const char *agent, struct str endpoint,
-    int64_t at_s, uint64_t n)
+scraped(struct window_store *store, const char *agent, struct str endpoint, int64_t at_s,
+    uint64_t n)
 {
 	const struct hist_pair pair = { 400, (uint32_t)n };
-	struct report_spec spec = { .agent = agent, .epoch = 1, .seq = ++seq,
-		.bucket = { .key = TARGET, .start_s = at_s,
-		.endpoint = endpoint, .sums = { .requests = n },
-		.latency = &pair, .n_latency = n != 0 } };
+	struct report_spec spec = { .agent = agent,
+		.epoch = 1,
+		.seq = ++seq,
+		.bucket = { .key = TARGET,
+		    .start_s = at_s,
+		    .endpoint = endpoint,
+		    .sums = { .requests = n },
+		    .latency = &pair,
+		    .n_latency = n != 0 } };
 
 	assert_int_equal(send_report(store, &spec, at_s + 1), WINDOW_ACCEPTED);
 }
@@ -44,16 +49,13 @@ TEST(one_endpoint_counts_once_however_many_scrape_it)
 		assert_int_equal(stats->latency.total, 60 * 201);
 		assert_int_equal(stats->agents_active, n);
 		assert_null(stats->capped);
-		assert_int_equal(window_store_next_duplicate(store, TARGET,
-				     &duplicate),
-		    n > 1);
+		assert_int_equal(window_store_next_duplicate(store, TARGET, &duplicate), n > 1);
 		if (n > 1) {
 			assert_string_equal(duplicate.endpoint, METRICS.p);
 			assert_string_equal(duplicate.agents[0], "a");
 			assert_true(duplicate.certain);
 		}
-		assert_false(window_store_next_duplicate(store, TARGET,
-		    &duplicate));
+		assert_false(window_store_next_duplicate(store, TARGET, &duplicate));
 		window_store_free(store);
 	}
 }
@@ -65,8 +67,7 @@ TEST(distinct_endpoints_count_separately)
 
 	for (int64_t s = BEGIN; s < BEGIN + 60; s++) {
 		scraped(store, "a", METRICS, s, 10);
-		scraped(store, "b", STR("http://127.0.0.1:9100/metrics #2"), s,
-		    10);
+		scraped(store, "b", STR("http://127.0.0.1:9100/metrics #2"), s, 10);
 		scraped(store, "a", STR(""), s, 10);
 		scraped(store, "b", STR(""), s, 10);
 	}
@@ -96,9 +97,7 @@ TEST(another_agent_takes_over_an_endpoint)
 	}
 	for (; s < BEGIN + 200; s++) {
 		scraped(store, "b", METRICS, s, 10);
-		rate = (int)(window_request_rate(read_window(store, TARGET, 60,
-						     s + 1),
-				 true) +
+		rate = (int)(window_request_rate(read_window(store, TARGET, 60, s + 1), true) +
 		    0.9);
 		assert_in_range(rate, 10, 20);
 		/* The imputation for agent a ends after a minute, since b covers its

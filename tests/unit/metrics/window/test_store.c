@@ -49,8 +49,10 @@ static enum window_add_result
 send(struct window_store *store, unsigned a, int64_t s, int64_t now)
 {
 	struct metric_bucket bucket = bucket_at(a, s);
-	struct metric_report report = { .agent = agent_name(a), .epoch = 1,
-		.seq = (uint64_t)(s - (NOW - SPAN)), .buckets = &bucket,
+	struct metric_report report = { .agent = agent_name(a),
+		.epoch = 1,
+		.seq = (uint64_t)(s - (NOW - SPAN)),
+		.buckets = &bucket,
 		.n_buckets = 1 };
 
 	return window_store_add(store, &report, now);
@@ -94,10 +96,8 @@ fill(struct window_store *store, uint64_t seed)
 			unsigned a = (unsigned)(order[i] % AGENTS);
 			int64_t s = minute + order[i] / AGENTS;
 
-			assert_int_equal(send(store, a, s, minute + 50),
-			    WINDOW_ACCEPTED);
-			assert_int_equal(send(store, a, s, minute + 50),
-			    WINDOW_DUPLICATE);
+			assert_int_equal(send(store, a, s, minute + 50), WINDOW_ACCEPTED);
+			assert_int_equal(send(store, a, s, minute + 50), WINDOW_DUPLICATE);
 		}
 	}
 }
@@ -141,19 +141,16 @@ windows_equal_brute_force_until(struct window_store *store)
 				errors += bucket_at(a, s).sums.errors;
 			}
 		}
-		for (s = NOW - (int64_t)((windows[i] + 9) / 10 * 10); s < NOW;
-		    s++)
+		for (s = NOW - (int64_t)((windows[i] + 9) / 10 * 10); s < NOW; s++)
 			for (a = 0; a < AGENTS; a++)
-				hist_add(&latency,
-				    bucket_at(a, s).latency->index,
+				hist_add(&latency, bucket_at(a, s).latency->index,
 				    bucket_at(a, s).latency->count);
 		window_store_read(store, KEY, windows[i], NOW, &stats);
 		assert_int_equal(stats.sums.requests, requests);
 		assert_int_equal(stats.sums.errors, errors);
 		assert_true(stats.known);
 		assert_int_equal(stats.known_s, windows[i]);
-		assert_memory_equal(&stats.latency, &latency,
-		    offsetof(struct hist, from));
+		assert_memory_equal(&stats.latency, &latency, offsetof(struct hist, from));
 	}
 }
 
@@ -163,12 +160,21 @@ TEST(numbers_are_rounded_to_six_digits)
 		double d;
 		const char *text;
 	} numbers[] = {
-		{ 0, "0" }, { 1, "1" }, { -1.5, "-1.5" }, { 0.1, "0.1" },
-		{ 310.5, "310.5" }, { 1.0 / 3, "0.333333" },
-		{ 2.0 / 3, "0.666667" }, { 1234567.8, "1234568" },
-		{ 123456.78, "123457" }, { 99999.99, "100000" },
-		{ 0.000123456789, "0.000123457" }, { 1e-6, "0.000001" },
-		{ 0.9999999, "1" }, { 12.5, "12.5" }, { 5e14, "500000000000000" },
+		{ 0, "0" },
+		{ 1, "1" },
+		{ -1.5, "-1.5" },
+		{ 0.1, "0.1" },
+		{ 310.5, "310.5" },
+		{ 1.0 / 3, "0.333333" },
+		{ 2.0 / 3, "0.666667" },
+		{ 1234567.8, "1234568" },
+		{ 123456.78, "123457" },
+		{ 99999.99, "100000" },
+		{ 0.000123456789, "0.000123457" },
+		{ 1e-6, "0.000001" },
+		{ 0.9999999, "1" },
+		{ 12.5, "12.5" },
+		{ 5e14, "500000000000000" },
 	};
 	struct arena *arena = arena_new();
 	struct rng rng;
@@ -185,8 +191,7 @@ TEST(numbers_are_rounded_to_six_digits)
 	}
 	rng_seed(&rng, 3);
 	for (i = 0; i < 20000; i++) {
-		double d = ldexp(rng_double(&rng) - 0.5,
-		    (int)rng_below(&rng, 70) - 20);
+		double d = ldexp(rng_double(&rng) - 0.5, (int)rng_below(&rng, 70) - 20);
 		double back = value_to_double(metric_round(arena, d));
 
 		if (fabs(back - d) > fabs(d) * 5.1e-6)
@@ -232,14 +237,11 @@ TEST(past_window_is_unchanged_by_new_reports)
 		window_store_read(store, KEY, windows[i], NOW, &then[i]);
 	for (s = NOW; s < NOW + 30; s++)
 		for (a = 0; a < AGENTS; a++)
-			assert_int_equal(send(store, a, s, s + 1),
-			    WINDOW_ACCEPTED);
+			assert_int_equal(send(store, a, s, s + 1), WINDOW_ACCEPTED);
 	for (i = 0; i < ARRAY_LEN(windows); i++) {
 		window_store_read(store, KEY, windows[i], NOW, &later);
-		assert_memory_equal(&then[i].sums, &later.sums,
-		    sizeof(later.sums));
-		assert_memory_equal(&then[i].latency, &later.latency,
-		    offsetof(struct hist, from));
+		assert_memory_equal(&then[i].sums, &later.sums, sizeof(later.sums));
+		assert_memory_equal(&then[i].latency, &later.latency, offsetof(struct hist, from));
 		assert_int_equal(then[i].agents_active, later.agents_active);
 	}
 	window_store_free(store);
@@ -255,8 +257,7 @@ TEST(the_order_of_arrival_does_not_matter)
 		window_store_read(in_order, KEY, window, NOW, &a);
 		window_store_read(shuffled, KEY, window, NOW, &b);
 		assert_memory_equal(&a.sums, &b.sums, sizeof(a.sums));
-		assert_memory_equal(&a.latency, &b.latency,
-		    offsetof(struct hist, from));
+		assert_memory_equal(&a.latency, &b.latency, offsetof(struct hist, from));
 	}
 	window_store_free(in_order);
 	window_store_free(shuffled);
@@ -271,8 +272,7 @@ TEST(shares_add_up_to_the_window)
 	size_t i;
 
 	window_store_read(store, KEY, 30, NOW, &stats);
-	assert_int_equal(window_store_shares(store, KEY, 30, NOW, shares, AGENTS),
-	    AGENTS);
+	assert_int_equal(window_store_shares(store, KEY, 30, NOW, shares, AGENTS), AGENTS);
 	for (i = 0; i < AGENTS; i++) {
 		requests += shares[i].requests;
 		assert_true(str_eq(shares[i].agent, agent_name((unsigned)i)));
@@ -289,8 +289,7 @@ TEST(late_and_future_buckets_are_counted)
 	assert_int_equal(send(store, 0, NOW - 60, NOW), WINDOW_TOO_LATE);
 	assert_int_equal(send(store, 0, NOW + 3, NOW), WINDOW_ACCEPTED);
 	window_store_read(store, KEY, 1, NOW + 1, &stats);
-	assert_int_equal(stats.sums.requests,
-	    bucket_at(0, NOW + 3).sums.requests);
+	assert_int_equal(stats.sums.requests, bucket_at(0, NOW + 3).sums.requests);
 	assert_int_equal(window_store_counters(store, NOW).late, 1);
 	assert_int_equal(window_store_counters(store, NOW).ahead, 1);
 	window_store_free(store);
@@ -325,8 +324,9 @@ TEST(each_epoch_has_its_own_sequence)
 {
 	struct window_store *store = window_store_new();
 	struct metric_bucket bucket = bucket_at(0, NOW);
-	struct metric_report report = { .agent = agent_name(0), .epoch = 7,
-		.seq = 500, .buckets = &bucket, .n_buckets = 1 };
+	struct metric_report report = {
+		.agent = agent_name(0), .epoch = 7, .seq = 500, .buckets = &bucket, .n_buckets = 1
+	};
 
 	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
 	report.epoch = 8;
@@ -354,22 +354,19 @@ TEST(reports_are_read_back)
 	bucket.sums.cpu_n = 1;
 	list = metric_bucket_to_value(arena, &bucket);
 	value_to_json(list, JSON_COMPACT, &json);
-	assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &list,
-	    &diag), OK);
+	assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &list, &diag), OK);
 	buf_clear(&json);
-	buf_add_c(&json, "{\"agent\":\"n1\",\"epoch\":18446744073709551615,"
+	buf_add_c(&json,
+	    "{\"agent\":\"n1\",\"epoch\":18446744073709551615,"
 	    "\"seq\":3,\"buckets\":[");
 	value_to_json(list, JSON_COMPACT, &json);
 	buf_add_c(&json, "]}");
-	assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &fields,
-	    &diag), OK);
-	assert_int_equal(metric_report_parse(arena, fields, &report, &diag),
-	    OK);
+	assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &fields, &diag), OK);
+	assert_int_equal(metric_report_parse(arena, fields, &report, &diag), OK);
 	assert_true(report.epoch == UINT64_MAX);
 	assert_int_equal(report.n_buckets, 1);
 	assert_int_equal(report.buckets[0].sums.requests, bucket.sums.requests);
-	assert_int_equal(report.buckets[0].latency[0].index,
-	    bucket.latency[0].index);
+	assert_int_equal(report.buckets[0].latency[0].index, bucket.latency[0].index);
 	assert_true(report.buckets[0].sums.cpu_sum == 0.5);
 	buf_fini(&json);
 	arena_free(arena);
@@ -377,14 +374,12 @@ TEST(reports_are_read_back)
 
 TEST(implausible_reports_are_refused)
 {
-	static const char *const wrong[] = { "\"requests\":-1",
-		"\"requests\":1e300", "\"requests\":1.5",
-		"\"requests\":9223372036854775808", "\"requests\":\"1\"",
-		"\"requests\":1,\"errors\":2", "\"requests\":1,\"slow\":2",
-		"\"cpu\":-0.1", "\"cpu\":1e7", "\"cpu\":true",
-		"\"requests\":9,\"hist\":[1,0]", "\"requests\":9,\"hist\":[2,1,2,1]",
-		"\"requests\":9,\"hist\":[1024,1]", "\"hist\":{}", "\"requests\":9,\"hist\":[1]", "\"start\":-1",
-		"\"key\":\"\"" };
+	static const char *const wrong[] = { "\"requests\":-1", "\"requests\":1e300",
+		"\"requests\":1.5", "\"requests\":9223372036854775808", "\"requests\":\"1\"",
+		"\"requests\":1,\"errors\":2", "\"requests\":1,\"slow\":2", "\"cpu\":-0.1",
+		"\"cpu\":1e7", "\"cpu\":true", "\"requests\":9,\"hist\":[1,0]",
+		"\"requests\":9,\"hist\":[2,1,2,1]", "\"requests\":9,\"hist\":[1024,1]",
+		"\"hist\":{}", "\"requests\":9,\"hist\":[1]", "\"start\":-1", "\"key\":\"\"" };
 	struct arena *arena = arena_new();
 	size_t i;
 
@@ -394,12 +389,12 @@ TEST(implausible_reports_are_refused)
 		struct diag diag = { 0 };
 		struct buf json = { 0 };
 
-		buf_printf(&json, "{\"agent\":\"a\",\"epoch\":1,\"seq\":1,"
-		    "\"buckets\":[{\"key\":\"k\",\"start\":5,%s}]}", wrong[i]);
-		assert_int_equal(value_from_json(arena, buf_str(&json), NULL,
-		    &fields, &diag), OK);
-		assert_int_equal(metric_report_parse(arena, fields, &report,
-		    &diag), ERR_INVAL);
+		buf_printf(&json,
+		    "{\"agent\":\"a\",\"epoch\":1,\"seq\":1,"
+		    "\"buckets\":[{\"key\":\"k\",\"start\":5,%s}]}",
+		    wrong[i]);
+		assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &fields, &diag), OK);
+		assert_int_equal(metric_report_parse(arena, fields, &report, &diag), ERR_INVAL);
 		assert_int_not_equal(diag.text[0], '\0');
 		buf_fini(&json);
 	}
@@ -409,12 +404,13 @@ TEST(implausible_reports_are_refused)
 /* Names that differ only after a NUL would collide as C strings. */
 TEST(names_with_a_nul_are_refused)
 {
-	static const char *const right = "{\"agent\":\"a\",\"region\":\"eu\","
+	static const char *const right =
+	    "{\"agent\":\"a\",\"region\":\"eu\","
 	    "\"zone\":\"b c\",\"epoch\":1,\"seq\":1,\"buckets\":[{\"key\":"
 	    "\"k/d\",\"start\":5,\"instance\":\"e:1\",\"endpoint\":\"f #1\","
 	    "\"gauges\":{\"g\":1}}]}";
-	static const char *const quoted[] = { "\"a\"", "\"eu\"", "\"b c\"",
-		"\"k/d\"", "\"e:1\"", "\"f #1\"", "\"g\"" };
+	static const char *const quoted[] = { "\"a\"", "\"eu\"", "\"b c\"", "\"k/d\"", "\"e:1\"",
+		"\"f #1\"", "\"g\"" };
 	struct arena *arena = arena_new();
 
 	for (size_t i = 0; i <= ARRAY_LEN(quoted); i++) {
@@ -423,15 +419,14 @@ TEST(names_with_a_nul_are_refused)
 		struct diag diag = { 0 };
 		struct buf json = { 0 };
 		const char *end = i == 0 ? right + strlen(right) :
-		    strstr(right, quoted[i - 1]) + strlen(quoted[i - 1]) - 1;
+					   strstr(right, quoted[i - 1]) + strlen(quoted[i - 1]) - 1;
 
 		buf_add(&json, right, (size_t)(end - right));
 		buf_add_c(&json, i == 0 ? "" : "\\u0000x");
 		buf_add_c(&json, end);
-		assert_int_equal(value_from_json(arena, buf_str(&json), NULL,
-		    &fields, &diag), OK);
-		assert_int_equal(metric_report_parse(arena, fields, &report,
-		    &diag), i == 0 ? OK : ERR_INVAL);
+		assert_int_equal(value_from_json(arena, buf_str(&json), NULL, &fields, &diag), OK);
+		assert_int_equal(metric_report_parse(arena, fields, &report, &diag),
+		    i == 0 ? OK : ERR_INVAL);
 		buf_fini(&json);
 	}
 	arena_free(arena);
@@ -450,25 +445,29 @@ TEST(unknown_metrics_are_absent)
 	assert_int_equal(window_stats_to_value(arena, &stats).len, 0);
 	stats.agents_active = 1;
 	assert_int_equal(window_stats_to_value(arena, &stats).len, 1);
-	stats.sums = (struct metric_sums){ .requests = 30, .errors = 1,
-		.rejected = 10 };
+	stats.sums = (struct metric_sums){ .requests = 30, .errors = 1, .rejected = 10 };
 	value_to_json(window_stats_to_value(arena, &stats), JSON_COMPACT, &out);
-	assert_string_equal(buf_cstr(&out), "{\"error_rate\":0.0333333,"
+	assert_string_equal(buf_cstr(&out),
+	    "{\"error_rate\":0.0333333,"
 	    "\"rejected_rate\":0.25,\"request_rate\":3,\"slow_rate\":0}");
 	buf_fini(&out);
 	arena_free(arena);
 }
 
 static void
-send_probes(struct window_store *store, unsigned a, uint64_t seq, int64_t s,
-    uint64_t generation, uint64_t ok, uint64_t failed)
+send_probes(struct window_store *store, unsigned a, uint64_t seq, int64_t s, uint64_t generation,
+    uint64_t ok, uint64_t failed)
 {
-	struct metric_bucket bucket = { .key = KEY, .start_s = s,
-		.sums.requests = ok + failed, .sums.errors = failed,
-		.probe_generation = generation, .probes_ok = ok,
+	struct metric_bucket bucket = { .key = KEY,
+		.start_s = s,
+		.sums.requests = ok + failed,
+		.sums.errors = failed,
+		.probe_generation = generation,
+		.probes_ok = ok,
 		.probes_failed = failed };
-	struct metric_report report = { .agent = agent_name(a), .epoch = 1,
-		.seq = seq, .buckets = &bucket, .n_buckets = 1 };
+	struct metric_report report = {
+		.agent = agent_name(a), .epoch = 1, .seq = seq, .buckets = &bucket, .n_buckets = 1
+	};
 
 	assert_int_equal(window_store_add(store, &report, NOW), WINDOW_ACCEPTED);
 }
@@ -484,19 +483,13 @@ TEST(probes_of_another_generation_do_not_count)
 	send_probes(store, 1, 3, NOW - 1, 6, 0, 9);
 	send_probes(store, 0, 1, NOW - 30, 7, 4, 0);
 	send_probes(store, 2, 1, NOW - 1, 6, 5, 5);
-	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 10, NOW, probes,
-	    AGENTS), 1);
+	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 10, NOW, probes, AGENTS), 1);
 	assert_true(str_eq_c(probes[0].agent, "n1"));
 	assert_int_equal(probes[0].ok, 3);
 	assert_int_equal(probes[0].failed, 1);
-	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 40, NOW, probes,
-	    AGENTS), 2);
-	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 40, NOW - 3,
-			     probes, AGENTS),
-	    1);
-	assert_int_equal(window_store_agents(store, KEY, NOW, names_now,
-			     AGENTS),
-	    2);
+	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 40, NOW, probes, AGENTS), 2);
+	assert_int_equal(window_store_probes(store, KEY, 7, NOW - 40, NOW - 3, probes, AGENTS), 1);
+	assert_int_equal(window_store_agents(store, KEY, NOW, names_now, AGENTS), 2);
 	assert_true(str_eq_c(names_now[0], "n1"));
 	assert_true(str_eq_c(names_now[1], "n2"));
 	window_store_free(store);
@@ -504,8 +497,9 @@ TEST(probes_of_another_generation_do_not_count)
 
 TEST(probes_are_read_back)
 {
-	struct metric_bucket bucket = { .key = KEY, .start_s = 5,
-		.probe_generation = UINT64_MAX, .probes_ok = 3 };
+	struct metric_bucket bucket = {
+		.key = KEY, .start_s = 5, .probe_generation = UINT64_MAX, .probes_ok = 3
+	};
 	struct arena *arena = arena_new();
 	struct value map = metric_bucket_to_value(arena, &bucket);
 	struct value_pair fields[] = {
@@ -517,8 +511,8 @@ TEST(probes_are_read_back)
 	struct metric_report report;
 	struct diag diag = { 0 };
 
-	assert_int_equal(metric_report_parse(arena,
-	    value_object_from(fields, 4), &report, &diag), OK);
+	assert_int_equal(metric_report_parse(arena, value_object_from(fields, 4), &report, &diag),
+	    OK);
 	assert_true(report.buckets[0].probe_generation == UINT64_MAX);
 	assert_int_equal(report.buckets[0].probes_ok, 3);
 	assert_int_equal(report.buckets[0].probes_failed, 0);
@@ -535,7 +529,8 @@ watch_namespace(struct window_store *store, const char *space, int n, size_t n_g
 	for (size_t i = 0; i < n_gauges; i++)
 		watch.gauges[i].name = str_from(&"abcdefgh"[i], 1);
 	for (int i = 0; i < n; i++) {
-		watch.key = str_from(key, (size_t)snprintf(key, sizeof(key), "eu/%s/d/%d", space, i));
+		watch.key = str_from(key,
+		    (size_t)snprintf(key, sizeof(key), "eu/%s/d/%d", space, i));
 		window_store_watch(store, &watch);
 	}
 }
@@ -546,13 +541,17 @@ report_namespace(struct window_store *store, const char *space, int n)
 {
 	static uint64_t seq;
 	struct metric_bucket bucket = { .start_s = NOW - 1, .sums = { .requests = 1 } };
-	struct metric_report report = { .agent = STR("n1"), .region = STR("eu"), .epoch = 1,
-		.buckets = &bucket, .n_buckets = 1 };
+	struct metric_report report = { .agent = STR("n1"),
+		.region = STR("eu"),
+		.epoch = 1,
+		.buckets = &bucket,
+		.n_buckets = 1 };
 	char key[64];
 	int accepted = 0;
 
 	for (int i = 0; i < n; i++) {
-		bucket.key = str_from(key, (size_t)snprintf(key, sizeof(key), "eu/%s/d/%d", space, i));
+		bucket.key = str_from(key,
+		    (size_t)snprintf(key, sizeof(key), "eu/%s/d/%d", space, i));
 		report.seq = ++seq;
 		accepted += window_store_add(store, &report, NOW) == WINDOW_ACCEPTED;
 	}
@@ -598,10 +597,12 @@ static int
 report_fleet(struct window_store *store, const char *key, int n_agents)
 {
 	static uint64_t seq;
-	struct metric_bucket bucket = { .key = str_from_c(key), .start_s = NOW - 1,
-		.sums = { .requests = 1, .errors = 1 } };
-	struct metric_report report = { .region = STR("eu"), .epoch = 1, .seq = ++seq,
-		.buckets = &bucket, .n_buckets = 1 };
+	struct metric_bucket bucket = {
+		.key = str_from_c(key), .start_s = NOW - 1, .sums = { .requests = 1, .errors = 1 }
+	};
+	struct metric_report report = {
+		.region = STR("eu"), .epoch = 1, .seq = ++seq, .buckets = &bucket, .n_buckets = 1
+	};
 	int accepted = 0;
 	char name[16];
 

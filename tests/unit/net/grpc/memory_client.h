@@ -39,9 +39,8 @@ client_find(struct client *client, int32_t stream)
 }
 
 static inline int
-client_on_header(nghttp2_session *h2, const nghttp2_frame *frame,
-    const uint8_t *name, size_t name_len, const uint8_t *value, size_t len,
-    uint8_t flags, void *data)
+client_on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
+    size_t name_len, const uint8_t *value, size_t len, uint8_t flags, void *data)
 {
 	struct client_call *call = client_find(data, frame->hd.stream_id);
 	struct str key = str_from((const char *)name, name_len);
@@ -56,8 +55,8 @@ client_on_header(nghttp2_session *h2, const nghttp2_frame *frame,
 }
 
 static inline int
-client_on_data(nghttp2_session *h2, uint8_t flags, int32_t stream,
-    const uint8_t *bytes, size_t len, void *data)
+client_on_data(nghttp2_session *h2, uint8_t flags, int32_t stream, const uint8_t *bytes, size_t len,
+    void *data)
 {
 	UNUSED(h2);
 	UNUSED(flags);
@@ -96,18 +95,13 @@ client_init(struct client *client)
 	assert_int_equal(nghttp2_session_callbacks_new(&on), 0);
 	assert_int_equal(nghttp2_option_new(&option), 0);
 	nghttp2_session_callbacks_set_on_header_callback(on, client_on_header);
-	nghttp2_session_callbacks_set_on_data_chunk_recv_callback(on,
-	    client_on_data);
-	nghttp2_session_callbacks_set_on_frame_recv_callback(on,
-	    client_on_frame);
-	nghttp2_session_callbacks_set_on_stream_close_callback(on,
-	    client_on_close);
-	assert_int_equal(nghttp2_session_client_new2(&client->h2, on, client,
-	    option), 0);
+	nghttp2_session_callbacks_set_on_data_chunk_recv_callback(on, client_on_data);
+	nghttp2_session_callbacks_set_on_frame_recv_callback(on, client_on_frame);
+	nghttp2_session_callbacks_set_on_stream_close_callback(on, client_on_close);
+	assert_int_equal(nghttp2_session_client_new2(&client->h2, on, client, option), 0);
 	nghttp2_option_del(option);
 	nghttp2_session_callbacks_del(on);
-	assert_int_equal(nghttp2_submit_settings(client->h2, NGHTTP2_FLAG_NONE,
-	    NULL, 0), 0);
+	assert_int_equal(nghttp2_submit_settings(client->h2, NGHTTP2_FLAG_NONE, NULL, 0), 0);
 }
 
 static inline void
@@ -122,8 +116,8 @@ client_fini(struct client *client)
 }
 
 static inline ssize_t
-client_read_request(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size,
-    uint32_t *flags, nghttp2_data_source *source, void *data)
+client_read_request(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t size, uint32_t *flags,
+    nghttp2_data_source *source, void *data)
 {
 	struct client_call *call = source->ptr;
 	size_t n = MIN(size, call->request.len);
@@ -135,8 +129,7 @@ client_read_request(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t siz
 		return NGHTTP2_ERR_DEFERRED;
 	if (n != 0) {
 		memcpy(to, call->request.data, n);
-		memmove(call->request.data, call->request.data + n,
-		    call->request.len - n);
+		memmove(call->request.data, call->request.data + n, call->request.len - n);
 		call->request.len -= n;
 	}
 	if (call->request.len == 0 && !call->keep_open)
@@ -147,9 +140,8 @@ client_read_request(nghttp2_session *h2, int32_t stream, uint8_t *to, size_t siz
 static inline void
 client_frame(struct buf *out, struct str message)
 {
-	const char prefix[] = { 0, (char)(message.len >> 24),
-		(char)(message.len >> 16), (char)(message.len >> 8),
-		(char)message.len };
+	const char prefix[] = { 0, (char)(message.len >> 24), (char)(message.len >> 16),
+		(char)(message.len >> 8), (char)message.len };
 
 	buf_add(out, prefix, sizeof(prefix));
 	buf_add_str(out, message);
@@ -177,12 +169,11 @@ struct client_header {
 
 /* Starts a call that sends `bytes` without message framing. */
 static inline struct client_call *
-client_call_raw(struct client *client, const char *path, struct str bytes,
-    bool keep_open, const struct client_header *more)
+client_call_raw(struct client *client, const char *path, struct str bytes, bool keep_open,
+    const struct client_header *more)
 {
-	struct client_header all[16] = { { ":method", "POST" },
-		{ ":scheme", "http" }, { ":path", path },
-		{ ":authority", "localhost" },
+	struct client_header all[16] = { { ":method", "POST" }, { ":scheme", "http" },
+		{ ":path", path }, { ":authority", "localhost" },
 		{ "content-type", "application/grpc" }, { "te", "trailers" } };
 	struct client_call *call = &client->calls[client->n_calls++];
 	const nghttp2_data_provider provider = { .source.ptr = call,
@@ -197,13 +188,11 @@ client_call_raw(struct client *client, const char *path, struct str bytes,
 		n = MAX(n, i + 1);
 	}
 	for (i = 0; i < n; i++)
-		headers[i] = (nghttp2_nv){ (uint8_t *)all[i].name,
-			(uint8_t *)all[i].value, strlen(all[i].name),
-			strlen(all[i].value), NGHTTP2_NV_FLAG_NONE };
+		headers[i] = (nghttp2_nv){ (uint8_t *)all[i].name, (uint8_t *)all[i].value,
+			strlen(all[i].name), strlen(all[i].value), NGHTTP2_NV_FLAG_NONE };
 	*call = (struct client_call){ .status = -1, .keep_open = keep_open };
 	buf_add_str(&call->request, bytes);
-	call->stream = nghttp2_submit_request(client->h2, NULL, headers, n,
-	    &provider, NULL);
+	call->stream = nghttp2_submit_request(client->h2, NULL, headers, n, &provider, NULL);
 	assert_true(call->stream > 0);
 	return call;
 }
@@ -235,15 +224,15 @@ client_write(struct client *client, struct buf *out)
 static inline void
 client_read(struct client *client, struct str bytes)
 {
-	assert_int_equal(nghttp2_session_mem_recv(client->h2,
-	    (const uint8_t *)bytes.p, bytes.len), bytes.len);
+	assert_int_equal(nghttp2_session_mem_recv(client->h2, (const uint8_t *)bytes.p, bytes.len),
+	    bytes.len);
 }
 
 /* Checks the status, a substring of its text, and the response message (NULL
  * for none). */
 static inline void
-client_expect(const struct client_call *call, enum grpc_status status,
-    const char *text, const char *message)
+client_expect(const struct client_call *call, enum grpc_status status, const char *text,
+    const char *message)
 {
 	struct buf wanted = { 0 };
 	struct buf actual = { 0 };

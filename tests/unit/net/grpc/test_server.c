@@ -76,10 +76,10 @@ dial(const struct scenario *scenario)
 		snprintf(local.sun_path, sizeof(local.sun_path), "%s",
 		    scenario->address + strlen("unix:"));
 	assert_int_equal(scenario->port != 0 ?
-	    connect(fd, (struct sockaddr *)&tcp, sizeof(tcp)) :
-	    connect(fd, (struct sockaddr *)&local, sizeof(local)), 0);
-	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout,
-	    sizeof(timeout)), 0);
+		connect(fd, (struct sockaddr *)&tcp, sizeof(tcp)) :
+		connect(fd, (struct sockaddr *)&local, sizeof(local)),
+	    0);
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)), 0);
 	return fd;
 }
 
@@ -94,15 +94,12 @@ tls_handshake(struct scenario *scenario, SSL_CTX *ctx, int fd)
 
 	if (scenario->cert != NULL) {
 		snprintf(path, sizeof(path), "%s/cert.pem", scenario->cert);
-		assert_int_equal(SSL_CTX_use_certificate_chain_file(ctx, path),
-		    1);
+		assert_int_equal(SSL_CTX_use_certificate_chain_file(ctx, path), 1);
 		snprintf(path, sizeof(path), "%s/key.pem", scenario->cert);
-		assert_int_equal(SSL_CTX_use_PrivateKey_file(ctx, path,
-		    SSL_FILETYPE_PEM), 1);
+		assert_int_equal(SSL_CTX_use_PrivateKey_file(ctx, path, SSL_FILETYPE_PEM), 1);
 	}
 	ssl = SSL_new(ctx);
-	assert_int_equal(SSL_set_alpn_protos(ssl, protocols,
-	    sizeof(protocols) - 1), 0);
+	assert_int_equal(SSL_set_alpn_protos(ssl, protocols, sizeof(protocols) - 1), 0);
 	assert_int_equal(SSL_set_fd(ssl, fd), 1);
 	scenario->was_closed = SSL_connect(ssl) != 1;
 	SSL_get0_alpn_selected(ssl, &chosen, &len);
@@ -133,10 +130,10 @@ static atomic_bool is_slow;
 
 int64_t __real_clock_mono_ns(void);
 int64_t __wrap_clock_mono_ns(void);
-enum err __real_pki_session_read(struct pki_session *session, const void *bytes,
-    size_t len, struct buf *plain, struct buf *out, struct diag *diag);
-enum err __wrap_pki_session_read(struct pki_session *session, const void *bytes,
-    size_t len, struct buf *plain, struct buf *out, struct diag *diag);
+enum err __real_pki_session_read(struct pki_session *session, const void *bytes, size_t len,
+    struct buf *plain, struct buf *out, struct diag *diag);
+enum err __wrap_pki_session_read(struct pki_session *session, const void *bytes, size_t len,
+    struct buf *plain, struct buf *out, struct diag *diag);
 
 int64_t
 __wrap_clock_mono_ns(void)
@@ -145,8 +142,8 @@ __wrap_clock_mono_ns(void)
 }
 
 enum err
-__wrap_pki_session_read(struct pki_session *session, const void *bytes,
-    size_t len, struct buf *plain, struct buf *out, struct diag *diag)
+__wrap_pki_session_read(struct pki_session *session, const void *bytes, size_t len,
+    struct buf *plain, struct buf *out, struct diag *diag)
 {
 	if (atomic_load(&is_slow) && !pki_session_is_open(session)) {
 		int64_t now_ns = clock_mono_ns();
@@ -184,8 +181,7 @@ flood_key_updates(struct scenario *scenario, SSL *ssl, int fd)
 
 /* Exchanges data until the call or the connection closes. */
 static void
-exchange(struct scenario *scenario, const struct client_call *call, int fd,
-    SSL *ssl)
+exchange(struct scenario *scenario, const struct client_call *call, int fd, SSL *ssl)
 {
 	struct buf out = { 0 };
 	char bytes[4096];
@@ -195,11 +191,11 @@ exchange(struct scenario *scenario, const struct client_call *call, int fd,
 		buf_clear(&out);
 		client_write(&scenario->client, &out);
 		if (out.len != 0)
-			n = ssl != NULL ? SSL_write(ssl, out.data,
-			    (int)out.len) : write(fd, out.data, out.len);
+			n = ssl != NULL ? SSL_write(ssl, out.data, (int)out.len) :
+					  write(fd, out.data, out.len);
 		if (n > 0)
 			n = ssl != NULL ? SSL_read(ssl, bytes, sizeof(bytes)) :
-			    read(fd, bytes, sizeof(bytes));
+					  read(fd, bytes, sizeof(bytes));
 		if (n > 0)
 			client_read(&scenario->client, str_from(bytes, (size_t)n));
 	}
@@ -221,8 +217,7 @@ client_main(void *arg)
 	fd = dial(scenario);
 	ssl = scenario->is_tls ? tls_handshake(scenario, ctx, fd) : NULL;
 	client_init(&scenario->client);
-	call = client_unary_call(&scenario->client, "/t.T/Echo", STR("hello"),
-	    scenario->headers);
+	call = client_unary_call(&scenario->client, "/t.T/Echo", STR("hello"), scenario->headers);
 	if (scenario->floods)
 		scenario->was_closed = flood_key_updates(scenario, ssl, fd);
 	else if (!scenario->was_closed)
@@ -246,9 +241,9 @@ client_done(uv_async_t *done)
 static const struct client_call *
 serve(struct scenario *scenario)
 {
-	struct grpc_config config = { .listener = scenario->listener,
-		.methods = methods,
-		.n_methods = ARRAY_LEN(methods) };
+	struct grpc_config config = {
+		.listener = scenario->listener, .methods = methods, .n_methods = ARRAY_LEN(methods)
+	};
 	struct grpc_server *server;
 	struct diag diag = { 0 };
 	pthread_t thread;
@@ -277,8 +272,7 @@ TEST(local_clients_need_no_credentials)
 
 	client_expect(serve(&tcp), GRPC_OK, "", "hello");
 	client_fini(&tcp.client);
-	snprintf(address, sizeof(address), "unix:/tmp/regent-grpc-%d",
-	    (int)getpid());
+	snprintf(address, sizeof(address), "unix:/tmp/regent-grpc-%d", (int)getpid());
 	local.address = address;
 	client_expect(serve(&local), GRPC_OK, "", "hello");
 	assert_int_not_equal(access(address + 5, F_OK), 0);
@@ -287,8 +281,7 @@ TEST(local_clients_need_no_credentials)
 
 TEST(idle_connections_are_evicted_for_new_client)
 {
-	struct scenario scenario = { .address = "127.0.0.1:0",
-		.n_idle = MANY_CONNECTIONS };
+	struct scenario scenario = { .address = "127.0.0.1:0", .n_idle = MANY_CONNECTIONS };
 
 	client_expect(serve(&scenario), GRPC_OK, "", "hello");
 	client_fini(&scenario.client);
@@ -305,7 +298,8 @@ TEST_WITH(remote_clients_need_certificate_or_token, certs_setup, certs_teardown)
 {
 	static const char token[] = "caller 0123456789abcdef0123\n";
 	static const struct client_header auth_headers[] = {
-		{ "authorization", "Bearer 0123456789abcdef0123" }, { 0 } };
+		{ "authorization", "Bearer 0123456789abcdef0123" }, { 0 }
+	};
 	struct pki_fixture *certs = *state;
 	const char *tokens = certs_path(certs, "tokens");
 	const struct {
@@ -325,14 +319,14 @@ TEST_WITH(remote_clients_need_certificate_or_token, certs_setup, certs_teardown)
 	certs_issue(certs, "ours", "operator/ann", CERT_YEAR_NS, "ann");
 	certs_issue(certs, "ours", "agent/eu/n1", CERT_YEAR_NS, "n1");
 	certs_issue(certs, "theirs", "operator/ann", CERT_YEAR_NS, "stranger");
-	assert_int_equal(file_write_atomic(tokens, token, strlen(token), NULL),
-	    OK);
+	assert_int_equal(file_write_atomic(tokens, token, strlen(token), NULL), OK);
 	pki = certs_open(certs, "m1");
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true,
-			.listener = { .pki = pki, .tokens = tokens,
-			    .role = get_role },
-			.cert = rows[i].cert, .headers = rows[i].headers };
+		struct scenario scenario = { .address = "0.0.0.0:0",
+			.is_tls = true,
+			.listener = { .pki = pki, .tokens = tokens, .role = get_role },
+			.cert = rows[i].cert,
+			.headers = rows[i].headers };
 
 		assert_int_equal(serve(&scenario)->status, rows[i].status);
 		assert_true(scenario.negotiated || rows[i].status < 0);
@@ -344,8 +338,7 @@ TEST_WITH(remote_clients_need_certificate_or_token, certs_setup, certs_teardown)
 TEST_WITH(unread_tls_output_closes_connection, certs_setup, certs_teardown)
 {
 	struct pki_fixture *certs = *state;
-	struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true,
-		.floods = true };
+	struct scenario scenario = { .address = "0.0.0.0:0", .is_tls = true, .floods = true };
 
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS, "m1");
 	scenario.listener.pki = certs_open(certs, "m1");
@@ -379,8 +372,7 @@ TEST(remote_address_requires_certificates)
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(grpc_server_new(&loop, &config, &server, &diag),
-	    ERR_DENIED);
+	assert_int_equal(grpc_server_new(&loop, &config, &server, &diag), ERR_DENIED);
 	assert_non_null(strstr(diag.text, "--pki-dir"));
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
@@ -399,37 +391,35 @@ run_pending(uv_loop_t *loop)
 TEST(send_does_not_free_its_own_call)
 {
 	static const char wrong[] = "\0\0\x04\x08\0\0\0\0\x01"
-	    "\x7f\xff\xff\xff"; /* window overflow */
+				    "\x7f\xff\xff\xff"; /* window overflow */
 	static char long_message[1 << 20], bytes[1 << 16];
-	const nghttp2_settings_entry wide = {
-		NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 4 << 20 };
+	const nghttp2_settings_entry wide = { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 4 << 20 };
 	char address[64];
 	struct scenario scenario = { .address = address };
-	const struct grpc_config config = { .listener.address = address,
-		.methods = methods, .n_methods = ARRAY_LEN(methods) };
+	const struct grpc_config config = {
+		.listener.address = address, .methods = methods, .n_methods = ARRAY_LEN(methods)
+	};
 	struct grpc_server *server;
 	struct buf out = { 0 };
 	uv_loop_t loop;
 	int fd;
 
-	snprintf(address, sizeof(address), "unix:/tmp/regent-grpc-%d",
-	    (int)getpid());
+	snprintf(address, sizeof(address), "unix:/tmp/regent-grpc-%d", (int)getpid());
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(grpc_server_new(&loop, &config, &server, NULL), OK);
 	fd = dial(&scenario);
 	client_init(&scenario.client);
-	assert_int_equal(nghttp2_submit_settings(scenario.client.h2,
-	    NGHTTP2_FLAG_NONE, &wide, 1), 0);
+	assert_int_equal(nghttp2_submit_settings(scenario.client.h2, NGHTTP2_FLAG_NONE, &wide, 1),
+	    0);
 	assert_int_equal(nghttp2_session_set_local_window_size(scenario.client.h2,
-	    NGHTTP2_FLAG_NONE, 0, 4 << 20), 0);
-	IGNORE_RESULT(client_unary_call(&scenario.client, "/t.T/Keep", STR("hello"),
-	    NULL));
+			     NGHTTP2_FLAG_NONE, 0, 4 << 20),
+	    0);
+	IGNORE_RESULT(client_unary_call(&scenario.client, "/t.T/Keep", STR("hello"), NULL));
 	client_write(&scenario.client, &out);
 	assert_int_equal(write(fd, out.data, out.len), out.len);
 	while (open_call == NULL)
 		uv_run(&loop, UV_RUN_ONCE);
-	assert_int_equal(grpc_send(open_call, str_from(long_message,
-	    sizeof(long_message))), OK);
+	assert_int_equal(grpc_send(open_call, str_from(long_message, sizeof(long_message))), OK);
 	run_pending(&loop);
 	assert_int_equal(write(fd, wrong, sizeof(wrong) - 1), sizeof(wrong) - 1);
 	run_pending(&loop);

@@ -78,8 +78,11 @@ setup(void **state)
 		.n_methods = ARRAY_LEN(methods) };
 	struct fixture *f = mem_zalloc(sizeof(*f));
 	const struct grpc_session_owner owner = { .config = &config,
-		.listener = &f->listener, .calls = &f->calls, .wake = wake,
-		.get_peer = fake_get_peer, .data = f };
+		.listener = &f->listener,
+		.calls = &f->calls,
+		.wake = wake,
+		.get_peer = fake_get_peer,
+		.data = f };
 
 	f->listener.loopback = true;
 	f->calls = (struct client_quota){ .resource = "calls", .max = 10 };
@@ -116,8 +119,7 @@ pump(struct fixture *f)
 		buf_clear(&bytes);
 		client_write(&f->client, &bytes);
 		more = bytes.len != 0;
-		assert_true(grpc_session_read(f->session, buf_str(&bytes).p,
-		    bytes.len));
+		assert_true(grpc_session_read(f->session, buf_str(&bytes).p, bytes.len));
 		buf_clear(&bytes);
 		grpc_session_write(f->session, &bytes);
 		more |= bytes.len != 0;
@@ -131,12 +133,9 @@ TEST(unary_call_completes_immediately_or_later)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
-	struct client_call *now = client_unary_call(client, "/t.T/Echo", STR("hello"),
-	    NULL);
-	struct client_call *later = client_unary_call(client, "/t.T/Keep",
-	    STR("wait"), NULL);
-	struct client_call *empty = client_unary_call(client, "/t.T/Echo", STR(""),
-	    NULL);
+	struct client_call *now = client_unary_call(client, "/t.T/Echo", STR("hello"), NULL);
+	struct client_call *later = client_unary_call(client, "/t.T/Keep", STR("wait"), NULL);
+	struct client_call *empty = client_unary_call(client, "/t.T/Echo", STR(""), NULL);
 
 	pump(f);
 	client_expect(now, GRPC_OK, "", "hello");
@@ -172,8 +171,7 @@ TEST(bidirectional_stream_delivers_all_messages)
 	assert_int_equal(grpc_send(f->open_call, STR("y")), OK);
 	client_end(client, call);
 	pump(f);
-	assert_string_equal(buf_cstr(&f->log),
-	    "take:a take:bc take:d last ");
+	assert_string_equal(buf_cstr(&f->log), "take:a take:bc take:d last ");
 	assert_int_equal(call->response.len, 12);
 	assert_false(call->closed);
 	grpc_end(f->open_call, GRPC_OK, "%s", "");
@@ -187,8 +185,8 @@ TEST(either_side_can_end_a_stream)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
-	struct client_call *call = client_call_raw(client, "/t.T/Talk",
-	    STR("\0\0\0\0\1a"), true, NULL);
+	struct client_call *call = client_call_raw(client, "/t.T/Talk", STR("\0\0\0\0\1a"), true,
+	    NULL);
 
 	pump(f);
 	grpc_end(f->open_call, GRPC_UNAVAILABLE, "later");
@@ -196,8 +194,7 @@ TEST(either_side_can_end_a_stream)
 	client_expect(call, GRPC_UNAVAILABLE, "later", NULL);
 	assert_true(call->closed);
 	assert_int_equal(call->code, NGHTTP2_NO_ERROR);
-	call = client_call_raw(client, "/t.T/Talk", STR("\0\0\0\0\1b"), true,
-	    NULL);
+	call = client_call_raw(client, "/t.T/Talk", STR("\0\0\0\0\1b"), true, NULL);
 	pump(f);
 	nghttp2_submit_rst_stream(client->h2, 0, call->stream, NGHTTP2_CANCEL);
 	pump(f);
@@ -234,35 +231,26 @@ TEST(invalid_requests_get_error_status)
 		enum grpc_status status;
 		const char *text;
 	} rows[] = {
-		{ "/t.T/None", { 0 }, STR("\0\0\0\0\0"), GRPC_UNIMPLEMENTED,
-		    "unknown method" },
-		{ "/t.T/Refuse", { 0 }, STR("\0\0\0\0\0"), GRPC_NOT_FOUND,
-		    "100%25 \"no\"%0A" },
-		{ "/t.T/Echo", { "origin", "http://localhost" }, STR(""),
-		    GRPC_PERMISSION_DENIED, "browsers" },
-		{ "/t.T/Echo", { "content-type", "application/json" }, STR(""),
-		    GRPC_INTERNAL, "not a gRPC" },
-		{ "/t.T/Echo", { "grpc-encoding", "zstd" }, STR(""),
-		    GRPC_UNIMPLEMENTED, "gzip" },
+		{ "/t.T/None", { 0 }, STR("\0\0\0\0\0"), GRPC_UNIMPLEMENTED, "unknown method" },
+		{ "/t.T/Refuse", { 0 }, STR("\0\0\0\0\0"), GRPC_NOT_FOUND, "100%25 \"no\"%0A" },
+		{ "/t.T/Echo", { "origin", "http://localhost" }, STR(""), GRPC_PERMISSION_DENIED,
+		    "browsers" },
+		{ "/t.T/Echo", { "content-type", "application/json" }, STR(""), GRPC_INTERNAL,
+		    "not a gRPC" },
+		{ "/t.T/Echo", { "grpc-encoding", "zstd" }, STR(""), GRPC_UNIMPLEMENTED, "gzip" },
 		{ "/t.T/Echo", { 0 }, STR(""), GRPC_INTERNAL, "incomplete" },
-		{ "/t.T/Echo", { 0 }, STR("\0\0\0\0\2x"), GRPC_INTERNAL,
-		    "incomplete" },
-		{ "/t.T/Echo", { 0 }, STR("\0\0\0\0\0\0\0\0\0\0"),
-		    GRPC_INTERNAL, "more than one" },
-		{ "/t.T/Echo", { 0 }, STR("\1\0\0\0\3abc"),
-		    GRPC_INVALID_ARGUMENT, "" },
-		{ "/t.T/Echo", { 0 }, STR("\0\1\0\0\0x"),
-		    GRPC_RESOURCE_EXHAUSTED, "too long" },
-		{ "/t.T/Talk", { 0 }, STR("\0\1\0\0\0x"),
-		    GRPC_RESOURCE_EXHAUSTED, "too long" },
+		{ "/t.T/Echo", { 0 }, STR("\0\0\0\0\2x"), GRPC_INTERNAL, "incomplete" },
+		{ "/t.T/Echo", { 0 }, STR("\0\0\0\0\0\0\0\0\0\0"), GRPC_INTERNAL, "more than one" },
+		{ "/t.T/Echo", { 0 }, STR("\1\0\0\0\3abc"), GRPC_INVALID_ARGUMENT, "" },
+		{ "/t.T/Echo", { 0 }, STR("\0\1\0\0\0x"), GRPC_RESOURCE_EXHAUSTED, "too long" },
+		{ "/t.T/Talk", { 0 }, STR("\0\1\0\0\0x"), GRPC_RESOURCE_EXHAUSTED, "too long" },
 	};
 	struct fixture *f = *state;
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		const struct client_header headers[] = { rows[i].header,
-			{ 0 } };
-		struct client_call *call = client_call_raw(&f->client,
-		    rows[i].path, rows[i].bytes, false, headers);
+		const struct client_header headers[] = { rows[i].header, { 0 } };
+		struct client_call *call = client_call_raw(&f->client, rows[i].path, rows[i].bytes,
+		    false, headers);
 
 		pump(f);
 		client_expect(call, rows[i].status, rows[i].text, NULL);
@@ -273,8 +261,7 @@ TEST(invalid_requests_get_error_status)
 
 TEST(gzip_message_is_decompressed)
 {
-	const struct client_header headers[] = { { "grpc-encoding", "gzip" },
-		{ 0 } };
+	const struct client_header headers[] = { { "grpc-encoding", "gzip" }, { 0 } };
 	struct fixture *f = *state;
 	struct buf text = { 0 }, bytes = { 0 };
 	struct client_call *call;
@@ -283,8 +270,7 @@ TEST(gzip_message_is_decompressed)
 	gzip_compress(&text);
 	client_frame(&bytes, buf_str(&text));
 	bytes.data[0] = 1;
-	call = client_call_raw(&f->client, "/t.T/Echo", buf_str(&bytes),
-	    false, headers);
+	call = client_call_raw(&f->client, "/t.T/Echo", buf_str(&bytes), false, headers);
 	pump(f);
 	client_expect(call, GRPC_OK, "", "hello");
 	buf_fini(&text);
@@ -302,8 +288,7 @@ TEST(long_messages_pass_in_both_directions)
 		struct client_call *call;
 
 		memset(text, 'x', sizes[i]);
-		call = client_unary_call(&f->client, "/t.T/Echo",
-		    str_from_c(text), NULL);
+		call = client_unary_call(&f->client, "/t.T/Echo", str_from_c(text), NULL);
 		pump(f);
 		client_expect(call, GRPC_OK, "", text);
 		mem_free(text);
@@ -312,16 +297,13 @@ TEST(long_messages_pass_in_both_directions)
 
 TEST(expired_call_gets_deadline_exceeded)
 {
-	const struct client_header in_time[] = { { "grpc-timeout", "200m" },
-		{ 0 } };
+	const struct client_header in_time[] = { { "grpc-timeout", "200m" }, { 0 } };
 	struct fixture *f = *state;
 	struct client *client = &f->client;
-	struct client_call *late = client_unary_call(client, "/t.T/Keep", STR("a"),
-	    in_time);
-	struct client_call *slow = client_call_raw(client, "/t.T/Echo",
-	    STR("\0\0\0"), true, NULL);
-	struct client_call *quiet = client_call_raw(client, "/t.T/Talk",
-	    STR("\0\0\0\0\1b"), true, NULL);
+	struct client_call *late = client_unary_call(client, "/t.T/Keep", STR("a"), in_time);
+	struct client_call *slow = client_call_raw(client, "/t.T/Echo", STR("\0\0\0"), true, NULL);
+	struct client_call *quiet = client_call_raw(client, "/t.T/Talk", STR("\0\0\0\0\1b"), true,
+	    NULL);
 	int64_t now_ns;
 
 	pump(f);
@@ -330,8 +312,8 @@ TEST(expired_call_gets_deadline_exceeded)
 	pump(f);
 	client_expect(late, GRPC_DEADLINE_EXCEEDED, "deadline", NULL);
 	assert_false(slow->closed);
-	assert_true(grpc_session_poll(f->session, now_ns + NS_PER_S +
-	    LIMIT_MESSAGE_MS * NS_PER_MS));
+	assert_true(grpc_session_poll(f->session,
+	    now_ns + NS_PER_S + LIMIT_MESSAGE_MS * NS_PER_MS));
 	pump(f);
 	client_expect(slow, GRPC_DEADLINE_EXCEEDED, "timed out", NULL);
 	assert_false(quiet->closed);
@@ -345,8 +327,7 @@ TEST(unread_output_is_limited)
 	struct str message = str_from(text, LIMIT_UNREAD_BYTES / 4);
 	unsigned n = 0;
 
-	client_call_raw(&f->client, "/t.T/Talk", STR("\0\0\0\0\1a"), true,
-	    NULL);
+	client_call_raw(&f->client, "/t.T/Talk", STR("\0\0\0\0\1a"), true, NULL);
 	pump(f);
 	f->client.stalled = true;
 	while (grpc_send(f->open_call, message) == OK) {
@@ -354,8 +335,8 @@ TEST(unread_output_is_limited)
 		assert_true(++n < 10);
 	}
 	assert_true(grpc_session_poll(f->session, clock_mono_ns()));
-	assert_false(grpc_session_poll(f->session, clock_mono_ns() +
-	    (LIMIT_WRITE_MS + 1) * NS_PER_MS));
+	assert_false(grpc_session_poll(f->session,
+	    clock_mono_ns() + (LIMIT_WRITE_MS + 1) * NS_PER_MS));
 	mem_free(text);
 }
 
@@ -364,8 +345,8 @@ TEST(throttled_call_gets_backpressure)
 {
 	struct fixture *f = *state;
 	struct client *client = &f->client;
-	struct client_call *call = client_call_raw(client, "/t.T/Talk",
-	    STR("\0\0\0\0\1a"), true, NULL);
+	struct client_call *call = client_call_raw(client, "/t.T/Talk", STR("\0\0\0\0\1a"), true,
+	    NULL);
 	struct client_call *other;
 	struct str text = str_from(mem_zalloc(3 << 20), 3 << 20);
 
@@ -387,8 +368,7 @@ TEST(throttled_call_gets_backpressure)
 TEST(stop_cancels_calls_and_sends_goaway)
 {
 	struct fixture *f = *state;
-	struct client_call *call = client_unary_call(&f->client, "/t.T/Keep",
-	    STR("a"), NULL);
+	struct client_call *call = client_unary_call(&f->client, "/t.T/Keep", STR("a"), NULL);
 
 	pump(f);
 	grpc_session_stop(f->session);
@@ -418,12 +398,12 @@ TEST(incomplete_headers_time_out)
 	IGNORE_RESULT(client_unary_call(&f->client, "/t.T/Echo", STR("hello"), NULL));
 	client_write(&f->client, &bytes);
 	bytes.data[FLAGS] &= (char)~NGHTTP2_FLAG_END_HEADERS;
-	assert_true(grpc_session_read(f->session, bytes.data, FRAME_HEAD +
-	    ((size_t)(unsigned char)bytes.data[1] << 8) +
-	    (unsigned char)bytes.data[2]));
+	assert_true(grpc_session_read(f->session, bytes.data,
+	    FRAME_HEAD + ((size_t)(unsigned char)bytes.data[1] << 8) +
+		(unsigned char)bytes.data[2]));
 	assert_int_equal(grpc_session_n_calls(f->session), 1);
-	assert_true(grpc_session_poll(f->session, clock_mono_ns() +
-	    2 * LIMIT_MESSAGE_MS * NS_PER_MS));
+	assert_true(grpc_session_poll(f->session,
+	    clock_mono_ns() + 2 * LIMIT_MESSAGE_MS * NS_PER_MS));
 	buf_clear(&bytes);
 	grpc_session_write(f->session, &bytes);
 	assert_int_equal(grpc_session_n_calls(f->session), 0);

@@ -45,8 +45,7 @@ write_tokens(const char *path, const char *text)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag),
-	    OK);
+	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag), OK);
 	assert_int_equal(chmod(path, 0600), 0);
 }
 
@@ -55,17 +54,14 @@ TEST(token_maps_to_its_role)
 	struct tokens *tokens;
 	struct diag diag = { 0 };
 
-	write_tokens(*state, "# of the fleet\n\n" VIEWER_LINE
+	write_tokens(*state,
+	    "# of the fleet\n\n" VIEWER_LINE
 	    "  caller\tfedcba9876543210  \r\nviewer fedcba9876543210");
 	assert_int_equal(tokens_open(*state, &tokens, &diag), OK);
-	assert_int_equal(get_role(tokens, STR("0123456789abcdef")),
-	    HTTP_VIEWER);
-	assert_int_equal(get_role(tokens, STR("fedcba9876543210")),
-	    HTTP_CALLER);
-	assert_int_equal(get_role(tokens, STR("0123456789abcdeF")),
-	    HTTP_ANONYMOUS);
-	assert_int_equal(get_role(tokens, STR("0123456789abcde")),
-	    HTTP_ANONYMOUS);
+	assert_int_equal(get_role(tokens, STR("0123456789abcdef")), HTTP_VIEWER);
+	assert_int_equal(get_role(tokens, STR("fedcba9876543210")), HTTP_CALLER);
+	assert_int_equal(get_role(tokens, STR("0123456789abcdeF")), HTTP_ANONYMOUS);
+	assert_int_equal(get_role(tokens, STR("0123456789abcde")), HTTP_ANONYMOUS);
 	assert_int_equal(get_role(tokens, STR("")), HTTP_ANONYMOUS);
 	tokens_free(tokens);
 }
@@ -87,8 +83,7 @@ TEST(parse_error_has_line_but_no_token)
 		struct diag diag = { 0 };
 
 		write_tokens(*state, wrong[i]);
-		assert_int_equal(tokens_open(*state, &tokens, &diag),
-		    ERR_INVAL);
+		assert_int_equal(tokens_open(*state, &tokens, &diag), ERR_INVAL);
 		assert_int_equal(diag.row, 2);
 		assert_null(strstr(diag.text, "0123"));
 		assert_null(strstr(diag.text, "short"));
@@ -128,14 +123,12 @@ TEST(reload_accepts_only_valid_file)
 	assert_false(tokens_commit_reload(tokens)); /* The file is not yet known to be stable. */
 	assert_int_equal(tokens_prepare_reload(tokens, &diag), OK);
 	assert_true(tokens_commit_reload(tokens));
-	assert_int_equal(get_role(tokens, STR("0123456789abcdef")),
-	    HTTP_ANONYMOUS);
+	assert_int_equal(get_role(tokens, STR("0123456789abcdef")), HTTP_ANONYMOUS);
 	write_tokens(*state, "nonsense\n");
 	assert_int_equal(tokens_prepare_reload(tokens, &diag), OK);
 	assert_int_equal(tokens_prepare_reload(tokens, &diag), ERR_INVAL);
 	assert_int_equal(tokens_prepare_reload(tokens, &diag), OK);
-	assert_int_equal(get_role(tokens, STR("aaaaaaaaaaaaaaaaaaaa")),
-	    HTTP_CALLER);
+	assert_int_equal(get_role(tokens, STR("aaaaaaaaaaaaaaaaaaaa")), HTTP_CALLER);
 	tokens_free(tokens);
 }
 
@@ -159,8 +152,7 @@ TEST(dotted_names_are_not_rebinding_safe)
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++)
-		assert_int_equal(origin_is_rebinding_safe(str_from_c(rows[i].host)),
-		    rows[i].plain);
+		assert_int_equal(origin_is_rebinding_safe(str_from_c(rows[i].host)), rows[i].plain);
 	assert_true(origin_url_matches(STR("https://n1:80"), STR("n1:80")));
 	assert_false(origin_url_matches(STR("https://n2:80"), STR("n1:80")));
 	assert_false(origin_url_matches(STR("null"), STR("n1:80")));

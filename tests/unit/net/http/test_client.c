@@ -30,8 +30,7 @@ struct fixture {
 };
 
 static void
-echo(void *owner, const struct http_request *request,
-    struct http_response *response)
+echo(void *owner, const struct http_request *request, struct http_response *response)
 {
 	UNUSED(owner);
 	buf_printf(&response->body, "%s %s ", request->method, request->rest);
@@ -39,8 +38,7 @@ echo(void *owner, const struct http_request *request,
 }
 
 static void
-serve_large(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_large(void *owner, const struct http_request *request, struct http_response *response)
 {
 	size_t i;
 
@@ -79,8 +77,7 @@ delay_over(uv_timer_t *timer)
 }
 
 static void
-serve_later(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_later(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct delay *delay = mem_zalloc(sizeof(*delay));
 	struct fixture *f = owner;
@@ -137,13 +134,13 @@ fixture_new(void)
 {
 	struct fixture *f = mem_zalloc(sizeof(*f));
 	struct http_config config = { .listener.address = "127.0.0.1:0",
-		.routes = routes, .n_routes = ARRAY_LEN(routes),
+		.routes = routes,
+		.n_routes = ARRAY_LEN(routes),
 		.listener.owner = f };
 	struct diag diag = { 0 };
 
 	assert_int_equal(uv_loop_init(&f->loop), 0);
-	assert_int_equal(http_server_new(&f->loop, &config,
-	    &f->server, &diag), OK);
+	assert_int_equal(http_server_new(&f->loop, &config, &f->server, &diag), OK);
 	f->client = http_client_new(&f->loop);
 	return f;
 }
@@ -166,8 +163,7 @@ send_request(struct fixture *f, unsigned port, const char *path,
 	char url[128];
 	struct diag diag = { 0 };
 
-	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s", port,
-	    path));
+	IGNORE_RESULT(snprintf(url, sizeof(url), "http://127.0.0.1:%u%s", port, path));
 	copy.url = url;
 	copy.fn = on_reply;
 	copy.owner = f;
@@ -213,11 +209,9 @@ raw_main(void *arg)
 		return NULL;
 	IGNORE_RESULT(read(fd, raw->request, sizeof(raw->request) - 1));
 	if (raw->head != NULL)
-		IGNORE_RESULT(file_write_all(fd, raw->head, strlen(raw->head),
-		    &diag));
+		IGNORE_RESULT(file_write_all(fd, raw->head, strlen(raw->head), &diag));
 	for (i = 0; raw->response != NULL && i < MAX(raw->times, 1); i++)
-		if (file_write_all(fd, raw->response, strlen(raw->response),
-		    &diag) != OK)
+		if (file_write_all(fd, raw->response, strlen(raw->response), &diag) != OK)
 			break;
 	while (raw->response == NULL && read(fd, chunk, sizeof(chunk)) > 0)
 		;
@@ -235,11 +229,9 @@ raw_start(struct raw_server *raw)
 	raw->fd = socket(AF_INET, SOCK_STREAM, 0);
 	assert_int_equal(bind(raw->fd, (struct sockaddr *)&address, len), 0);
 	assert_int_equal(listen(raw->fd, 1), 0);
-	assert_int_equal(getsockname(raw->fd, (struct sockaddr *)&address,
-	    &len), 0);
+	assert_int_equal(getsockname(raw->fd, (struct sockaddr *)&address, &len), 0);
 	raw->port = ntohs(address.sin_port);
-	assert_int_equal(pthread_create(&raw->thread, NULL, raw_main, raw),
-	    0);
+	assert_int_equal(pthread_create(&raw->thread, NULL, raw_main, raw), 0);
 }
 
 static void
@@ -252,8 +244,7 @@ raw_stop(struct raw_server *raw)
 
 /* Sends one request to the scripted server and waits for the reply. */
 static void
-request_raw(struct fixture *f, struct raw_server *raw,
-    const struct http_call_options *options)
+request_raw(struct fixture *f, struct raw_server *raw, const struct http_call_options *options)
 {
 	signal(SIGPIPE, SIG_IGN);
 	raw_start(raw);
@@ -268,8 +259,7 @@ TEST(get_returns_status_and_body)
 {
 	struct fixture *f = fixture_new();
 
-	send_request(f, server_port(f), "/echo/a",
-	    &(struct http_call_options){ 0 }, NULL);
+	send_request(f, server_port(f), "/echo/a", &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, OK);
 	assert_int_equal(f->results[0].status, 200);
@@ -284,8 +274,8 @@ TEST(request_past_deadline_is_not_sent)
 	struct fixture *f = fixture_new();
 	int64_t now = clock_boot_ns();
 
-	send_request(f, server_port(f), "/echo/a",
-	    &(struct http_call_options){ .until_ns = now }, NULL);
+	send_request(f, server_port(f), "/echo/a", &(struct http_call_options){ .until_ns = now },
+	    NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, ERR_CANCELLED);
 	assert_int_equal(f->results[0].status, 0);
@@ -316,8 +306,7 @@ TEST(error_status_is_not_a_transport_error)
 {
 	struct fixture *f = fixture_new();
 
-	send_request(f, server_port(f), "/nothing",
-	    &(struct http_call_options){ 0 }, NULL);
+	send_request(f, server_port(f), "/nothing", &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, OK);
 	assert_int_equal(f->results[0].status, 404);
@@ -330,8 +319,7 @@ TEST(concurrent_requests_all_complete)
 	size_t i;
 
 	for (i = 0; i < REPLIES_MAX; i++)
-		send_request(f, server_port(f), "/echo/c",
-		    &(struct http_call_options){ 0 }, NULL);
+		send_request(f, server_port(f), "/echo/c", &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, REPLIES_MAX);
 	for (i = 0; i < REPLIES_MAX; i++)
 		assert_int_equal(f->results[i].status, 200);
@@ -348,8 +336,7 @@ TEST(too_many_calls_return_busy)
 	size_t i;
 
 	for (i = 0; i < HTTP_CALLS_MAX; i++)
-		assert_int_equal(http_call(f->client, &options, NULL, &diag),
-		    OK);
+		assert_int_equal(http_call(f->client, &options, NULL, &diag), OK);
 	assert_int_equal(http_call(f->client, &options, NULL, &diag), ERR_BUSY);
 	fixture_free(f);
 }
@@ -361,13 +348,13 @@ TEST(oversized_body_returns_limit)
 		.response = "0123456789012345678901234567890123456789",
 		.times = 100000 };
 
-	send_request(f, server_port(f), "/large",
-	    &(struct http_call_options){ .reply_max = 9999 }, NULL);
+	send_request(f, server_port(f), "/large", &(struct http_call_options){ .reply_max = 9999 },
+	    NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, ERR_LIMIT);
 	assert_string_equal(f->results[0].text, "the response is too large");
-	send_request(f, server_port(f), "/large",
-	    &(struct http_call_options){ .reply_max = 10000 }, NULL);
+	send_request(f, server_port(f), "/large", &(struct http_call_options){ .reply_max = 10000 },
+	    NULL);
 	wait_replies(f, 2);
 	assert_int_equal(f->results[1].e, OK);
 	assert_int_equal(f->results[1].len, 10000);
@@ -415,8 +402,8 @@ TEST(a_redirect_is_not_followed)
 {
 	struct fixture *f = fixture_new();
 	struct raw_server raw = { .response = "HTTP/1.1 302 Found\r\nLocation: "
-		"http://127.0.0.1:1/\r\nETag:  \"v1\" \r\n"
-		"Content-Length: 0\r\n\r\n" };
+					      "http://127.0.0.1:1/\r\nETag:  \"v1\" \r\n"
+					      "Content-Length: 0\r\n\r\n" };
 	static const char *const headers[] = { "X-One: 1", NULL };
 
 	request_raw(f, &raw, &(struct http_call_options){ .headers = headers });
@@ -434,8 +421,7 @@ TEST(proxy_environment_is_ignored)
 	assert_int_equal(setenv("http_proxy", "http://127.0.0.1:1", 1), 0);
 	assert_int_equal(setenv("no_proxy", "", 1), 0);
 	f = fixture_new();
-	send_request(f, server_port(f), "/echo/d",
-	    &(struct http_call_options){ 0 }, NULL);
+	send_request(f, server_port(f), "/echo/d", &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	assert_int_equal(f->results[0].e, OK);
 	fixture_free(f);
@@ -443,14 +429,13 @@ TEST(proxy_environment_is_ignored)
 
 TEST(other_schemes_are_refused)
 {
-	static const char *const urls[] = { "file:///etc/passwd", "", "ftp://x/",
-		"127.0.0.1:80", "gopher://x", "http:/x", "http://[x" };
+	static const char *const urls[] = { "file:///etc/passwd", "", "ftp://x/", "127.0.0.1:80",
+		"gopher://x", "http:/x", "http://[x" };
 	struct fixture *f = fixture_new();
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(urls); i++) {
-		struct http_call_options options = { .url = urls[i], .fn = on_reply,
-			.owner = f };
+		struct http_call_options options = { .url = urls[i], .fn = on_reply, .owner = f };
 		struct diag diag = { 0 };
 
 		if (http_call(f->client, &options, NULL, &diag) == OK) {
@@ -469,11 +454,9 @@ TEST(canceled_call_gets_no_callback)
 	struct fixture *f = fixture_new();
 	struct http_call *call;
 
-	send_request(f, server_port(f), "/echo/gone",
-	    &(struct http_call_options){ 0 }, &call);
+	send_request(f, server_port(f), "/echo/gone", &(struct http_call_options){ 0 }, &call);
 	http_call_cancel(call);
-	send_request(f, server_port(f), "/echo/stays",
-	    &(struct http_call_options){ 0 }, &call);
+	send_request(f, server_port(f), "/echo/stays", &(struct http_call_options){ 0 }, &call);
 	wait_replies(f, 1);
 	assert_string_equal(f->results[0].body, "GET stays ");
 	fixture_free(f);
@@ -486,8 +469,7 @@ TEST(a_callback_may_free_the_client)
 
 	f->free_in_callback = true;
 	for (i = 0; i < 5; i++)
-		send_request(f, server_port(f), "/echo/e",
-		    &(struct http_call_options){ 0 }, NULL);
+		send_request(f, server_port(f), "/echo/e", &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	fixture_free(f);
 }
@@ -500,16 +482,18 @@ on_data(void *owner, struct str data)
 	assert_int_equal(f->n_results, 0);
 	f->streamed += data.len;
 	if (f->free_in_callback)
-		on_reply(f, &(struct http_reply){ .text = "", .body = data,
-		    .content_type = STR(""), .etag = STR("") });
+		on_reply(f,
+		    &(struct http_reply){
+			.text = "", .body = data, .content_type = STR(""), .etag = STR("") });
 }
 
 TEST(stream_is_not_limited_in_size)
 {
 	struct fixture *f = fixture_new();
 
-	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\n",
-	    .response = "0123456789", .times = 1000 },
+	request_raw(f,
+	    &(struct raw_server){
+		.head = "HTTP/1.1 200 OK\r\n\r\n", .response = "0123456789", .times = 1000 },
 	    &(struct http_call_options){ .data = on_data, .reply_max = 100 });
 	assert_int_equal(f->results[0].e, OK);
 	assert_int_equal(f->results[0].len, 0);
@@ -533,8 +517,8 @@ TEST(silent_stream_times_out_with_its_status)
 	struct fixture *f = fixture_new();
 
 	request_raw(f, &(struct raw_server){ .head = "HTTP/1.1 200 OK\r\n\r\n" },
-	    &(struct http_call_options){ .data = on_data, .silence_s = 3,
-		.timeout_ms = 3600 * 1000 });
+	    &(struct http_call_options){
+		.data = on_data, .silence_s = 3, .timeout_ms = 3600 * 1000 });
 	assert_int_equal(f->results[0].e, ERR_TIMEOUT);
 	assert_int_equal(f->results[0].status, 200);
 	fixture_free(f);
@@ -544,8 +528,8 @@ TEST(refused_stream_has_body_and_retry_after)
 {
 	struct fixture *f = fixture_new();
 
-	request_raw(f, &(struct raw_server){
-	    .response = "HTTP/1.1 429 Busy\r\nRetry-After: 7\r\n\r\nlater" },
+	request_raw(f,
+	    &(struct raw_server){ .response = "HTTP/1.1 429 Busy\r\nRetry-After: 7\r\n\r\nlater" },
 	    &(struct http_call_options){ .data = on_data });
 	assert_int_equal(f->streamed, 0);
 	assert_int_equal(f->results[0].retry_after_s, 7);
@@ -559,8 +543,7 @@ TEST(deferred_responses_arrive)
 	size_t i;
 
 	for (i = 0; i < 10; i++)
-		send_request(f, server_port(f), "/later/x",
-		    &(struct http_call_options){ 0 }, NULL);
+		send_request(f, server_port(f), "/later/x", &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 10);
 	for (i = 0; i < 10; i++)
 		assert_string_equal(f->results[i].body, "x");
@@ -571,8 +554,7 @@ TEST(server_stop_fails_deferred_requests)
 {
 	struct fixture *f = fixture_new();
 
-	send_request(f, server_port(f), "/later/x",
-	    &(struct http_call_options){ 0 }, NULL);
+	send_request(f, server_port(f), "/later/x", &(struct http_call_options){ 0 }, NULL);
 	f->later_wanted = 1;
 	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
 	assert_int_equal(f->n_results, 0);
@@ -588,13 +570,11 @@ TEST(deferred_response_survives_disconnect)
 	struct fixture *f = fixture_new();
 	struct http_call *call;
 
-	send_request(f, server_port(f), "/later/x",
-	    &(struct http_call_options){ 0 }, &call);
+	send_request(f, server_port(f), "/later/x", &(struct http_call_options){ 0 }, &call);
 	f->later_wanted = 1;
 	IGNORE_RESULT(uv_run(&f->loop, UV_RUN_DEFAULT));
 	http_call_cancel(call);
-	send_request(f, server_port(f), "/later/y",
-	    &(struct http_call_options){ 0 }, NULL);
+	send_request(f, server_port(f), "/later/y", &(struct http_call_options){ 0 }, NULL);
 	wait_replies(f, 1);
 	assert_string_equal(f->results[0].body, "y");
 	fixture_free(f);

@@ -35,27 +35,26 @@ acquire_all(struct client_quota *quota, const struct http_principal *principal,
 TEST(one_client_gets_only_its_share)
 {
 	const struct http_principal ann = { .certified = true,
-		.identity = { .kind = PKI_OPERATOR, .cluster = "c",
-		    .name = "ann" } };
+		.identity = { .kind = PKI_OPERATOR, .cluster = "c", .name = "ann" } };
 	const struct http_principal others[] = {
-		{ .certified = true, .identity = { .kind = PKI_OPERATOR,
-		    .cluster = "c", .name = "bob" } },
+		{ .certified = true,
+		    .identity = { .kind = PKI_OPERATOR, .cluster = "c", .name = "bob" } },
 		{ .token = HTTP_VIEWER, .token_line = 3 },
 		{ .local = true, .uid = 7 },
 		{ .remote_host = "10.0.0.1" },
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(others); i++) {
-		struct client_quota quota = { .resource = "streams", .max = ALL,
-			.warning = { .log = record_warning } };
+		struct client_quota quota = {
+			.resource = "streams", .max = ALL, .warning = { .log = record_warning }
+		};
 		struct quota_holder *holders[ALL];
 
 		n_warnings = 0;
 		assert_int_equal(acquire_all(&quota, &ann, holders), SHARE);
 		assert_int_equal(n_warnings, 1);
 		assert_non_null(strstr(last_warning,
-		    "client_used=4 "
-		    "client=spiffe://c/operator/ann"));
+		    "client_used=4 client=spiffe://c/operator/ann"));
 		assert_int_equal(acquire_all(&quota, &others[i], holders), SHARE);
 		assert_int_equal(n_warnings, 1); /* The warning is rate-limited. */
 		for (size_t k = 0; k < ALL; k++)

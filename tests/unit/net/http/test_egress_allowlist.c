@@ -18,15 +18,13 @@ allows(const struct egress_allowlist *reach, const char *address)
 TEST(default_denies_local_and_metadata_addresses)
 {
 	static const char *const denied[] = { "127.0.0.1", "127.255.0.9", "0.0.0.0",
-		"169.254.169.254", "100.100.100.200", "224.0.0.1",
-		"255.255.255.255", "::", "::1", "fe80::1", "febf::1",
-		"fd00:ec2::254", "ff02::1", "::ffff:127.0.0.1",
-		"::ffff:169.254.169.254", "64:ff9b::7f00:1",
-		"2002:7f00:1::", "::127.0.0.1", "::ffff:0:127.0.0.1",
-		"64:ff9b:1::169.254.169.254", "2001:db8::5efe:127.0.0.1" };
+		"169.254.169.254", "100.100.100.200", "224.0.0.1", "255.255.255.255", "::", "::1",
+		"fe80::1", "febf::1", "fd00:ec2::254", "ff02::1", "::ffff:127.0.0.1",
+		"::ffff:169.254.169.254", "64:ff9b::7f00:1", "2002:7f00:1::", "::127.0.0.1",
+		"::ffff:0:127.0.0.1", "64:ff9b:1::169.254.169.254", "2001:db8::5efe:127.0.0.1" };
 	static const char *const allowed[] = { "10.77.0.1", "192.168.77.1", "8.8.8.8",
-		"169.253.0.1", "126.255.255.255", "128.0.0.1", "2001:db8::1",
-		"fd00::77", "fec0::77", "64:ff9b::808:808" };
+		"169.253.0.1", "126.255.255.255", "128.0.0.1", "2001:db8::1", "fd00::77",
+		"fec0::77", "64:ff9b::808:808" };
 	const struct egress_allowlist reach = { .n = 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(denied); i++)
@@ -92,8 +90,9 @@ TEST(own_address_needs_its_own_entry)
 	for (const struct ifaddrs *each = all; each != NULL; each = each->ifa_next) {
 		struct egress_allowlist reach = { .fallback = EGRESS_REMOTE };
 
-		if (each->ifa_addr == NULL || getnameinfo(each->ifa_addr,
-		    sizeof(struct sockaddr_in6), text, sizeof(text), NULL, 0, NI_NUMERICHOST) != 0)
+		if (each->ifa_addr == NULL ||
+		    getnameinfo(each->ifa_addr, sizeof(struct sockaddr_in6), text, sizeof(text),
+			NULL, 0, NI_NUMERICHOST) != 0)
 			continue;
 		text[strcspn(text, "%")] = '\0';
 		assert_false(allows(&reach, text));
@@ -107,9 +106,8 @@ TEST(own_address_needs_its_own_entry)
 
 TEST(invalid_networks_are_rejected)
 {
-	static const char *const bad[] = { "", "a", "10.0.0", "10.0.0.0/",
-		"10.0.0.0/33", "10.0.0.0/-1", "10.0.0.0/8 ", "::/129",
-		"::/0000", "localhost", "1.2.3.4:80" };
+	static const char *const bad[] = { "", "a", "10.0.0", "10.0.0.0/", "10.0.0.0/33",
+		"10.0.0.0/-1", "10.0.0.0/8 ", "::/129", "::/0000", "localhost", "1.2.3.4:80" };
 	struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
@@ -127,21 +125,16 @@ TEST(url_with_denied_address_is_rejected)
 		const char *url;
 		enum err e;
 	} cases[] = {
-		{ "http://127.0.0.1/", ERR_DENIED },
-		{ "http://user@127.0.0.1:80/x", ERR_DENIED },
-		{ "http://localhost:1/", ERR_DENIED },
-		{ "http://2130706433/", ERR_DENIED },
-		{ "http://0x7f.1/", ERR_DENIED },
-		{ "https://[::1]/", ERR_DENIED },
-		{ "https://[fe80::1]/", ERR_DENIED },
-		{ "http://10.77.0.1/", OK },
+		{ "http://127.0.0.1/", ERR_DENIED }, { "http://user@127.0.0.1:80/x", ERR_DENIED },
+		{ "http://localhost:1/", ERR_DENIED }, { "http://2130706433/", ERR_DENIED },
+		{ "http://0x7f.1/", ERR_DENIED }, { "https://[::1]/", ERR_DENIED },
+		{ "https://[fe80::1]/", ERR_DENIED }, { "http://10.77.0.1/", OK },
 		{ "http://example.com/", OK }, /* checked after DNS resolution */
 	};
 	const struct egress_allowlist reach = { .n = 0 };
 	struct diag diag = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		if (http_url_check_allowlist(cases[i].url, &reach, &diag) !=
-		    cases[i].e)
+		if (http_url_check_allowlist(cases[i].url, &reach, &diag) != cases[i].e)
 			fail_msg("%s", cases[i].url);
 }

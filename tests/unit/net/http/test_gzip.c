@@ -11,8 +11,7 @@ TEST(decompression_bomb_hits_limit)
 		buf_printf(&text, "%1000s", "");
 	gzip_compress(&text);
 	assert_true(text.len < 10000);
-	assert_int_equal(gzip_decompress(buf_str(&text), 999999, &out, &diag),
-	    ERR_LIMIT);
+	assert_int_equal(gzip_decompress(buf_str(&text), 999999, &out, &diag), ERR_LIMIT);
 	buf_clear(&out);
 	assert_int_equal(gzip_decompress(buf_str(&text), 1000000, &out, &diag), OK);
 	assert_int_equal(out.len, 1000000);
@@ -48,11 +47,10 @@ TEST(members_concatenate_and_junk_is_rejected)
 	buf_add_str(&text, buf_str(&more));
 	assert_int_equal(gzip_decompress(buf_str(&text), 6, &out, &diag), OK);
 	assert_string_equal(buf_cstr(&out), "oneone");
-	assert_int_equal(gzip_decompress(str_from(text.data, text.len - 1), 6,
-	    &out, &diag), ERR_SYNTAX);
-	buf_add_byte(&text, 'x');
-	assert_int_equal(gzip_decompress(buf_str(&text), 6, &out, &diag),
+	assert_int_equal(gzip_decompress(str_from(text.data, text.len - 1), 6, &out, &diag),
 	    ERR_SYNTAX);
+	buf_add_byte(&text, 'x');
+	assert_int_equal(gzip_decompress(buf_str(&text), 6, &out, &diag), ERR_SYNTAX);
 	assert_int_equal(gzip_decompress(STR(""), 6, &out, &diag), ERR_SYNTAX);
 	buf_fini(&text);
 	buf_fini(&more);

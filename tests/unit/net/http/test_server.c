@@ -32,18 +32,15 @@ struct client {
 };
 
 static void
-echo(void *owner, const struct http_request *request,
-    struct http_response *response)
+echo(void *owner, const struct http_request *request, struct http_response *response)
 {
 	assert_string_equal(owner, "owner");
-	buf_printf(&response->body, "%s %s [%s] ", request->method, request->path,
-	    request->rest);
+	buf_printf(&response->body, "%s %s [%s] ", request->method, request->path, request->rest);
 	buf_add_str(&response->body, request->body);
 }
 
 static void
-refuse(void *owner, const struct http_request *request,
-    struct http_response *response)
+refuse(void *owner, const struct http_request *request, struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
@@ -52,14 +49,12 @@ refuse(void *owner, const struct http_request *request,
 }
 
 static void
-serve_with_headers(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_with_headers(void *owner, const struct http_request *request, struct http_response *response)
 {
-	static const struct http_field fields[] = { { "X-Frame-Options",
-							"DENY" },
+	static const struct http_field fields[] = { { "X-Frame-Options", "DENY" },
 		{ "ETag", "\"7\"" }, { NULL, NULL } };
 	size_t len = http_query(request, "long") != NULL ? HTTP_COMPRESS_MAX + 1 :
-	    HTTP_COMPRESS_MIN;
+							   HTTP_COMPRESS_MIN;
 
 	UNUSED(owner);
 	response->fields = fields;
@@ -70,8 +65,7 @@ serve_with_headers(void *owner, const struct http_request *request,
 
 /* Two unread responses of this size exhaust the server's limit. */
 static void
-serve_large(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_large(void *owner, const struct http_request *request, struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
@@ -94,8 +88,7 @@ static void
 send_chunks(uv_timer_t *timer)
 {
 	static char bytes[HTTP_STREAM_BYTES / 2];
-	struct str chunk = streamer.flood ? str_from(bytes, sizeof(bytes)) :
-					   STR(" more");
+	struct str chunk = streamer.flood ? str_from(bytes, sizeof(bytes)) : STR(" more");
 
 	do
 		streamer.refused = !http_stream_send(streamer.stream, chunk);
@@ -115,8 +108,7 @@ on_stream_timer(uv_timer_t *timer)
 }
 
 static void
-serve_stream(void *owner, const struct http_request *request,
-    struct http_response *response)
+serve_stream(void *owner, const struct http_request *request, struct http_response *response)
 {
 	UNUSED(owner);
 	streamer.stream = http_stream(request, response);
@@ -138,8 +130,7 @@ on_iteration(uv_prepare_t *prepare)
 }
 
 static void
-count_request(void *owner, const struct http_request *request,
-    struct http_response *response)
+count_request(void *owner, const struct http_request *request, struct http_response *response)
 {
 	UNUSED(owner);
 	UNUSED(request);
@@ -158,27 +149,23 @@ count_request_slowly(void *owner, const struct http_request *request,
 
 /* Completes a deferred response inside the handler, which is a bug. */
 static void
-complete_too_early(void *owner, const struct http_request *request,
-    struct http_response *response)
+complete_too_early(void *owner, const struct http_request *request, struct http_response *response)
 {
 	UNUSED(owner);
 	http_deferred_complete(http_defer(request), response);
 }
 
 static const struct http_route routes[] = {
-	{ "GET", "/v1/hurry", HTTP_PUBLIC, complete_too_early,
-	    "Misuses deferral." },
+	{ "GET", "/v1/hurry", HTTP_PUBLIC, complete_too_early, "Misuses deferral." },
 	{ "POST", "/v1/echo", HTTP_CALL, echo, "Echoes." },
-	{ "GET", "/v1/things/*", HTTP_READ, echo,
-	    "Echoes the rest of the path." },
+	{ "GET", "/v1/things/*", HTTP_READ, echo, "Echoes the rest of the path." },
 	{ "GET", "/v1/asked", HTTP_CALL, echo, "Accepts any Host.", true },
 	{ "GET", "/v1/follow", HTTP_READ, serve_stream, "Streams." },
 	{ "GET", "/v1/dress", HTTP_READ, serve_with_headers, "Has headers." },
 	{ "GET", "/v1/refuse", HTTP_PUBLIC, refuse, "Refuses." },
 	{ "GET", "/v1/fill", HTTP_READ, serve_large, "Is long." },
 	{ "GET", "/v1/turn", HTTP_READ, count_request, "Counts." },
-	{ "GET", "/v1/dawdle", HTTP_READ, count_request_slowly,
-	    "Counts, slowly." },
+	{ "GET", "/v1/dawdle", HTTP_READ, count_request_slowly, "Counts, slowly." },
 };
 
 static int
@@ -194,8 +181,7 @@ client_connect(struct client *client)
 	if (client->port != 0) {
 		rv = connect(fd, (struct sockaddr *)&tcp, sizeof(tcp));
 	} else {
-		IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s",
-		    client->path));
+		IGNORE_RESULT(snprintf(local.sun_path, sizeof(local.sun_path), "%s", client->path));
 		rv = connect(fd, (struct sockaddr *)&local, sizeof(local));
 	}
 	assert_int_equal(rv, 0);
@@ -207,8 +193,7 @@ set_read_timeout(int fd)
 {
 	const struct timeval timeout = { .tv_sec = TIMEOUT_S };
 
-	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout,
-	    sizeof(timeout)), 0);
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)), 0);
 }
 
 /* Sends a request on each extra connection and leaves it open. */
@@ -217,13 +202,14 @@ open_extra(struct client *client, int fds[EXTRA_MAX])
 {
 	char request[128], response[4096];
 
-	IGNORE_RESULT(snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\n"
-	    "Host: localhost\r\n\r\n", client->extra_path));
+	IGNORE_RESULT(snprintf(request, sizeof(request),
+	    "GET %s HTTP/1.1\r\n"
+	    "Host: localhost\r\n\r\n",
+	    client->extra_path));
 	for (unsigned i = 0; i < client->n_extra; i++) {
 		fds[i] = client_connect(client);
 		set_read_timeout(fds[i]);
-		assert_int_equal(file_write_all(fds[i], request,
-		    strlen(request), NULL), OK);
+		assert_int_equal(file_write_all(fds[i], request, strlen(request), NULL), OK);
 		assert_true(read(fds[i], response, sizeof(response)) > 0);
 	}
 }
@@ -240,8 +226,7 @@ client_main(void *arg)
 	open_extra(client, fds);
 	fd = client_connect(client);
 	set_read_timeout(fd);
-	IGNORE_RESULT(file_write_all(fd, client->request.p, client->request.len,
-	    &diag));
+	IGNORE_RESULT(file_write_all(fd, client->request.p, client->request.len, &diag));
 	while ((n = read(fd, chunk, sizeof(chunk))) > 0)
 		buf_add(&client->response, chunk, (size_t)n);
 	close(fd);
@@ -267,10 +252,13 @@ exchange_with_extra(const char *address, struct str request, const char *extra_p
 {
 	char name[] = "owner";
 	struct http_config config = { .listener.address = address,
-		.routes = routes, .n_routes = ARRAY_LEN(routes),
+		.routes = routes,
+		.n_routes = ARRAY_LEN(routes),
 		.listener.owner = name };
-	struct client client = { .request = request, .path = address + 5,
-		.extra_path = extra_path, .n_extra = n_extra };
+	struct client client = { .request = request,
+		.path = address + 5,
+		.extra_path = extra_path,
+		.n_extra = n_extra };
 	struct http_server *server;
 	struct diag diag = { 0 };
 	pthread_t thread;
@@ -286,11 +274,8 @@ exchange_with_extra(const char *address, struct str request, const char *extra_p
 	assert_int_equal(uv_prepare_start(&iteration.prepare, on_iteration), 0);
 	assert_int_equal(uv_timer_init(&loop, &streamer.timer), 0);
 	if (streamer.chunks != 0)
-		assert_int_equal(uv_timer_start(&streamer.timer,
-				     on_stream_timer, 1, 1),
-		    0);
-	assert_int_equal(pthread_create(&thread, NULL, client_main, &client),
-	    0);
+		assert_int_equal(uv_timer_start(&streamer.timer, on_stream_timer, 1, 1), 0);
+	assert_int_equal(pthread_create(&thread, NULL, client_main, &client), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(pthread_join(thread, NULL), 0);
 	http_server_free(server);
@@ -313,8 +298,7 @@ expect(const char *request, const char *status, const char *body)
 {
 	char *response = exchange("127.0.0.1:0", str_from_c(request));
 
-	assert_memory_equal(response + strlen("HTTP/1.1 "), status,
-	    strlen(status));
+	assert_memory_equal(response + strlen("HTTP/1.1 "), status, strlen(status));
 	assert_non_null(strstr(response, body));
 	mem_free(response);
 }
@@ -333,8 +317,9 @@ TEST(a_request_reaches_its_route)
 TEST(route_without_permission_does_not_start)
 {
 	const struct http_route route = { .method = "GET", .path = "/new", .fn = echo };
-	const struct http_config config = { .listener.address = "127.0.0.1:0",
-		.routes = &route, .n_routes = 1 };
+	const struct http_config config = {
+		.listener.address = "127.0.0.1:0", .routes = &route, .n_routes = 1
+	};
 	struct http_server *server;
 	uv_loop_t loop;
 
@@ -349,8 +334,7 @@ TEST(errors_have_status_body_and_headers)
 	expect("GET /nothing" HEAD "\r\n", "404", "no such path: /nothing");
 	expect("GET /v1/echo" HEAD "\r\n", "405", "does not support GET");
 	expect("GET /v1/echo" HEAD "\r\n", "405", "Allow: POST\r\n");
-	expect("GET /v1/refuse" HEAD "\r\n", "503",
-	    "{\"error\":\"say \\\"no\\\"\"}");
+	expect("GET /v1/refuse" HEAD "\r\n", "503", "{\"error\":\"say \\\"no\\\"\"}");
 	expect("GET /v1/refuse" HEAD "\r\n", "503", "Retry-After: 7\r\n");
 }
 
@@ -367,8 +351,8 @@ TEST(response_has_headers_and_compression)
 	assert_null(strstr(response, "aaaaaaaa"));
 	mem_free(response);
 	/* Compressing a large body would block the loop. */
-	response = exchange("127.0.0.1:0", STR("GET /v1/dress?long" HEAD
-	    "Accept-Encoding: gzip\r\n\r\n"));
+	response = exchange("127.0.0.1:0",
+	    STR("GET /v1/dress?long" HEAD "Accept-Encoding: gzip\r\n\r\n"));
 	assert_non_null(strstr(response, "aaaaaaaa"));
 	mem_free(response);
 }
@@ -406,8 +390,7 @@ TEST(foreign_host_or_origin_is_forbidden)
 		{ "Host: 127.0.0.1:80\r\n", "200" },
 		{ "Host: LocalHost:80\r\n", "200" },
 		{ "Host: [::1]:80\r\n", "200" },
-		{ "Host: localhost\r\nOrigin: http://localhost:3000\r\n",
-		    "200" },
+		{ "Host: localhost\r\nOrigin: http://localhost:3000\r\n", "200" },
 		{ "Host: evil.example:80\r\n", "403" },
 		{ "Host: 127.0.0.1.evil.example\r\n", "403" },
 		{ "Host: [::1].evil.example\r\n", "403" },
@@ -418,8 +401,10 @@ TEST(foreign_host_or_origin_is_forbidden)
 	char request[256];
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-		snprintf(request, sizeof(request), "GET /v1/things/a HTTP/1.1"
-		    "\r\n%sConnection: close\r\n\r\n", rows[i].headers);
+		snprintf(request, sizeof(request),
+		    "GET /v1/things/a HTTP/1.1"
+		    "\r\n%sConnection: close\r\n\r\n",
+		    rows[i].headers);
 		expect(request, rows[i].status, "\r\n\r\n");
 	}
 }
@@ -428,8 +413,8 @@ TEST(foreign_host_or_origin_is_forbidden)
 TEST(any_host_route_skips_origin_check)
 {
 	expect("GET /v1/asked HTTP/1.1\r\nHost: shop.example\r\n"
-	    "Origin: https://shop.example\r\nConnection: close\r\n\r\n", "200",
-	    "/v1/asked");
+	       "Origin: https://shop.example\r\nConnection: close\r\n\r\n",
+	    "200", "/v1/asked");
 }
 
 TEST(garbage_reaches_no_route)
@@ -437,8 +422,7 @@ TEST(garbage_reaches_no_route)
 	static const char garbage[] = "nonsense\r\n\r\n";
 	char *response = exchange("127.0.0.1:0", str_from_c(garbage));
 
-	assert_true(response[0] == '\0' ||
-	    strncmp(response, "HTTP/1.1 4", 10) == 0);
+	assert_true(response[0] == '\0' || strncmp(response, "HTTP/1.1 4", 10) == 0);
 	mem_free(response);
 }
 
@@ -447,8 +431,7 @@ TEST(a_body_past_the_limit_is_refused)
 	struct buf request = { 0 };
 	char *response;
 
-	buf_printf(&request, "POST /v1/echo" HEAD "Content-Length: %d\r\n\r\n",
-	    HTTP_BODY_MAX + 1);
+	buf_printf(&request, "POST /v1/echo" HEAD "Content-Length: %d\r\n\r\n", HTTP_BODY_MAX + 1);
 	buf_reserve(&request, HTTP_BODY_MAX + 1);
 	memset(request.data + request.len, 'x', HTTP_BODY_MAX + 1);
 	request.len += HTTP_BODY_MAX + 1;
@@ -464,8 +447,7 @@ TEST(large_body_is_read_completely)
 	struct buf request = { 0 };
 	char *response;
 
-	buf_printf(&request, "POST /v1/echo" HEAD "Content-Length: %d\r\n\r\n",
-	    HTTP_BODY_MAX);
+	buf_printf(&request, "POST /v1/echo" HEAD "Content-Length: %d\r\n\r\n", HTTP_BODY_MAX);
 	buf_reserve(&request, HTTP_BODY_MAX);
 	memset(request.data + request.len, 'x', HTTP_BODY_MAX);
 	request.len += HTTP_BODY_MAX;
@@ -490,11 +472,9 @@ TEST(unix_socket_serves_requests)
 }
 
 static enum err
-serve_at(const char *address, unsigned mode, struct http_server **ret,
-    uv_loop_t *loop)
+serve_at(const char *address, unsigned mode, struct http_server **ret, uv_loop_t *loop)
 {
-	struct http_config config = { .listener.address = address,
-		.listener.unix_mode = mode };
+	struct http_config config = { .listener.address = address, .listener.unix_mode = mode };
 	struct diag diag = { 0 };
 
 	return http_server_new(loop, &config, ret, &diag);
@@ -503,8 +483,8 @@ serve_at(const char *address, unsigned mode, struct http_server **ret,
 /* Keep-alive connections must not use up all slots. */
 TEST(many_idle_connections_leave_room_for_others)
 {
-	char *response = exchange_with_extra("127.0.0.1:0",
-	    STR("GET /v1/things/y" HEAD "\r\n"), "/v1/things/x", EXTRA_MAX);
+	char *response = exchange_with_extra("127.0.0.1:0", STR("GET /v1/things/y" HEAD "\r\n"),
+	    "/v1/things/x", EXTRA_MAX);
 
 	assert_memory_equal(response, "HTTP/1.1 200", 12);
 	mem_free(response);
@@ -512,14 +492,14 @@ TEST(many_idle_connections_leave_room_for_others)
 
 TEST(unread_large_responses_do_not_block_small_ones)
 {
-	char *response = exchange_with_extra("127.0.0.1:0",
-	    STR("GET /v1/fill" HEAD "\r\n"), "/v1/fill", 2);
+	char *response = exchange_with_extra("127.0.0.1:0", STR("GET /v1/fill" HEAD "\r\n"),
+	    "/v1/fill", 2);
 
 	assert_memory_equal(response, "HTTP/1.1 503", 12);
 	assert_non_null(strstr(response, "Retry-After: 1\r\n"));
 	mem_free(response);
-	response = exchange_with_extra("127.0.0.1:0",
-	    STR("GET /v1/things/y" HEAD "\r\n"), "/v1/fill", 2);
+	response = exchange_with_extra("127.0.0.1:0", STR("GET /v1/things/y" HEAD "\r\n"),
+	    "/v1/fill", 2);
 	assert_memory_equal(response, "HTTP/1.1 200", 12);
 	mem_free(response);
 }
@@ -555,7 +535,8 @@ TEST(pipelined_requests_yield_to_loop)
 	char *response;
 
 	for (int i = 0; i < 99; i++)
-		buf_add_c(&request, "GET /v1/turn HTTP/1.1\r\n"
+		buf_add_c(&request,
+		    "GET /v1/turn HTTP/1.1\r\n"
 		    "Host: localhost\r\n\r\n");
 	buf_add_c(&request, "GET /v1/turn" HEAD "\r\n");
 	response = exchange("127.0.0.1:0", buf_str(&request));
@@ -569,8 +550,9 @@ TEST(pipelined_requests_yield_to_loop)
 TEST(slow_requests_are_scheduled_round_robin)
 {
 #define DAWDLE "GET /v1/dawdle HTTP/1.1\r\nHost: localhost\r\n\r\n"
-	const struct http_config config = { .listener.address = "127.0.0.1:0",
-		.routes = routes, .n_routes = ARRAY_LEN(routes) };
+	const struct http_config config = {
+		.listener.address = "127.0.0.1:0", .routes = routes, .n_routes = ARRAY_LEN(routes)
+	};
 	const struct str requests = STR(DAWDLE DAWDLE DAWDLE);
 	struct client client = { 0 };
 	struct http_server *server;
@@ -583,8 +565,7 @@ TEST(slow_requests_are_scheduled_round_robin)
 	client.port = http_server_port(server);
 	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
 		fds[i] = client_connect(&client);
-		assert_int_equal(file_write_all(fds[i], requests.p, requests.len,
-		    NULL), OK);
+		assert_int_equal(file_write_all(fds[i], requests.p, requests.len, NULL), OK);
 	}
 	iteration.all = iteration.max = 0;
 	while (iteration.all < ARRAY_LEN(fds) + 2) {
@@ -620,12 +601,10 @@ TEST(a_wrong_address_is_refused)
 
 	assert_int_equal(uv_loop_init(&loop), 0);
 	for (i = 0; i < ARRAY_LEN(wrong); i++) {
-		struct http_config config = {
-			.listener.address = wrong[i].address };
+		struct http_config config = { .listener.address = wrong[i].address };
 		struct diag diag = { 0 };
 
-		assert_int_equal(http_server_new(&loop, &config, &server,
-		    &diag), wrong[i].e);
+		assert_int_equal(http_server_new(&loop, &config, &server, &diag), wrong[i].e);
 		assert_int_not_equal(diag.text[0], '\0');
 	}
 	uv_run(&loop, UV_RUN_DEFAULT);
@@ -640,8 +619,7 @@ TEST(completing_inside_handler_aborts)
 
 	if (pid == 0) {
 		IGNORE_RESULT(setrlimit(RLIMIT_CORE, &none));
-		mem_free(exchange("127.0.0.1:0",
-		    STR("GET /v1/hurry" HEAD "\r\n")));
+		mem_free(exchange("127.0.0.1:0", STR("GET /v1/hurry" HEAD "\r\n")));
 		_exit(0);
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
@@ -655,10 +633,11 @@ TEST(stopping_server_calls_no_handler)
 	struct metrics *metrics = metrics_new();
 	const struct http_config config = { .listener.address = "127.0.0.1:0",
 		.metrics = metrics,
-		.routes = routes, .n_routes = ARRAY_LEN(routes),
+		.routes = routes,
+		.n_routes = ARRAY_LEN(routes),
 		.listener.owner = (char[]){ "owner" } };
 	const struct str request = STR("GET /v1/things/x HTTP/1.1\r\n"
-	    "Host: localhost\r\n\r\n");
+				       "Host: localhost\r\n\r\n");
 	struct client client = { 0 };
 	char response[4096] = "";
 	struct http_server *server;

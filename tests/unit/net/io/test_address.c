@@ -46,22 +46,19 @@ TEST(addresses_are_read_and_written)
 		assert_int_equal(e, OK);
 		net_address_format((struct sockaddr *)&address.sockaddr, text);
 		assert_string_equal(text, cases[i].formatted);
-		assert_int_equal(net_address_is_unix(&address),
-		    cases[i].is_unix);
-		assert_int_equal(net_address_is_local(&address),
-		    cases[i].is_local);
+		assert_int_equal(net_address_is_unix(&address), cases[i].is_unix);
+		assert_int_equal(net_address_is_local(&address), cases[i].is_local);
 	}
 }
 
 TEST(remote_addresses_may_be_dns_names)
 {
-	static const char *const invalid[] = { "ctl1.example", "10.0.0.256:80",
-		"10.1:80", "a b:80", "[ctl1]:80", "http://ctl1:80", ":80" };
+	static const char *const invalid[] = { "ctl1.example", "10.0.0.256:80", "10.1:80", "a b:80",
+		"[ctl1]:80", "http://ctl1:80", ":80" };
 	struct net_address address;
 
 	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
-		assert_int_equal(net_address_parse_remote(invalid[i], &address, NULL),
-		    ERR_INVAL);
+		assert_int_equal(net_address_parse_remote(invalid[i], &address, NULL), ERR_INVAL);
 	assert_int_equal(net_address_parse_remote("ctl1.example:80", &address, NULL), OK);
 	assert_true(address.is_name && !net_address_is_local(&address));
 	assert_int_equal(net_address_parse_remote("localhost:80", &address, NULL), OK);

@@ -42,8 +42,7 @@ TEST(new_connection_loses_to_authenticated_ones)
 /* A flooding host can only evict its own connections. */
 TEST(host_over_its_share_evicts_its_own)
 {
-	struct conn_limit places = { .unauthenticated_max = 9, .all_max = 9,
-		.host_max = 2 };
+	struct conn_limit places = { .unauthenticated_max = 9, .all_max = 9, .host_max = 2 };
 	struct conn_slot p[4] = { 0 };
 
 	conn_limit_add(&places, &p[0], STR("b"));

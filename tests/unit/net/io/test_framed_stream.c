@@ -48,15 +48,14 @@ on_open(struct net_stream *stream, void *data)
 }
 
 static void
-on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
-    void *data)
+on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len, void *data)
 {
 	struct end *end = data;
 
 	end->n_frames++;
 	end->n_bytes += len;
-	snprintf(end->last, sizeof(end->last), "%.*s",
-	    (int)MIN(len, sizeof(end->last) - 1), (const char *)bytes);
+	snprintf(end->last, sizeof(end->last), "%.*s", (int)MIN(len, sizeof(end->last) - 1),
+	    (const char *)bytes);
 	if (end->echo)
 		assert_int_equal(net_stream_send(stream, bytes, len), OK);
 	if (end->close_at_frame)
@@ -75,8 +74,7 @@ on_sent(struct net_stream *stream, void *data)
 }
 
 static void
-on_close(struct net_stream *stream, enum err reason, const struct diag *diag,
-    void *data)
+on_close(struct net_stream *stream, enum err reason, const struct diag *diag, void *data)
 {
 	struct end *end = data;
 
@@ -112,21 +110,20 @@ listen_any(struct end *server, const struct net_stream_config *config,
 	char text[64];
 
 	assert_int_equal(net_address_parse("127.0.0.1:0", &address, NULL), OK);
-	assert_int_equal(net_listen(&loop, &address, &listener_config, &ops,
-	    server, &listener, NULL), OK);
-	snprintf(text, sizeof(text), "localhost:%u",
-	    net_listener_port(listener));
+	assert_int_equal(net_listen(&loop, &address, &listener_config, &ops, server, &listener,
+			     NULL),
+	    OK);
+	snprintf(text, sizeof(text), "localhost:%u", net_listener_port(listener));
 	assert_int_equal(net_address_parse(text, ret_address, NULL), OK);
 	server->close_listener = listener;
 	return listener;
 }
 
 static void
-dial(const struct net_address *address, const struct net_stream_config *config,
-    struct end *client)
+dial(const struct net_address *address, const struct net_stream_config *config, struct end *client)
 {
-	assert_int_equal(net_connect(&loop, address, config, &ops, client,
-	    &client->stream, NULL), OK);
+	assert_int_equal(net_connect(&loop, address, config, &ops, client, &client->stream, NULL),
+	    OK);
 }
 
 /* Connects a raw socket, for simulating a misbehaving client. */
@@ -136,8 +133,7 @@ dial_raw(const struct net_address *address)
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
 
 	assert_true(fd >= 0);
-	assert_int_equal(connect(fd, (const struct sockaddr *)
-	    &address->sockaddr, address->len), 0);
+	assert_int_equal(connect(fd, (const struct sockaddr *)&address->sockaddr, address->len), 0);
 	return fd;
 }
 
@@ -181,13 +177,11 @@ TEST(frames_of_all_sizes_round_trip)
 	for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
 		size_t before = client.n_bytes;
 
-		assert_int_equal(net_stream_send(client.stream, bytes,
-		    sizes[i]), OK);
+		assert_int_equal(net_stream_send(client.stream, bytes, sizes[i]), OK);
 		run_until(&client.n_frames, (unsigned)i + 1);
 		assert_int_equal(client.n_bytes - before, sizes[i]);
 	}
-	assert_int_equal(net_stream_send(client.stream, bytes, FRAME_MAX + 1),
-	    ERR_LIMIT);
+	assert_int_equal(net_stream_send(client.stream, bytes, FRAME_MAX + 1), ERR_LIMIT);
 	net_stream_close(client.stream);
 	run_until(&server.n_closed, 1);
 	assert_int_equal(client.reason, OK);
@@ -312,8 +306,7 @@ static atomic_bool dns_hangs, dns_moved;
 
 /* Replaces the system's resolver. Only known.example exists. */
 int
-getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
-    struct addrinfo **ret)
+getaddrinfo(const char *host, const char *port, const struct addrinfo *hints, struct addrinfo **ret)
 {
 	static _Thread_local struct sockaddr_in in;
 	static _Thread_local struct addrinfo info;
@@ -351,7 +344,8 @@ TEST(names_are_resolved_without_blocking_the_loop)
 	net_stream_close(canceled.stream);
 	run_until(&canceled.n_closed, 1);
 	assert_int_equal(net_resolve("known.example", "1", clock_mono_ns() + 5 * NS_PER_MS,
-	    &(struct net_addresses){ .n = 0 }, NULL), ERR_NOTFOUND);
+			     &(struct net_addresses){ .n = 0 }, NULL),
+	    ERR_NOTFOUND);
 	atomic_store(&dns_hangs, false);
 	run_until(&client.n_opened, 1);
 	net_stream_close(client.stream);
@@ -380,8 +374,7 @@ TEST(write_after_reset_raises_no_sigpipe)
 	fd = dial_raw(&address);
 	run_until(&server.n_opened, 1);
 	/* Reset the connection, then write before the loop notices. */
-	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger,
-	    sizeof(linger)), 0);
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof(linger)), 0);
 	close(fd);
 	for (int i = 0; i < 3; i++)
 		IGNORE_RESULT(net_stream_send(server.stream, "abc", 3));
@@ -415,8 +408,7 @@ TEST(finish_flushes_send_queue)
 	listen_any(&server, &limits, &address);
 	dial(&address, &limits, &client);
 	run_until(&client.n_opened, 1);
-	assert_int_equal(net_stream_send(client.stream, bytes, sizeof(bytes)),
-	    OK);
+	assert_int_equal(net_stream_send(client.stream, bytes, sizeof(bytes)), OK);
 	run_until(&client.n_closed, 1);
 	assert_int_equal(client.n_frames, 1);
 	assert_int_equal(client.n_bytes, sizeof(bytes));
@@ -435,8 +427,7 @@ TEST(batched_frames_use_one_write)
 	run_until(&client.n_opened, 1);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(net_stream_send(client.stream, "more", 4), OK);
-	assert_int_equal(net_stream_queued(client.stream),
-	    3 * (NET_FRAME_HEADER + 4));
+	assert_int_equal(net_stream_queued(client.stream), 3 * (NET_FRAME_HEADER + 4));
 	/* Rearming the timer must not delay the batch. */
 	net_stream_set_idle_timeout(client.stream, 60000);
 	run_until(&server.n_frames, 3);
@@ -444,8 +435,7 @@ TEST(batched_frames_use_one_write)
 	assert_int_equal(net_stream_queued(client.stream), 0);
 	/* A large frame flushes the batch immediately. */
 	assert_int_equal(net_stream_send(client.stream, "more", 4), OK);
-	assert_int_equal(net_stream_send(client.stream, bytes, sizeof(bytes)),
-	    OK);
+	assert_int_equal(net_stream_send(client.stream, bytes, sizeof(bytes)), OK);
 	assert_int_equal(net_stream_send(client.stream, "last", 4), OK);
 	net_stream_finish(client.stream);
 	run_until(&server.n_closed, 1);
@@ -477,7 +467,8 @@ TEST(more_connections_than_allowed_are_closed)
 TEST(unix_socket_reports_peer_credentials)
 {
 	struct net_listener_config config = {
-		.stream = limits, .streams_max = 2,
+		.stream = limits,
+		.streams_max = 2,
 	};
 	struct end server = { 0 }, client = { 0 };
 	char dir[] = "/tmp/net_XXXXXX", path[64];
@@ -491,17 +482,15 @@ TEST(unix_socket_reports_peer_credentials)
 	assert_non_null(mkdtemp(dir));
 	snprintf(path, sizeof(path), "%s/socket", dir);
 	assert_int_equal(net_address_parse(path, &address, NULL), OK);
-	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server,
-	    &listener, NULL), OK);
+	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server, &listener, NULL), OK);
 	assert_int_equal(stat(path, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0600);
-	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server,
-	    &second, NULL), ERR_EXISTS);
+	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server, &second, NULL),
+	    ERR_EXISTS);
 	server.close_listener = listener;
 	dial(&address, &limits, &client);
 	run_until(&server.n_opened, 1);
-	assert_int_equal(net_stream_credentials(server.stream, &uid, &gid,
-	    &pid), OK);
+	assert_int_equal(net_stream_credentials(server.stream, &uid, &gid, &pid), OK);
 	assert_int_equal(uid, getuid());
 	assert_int_equal(pid, getpid());
 	net_stream_close(client.stream);
@@ -514,7 +503,8 @@ TEST(unix_socket_reports_peer_credentials)
 TEST(stale_unix_socket_is_replaced)
 {
 	struct net_listener_config config = {
-		.stream = limits, .streams_max = 2,
+		.stream = limits,
+		.streams_max = 2,
 	};
 	char dir[] = "/tmp/net_XXXXXX", path[64];
 	struct net_listener *listener;
@@ -526,11 +516,9 @@ TEST(stale_unix_socket_is_replaced)
 	snprintf(path, sizeof(path), "%s/socket", dir);
 	assert_int_equal(net_address_parse(path, &address, NULL), OK);
 	fd = socket(AF_UNIX, SOCK_STREAM, 0);
-	assert_int_equal(bind(fd, (struct sockaddr *)&address.sockaddr,
-	    address.len), 0);
+	assert_int_equal(bind(fd, (struct sockaddr *)&address.sockaddr, address.len), 0);
 	close(fd);
-	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server,
-	    &listener, NULL), OK);
+	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server, &listener, NULL), OK);
 	net_listener_close(listener);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(rmdir(dir), 0);
@@ -539,7 +527,8 @@ TEST(stale_unix_socket_is_replaced)
 TEST(remote_plaintext_listener_is_denied)
 {
 	struct net_listener_config config = {
-		.stream = limits, .streams_max = 2,
+		.stream = limits,
+		.streams_max = 2,
 	};
 	struct net_listener *listener;
 	struct net_address address;
@@ -547,7 +536,7 @@ TEST(remote_plaintext_listener_is_denied)
 	struct diag diag;
 
 	assert_int_equal(net_address_parse("0.0.0.0:0", &address, NULL), OK);
-	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server,
-	    &listener, &diag), ERR_DENIED);
+	assert_int_equal(net_listen(&loop, &address, &config, &ops, &server, &listener, &diag),
+	    ERR_DENIED);
 	assert_non_null(strstr(diag.text, "--pki-dir"));
 }

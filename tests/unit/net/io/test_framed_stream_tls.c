@@ -43,8 +43,7 @@ on_open(struct net_stream *stream, void *data)
 
 /* Records the frame. The server also echoes it. */
 static void
-on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
-    void *data)
+on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len, void *data)
 {
 	struct end *end = data;
 
@@ -55,8 +54,7 @@ on_frame(struct net_stream *stream, const unsigned char *bytes, size_t len,
 }
 
 static void
-on_close(struct net_stream *stream, enum err reason, const struct diag *diag,
-    void *data)
+on_close(struct net_stream *stream, enum err reason, const struct diag *diag, void *data)
 {
 	struct end *end = data;
 
@@ -87,7 +85,8 @@ static struct net_stream_config
 limits(struct pki *pki, unsigned connect_timeout_ms)
 {
 	return (struct net_stream_config){ .frame_max = FRAME_MAX,
-		.send_max = 4 << 20, .pki = pki,
+		.send_max = 4 << 20,
+		.pki = pki,
 		.connect_timeout_ms = connect_timeout_ms,
 		.idle_timeout_ms = 20000 };
 }
@@ -102,12 +101,11 @@ listen_to(unsigned strangers_max, unsigned connect_timeout_ms)
 	};
 	char text[64];
 
-	assert_int_equal(net_address_parse("127.0.0.1:0", &w.address, NULL),
+	assert_int_equal(net_address_parse("127.0.0.1:0", &w.address, NULL), OK);
+	assert_int_equal(net_listen(&w.loop, &w.address, &config, &ops, &w.server, &w.listener,
+			     NULL),
 	    OK);
-	assert_int_equal(net_listen(&w.loop, &w.address, &config, &ops,
-			     &w.server, &w.listener, NULL), OK);
-	snprintf(text, sizeof(text), "127.0.0.1:%u",
-	    net_listener_port(w.listener));
+	snprintf(text, sizeof(text), "127.0.0.1:%u", net_listener_port(w.listener));
 	assert_int_equal(net_address_parse(text, &w.address, NULL), OK);
 }
 
@@ -116,8 +114,9 @@ dial(struct pki *pki)
 {
 	struct net_stream_config config = limits(pki, 10000);
 
-	assert_int_equal(net_connect(&w.loop, &w.address, &config, &ops,
-			     &w.client, &w.client.stream, NULL), OK);
+	assert_int_equal(net_connect(&w.loop, &w.address, &config, &ops, &w.client,
+			     &w.client.stream, NULL),
+	    OK);
 }
 
 static int
@@ -125,8 +124,7 @@ dial_raw(void)
 {
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-	assert_int_equal(connect(fd, (struct sockaddr *)&w.address.sockaddr,
-			     w.address.len), 0);
+	assert_int_equal(connect(fd, (struct sockaddr *)&w.address.sockaddr, w.address.len), 0);
 	return fd;
 }
 
@@ -195,8 +193,7 @@ TEST(frames_round_trip_over_mutual_tls)
 	assert_true(w.client.other.member == 1 && w.server.other.member == 2);
 	for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
 		sum += sizes[i];
-		assert_int_equal(net_stream_send(w.client.stream, bytes,
-				     sizes[i]), OK);
+		assert_int_equal(net_stream_send(w.client.stream, bytes, sizes[i]), OK);
 		RUN_UNTIL(w.client.n_frames == i + 1);
 		assert_int_equal(w.client.n_bytes, sum);
 	}
@@ -380,8 +377,7 @@ TEST(handshake_flood_does_not_block_loop)
 	struct buf hello = { 0 }, plain = { 0 };
 	int fds[300];
 
-	assert_int_equal(pki_session_read(session, NULL, 0, &plain, &hello,
-			     NULL), OK);
+	assert_int_equal(pki_session_read(session, NULL, 0, &plain, &hello, NULL), OK);
 	listen_to(2 * ARRAY_LEN(fds), 20000);
 	for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
 		fds[i] = dial_raw();
@@ -389,12 +385,10 @@ TEST(handshake_flood_does_not_block_loop)
 		uv_run(&w.loop, UV_RUN_NOWAIT);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
-		assert_int_equal(write(fds[i], hello.data, hello.len),
-		    (ssize_t)hello.len);
+		assert_int_equal(write(fds[i], hello.data, hello.len), (ssize_t)hello.len);
 	uv_run(&w.loop, UV_RUN_NOWAIT);
 	uv_run(&w.loop, UV_RUN_NOWAIT);
-	assert_in_range(count_answered(fds, ARRAY_LEN(fds)), 1,
-	    ARRAY_LEN(fds) - 1);
+	assert_in_range(count_answered(fds, ARRAY_LEN(fds)), 1, ARRAY_LEN(fds) - 1);
 	RUN_UNTIL(count_answered(fds, ARRAY_LEN(fds)) == ARRAY_LEN(fds));
 	/* A legitimate member can still connect. */
 	w.server.keep = true;

@@ -119,8 +119,7 @@ TEST(tenant_gets_one_worker_and_part_of_the_queue)
 	while (net_pool_submit_for(pool, STR("eu"), wait_at_gate, count_job, &n_slow) == OK)
 		n_queued++;
 	assert_int_equal(n_queued, 6);
-	assert_int_equal(net_pool_submit_for(pool, STR("us"), do_nothing, count_job, &n_fast),
-	    OK);
+	assert_int_equal(net_pool_submit_for(pool, STR("us"), do_nothing, count_job, &n_fast), OK);
 	while (n_fast == 0)
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_int_equal(n_slow, 0);
@@ -175,11 +174,9 @@ TEST(jobs_run_on_threads_and_are_reported_on_the_loop)
 
 	for (int i = 0; i < 8; i++) {
 		works[i].n_done = &n_done;
-		assert_int_equal(net_pool_submit(pool, work_run, work_done,
-		    &works[i]), OK);
+		assert_int_equal(net_pool_submit(pool, work_run, work_done, &works[i]), OK);
 	}
-	assert_int_equal(net_pool_submit(pool, work_run, work_done, &more),
-	    ERR_BUSY);
+	assert_int_equal(net_pool_submit(pool, work_run, work_done, &more), ERR_BUSY);
 	assert_true(limit_was_reached(LIMIT_ID_JOBS));
 	while (n_done < 8)
 		uv_run(&loop, UV_RUN_ONCE);
@@ -187,8 +184,7 @@ TEST(jobs_run_on_threads_and_are_reported_on_the_loop)
 	net_pool_close(pool);
 	assert_true(more.done);
 	for (int i = 0; i < 8; i++)
-		assert_true(works[i].ran && works[i].done &&
-		    works[i].ran_elsewhere);
+		assert_true(works[i].ran && works[i].done && works[i].ran_elsewhere);
 }
 
 TEST(closing_a_pool_waits_for_its_jobs)
@@ -199,8 +195,7 @@ TEST(closing_a_pool_waits_for_its_jobs)
 
 	for (int i = 0; i < 4; i++) {
 		works[i].n_done = &n_done;
-		assert_int_equal(net_pool_submit(pool, work_run, work_done,
-		    &works[i]), OK);
+		assert_int_equal(net_pool_submit(pool, work_run, work_done, &works[i]), OK);
 	}
 	net_pool_close(pool);
 	assert_int_equal(n_done, 4);

@@ -23,8 +23,8 @@ certs_path(struct pki_fixture *certs, const char *name)
 
 /* Issues a certificate for `name` from the CA `authority` into `folder`. */
 static inline void
-certs_issue(struct pki_fixture *certs, const char *authority, const char *name,
-    int64_t valid_ns, const char *folder)
+certs_issue(struct pki_fixture *certs, const char *authority, const char *name, int64_t valid_ns,
+    const char *folder)
 {
 	struct diag diag = { 0 };
 
@@ -55,10 +55,8 @@ certs_setup(void **state)
 	certs->arena = arena_new();
 	snprintf(certs->dir, sizeof(certs->dir), "/tmp/regent-pki-XXXXXX");
 	assert_non_null(mkdtemp(certs->dir));
-	if (pki_authority_new(certs_path(certs, "ours"), "shop", CERT_YEAR_NS,
-		&diag) != OK ||
-	    pki_authority_new(certs_path(certs, "theirs"), "shop", CERT_YEAR_NS,
-		&diag) != OK)
+	if (pki_authority_new(certs_path(certs, "ours"), "shop", CERT_YEAR_NS, &diag) != OK ||
+	    pki_authority_new(certs_path(certs, "theirs"), "shop", CERT_YEAR_NS, &diag) != OK)
 		fail_msg("%s", diag.text);
 	*state = certs;
 	return 0;

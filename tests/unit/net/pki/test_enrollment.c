@@ -23,14 +23,13 @@ begin(struct pki_fixture *certs, struct enrollment *e, const char *region)
 	*e = (struct enrollment){ .member = NULL };
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS, "member");
 	e->member = certs_open(certs, "member");
-	assert_int_equal(pki_issuer_new(certs_path(certs, "ours"), region,
-			     CERT_YEAR_NS, certs_path(certs, "member"), &e->diag),
+	assert_int_equal(pki_issuer_new(certs_path(certs, "ours"), region, CERT_YEAR_NS,
+			     certs_path(certs, "member"), &e->diag),
 	    OK);
 	assert_true(pki_has_issuer(e->member));
 	pki_token_new(&e->token, e->proof);
 	pki_authority_fingerprint(e->member, e->token.fingerprint);
-	assert_int_equal(pki_request(certs_path(certs, "n1"), &e->request,
-			     &e->diag), OK);
+	assert_int_equal(pki_request(certs_path(certs, "n1"), &e->request, &e->diag), OK);
 	pki_token_sign(&e->token, "eu", "n1", buf_str(&e->request), e->signature);
 }
 
@@ -48,8 +47,8 @@ static enum err
 issue(struct enrollment *e, const char *region, const char *agent)
 {
 	buf_clear(&e->certificate);
-	return pki_issue_agent(e->member, region, agent, buf_str(&e->request),
-	    CERT_YEAR_NS, NULL, &e->certificate, &e->diag);
+	return pki_issue_agent(e->member, region, agent, buf_str(&e->request), CERT_YEAR_NS, NULL,
+	    &e->certificate, &e->diag);
 }
 
 static enum err
@@ -75,24 +74,17 @@ TEST(token_signature_binds_agent_and_csr)
 	pki_token_write(&e.token, text);
 	assert_int_equal(pki_token_read(str_from_c(text), &token, NULL), OK);
 	assert_memory_equal(&token, &e.token, sizeof(token));
-	assert_int_equal(pki_token_read(str_from_c(text + 1), &token, NULL),
-	    ERR_INVAL);
-	assert_int_equal(pki_proof_check(proof, "eu", "n1", request, signature,
-			     NULL), OK);
-	assert_int_equal(pki_proof_check(proof, "eu", "n2", request, signature,
-			     NULL), ERR_DENIED);
-	assert_int_equal(pki_proof_check(proof, "us", "n1", request, signature,
-			     NULL), ERR_DENIED);
-	assert_int_equal(pki_proof_check(proof, "eu", "n1", STR("x"), signature,
-			     NULL), ERR_DENIED);
-	assert_int_equal(pki_proof_check(proof, "eu", "n1", request, STR("00"),
-			     NULL), ERR_DENIED);
+	assert_int_equal(pki_token_read(str_from_c(text + 1), &token, NULL), ERR_INVAL);
+	assert_int_equal(pki_proof_check(proof, "eu", "n1", request, signature, NULL), OK);
+	assert_int_equal(pki_proof_check(proof, "eu", "n2", request, signature, NULL), ERR_DENIED);
+	assert_int_equal(pki_proof_check(proof, "us", "n1", request, signature, NULL), ERR_DENIED);
+	assert_int_equal(pki_proof_check(proof, "eu", "n1", STR("x"), signature, NULL), ERR_DENIED);
+	assert_int_equal(pki_proof_check(proof, "eu", "n1", request, STR("00"), NULL), ERR_DENIED);
 	pki_token_new(&token, other);
-	assert_int_equal(pki_proof_check(str_from_c(other), "eu", "n1",
-			     request, signature, NULL), ERR_DENIED);
+	assert_int_equal(pki_proof_check(str_from_c(other), "eu", "n1", request, signature, NULL),
+	    ERR_DENIED);
 	assert_int_equal(pki_request_key(request, key, NULL), OK);
-	assert_int_equal(pki_request_key(STR("nonsense"), key, NULL),
-	    ERR_INVAL);
+	assert_int_equal(pki_request_key(STR("nonsense"), key, NULL), ERR_INVAL);
 	end(certs, &e);
 }
 
@@ -130,12 +122,15 @@ TEST(renewal_does_not_escape_revocation)
 	now_ns = clock_wall_ns();
 	assert_int_equal(verify_installed(certs, &e, "agent/us/n1", now_ns, &first), OK);
 	assert_int_equal(pki_subject_from_file(certs_path(certs, "n1/cert.pem"), arena,
-	    &subjects[1], &text, NULL), OK);
-	assert_int_equal(pki_subject_from_file(certs_path(certs, "member/issuer.pem"),
-	    arena, &subjects[2], &text, NULL), OK);
+			     &subjects[1], &text, NULL),
+	    OK);
+	assert_int_equal(pki_subject_from_file(certs_path(certs, "member/issuer.pem"), arena,
+			     &subjects[2], &text, NULL),
+	    OK);
 	buf_clear(&e.certificate);
-	assert_int_equal(pki_issue_agent(e.member, "eu", "n1", buf_str(&e.request),
-	    CERT_YEAR_NS, &first, &e.certificate, NULL), OK);
+	assert_int_equal(pki_issue_agent(e.member, "eu", "n1", buf_str(&e.request), CERT_YEAR_NS,
+			     &first, &e.certificate, NULL),
+	    OK);
 	assert_int_equal(install(certs, &e, NULL, pki_pem(e.member).ca), OK);
 	for (size_t i = 0; i < ARRAY_LEN(subjects); i++)
 		assert_int_equal(verify_installed(certs, &e, subjects[i], now_ns, &first),
@@ -144,8 +139,9 @@ TEST(renewal_does_not_escape_revocation)
 	assert_int_equal(issue(&e, "eu", "n1"), ERR_DENIED);
 	pki_deny_list_set(e.member, value_object_from(NULL, 0));
 	first.key[0] ^= 1;
-	assert_int_equal(pki_issue_agent(e.member, "eu", "n1", buf_str(&e.request),
-	    CERT_YEAR_NS, &first, &e.certificate, NULL), ERR_DENIED);
+	assert_int_equal(pki_issue_agent(e.member, "eu", "n1", buf_str(&e.request), CERT_YEAR_NS,
+			     &first, &e.certificate, NULL),
+	    ERR_DENIED);
 	arena_free(arena);
 	end(certs, &e);
 }
@@ -161,24 +157,20 @@ TEST(installed_certificate_is_trusted)
 	begin(certs, &e, NULL);
 	assert_false(pki_has_certificate(certs_path(certs, "n1")));
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
-	assert_int_equal(install(certs, &e, &e.token, pki_pem(e.member).ca),
-	    OK);
+	assert_int_equal(install(certs, &e, &e.token, pki_pem(e.member).ca), OK);
 	agent = certs_open(certs, "n1");
 	assert_string_equal(pki_self(agent)->name, "n1");
 	assert_true(pki_is_enrolled(agent));
 	assert_false(pki_is_enrolled(e.member));
-	assert_int_equal(pki_peer_new(e.member, pki_chain(agent), &peer,
-			     &e.diag), OK);
+	assert_int_equal(pki_peer_new(e.member, pki_chain(agent), &peer, &e.diag), OK);
 	pki_peer_free(peer);
-	assert_int_equal(pki_peer_new(agent, pki_chain(e.member), &peer,
-			     &e.diag), OK);
+	assert_int_equal(pki_peer_new(agent, pki_chain(e.member), &peer, &e.diag), OK);
 	pki_peer_free(peer);
 	pki_close(agent);
 	/* A second CSR reuses the key. */
 	assert_int_equal(pki_request_key(buf_str(&e.request), first, NULL), OK);
 	buf_clear(&e.request);
-	assert_int_equal(pki_request(certs_path(certs, "n1"), &e.request, NULL),
-	    OK);
+	assert_int_equal(pki_request(certs_path(certs, "n1"), &e.request, NULL), OK);
 	assert_int_equal(pki_request_key(buf_str(&e.request), again, NULL), OK);
 	assert_string_equal(first, again);
 	end(certs, &e);
@@ -191,16 +183,13 @@ TEST(foreign_certificate_is_not_installed)
 	struct enrollment e;
 
 	begin(certs, &e, NULL);
-	assert_int_equal(file_read(certs_path(certs, "theirs/ca.pem"),
-			     PKI_FILE_MAX, &theirs, NULL), OK);
+	assert_int_equal(file_read(certs_path(certs, "theirs/ca.pem"), PKI_FILE_MAX, &theirs, NULL),
+	    OK);
 	assert_int_equal(issue(&e, "eu", "n1"), OK);
-	assert_int_equal(install(certs, &e, &e.token, buf_cstr(&theirs)),
-	    ERR_DENIED);
-	assert_int_equal(install(certs, &e, NULL, buf_cstr(&theirs)),
-	    ERR_DENIED);
+	assert_int_equal(install(certs, &e, &e.token, buf_cstr(&theirs)), ERR_DENIED);
+	assert_int_equal(install(certs, &e, NULL, buf_cstr(&theirs)), ERR_DENIED);
 	assert_int_equal(issue(&e, "eu", "n2"), OK);
-	assert_int_equal(install(certs, &e, &e.token, pki_pem(e.member).ca),
-	    ERR_DENIED);
+	assert_int_equal(install(certs, &e, &e.token, pki_pem(e.member).ca), ERR_DENIED);
 	assert_false(pki_has_certificate(certs_path(certs, "n1")));
 	buf_fini(&theirs);
 	end(certs, &e);
@@ -227,11 +216,10 @@ read_pem(struct pki_fixture *certs, const char *file, bool is_key)
 	void *read;
 	BIO *bio;
 
-	assert_int_equal(file_read(certs_path(certs, file), PKI_FILE_MAX, &text,
-			     NULL), OK);
+	assert_int_equal(file_read(certs_path(certs, file), PKI_FILE_MAX, &text, NULL), OK);
 	bio = BIO_new_mem_buf(text.data, (int)text.len);
 	read = is_key ? (void *)PEM_read_bio_PrivateKey(bio, NULL, NULL, NULL) :
-	    (void *)PEM_read_bio_X509(bio, NULL, NULL, NULL);
+			(void *)PEM_read_bio_X509(bio, NULL, NULL, NULL);
 	assert_non_null(read);
 	BIO_free(bio);
 	buf_fini(&text);
@@ -245,8 +233,8 @@ forge(struct pki_fixture *certs, const char *uri, struct buf *chain)
 	X509 *issuer = read_pem(certs, "member/issuer.pem", false);
 	EVP_PKEY *key = read_pem(certs, "member/issuer-key.pem", true);
 	X509 *cert = X509_new(), *both[2] = { cert, issuer };
-	X509_EXTENSION *name = X509V3_EXT_conf_nid(NULL, NULL,
-	    NID_subject_alt_name, arena_printf(certs->arena, "URI:%s", uri));
+	X509_EXTENSION *name = X509V3_EXT_conf_nid(NULL, NULL, NID_subject_alt_name,
+	    arena_printf(certs->arena, "URI:%s", uri));
 
 	assert_non_null(name);
 	assert_int_equal(X509_set_version(cert, X509_VERSION_3), 1);
@@ -289,8 +277,7 @@ TEST(forged_member_or_operator_is_rejected)
 		struct pki_peer *peer = NULL;
 
 		forge(certs, rows[i].uri, &chain);
-		if (pki_peer_new(e.member, buf_str(&chain), &peer, &e.diag) !=
-		    rows[i].e)
+		if (pki_peer_new(e.member, buf_str(&chain), &peer, &e.diag) != rows[i].e)
 			fail_msg("%s: %s", rows[i].uri, e.diag.text);
 		pki_peer_free(peer);
 		buf_fini(&chain);

@@ -11,8 +11,8 @@ check_proxy(struct pki_fixture *certs, const char *name, const char *folder)
 	struct diag diag = { 0 };
 	enum err e;
 
-	assert_int_equal(pki_proxy_open(certs_path(certs, "theirs/ca.pem"), name,
-	    &proxy, &diag), OK);
+	assert_int_equal(pki_proxy_open(certs_path(certs, "theirs/ca.pem"), name, &proxy, &diag),
+	    OK);
 	e = pki_proxy_check(proxy, pki_chain(pki), &diag);
 	pki_proxy_free(proxy);
 	pki_close(pki);
@@ -31,12 +31,10 @@ TEST(proxy_needs_matching_ca_and_name)
 	assert_int_equal(check_proxy(certs, "operator/fron", "a"), ERR_DENIED);
 	assert_int_equal(check_proxy(certs, "operator/front2", "a"), ERR_DENIED);
 	assert_int_equal(check_proxy(certs, "operator/front", "b"), ERR_DENIED);
-	assert_int_equal(pki_proxy_open(certs_path(certs, "a/key.pem"), "x",
-	    &proxy, &diag), ERR_INVAL);
-	assert_int_equal(pki_proxy_open(certs_path(certs, "none"), "x", &proxy,
-	    &diag), ERR_NOTFOUND);
-	assert_int_equal(file_write(certs_path(certs, "empty"), "", 0,
-	    &diag), OK);
-	assert_int_equal(pki_proxy_open(certs_path(certs, "empty"), "x", &proxy,
-	    &diag), ERR_INVAL);
+	assert_int_equal(pki_proxy_open(certs_path(certs, "a/key.pem"), "x", &proxy, &diag),
+	    ERR_INVAL);
+	assert_int_equal(pki_proxy_open(certs_path(certs, "none"), "x", &proxy, &diag),
+	    ERR_NOTFOUND);
+	assert_int_equal(file_write(certs_path(certs, "empty"), "", 0, &diag), OK);
+	assert_int_equal(pki_proxy_open(certs_path(certs, "empty"), "x", &proxy, &diag), ERR_INVAL);
 }

@@ -19,10 +19,8 @@ make_tls_config(struct pki *pki, nng_tls_mode mode)
 
 	assert_int_equal(nng_tls_config_alloc(&config, mode), 0);
 	assert_int_equal(nng_tls_config_ca_chain(config, pem.ca, NULL), 0);
-	assert_int_equal(nng_tls_config_own_cert(config, pem.cert, pem.key,
-			     NULL), 0);
-	assert_int_equal(nng_tls_config_auth_mode(config,
-			     NNG_TLS_AUTH_MODE_REQUIRED), 0);
+	assert_int_equal(nng_tls_config_own_cert(config, pem.cert, pem.key, NULL), 0);
+	assert_int_equal(nng_tls_config_auth_mode(config, NNG_TLS_AUTH_MODE_REQUIRED), 0);
 	return config;
 }
 
@@ -43,13 +41,10 @@ arrives(struct pki *listener, struct pki *dialer, nng_duration ms)
 	assert_int_equal(nng_tls_config_server_name(client, hosts[0]), 0);
 	assert_int_equal(nng_pull0_open(&pull), 0);
 	assert_int_equal(nng_push0_open(&push), 0);
-	assert_int_equal(nng_listener_create(&at, pull,
-			     "tls+tcp://127.0.0.1:0"), 0);
-	assert_int_equal(nng_listener_set_ptr(at, NNG_OPT_TLS_CONFIG, server),
-	    0);
+	assert_int_equal(nng_listener_create(&at, pull, "tls+tcp://127.0.0.1:0"), 0);
+	assert_int_equal(nng_listener_set_ptr(at, NNG_OPT_TLS_CONFIG, server), 0);
 	assert_int_equal(nng_listener_start(at, 0), 0);
-	assert_int_equal(nng_listener_get_int(at, NNG_OPT_TCP_BOUND_PORT,
-			     &port), 0);
+	assert_int_equal(nng_listener_get_int(at, NNG_OPT_TCP_BOUND_PORT, &port), 0);
 	snprintf(url, sizeof(url), "tls+tcp://127.0.0.1:%d", port);
 	assert_int_equal(nng_dialer_create(&to, push, url), 0);
 	assert_int_equal(nng_dialer_set_ptr(to, NNG_OPT_TLS_CONFIG, client), 0);
@@ -70,8 +65,9 @@ static struct pki *
 issue_for_host(struct pki_fixture *certs, const char *authority, const char *name,
     const char *folder)
 {
-	assert_int_equal(pki_issue(certs_path(certs, authority), name, hosts,
-	    ARRAY_LEN(hosts), CERT_YEAR_NS / 2, certs_path(certs, folder), NULL), OK);
+	assert_int_equal(pki_issue(certs_path(certs, authority), name, hosts, ARRAY_LEN(hosts),
+			     CERT_YEAR_NS / 2, certs_path(certs, folder), NULL),
+	    OK);
 	return certs_open(certs, folder);
 }
 

@@ -35,18 +35,15 @@ TEST(issued_credentials_load_with_identity)
 /* Checks that loading `folder` fails with an error about `file` that contains
  * `text`. */
 static void
-assert_refused(struct pki_fixture *certs, const char *folder, const char *file,
-    const char *text)
+assert_refused(struct pki_fixture *certs, const char *folder, const char *file, const char *text)
 {
 	struct diag diag = { 0 };
 	struct pki *pki = NULL;
 
-	assert_int_not_equal(pki_open(certs_path(certs, folder), &pki, &diag),
-	    OK);
+	assert_int_not_equal(pki_open(certs_path(certs, folder), &pki, &diag), OK);
 	assert_null(pki);
 	if (strstr(diag.file, file) == NULL || strstr(diag.text, text) == NULL)
-		fail_msg("expected %s: %s, got %s: %s", file, text, diag.file,
-		    diag.text);
+		fail_msg("expected %s: %s, got %s: %s", file, text, diag.file, diag.text);
 }
 
 static void
@@ -54,10 +51,8 @@ copy(struct pki_fixture *certs, const char *from, const char *to)
 {
 	struct buf text = { 0 };
 
-	assert_int_equal(file_read(certs_path(certs, from), PKI_FILE_MAX, &text,
-			     NULL), OK);
-	assert_int_equal(file_write_atomic(certs_path(certs, to), text.data,
-			     text.len, NULL), OK);
+	assert_int_equal(file_read(certs_path(certs, from), PKI_FILE_MAX, &text, NULL), OK);
+	assert_int_equal(file_write_atomic(certs_path(certs, to), text.data, text.len, NULL), OK);
 	buf_fini(&text);
 }
 
@@ -78,8 +73,7 @@ TEST(load_error_names_the_file)
 	pki_close(certs_open(certs, "one"));
 	copy(certs, "one/ca.pem", "one/key.pem");
 	assert_refused(certs, "one", "one/key.pem", "PEM private key");
-	assert_int_equal(file_write(certs_path(certs, "one/ca.pem"), "x", 1,
-			     NULL), OK);
+	assert_int_equal(file_write(certs_path(certs, "one/ca.pem"), "x", 1, NULL), OK);
 	assert_refused(certs, "one", "one/ca.pem", "PEM certificates");
 	/* Reading a FIFO would block forever. */
 	assert_int_equal(unlink(certs_path(certs, "one/ca.pem")), 0);
@@ -108,8 +102,8 @@ TEST(cert_manager_file_names_are_supported)
 	copy(certs, "one/key.pem", "secret/tls.key");
 	pki_close(certs_open(certs, "secret"));
 	/* The ownership check covers these file names too. */
-	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", NULL, 0,
-			     CERT_YEAR_NS, certs_path(certs, "secret"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", NULL, 0, CERT_YEAR_NS,
+			     certs_path(certs, "secret"), &diag),
 	    ERR_EXISTS);
 }
 
@@ -120,27 +114,27 @@ TEST(issuing_rejects_conflicts_and_bad_names)
 	const char *const hosts[] = { "c1.example.org", "10.0.0.1", "::1" };
 	const char *const wrong[] = { "a b" };
 
-	assert_int_equal(pki_authority_new(certs_path(certs, "ours"), "x",
-			     CERT_YEAR_NS, &diag), ERR_EXISTS);
-	assert_int_equal(pki_authority_new(certs_path(certs, "new"), "A/b",
-			     CERT_YEAR_NS, &diag), ERR_INVAL);
+	assert_int_equal(pki_authority_new(certs_path(certs, "ours"), "x", CERT_YEAR_NS, &diag),
+	    ERR_EXISTS);
+	assert_int_equal(pki_authority_new(certs_path(certs, "new"), "A/b", CERT_YEAR_NS, &diag),
+	    ERR_INVAL);
 	certs_issue(certs, "ours", "member/1", CERT_YEAR_NS / 2, "one");
-	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", NULL, 0,
-			     CERT_YEAR_NS, certs_path(certs, "one"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", NULL, 0, CERT_YEAR_NS,
+			     certs_path(certs, "one"), &diag),
 	    ERR_EXISTS);
 	assert_non_null(strstr(diag.text, "spiffe://shop/member/1"));
-	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/x", NULL, 0,
-			     CERT_YEAR_NS, certs_path(certs, "two"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/x", NULL, 0, CERT_YEAR_NS,
+			     certs_path(certs, "two"), &diag),
 	    ERR_INVAL);
-	assert_int_equal(pki_issue(certs_path(certs, "none"), "member/2", NULL, 0,
-			     CERT_YEAR_NS, certs_path(certs, "two"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "none"), "member/2", NULL, 0, CERT_YEAR_NS,
+			     certs_path(certs, "two"), &diag),
 	    ERR_NOTFOUND);
-	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", wrong,
-			     1, CERT_YEAR_NS, certs_path(certs, "two"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", wrong, 1, CERT_YEAR_NS,
+			     certs_path(certs, "two"), &diag),
 	    ERR_INVAL);
 	assert_int_equal(access(certs_path(certs, "two"), F_OK), -1);
-	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", hosts,
-			     3, CERT_YEAR_NS * 9, certs_path(certs, "two"), &diag),
+	assert_int_equal(pki_issue(certs_path(certs, "ours"), "member/2", hosts, 3,
+			     CERT_YEAR_NS * 9, certs_path(certs, "two"), &diag),
 	    OK);
 	pki_close(certs_open(certs, "two"));
 }
@@ -219,11 +213,9 @@ TEST(foreign_or_malformed_chain_is_denied)
 	certs_issue(certs, "theirs", "member/2", CERT_YEAR_NS / 2, "two");
 	ours = certs_open(certs, "one");
 	theirs = certs_open(certs, "two");
-	assert_int_equal(pki_peer_new(ours, pki_chain(theirs), &peer, &diag),
-	    ERR_DENIED);
+	assert_int_equal(pki_peer_new(ours, pki_chain(theirs), &peer, &diag), ERR_DENIED);
 	assert_non_null(strstr(diag.text, "issuer"));
-	assert_int_equal(pki_peer_new(ours, STR("x"), &peer, &diag),
-	    ERR_DENIED);
+	assert_int_equal(pki_peer_new(ours, STR("x"), &peer, &diag), ERR_DENIED);
 	assert_int_equal(pki_peer_new(ours, STR(""), &peer, &diag), ERR_DENIED);
 	chain = pki_chain(ours);
 	chain.len--;
@@ -244,8 +236,7 @@ TEST(expired_certificate_is_denied)
 	pki = certs_open(certs, "one");
 	assert_true(pki_until_ns(pki) < clock_wall_ns());
 	assert_true(pki_needs_renewal(pki, clock_wall_ns()));
-	assert_int_equal(pki_peer_new(pki, pki_chain(pki), &peer, &diag),
-	    ERR_DENIED);
+	assert_int_equal(pki_peer_new(pki, pki_chain(pki), &peer, &diag), ERR_DENIED);
 	assert_non_null(strstr(diag.text, "expired"));
 	pki_close(pki);
 }
@@ -255,12 +246,9 @@ append(struct pki_fixture *certs, const char *from, const char *to)
 {
 	struct buf text = { 0 };
 
-	assert_int_equal(file_read(certs_path(certs, to), PKI_FILE_MAX, &text,
-			     NULL), OK);
-	assert_int_equal(file_read(certs_path(certs, from), PKI_FILE_MAX, &text,
-			     NULL), OK);
-	assert_int_equal(file_write_atomic(certs_path(certs, to), text.data,
-			     text.len, NULL), OK);
+	assert_int_equal(file_read(certs_path(certs, to), PKI_FILE_MAX, &text, NULL), OK);
+	assert_int_equal(file_read(certs_path(certs, from), PKI_FILE_MAX, &text, NULL), OK);
+	assert_int_equal(file_write_atomic(certs_path(certs, to), text.data, text.len, NULL), OK);
 	buf_fini(&text);
 }
 
@@ -300,11 +288,9 @@ TEST(ca_rotation_keeps_peers_trusted)
 			append(certs, steps[i].append_from, steps[i].append_to);
 		else
 			copy(certs, "only.pem", "theirs/ca.pem");
-		certs_issue(certs, steps[i].from, "member/1", CERT_YEAR_NS / 2,
-		    "one");
+		certs_issue(certs, steps[i].from, "member/1", CERT_YEAR_NS / 2, "one");
 		assert_true(trust_each_other(certs, "one", "two"));
-		certs_issue(certs, steps[i].from, "member/2", CERT_YEAR_NS / 2,
-		    "two");
+		certs_issue(certs, steps[i].from, "member/2", CERT_YEAR_NS / 2, "two");
 		assert_true(trust_each_other(certs, "one", "two"));
 	}
 	/* Certificates from the old CA are now rejected. */
@@ -332,11 +318,9 @@ pump(struct side *a, struct side *b, size_t chunk)
 
 		from->out = (struct buf){ 0 };
 		quiet = bytes.len == 0 ? quiet + 1 : 0;
-		for (size_t at = 0; at < bytes.len && to->e == OK;
-		     at += chunk)
+		for (size_t at = 0; at < bytes.len && to->e == OK; at += chunk)
 			to->e = pki_session_read(to->session, bytes.data + at,
-			    MIN(chunk, bytes.len - at), &to->received, &to->out,
-			    &to->diag);
+			    MIN(chunk, bytes.len - at), &to->received, &to->out, &to->diag);
 		buf_fini(&bytes);
 		from = from == a ? b : a;
 		to = to == a ? b : a;
@@ -348,8 +332,8 @@ side_init(struct side *side, struct pki *pki, bool is_client)
 {
 	*side = (struct side){ .session = pki_session_new(pki, is_client) };
 	if (is_client)
-		side->e = pki_session_read(side->session, NULL, 0, &side->received,
-		    &side->out, &side->diag);
+		side->e = pki_session_read(side->session, NULL, 0, &side->received, &side->out,
+		    &side->diag);
 	assert_int_equal(side->e, OK);
 }
 
@@ -380,10 +364,8 @@ TEST(handshake_authenticates_both_sides)
 		side_init(&b, two, false);
 		assert_null(pki_session_peer(a.session));
 		pump(&a, &b, chunks[i]);
-		assert_true(pki_peer_identity(pki_session_peer(a.session))
-				->member == 2);
-		assert_true(pki_peer_identity(pki_session_peer(b.session))
-				->member == 1);
+		assert_true(pki_peer_identity(pki_session_peer(a.session))->member == 2);
+		assert_true(pki_peer_identity(pki_session_peer(b.session))->member == 1);
 		assert_int_equal(a.received.len + b.received.len, 0);
 		pki_session_write(a.session, text.data, text.len, &a.out);
 		pki_session_write(b.session, "yes", 3, &b.out);
@@ -437,8 +419,8 @@ TEST(rejected_peer_receives_alert)
 
 	/* The peer does not use TLS. */
 	side_init(&b, one, false);
-	b.e = pki_session_read(b.session, "\0\0\0\144\1\1\0\0hello", 13,
-	    &b.received, &b.out, &b.diag);
+	b.e = pki_session_read(b.session, "\0\0\0\144\1\1\0\0hello", 13, &b.received, &b.out,
+	    &b.diag);
 	assert_int_equal(b.e, ERR_DENIED);
 	assert_int_equal(b.received.len, 0);
 	side_fini(&b);

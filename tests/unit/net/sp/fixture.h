@@ -87,9 +87,9 @@ __wrap_clock_thread_ns(void)
 }
 
 #define RUN_UNTIL(condition) \
-	for (int64_t end_ns_ = __real_clock_mono_ns() + WAIT_S * NS_PER_S; \
-	    !(condition); uv_run(&w.loop, UV_RUN_ONCE)) \
-		assert_true(__real_clock_mono_ns() < end_ns_)
+	for (int64_t end_ns_ = __real_clock_mono_ns() + WAIT_S * NS_PER_S; !(condition); \
+	     uv_run(&w.loop, UV_RUN_ONCE)) \
+	assert_true(__real_clock_mono_ns() < end_ns_)
 
 /* Gives something that must not happen the time to happen. */
 static void
@@ -112,8 +112,7 @@ on_request(void *owner, struct sp_request *request, const struct pki_identity *p
 	if (w.hold && w.n_held < HELD_MAX)
 		w.held[w.n_held++] = request;
 	else
-		sp_respond(request, w.response_len == 0 ? bytes :
-		    str_from(large, w.response_len));
+		sp_respond(request, w.response_len == 0 ? bytes : str_from(large, w.response_len));
 }
 
 static void
@@ -152,9 +151,13 @@ issue(const char *authority, const char *name)
 static enum err
 try_listen(const char *address, const struct pki *pki, struct sp_server **ret)
 {
-	return sp_server_open(&w.loop, &(struct sp_server_config){ .address = address,
-	    .pki = pki, .on_rpc = on_request, .on_report = on_request,
-	    .on_rejected = on_rejected }, ret, NULL);
+	return sp_server_open(&w.loop,
+	    &(struct sp_server_config){ .address = address,
+		.pki = pki,
+		.on_rpc = on_request,
+		.on_report = on_request,
+		.on_rejected = on_rejected },
+	    ret, NULL);
 }
 
 static void
@@ -199,8 +202,7 @@ deliver(const char *region, const struct inbox *inbox)
 {
 	unsigned before = inbox->n;
 
-	RUN_UNTIL(sp_publish(w.server, str_from_c(region), STR("x")) == OK &&
-	    inbox->n > before);
+	RUN_UNTIL(sp_publish(w.server, str_from_c(region), STR("x")) == OK && inbox->n > before);
 }
 
 static void

@@ -21,8 +21,9 @@ TEST(largest_request_is_echoed_with_its_sender)
 	static const char large[SP_MESSAGE_MAX];
 	struct inbox inbox = { 0 };
 
-	assert_int_equal(sp_client_request(dial_rpc(w.agent),
-	    str_from(large, sizeof(large)), on_message, &inbox), OK);
+	assert_int_equal(sp_client_request(dial_rpc(w.agent), str_from(large, sizeof(large)),
+			     on_message, &inbox),
+	    OK);
 	RUN_UNTIL(inbox.n == 1);
 	assert_int_equal(inbox.len, sizeof(large));
 	assert_string_equal(w.peer, w.agent == NULL ? "" : "n1");
@@ -66,10 +67,8 @@ TEST_WITH(pending_requests_follow_a_redial, setup_tls, teardown)
 
 	w.hold = true;
 	for (int i = 0; i < SP_REQUESTS_MAX; i++)
-		assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox),
-		    OK);
-	assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox),
-	    ERR_BUSY);
+		assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox), OK);
+	assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox), ERR_BUSY);
 	RUN_UNTIL(w.n_held >= SP_REQUESTS_MAX);
 	w.hold = false;
 	restart_server(w.member);
@@ -124,21 +123,20 @@ TEST(addresses_are_validated)
 	static const char *const valid[][2] = { { "ctl1.example", "ctl1.example:7410" },
 		{ "localhost:1", "127.0.0.1:1" }, { "[::1]", "[::1]:7410" },
 		{ "127.example:65535", "127.example:65535" } };
-	static const char *const invalid[] = { "", ":1", "a:", "a:0", "a:65536", "a b",
-		"tcp://a:1", "a/b", "::1", "[a]:1", "unix:/x" };
+	static const char *const invalid[] = { "", ":1", "a:", "a:0", "a:65536", "a b", "tcp://a:1",
+		"a/b", "::1", "[a]:1", "unix:/x" };
 	struct sp_server *other;
 	char out[SP_ADDRESS_MAX];
 	bool local;
 
 	for (size_t i = 0; i < ARRAY_LEN(valid); i++) {
-		assert_int_equal(sp_address_parse(str_from_c(valid[i][0]), out, &local,
-		    NULL), OK);
+		assert_int_equal(sp_address_parse(str_from_c(valid[i][0]), out, &local, NULL), OK);
 		assert_string_equal(out, valid[i][1]);
 		assert_int_equal(local, i == 1 || i == 2);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(invalid); i++)
-		assert_int_equal(sp_address_parse(str_from_c(invalid[i]), out, &local,
-		    NULL), ERR_INVAL);
+		assert_int_equal(sp_address_parse(str_from_c(invalid[i]), out, &local, NULL),
+		    ERR_INVAL);
 	assert_int_equal(try_listen("0.0.0.0:0", NULL, &other), ERR_DENIED);
 	assert_int_equal(try_listen("tcp://127.0.0.1:0", NULL, &other), ERR_INVAL);
 	assert_int_equal(try_listen("/run/x", NULL, &other), ERR_INVAL);
@@ -212,8 +210,8 @@ TEST_WITH(requests_per_agent_are_limited_across_connections, setup_tls, teardown
 		struct sp_client *client = dial_rpc(w.agent);
 
 		for (int k = 0; k < SP_REQUESTS_MAX; k++)
-			assert_int_equal(sp_client_request(client, STR("x"), on_message,
-			    &inbox), OK);
+			assert_int_equal(sp_client_request(client, STR("x"), on_message, &inbox),
+			    OK);
 	}
 	RUN_UNTIL(strstr(w.rejection, "too many requests") != NULL);
 	assert_int_equal(w.n_requests, LIMIT_AGENT_REQUESTS);
@@ -234,8 +232,7 @@ raw_send(int fd, struct str bytes)
 static int
 raw_connect(in_addr_t source)
 {
-	const struct sockaddr_in from = { .sin_family = AF_INET,
-		.sin_addr = { htonl(source) } };
+	const struct sockaddr_in from = { .sin_family = AF_INET, .sin_addr = { htonl(source) } };
 	const struct sockaddr_in address = { .sin_family = AF_INET,
 		.sin_port = htons((uint16_t)sp_server_port(w.server)),
 		.sin_addr = { htonl(INADDR_LOOPBACK) } };
@@ -243,8 +240,7 @@ raw_connect(in_addr_t source)
 
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size)), 0);
 	assert_int_equal(bind(fd, (const struct sockaddr *)&from, sizeof(from)), 0);
-	assert_int_equal(connect(fd, (const struct sockaddr *)&address,
-	    sizeof(address)), 0);
+	assert_int_equal(connect(fd, (const struct sockaddr *)&address, sizeof(address)), 0);
 	return fd;
 }
 
@@ -256,10 +252,12 @@ raw_upgrade(const char *path, const char *status)
 	int fd = raw_connect(INADDR_LOOPBACK);
 	size_t len = 0;
 
-	raw_send(fd, str_from_c(arena_printf(w.certs->arena, "GET %s HTTP/1.1\r\n"
-	    "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
-	    "Sec-WebSocket-Protocol: pub.sp.nanomsg.org, rep.sp.nanomsg.org\r\n\r\n",
-	    path)));
+	raw_send(fd,
+	    str_from_c(arena_printf(w.certs->arena,
+		"GET %s HTTP/1.1\r\n"
+		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
+		"Sec-WebSocket-Protocol: pub.sp.nanomsg.org, rep.sp.nanomsg.org\r\n\r\n",
+		path)));
 	while (strstr(response, "\r\n\r\n") == NULL) {
 		RUN_UNTIL(recv(fd, response + len, 1, MSG_DONTWAIT) == 1);
 		len++;
@@ -418,8 +416,9 @@ TEST(memory_limit_closes_the_largest_incomplete_message)
 		raw_send(fds[i], str_from(payload, sizeof(payload)));
 	}
 	for (unsigned n = 1; w.rejection[0] == '\0'; n++) {
-		assert_int_equal(sp_client_request(client, str_from(payload, 100000),
-		    on_message, &inbox), OK);
+		assert_int_equal(sp_client_request(client, str_from(payload, 100000), on_message,
+				     &inbox),
+		    OK);
 		RUN_UNTIL(inbox.n == n);
 	}
 	assert_non_null(strstr(w.rejection, "too much memory"));
@@ -439,7 +438,8 @@ raw_listen(void)
 	assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
 	assert_int_equal(listen(fd, 8), 0);
 	assert_int_equal(getsockname(fd, (struct sockaddr *)&address,
-	    &(socklen_t){ sizeof(address) }), 0);
+			     &(socklen_t){ sizeof(address) }),
+	    0);
 	snprintf(w.address, sizeof(w.address), "127.0.0.1:%u", ntohs(address.sin_port));
 	return fd;
 }
@@ -525,7 +525,8 @@ TEST(aborted_requests_are_freed)
 		RUN_UNTIL((fd = accept(listener, NULL, NULL)) >= 0);
 		RUN_UNTIL(recv(fd, &byte, 1, MSG_DONTWAIT) >= 0);
 		assert_int_equal(sp_client_request(client, str_from(large, sizeof(large)),
-		    on_message, &inbox), OK);
+				     on_message, &inbox),
+		    OK);
 		snprintf(w.address, sizeof(w.address), "127.0.0.1:%u", sp_server_port(w.server));
 		sp_client_dial(client, w.address);
 		RUN_UNTIL(inbox.n == i);
@@ -590,7 +591,8 @@ TEST(feeds_of_unknown_regions_are_limited)
 {
 	for (int i = 0; i < LIMIT_FEEDS; i++)
 		assert_int_equal(sp_server_open_feed(w.server,
-		    str_from_c(arena_printf(w.certs->arena, "r%d", i)), NULL), OK);
+				     str_from_c(arena_printf(w.certs->arena, "r%d", i)), NULL),
+		    OK);
 	close(raw_upgrade("/feed/r7", "101"));
 	expect_closed(raw_upgrade("/feed/new", "429"));
 }

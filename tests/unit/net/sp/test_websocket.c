@@ -30,8 +30,7 @@ TEST(invalid_requests_are_classified)
 		{ GET("/rpc", REP) "x", ERR_INVAL },
 		{ GET("/rpc", PUB), ERR_INVAL },
 		{ GET("/rpc", VERSION_LINE KEY), ERR_INVAL },
-		{ GET("/rpc", "Sec-WebSocket-Key: %41hlIHNhbXBsZSBub25jZQ==\r\n" REP),
-		    ERR_INVAL },
+		{ GET("/rpc", "Sec-WebSocket-Key: %41hlIHNhbXBsZSBub25jZQ==\r\n" REP), ERR_INVAL },
 		{ GET("/", REP), ERR_NOTFOUND },
 		{ GET("/rpc%41", REP), ERR_NOTFOUND },
 		{ GET("/feed/", PUB), ERR_NOTFOUND },
@@ -55,8 +54,9 @@ TEST(canonical_request_drops_other_headers)
 	struct ws_upgrade upgrade;
 	struct buf out = { 0 };
 
-	assert_int_equal(parse(GET("/feed/eu-1", "Host: ctl1\r\nContent-Length: 9\r\n"
-	    PUB), &upgrade), OK);
+	assert_int_equal(parse(GET("/feed/eu-1", "Host: ctl1\r\nContent-Length: 9\r\n" PUB),
+			     &upgrade),
+	    OK);
 	assert_int_equal(upgrade.route, SP_FEED);
 	assert_string_equal(upgrade.feed, "eu-1");
 	ws_upgrade_write(&upgrade, ADDRESS, &out);
@@ -71,11 +71,9 @@ TEST(foreign_origin_is_detected)
 
 	assert_int_equal(parse(GET("/report", REP), &upgrade), OK);
 	assert_true(upgrade.route == SP_REPORT && !upgrade.cross_origin);
-	assert_int_equal(parse(GET("/rpc", REP "Origin: http://" ADDRESS "\r\n"),
-	    &upgrade), OK);
+	assert_int_equal(parse(GET("/rpc", REP "Origin: http://" ADDRESS "\r\n"), &upgrade), OK);
 	assert_false(upgrade.cross_origin);
-	assert_int_equal(parse(GET("/rpc", REP "Origin: http://x." ADDRESS "\r\n"),
-	    &upgrade), OK);
+	assert_int_equal(parse(GET("/rpc", REP "Origin: http://x." ADDRESS "\r\n"), &upgrade), OK);
 	assert_true(upgrade.cross_origin);
 }
 
@@ -101,11 +99,19 @@ TEST(message_ends_with_its_final_fragment)
 	struct ws_scanner scanner = { 0 };
 	unsigned n = 0;
 
-	assert_int_equal(scan(&scanner, STR("\x02\x82maskhi" "\x89\x00"), 0, &n), OK);
+	assert_int_equal(scan(&scanner,
+			     STR("\x02\x82maskhi"
+				 "\x89\x00"),
+			     0, &n),
+	    OK);
 	assert_true(n == 0 && scanner.partial != 0);
 	assert_int_equal(scan(&scanner, STR("\x80\x7e\x00\x03xyz"), 0, &n), OK);
 	assert_true(n == 1 && scanner.partial == 0);
-	assert_int_equal(scan(&scanner, STR("\x82\x00" "\x8a\x01x"), 0, &n), OK);
+	assert_int_equal(scan(&scanner,
+			     STR("\x82\x00"
+				 "\x8a\x01x"),
+			     0, &n),
+	    OK);
 	assert_true(n == 2 && scanner.partial == 0);
 }
 
@@ -114,9 +120,11 @@ TEST(oversized_frames_are_rejected_at_their_header)
 	unsigned n = 0;
 
 	assert_int_equal(scan(&(struct ws_scanner){ 0 },
-	    STR("\x82\x7f\xff\xff\xff\xff\xff\xff\xff\xff"), 0, &n), ERR_LIMIT);
+			     STR("\x82\x7f\xff\xff\xff\xff\xff\xff\xff\xff"), 0, &n),
+	    ERR_LIMIT);
 	assert_int_equal(scan(&(struct ws_scanner){ .message_declared = SP_MESSAGE_MAX },
-	    STR("\x80\x7e\x01\x00"), 0, &n), ERR_LIMIT);
+			     STR("\x80\x7e\x01\x00"), 0, &n),
+	    ERR_LIMIT);
 	assert_int_equal(scan(&(struct ws_scanner){ 0 }, STR("\x89\x7e\x00\x7e"), 0, &n),
 	    ERR_INVAL);
 }
@@ -138,7 +146,8 @@ TEST(pings_are_limited_per_second)
 
 	for (int i = 0; i < 2 * LIMIT_CONTROL_FRAMES; i++)
 		assert_int_equal(scan(&scanner, STR("\x89\x00"),
-		    i / LIMIT_CONTROL_FRAMES * NS_PER_S, &n), OK);
+				     i / LIMIT_CONTROL_FRAMES * NS_PER_S, &n),
+		    OK);
 	assert_int_equal(scan(&scanner, STR("\x89\x00"), NS_PER_S, &n), ERR_LIMIT);
 }
 

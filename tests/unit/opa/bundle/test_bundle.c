@@ -57,8 +57,7 @@ put(struct fixture *f, const char *path, const char *text)
 
 /* Appends an entry in ustar form; `type` is '0' for a file. */
 static void
-tar_add(struct fixture *f, const char *name, char type, const char *content,
-    size_t len)
+tar_add(struct fixture *f, const char *name, char type, const char *content, size_t len)
 {
 	char header[512] = { 0 };
 	unsigned sum = 0;
@@ -95,8 +94,7 @@ read_tar(struct fixture *f)
 	char end[1024] = { 0 };
 
 	buf_add(&f->tar, end, sizeof(end));
-	return bundle_read_archive(f->arena, buf_str(&f->tar), &f->bundle,
-	    &f->diag);
+	return bundle_read_archive(f->arena, buf_str(&f->tar), &f->bundle, &f->diag);
 }
 
 static enum err
@@ -162,19 +160,19 @@ TEST(packing_gives_the_same_bytes_and_the_same_bundle)
 
 	put_a_bundle(f);
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(bundle_pack_path(f->dir, &options, &out[i],
-		    &f->diag), OK);
+		assert_int_equal(bundle_pack_path(f->dir, &options, &out[i], &f->diag), OK);
 		put(f, "README.md", "changed");
 		put(f, "a.rego", "package a\n"); /* Changes the mtime and inode. */
 	}
 	assert_true(str_eq(buf_str(&out[0]), buf_str(&out[1])));
-	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out[0]),
-	    &f->bundle, &f->diag), OK);
+	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out[0]), &f->bundle, &f->diag), OK);
 	expect_the_bundle(&f->bundle);
-	assert_int_equal(file_write_atomic(arena_printf(f->arena, "%s/b.tar.gz",
-	    f->dir), out[0].data, out[0].len, NULL), OK);
-	assert_int_equal(bundle_read_path(f->arena, arena_printf(f->arena,
-	    "%s/b.tar.gz", f->dir), &f->bundle, &f->diag), OK);
+	assert_int_equal(file_write_atomic(arena_printf(f->arena, "%s/b.tar.gz", f->dir),
+			     out[0].data, out[0].len, NULL),
+	    OK);
+	assert_int_equal(bundle_read_path(f->arena, arena_printf(f->arena, "%s/b.tar.gz", f->dir),
+			     &f->bundle, &f->diag),
+	    OK);
 	expect_the_bundle(&f->bundle);
 	buf_fini(&out[0]);
 	buf_fini(&out[1]);
@@ -199,8 +197,7 @@ TEST(the_folder_with_the_manifest_is_the_root)
 	assert_int_equal(f->bundle.n_sources, 1);
 	assert_string_equal(f->bundle.sources[0].file, "p.rego");
 	expect_data(&f->bundle, "{\"c\":2,\"top\":1}");
-	assert_int_equal(bundle_list_outside_root(f->arena, f->dir, &options, &root,
-	    &above), 3);
+	assert_int_equal(bundle_list_outside_root(f->arena, f->dir, &options, &root, &above), 3);
 	assert_true(str_ends_with(str_from_c(root), STR("/a/b")));
 	assert_true(str_ends_with(str_from_c(above[0]), STR("/data.json")));
 	assert_true(str_ends_with(str_from_c(above[2]), STR("/z/y.rego")));
@@ -222,9 +219,9 @@ TEST(the_manifest_of_an_archive_is_at_its_top)
 		tar_add_c(f, names[i], "{}");
 		tar_add_c(f, "b/p.rego", "package p\n");
 		assert_int_equal(read_tar(f), ERR_REFUSED);
-		assert_string_equal(f->diag.text, arena_printf(f->arena,
-		    "bundle file \"%s\" must be at the bundle root",
-		    names[i]));
+		assert_string_equal(f->diag.text,
+		    arena_printf(f->arena, "bundle file \"%s\" must be at the bundle root",
+			names[i]));
 	}
 }
 
@@ -255,8 +252,8 @@ TEST(concatenated_archives_are_read)
 	put(f, "p.rego", "package p\n");
 	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), OK);
 	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), OK);
-	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out),
-	    &f->bundle, &f->diag), ERR_REFUSED);
+	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out), &f->bundle, &f->diag),
+	    ERR_REFUSED);
 	assert_string_equal(f->diag.text, "duplicate path in the bundle");
 	buf_fini(&out);
 }
@@ -277,8 +274,15 @@ TEST(paths_of_other_tools_are_understood)
 TEST(paths_that_leave_the_bundle_are_refused)
 {
 	static const char *const paths[] = {
-		"../x.rego", "a/../../x.rego", "a/..", "//etc/x.rego",
-		"a//b.rego", "a/./b.rego", "..", "a\\b.rego", "a\nb.rego",
+		"../x.rego",
+		"a/../../x.rego",
+		"a/..",
+		"//etc/x.rego",
+		"a//b.rego",
+		"a/./b.rego",
+		"..",
+		"a\\b.rego",
+		"a\nb.rego",
 		"/../x.rego",
 		"1/2/3/4/5/6/7/8/9/0/1/2/3/4/5/6/7/8/9/0/1/2/3/4/5/6/7/8/9/0/1/2/x",
 	};
@@ -295,8 +299,7 @@ TEST(paths_that_leave_the_bundle_are_refused)
 static void
 link_to(struct fixture *f, const char *target, const char *name)
 {
-	assert_int_equal(symlink(target, arena_printf(f->arena, "%s/%s",
-	    f->dir, name)), 0);
+	assert_int_equal(symlink(target, arena_printf(f->arena, "%s/%s", f->dir, name)), 0);
 }
 
 TEST(links_and_devices_are_refused)
@@ -331,12 +334,11 @@ TEST(file_links_are_followed_only_on_request)
 	link_to(f, ".hidden", "y.rego");
 	assert_int_equal(read_dir(f), ERR_REFUSED);
 	f->diag = (struct diag){ 0 };
-	assert_int_equal(bundle_read_with(f->arena, f->dir, &options, &f->bundle,
-	    &f->diag), OK);
+	assert_int_equal(bundle_read_with(f->arena, f->dir, &options, &f->bundle, &f->diag), OK);
 	assert_int_equal(f->bundle.n_sources, 2);
 	link_to(f, ".", "more");
-	assert_int_equal(bundle_read_with(f->arena, f->dir, &options, &f->bundle,
-	    &f->diag), ERR_REFUSED);
+	assert_int_equal(bundle_read_with(f->arena, f->dir, &options, &f->bundle, &f->diag),
+	    ERR_REFUSED);
 	assert_string_equal(f->diag.file, "more");
 }
 
@@ -370,8 +372,7 @@ TEST(a_hundred_thousand_files_are_too_many)
 		tar_add(f, name, '0', "", 0);
 	}
 	assert_int_equal(read_tar(f), ERR_LIMIT);
-	assert_string_equal(f->diag.text,
-	    "the bundle has more than 10000 files");
+	assert_string_equal(f->diag.text, "the bundle has more than 10000 files");
 	buf_clear(&f->tar);
 	for (int i = 0; i <= BUNDLE_ENTRIES_MAX; i++)
 		tar_add(f, "d/", '5', "", 0);
@@ -389,8 +390,8 @@ TEST(decompression_bomb_hits_the_limit)
 	bundle_files_add(&files, "big.rego", str_from(zeros, len + 1));
 	assert_int_equal(bundle_pack(&files, &out, &f->diag), OK);
 	assert_true(out.len < 100000);
-	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out),
-	    &f->bundle, &f->diag), ERR_LIMIT);
+	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out), &f->bundle, &f->diag),
+	    ERR_LIMIT);
 	assert_string_equal(f->diag.file, "big.rego");
 
 	files.list.n = 0;
@@ -399,8 +400,8 @@ TEST(decompression_bomb_hits_the_limit)
 		    str_from(zeros, len));
 	buf_clear(&out);
 	assert_int_equal(bundle_pack(&files, &out, &f->diag), OK);
-	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out),
-	    &f->bundle, &f->diag), ERR_LIMIT);
+	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out), &f->bundle, &f->diag),
+	    ERR_LIMIT);
 	assert_string_equal(f->diag.text,
 	    "the bundle's files are larger than 67108864 bytes in total");
 	buf_fini(&out);
@@ -410,10 +411,10 @@ TEST(invalid_archive_is_refused)
 {
 	struct fixture *f = *state;
 
-	assert_int_equal(bundle_read_archive(f->arena, STR("garbage"),
-	    &f->bundle, &f->diag), ERR_SYNTAX);
-	assert_int_equal(bundle_read_archive(f->arena, STR("\x1f\x8b\x08"),
-	    &f->bundle, &f->diag), ERR_SYNTAX);
+	assert_int_equal(bundle_read_archive(f->arena, STR("garbage"), &f->bundle, &f->diag),
+	    ERR_SYNTAX);
+	assert_int_equal(bundle_read_archive(f->arena, STR("\x1f\x8b\x08"), &f->bundle, &f->diag),
+	    ERR_SYNTAX);
 	tar_add_c(f, "a.txt", "nothing of a bundle");
 	assert_int_equal(read_tar(f), ERR_REFUSED);
 }
@@ -430,8 +431,7 @@ read_packed(struct fixture *f, unsigned times)
 	for (unsigned i = 0; i < times; i++)
 		assert_int_equal(archive_write_add_filter_gzip(a), ARCHIVE_OK);
 	assert_int_equal(archive_write_set_format_ustar(a), ARCHIVE_OK);
-	assert_int_equal(archive_write_open_memory(a, bytes, sizeof(bytes),
-	    &len), ARCHIVE_OK);
+	assert_int_equal(archive_write_open_memory(a, bytes, sizeof(bytes), &len), ARCHIVE_OK);
 	archive_entry_set_pathname(entry, "data.json");
 	archive_entry_set_filetype(entry, AE_IFREG);
 	archive_entry_set_size(entry, 2);
@@ -440,8 +440,7 @@ read_packed(struct fixture *f, unsigned times)
 	assert_int_equal(archive_write_close(a), ARCHIVE_OK);
 	archive_entry_free(entry);
 	archive_write_free(a);
-	return bundle_read_archive(f->arena, str_from(bytes, len), &f->bundle,
-	    &f->diag);
+	return bundle_read_archive(f->arena, str_from(bytes, len), &f->bundle, &f->diag);
 }
 
 TEST(nested_gzip_is_refused)
@@ -492,8 +491,7 @@ TEST(data_outside_the_roots_is_refused)
 	assert_false(bundle_covers(&f->bundle, "a"));
 	put(f, "data.json", "{\"a\": {\"b\": 1, \"z\": 3}}");
 	assert_int_equal(read_dir(f), ERR_REFUSED);
-	assert_string_equal(f->diag.text, "data/a/z is outside the manifest's "
-	    "roots");
+	assert_string_equal(f->diag.text, "data/a/z is outside the manifest's roots");
 }
 
 TEST(the_manifest_is_checked)
@@ -514,12 +512,9 @@ TEST(the_manifest_is_checked)
 		{ "{\"file_rego_versions\": {\"/a\": 3}}", ERR_REFUSED },
 		{ "{\"metadata\": []}", ERR_REFUSED },
 		{ "{\"metadata\": {\"regent\": 1}}", ERR_REFUSED },
-		{ "{\"metadata\": {\"regent\": {\"scaling\": \"a b\"}}}",
-		    ERR_REFUSED },
-		{ "{\"metadata\": {\"regent\": {\"circuit\": \"a..b\"}}}",
-		    ERR_REFUSED },
-		{ "{\"metadata\": {\"regent\": {\"circuit\": 7}}}",
-		    ERR_REFUSED },
+		{ "{\"metadata\": {\"regent\": {\"scaling\": \"a b\"}}}", ERR_REFUSED },
+		{ "{\"metadata\": {\"regent\": {\"circuit\": \"a..b\"}}}", ERR_REFUSED },
+		{ "{\"metadata\": {\"regent\": {\"circuit\": 7}}}", ERR_REFUSED },
 	};
 	struct fixture *f = *state;
 
@@ -539,9 +534,9 @@ TEST(entry_points_and_versions_come_from_the_manifest)
 	put(f, "a.rego", "package a");
 	put(f, "lib/old.rego", "package old");
 	put(f, "lib/deep/new.rego", "package new");
-	put(f, ".manifest", "{\"rego_version\": 1, \"file_rego_versions\": "
-	    "{\"/lib/*.rego\": 0}, \"metadata\": {\"regent\": {\"scaling\": "
-	    "\"data.my.scale_1\", \"circuit\": \"my/circuit\"}}}");
+	put(f, ".manifest",
+	    "{\"rego_version\": 1, \"file_rego_versions\": {\"/lib/*.rego\": 0}, \"metadata\": "
+	    "{\"regent\": {\"scaling\": \"data.my.scale_1\", \"circuit\": \"my/circuit\"}}}");
 	assert_int_equal(read_dir(f), OK);
 	assert_string_equal(f->bundle.scaling, "data.my.scale_1");
 	assert_string_equal(f->bundle.circuit, "data.my.circuit");
@@ -562,17 +557,15 @@ TEST(patterns_select_rego_versions)
 	} cases[] = {
 		{ "{}", REGO_V1, REGO_V1, false, false },
 		{ "{\"rego_version\": 2}", REGO_V2, REGO_V2, true, true },
-		{ "{\"rego_version\": 2, \"file_rego_versions\": "
-		  "{\"/lib/*\": 0}}", REGO_V2, REGO_V0, true, true },
-		{ "{\"file_rego_versions\": {\"*new.rego\": 2}}", REGO_V1,
-		    REGO_V2, false, true },
-		{ "{\"file_rego_versions\": {\"a.rego\": 0, \"lib/**\": 0}}",
-		    REGO_V1, REGO_V1, false, false },
-		{ "{\"file_rego_versions\": {\"/?.rego\": 0, "
-		  "\"/{lib,x}/deep/[m-o]e*\": 2, \"/lib/**\": 0, "
-		  "\"/*\": 1}}", REGO_V1, REGO_V1, true, true },
-		{ "{\"file_rego_versions\": {\"/?.rego\": 0, "
-		  "\"/{lib,x}/deep/[m-o]e*\": 2}}",
+		{ "{\"rego_version\": 2, \"file_rego_versions\": {\"/lib/*\": 0}}", REGO_V2,
+		    REGO_V0, true, true },
+		{ "{\"file_rego_versions\": {\"*new.rego\": 2}}", REGO_V1, REGO_V2, false, true },
+		{ "{\"file_rego_versions\": {\"a.rego\": 0, \"lib/**\": 0}}", REGO_V1, REGO_V1,
+		    false, false },
+		{ "{\"file_rego_versions\": {\"/?.rego\": 0, \"/{lib,x}/deep/[m-o]e*\": 2, "
+		  "\"/lib/**\": 0, \"/*\": 1}}",
+		    REGO_V1, REGO_V1, true, true },
+		{ "{\"file_rego_versions\": {\"/?.rego\": 0, \"/{lib,x}/deep/[m-o]e*\": 2}}",
 		    REGO_V0, REGO_V2, true, true },
 	};
 	struct fixture *f = *state;
@@ -584,10 +577,8 @@ TEST(patterns_select_rego_versions)
 		assert_int_equal(read_dir(f), OK);
 		assert_int_equal(f->bundle.sources[0].version, cases[i].a);
 		assert_int_equal(f->bundle.sources[1].version, cases[i].deep);
-		assert_int_equal(f->bundle.version_stated[0],
-		    cases[i].a_stated);
-		assert_int_equal(f->bundle.version_stated[1],
-		    cases[i].deep_stated);
+		assert_int_equal(f->bundle.version_stated[0], cases[i].a_stated);
+		assert_int_equal(f->bundle.version_stated[1], cases[i].deep_stated);
 	}
 	put(f, ".manifest", "{\"file_rego_versions\": {\"/a/[\": 1}}");
 	assert_int_equal(read_dir(f), ERR_REFUSED);

@@ -21,8 +21,7 @@ TEST_WITH(base64url_round_trips, NULL, NULL)
 		buf_clear(&text);
 		buf_clear(&back);
 		jws_encode(str_from(bytes, len), &text);
-		assert_null(memchr(text.data == NULL ? "" : text.data, '=',
-		    text.len));
+		assert_null(memchr(text.data == NULL ? "" : text.data, '=', text.len));
 		assert_int_equal(jws_decode(buf_str(&text), &back), OK);
 		assert_true(str_eq(buf_str(&back), str_from(bytes, len)));
 	}
@@ -43,13 +42,14 @@ TEST_WITH(hmac_matches_rfc_7515, NULL, NULL)
 	struct buf key = { 0 }, mac = { 0 }, text = { 0 };
 
 	assert_int_equal(jws_decode(STR("AyM1SysPpbyDfgZld3umj1qzKObwVMkoqQ-"
-	    "EstJQLr_T-1qS0gZH75aKtMN3Yj0iPS4hcgUuTwjAzZr1Z9CAow"), &key),
+					"EstJQLr_T-1qS0gZH75aKtMN3Yj0iPS4hcgUuTwjAzZr1Z9CAow"),
+			     &key),
 	    OK);
-	assert_int_equal(jws_sign(jws_alg_find(STR("HS256")), buf_str(&key),
-	    str_from_c(input), &mac, NULL), OK);
+	assert_int_equal(jws_sign(jws_alg_find(STR("HS256")), buf_str(&key), str_from_c(input),
+			     &mac, NULL),
+	    OK);
 	jws_encode(buf_str(&mac), &text);
-	assert_string_equal(buf_cstr(&text),
-	    "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk");
+	assert_string_equal(buf_cstr(&text), "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk");
 	buf_fini(&key);
 	buf_fini(&mac);
 	buf_fini(&text);
@@ -58,28 +58,31 @@ TEST_WITH(hmac_matches_rfc_7515, NULL, NULL)
 TEST_WITH(a_key_of_another_kind_is_refused, NULL, NULL)
 {
 	/* The Ed25519 example key from RFC 8410. */
-	static const char ed25519[] = "-----BEGIN PRIVATE KEY-----\n"
+	static const char ed25519[] =
+	    "-----BEGIN PRIVATE KEY-----\n"
 	    "MC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n"
 	    "-----END PRIVATE KEY-----\n";
-	static const char *const others[] = { "RS256", "PS512", "ES256",
-		"ES512" };
+	static const char *const others[] = { "RS256", "PS512", "ES256", "ES512" };
 	struct buf sig = { 0 };
 	struct diag diag;
 
 	for (size_t i = 0; i < ARRAY_LEN(others); i++) {
-		assert_int_equal(jws_sign(jws_alg_find(str_from_c(others[i])),
-		    str_from_c(ed25519), STR("text"), &sig, &diag),
+		assert_int_equal(jws_sign(jws_alg_find(str_from_c(others[i])), str_from_c(ed25519),
+				     STR("text"), &sig, &diag),
 		    ERR_REFUSED);
 		assert_non_null(strstr(diag.text, others[i]));
 	}
-	assert_int_equal(jws_sign(jws_alg_find(STR("EdDSA")), STR("no key"),
-	    STR("text"), &sig, &diag), ERR_REFUSED);
-	assert_int_equal(jws_sign(jws_alg_find(STR("EdDSA")), str_from_c(ed25519),
-	    STR("text"), &sig, &diag), OK);
-	assert_int_equal(jws_verify(jws_alg_find(STR("EdDSA")),
-	    str_from_c(ed25519), STR("text"), buf_str(&sig), &diag), OK);
-	assert_int_equal(jws_verify(jws_alg_find(STR("EdDSA")),
-	    str_from_c(ed25519), STR("Text"), buf_str(&sig), &diag),
+	assert_int_equal(jws_sign(jws_alg_find(STR("EdDSA")), STR("no key"), STR("text"), &sig,
+			     &diag),
+	    ERR_REFUSED);
+	assert_int_equal(jws_sign(jws_alg_find(STR("EdDSA")), str_from_c(ed25519), STR("text"),
+			     &sig, &diag),
+	    OK);
+	assert_int_equal(jws_verify(jws_alg_find(STR("EdDSA")), str_from_c(ed25519), STR("text"),
+			     buf_str(&sig), &diag),
+	    OK);
+	assert_int_equal(jws_verify(jws_alg_find(STR("EdDSA")), str_from_c(ed25519), STR("Text"),
+			     buf_str(&sig), &diag),
 	    ERR_REFUSED);
 	assert_null(jws_alg_find(STR("none")));
 	buf_fini(&sig);
@@ -127,14 +130,13 @@ at(struct fixture *f, const char *path)
 static void
 put(struct fixture *f, const char *path, struct str text)
 {
-	assert_int_equal(file_write_atomic(at(f, path), text.p, text.len, NULL),
-	    OK);
+	assert_int_equal(file_write_atomic(at(f, path), text.p, text.len, NULL), OK);
 }
 
-static const struct bundle_signer signer = { .alg = "HS256",
-	.key = { "secret", 6 }, .claims = { .tag = VALUE_UNDEFINED } };
-static const struct bundle_verifier verifier = { .alg = "HS256",
-	.key = { "secret", 6 } };
+static const struct bundle_signer signer = {
+	.alg = "HS256", .key = { "secret", 6 }, .claims = { .tag = VALUE_UNDEFINED }
+};
+static const struct bundle_verifier verifier = { .alg = "HS256", .key = { "secret", 6 } };
 
 static void
 sign(struct fixture *f)
@@ -142,8 +144,7 @@ sign(struct fixture *f)
 	const char *path = f->dir;
 	struct buf out = { 0 };
 
-	assert_int_equal(bundle_sign_paths(&path, 1, &signer, &out, &f->diag),
-	    OK);
+	assert_int_equal(bundle_sign_paths(&path, 1, &signer, &out, &f->diag), OK);
 	put(f, ".signatures.json", buf_str(&out));
 	buf_fini(&out);
 }
@@ -233,12 +234,10 @@ TEST(a_signed_folder_may_be_moved)
 	put(f, "a/sub/p.rego", STR("package p\n"));
 	put(f, "a/.manifest", STR("{}"));
 	sign(f); /* Signs the bundle rooted at a/. */
-	assert_int_equal(rename(at(f, ".signatures.json"),
-	    at(f, "a/.signatures.json")), 0);
+	assert_int_equal(rename(at(f, ".signatures.json"), at(f, "a/.signatures.json")), 0);
 	assert_int_equal(read_as(f, &verifier), OK);
 	assert_int_equal(rename(at(f, "a"), at(f, "b")), 0);
-	assert_int_equal(bundle_read_with(f->arena, at(f, "b"), &options, &bundle,
-	    &f->diag), OK);
+	assert_int_equal(bundle_read_with(f->arena, at(f, "b"), &options, &bundle, &f->diag), OK);
 	put(f, "b/sub/p.rego", STR("package q\n"));
 	assert_int_equal(read_as(f, &verifier), ERR_REFUSED);
 }
@@ -254,20 +253,17 @@ TEST(packing_uses_the_verified_files)
 	put(f, "p.rego", STR("package p\n"));
 	put(f, ".hidden.rego", STR("package hidden\n"));
 	put(f, "note.txt", STR("anything"));
-	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag),
-	    ERR_REFUSED);
+	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), ERR_REFUSED);
 	assert_int_equal(out.len, 0);
 	sign(f);
 	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), OK);
-	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out), &bundle,
-	    &f->diag), OK);
+	assert_int_equal(bundle_read_archive(f->arena, buf_str(&out), &bundle, &f->diag), OK);
 	assert_int_equal(bundle.n_sources, 1);
 	assert_string_equal(bundle.sources[0].file, "p.rego");
 	assert_false(value_defined(bundle.signatures));
 	put(f, "more.rego", STR("package p\n"));
 	buf_clear(&out);
-	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag),
-	    ERR_REFUSED);
+	assert_int_equal(bundle_pack_path(f->dir, &options, &out, &f->diag), ERR_REFUSED);
 	buf_fini(&out);
 }
 
@@ -276,26 +272,26 @@ TEST(several_bundles_are_placed_below_their_paths)
 	static const struct {
 		const char *path, *place;
 	} cases[] = {
-		{ "./a//b/", "a/b" }, { "/tmp/a", "/tmp/a" }, { ".", "." },
+		{ "./a//b/", "a/b" },
+		{ "/tmp/a", "/tmp/a" },
+		{ ".", "." },
 	};
 	struct fixture *f = *state;
 	struct bundle_prefixes prefixes = { 0 };
 	const char *place;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		assert_int_equal(bundle_assign_prefix(f->arena, &prefixes,
-				     cases[i].path, &place, &f->diag),
+		assert_int_equal(bundle_assign_prefix(f->arena, &prefixes, cases[i].path, &place,
+				     &f->diag),
 		    OK);
 		assert_string_equal(place, cases[i].place);
 	}
-	assert_string_equal(bundle_path_in(f->arena, "/tmp/a", "p.rego"),
-	    "tmp/a/p.rego");
-	assert_int_equal(bundle_assign_prefix(f->arena, &prefixes, "a/b", &place,
-	    &f->diag), ERR_REFUSED);
-	assert_string_equal(f->diag.text, "bundles \"./a//b/\" and \"a/b\" "
-	    "would both be placed under \"a/b\"");
-	assert_int_equal(bundle_assign_prefix(f->arena, &prefixes, "../x", &place,
-	    &f->diag), OK);
+	assert_string_equal(bundle_path_in(f->arena, "/tmp/a", "p.rego"), "tmp/a/p.rego");
+	assert_int_equal(bundle_assign_prefix(f->arena, &prefixes, "a/b", &place, &f->diag),
+	    ERR_REFUSED);
+	assert_string_equal(f->diag.text,
+	    "bundles \"./a//b/\" and \"a/b\" would both be placed under \"a/b\"");
+	assert_int_equal(bundle_assign_prefix(f->arena, &prefixes, "../x", &place, &f->diag), OK);
 	assert_null(strstr(place, ".."));
 	assert_true(str_ends_with(str_from_c(place), STR("/x")));
 }
@@ -303,8 +299,12 @@ TEST(several_bundles_are_placed_below_their_paths)
 TEST(malformed_signature_is_refused)
 {
 	static const char *const texts[] = {
-		"", "[]", "{}", "{\"signatures\": []}",
-		"{\"signatures\": [1]}", "{\"signatures\": [\"a.b\"]}",
+		"",
+		"[]",
+		"{}",
+		"{\"signatures\": []}",
+		"{\"signatures\": [1]}",
+		"{\"signatures\": [\"a.b\"]}",
 		"{\"signatures\": [\"a.b.c\", \"a.b.c\"]}",
 		"{\"signatures\": [\"a.b.c.d\"]}",
 		"{\"signatures\": [\"..\"]}",
@@ -330,7 +330,8 @@ TEST(a_bundle_that_is_written_twice_has_the_same_bytes)
 	const struct bundle_parts parts = { .sources = sources,
 		.n_sources = ARRAY_LEN(sources),
 		.data = value_object_from(NULL, 0),
-		.manifest = value_object_from(NULL, 0), .signer = &signer };
+		.manifest = value_object_from(NULL, 0),
+		.signer = &signer };
 	const struct bundle_options options = { .verifier = &verifier };
 	struct buf one = { 0 }, two = { 0 };
 	struct bundle bundle;
@@ -339,8 +340,8 @@ TEST(a_bundle_that_is_written_twice_has_the_same_bytes)
 	assert_int_equal(bundle_write(&parts, &two, &f->diag), OK);
 	assert_true(str_eq(buf_str(&one), buf_str(&two)));
 	put(f, "x.tar.gz", buf_str(&one));
-	assert_int_equal(bundle_read_with(f->arena, at(f, "x.tar.gz"), &options,
-	    &bundle, &f->diag), OK);
+	assert_int_equal(bundle_read_with(f->arena, at(f, "x.tar.gz"), &options, &bundle, &f->diag),
+	    OK);
 	assert_int_equal(bundle.n_sources, 2);
 	assert_string_equal(bundle.sources[0].file, "a/p.rego");
 	buf_fini(&one);
@@ -354,22 +355,19 @@ json(struct fixture *f, const char *text)
 {
 	struct value v;
 
-	assert_int_equal(value_from_json(f->arena, str_from_c(text), NULL,
-	    &v, NULL), OK);
+	assert_int_equal(value_from_json(f->arena, str_from_c(text), NULL, &v, NULL), OK);
 	return v;
 }
 
 static enum err
-patch(struct fixture *f, const char *before, const char *operations,
-    struct buf *out)
+patch(struct fixture *f, const char *before, const char *operations, struct buf *out)
 {
 	const struct bundle_options options = { .unverified = true, .delta = true };
 	struct value data = json(f, before);
 	struct bundle bundle;
 	enum err e;
 
-	put(f, "patch.json",
-	    str_from_c(arena_printf(f->arena, "{\"data\": [%s]}", operations)));
+	put(f, "patch.json", str_from_c(arena_printf(f->arena, "{\"data\": [%s]}", operations)));
 	e = bundle_read_with(f->arena, f->dir, &options, &bundle, &f->diag);
 	if (e == OK)
 		e = bundle_patch(f->arena, bundle.patch, &data, &f->diag);
@@ -383,29 +381,25 @@ TEST(operations_apply_in_order)
 	static const struct {
 		const char *before, *operations, *after;
 	} cases[] = {
-		{ "{}", "{\"op\":\"upsert\",\"path\":\"/a/b\",\"value\":1}",
-		    "{\"a\":{\"b\":1}}" },
+		{ "{}", "{\"op\":\"upsert\",\"path\":\"/a/b\",\"value\":1}", "{\"a\":{\"b\":1}}" },
 		{ "{\"a\":{\"b\":1}}",
 		    "{\"op\":\"replace\",\"path\":\"a/b\",\"value\":[2]},"
 		    "{\"op\":\"upsert\",\"path\":\"a/b/-\",\"value\":3},"
 		    "{\"op\":\"upsert\",\"path\":\"a/b/0\",\"value\":1}",
 		    "{\"a\":{\"b\":[1,2,3]}}" },
-		{ "{\"a\":{\"b\":1,\"c\":2}}",
-		    "{\"op\":\"remove\",\"path\":\"/a/b\"}",
+		{ "{\"a\":{\"b\":1,\"c\":2}}", "{\"op\":\"remove\",\"path\":\"/a/b\"}",
 		    "{\"a\":{\"c\":2}}" },
 		{ "{\"a\":[1,{\"x\":2},3]}",
 		    "{\"op\":\"remove\",\"path\":\"/a/0\"},"
 		    "{\"op\":\"replace\",\"path\":\"/a/0/x\",\"value\":9}",
 		    "{\"a\":[{\"x\":9},3]}" },
-		{ "{}", "{\"op\":\"upsert\",\"path\":\"/a~1b~0\",\"value\":1}",
-		    "{\"a/b~\":1}" },
+		{ "{}", "{\"op\":\"upsert\",\"path\":\"/a~1b~0\",\"value\":1}", "{\"a/b~\":1}" },
 	};
 	struct fixture *f = *state;
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		assert_int_equal(patch(f, cases[i].before,
-		    cases[i].operations, &out), OK);
+		assert_int_equal(patch(f, cases[i].before, cases[i].operations, &out), OK);
 		assert_string_equal(buf_cstr(&out), cases[i].after);
 	}
 	buf_fini(&out);
@@ -421,14 +415,14 @@ TEST(missing_path_leaves_data_unchanged)
 		"{\"op\":\"remove\",\"path\":\"/l/-\"}",
 		"{\"op\":\"remove\",\"path\":\"/l/01x\"}",
 		("{\"op\":\"upsert\",\"path\":\"/a\",\"value\":1},"
-		"{\"op\":\"remove\",\"path\":\"/b\"}"),
+		 "{\"op\":\"remove\",\"path\":\"/b\"}"),
 	};
 	struct fixture *f = *state;
 	struct buf out = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(operations); i++) {
-		assert_int_equal(patch(f, "{\"l\":[1],\"n\":5}",
-		    operations[i], &out), ERR_NOTFOUND);
+		assert_int_equal(patch(f, "{\"l\":[1],\"n\":5}", operations[i], &out),
+		    ERR_NOTFOUND);
 		assert_string_equal(buf_cstr(&out), "{\"l\":[1],\"n\":5}");
 	}
 	buf_fini(&out);
@@ -437,8 +431,11 @@ TEST(missing_path_leaves_data_unchanged)
 TEST(invalid_patch_is_refused)
 {
 	static const char *const operations[] = {
-		"1", "{}", "{\"op\":\"move\",\"path\":\"/a\"}",
-		"{\"op\":\"remove\"}", "{\"op\":\"remove\",\"path\":\"/\"}",
+		"1",
+		"{}",
+		"{\"op\":\"move\",\"path\":\"/a\"}",
+		"{\"op\":\"remove\"}",
+		"{\"op\":\"remove\",\"path\":\"/\"}",
 		"{\"op\":\"remove\",\"path\":1}",
 		"{\"op\":\"remove\",\"path\":\"/elsewhere/b\"}",
 	};
@@ -448,16 +445,14 @@ TEST(invalid_patch_is_refused)
 
 	put(f, ".manifest", STR("{\"roots\": [\"a\"]}"));
 	for (size_t i = 0; i < ARRAY_LEN(operations); i++)
-		assert_int_equal(patch(f, "{\"a\":{\"b\":1}}", operations[i],
-		    &out), ERR_REFUSED);
-	assert_int_equal(patch(f, "{\"a\":{\"b\":1}}",
-	    "{\"op\":\"remove\",\"path\":\"/a/b\"}", &out), OK);
+		assert_int_equal(patch(f, "{\"a\":{\"b\":1}}", operations[i], &out), ERR_REFUSED);
+	assert_int_equal(patch(f, "{\"a\":{\"b\":1}}", "{\"op\":\"remove\",\"path\":\"/a/b\"}",
+			     &out),
+	    OK);
 	/* A caller that expects a snapshot bundle rejects a delta. */
-	assert_int_equal(bundle_read_dir(f->arena, f->dir, &bundle, &f->diag),
-	    ERR_REFUSED);
+	assert_int_equal(bundle_read_dir(f->arena, f->dir, &bundle, &f->diag), ERR_REFUSED);
 	put(f, "p.rego", STR("package a\n"));
-	assert_int_equal(patch(f, "{}",
-	    "{\"op\":\"upsert\",\"path\":\"/a/b\",\"value\":1}", &out),
+	assert_int_equal(patch(f, "{}", "{\"op\":\"upsert\",\"path\":\"/a/b\",\"value\":1}", &out),
 	    ERR_REFUSED);
 	buf_fini(&out);
 }

@@ -26,8 +26,7 @@ struct fixture {
 };
 
 static void
-collect(void *owner, const struct http_request *request,
-    struct http_response *response)
+collect(void *owner, const struct http_request *request, struct http_response *response)
 {
 	struct fixture *f = owner;
 	struct buf text = { 0 };
@@ -60,7 +59,8 @@ setup(void **state)
 {
 	struct fixture *f = mem_zalloc(sizeof(*f));
 	const struct http_config config = { .listener.address = "127.0.0.1:0",
-		.routes = routes, .n_routes = ARRAY_LEN(routes),
+		.routes = routes,
+		.n_routes = ARRAY_LEN(routes),
 		.listener.owner = f };
 	struct diag diag = { 0 };
 
@@ -69,8 +69,7 @@ setup(void **state)
 	strcpy(f->dir, "/tmp/regent-ledger-XXXXXX");
 	assert_non_null(mkdtemp(f->dir));
 	f->metrics = metrics_new();
-	assert_int_equal(http_server_new(&f->loop, &config, &f->server,
-	    &diag), OK);
+	assert_int_equal(http_server_new(&f->loop, &config, &f->server, &diag), OK);
 	IGNORE_RESULT(snprintf(f->url, sizeof(f->url), "http://127.0.0.1:%u/c",
 	    http_server_port(f->server)));
 	*state = f;
@@ -99,13 +98,17 @@ TEST_FIXTURE(setup, teardown);
 static void
 open_logger(struct fixture *f, const char *to, int stream, const char *token)
 {
-	const struct decision_log_config config = { .to = to, .stream = stream,
-		.directory = f->dir, .upload_max = 4096, .delay_min_ms = 1,
-		.delay_max_ms = 2, .token = token, .metrics = f->metrics };
+	const struct decision_log_config config = { .to = to,
+		.stream = stream,
+		.directory = f->dir,
+		.upload_max = 4096,
+		.delay_min_ms = 1,
+		.delay_max_ms = 2,
+		.token = token,
+		.metrics = f->metrics };
 	struct diag diag = { 0 };
 
-	assert_int_equal(decision_log_new(&f->loop, &config, &f->logger,
-	    &diag), OK);
+	assert_int_equal(decision_log_new(&f->loop, &config, &f->logger, &diag), OK);
 }
 
 static void
@@ -118,8 +121,7 @@ close_logger(struct fixture *f)
 static double
 events(const struct fixture *f, const char *result)
 {
-	return metric_value(f->metrics, METRIC_DECISION_EVENTS, result,
-	    NULL);
+	return metric_value(f->metrics, METRIC_DECISION_EVENTS, result, NULL);
 }
 
 /* Adds `n` poorly compressible events. */
@@ -134,8 +136,7 @@ add(struct fixture *f, unsigned from, unsigned n)
 		buf_clear(&event);
 		buf_printf(&event, "{\"n\":%u,\"x\":\"", i);
 		for (unsigned k = 0; k < 8; k++)
-			buf_printf(&event, "%016llx",
-			    (unsigned long long)rng_u64(&rng));
+			buf_printf(&event, "%016llx", (unsigned long long)rng_u64(&rng));
 		buf_add_c(&event, "\"}");
 		decision_log_add(f->logger, buf_str(&event));
 	}
@@ -152,8 +153,7 @@ expect_all(const struct fixture *f, unsigned n)
 		char expected[32];
 		ptrdiff_t found;
 
-		IGNORE_RESULT(snprintf(expected, sizeof(expected), "{\"n\":%u,",
-		    i));
+		IGNORE_RESULT(snprintf(expected, sizeof(expected), "{\"n\":%u,", i));
 		found = str_find(buf_str(&f->got), str_from_c(expected), at);
 		assert_true(found >= (ptrdiff_t)at);
 		at = (size_t)found + 1;
@@ -260,8 +260,7 @@ TEST(spool_is_uploaded_while_the_disk_is_full)
 
 	open_logger(f, f->url, -1, NULL);
 	add(f, 0, 10);
-	while (metric_value(f->metrics, METRIC_DECISION_BYTES, NULL,
-	    NULL) <= 0)
+	while (metric_value(f->metrics, METRIC_DECISION_BYTES, NULL, NULL) <= 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_true(signal(SIGXFSZ, SIG_IGN) != SIG_ERR);
 	assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
@@ -284,8 +283,7 @@ TEST(only_the_oversized_event_is_lost)
 	open_logger(f, f->url, -1, NULL);
 	add(f, 0, 1);
 	for (unsigned i = 0; i < 10000; i++)
-		buf_printf(&event, "%016llx",
-		    (unsigned long long)rng_os_u64());
+		buf_printf(&event, "%016llx", (unsigned long long)rng_os_u64());
 	decision_log_add(f->logger, buf_str(&event));
 	add(f, 1, 1);
 	while (events(f, "written") < 2)
@@ -304,8 +302,7 @@ TEST(lost_events_are_counted)
 	decision_log_count_lost(f->logger, "%s", "no mask");
 	buf_reserve(&large, DECISION_LOG_EVENT_MAX + 1);
 	memset(large.data, 'x', DECISION_LOG_EVENT_MAX + 1);
-	decision_log_add(f->logger,
-	    str_from(large.data, DECISION_LOG_EVENT_MAX + 1));
+	decision_log_add(f->logger, str_from(large.data, DECISION_LOG_EVENT_MAX + 1));
 	decision_log_add(f->logger, STR("{}")); /* Fails with ENOSPC. */
 	close_logger(f);
 	assert_int_equal(events(f, "lost"), 3);
@@ -316,11 +313,9 @@ TEST(lost_events_are_counted)
 TEST(non_http_url_is_rejected)
 {
 	struct fixture *f = *state;
-	const struct decision_log_config config = { .to = "ftp://127.0.0.1/",
-		.directory = f->dir };
+	const struct decision_log_config config = { .to = "ftp://127.0.0.1/", .directory = f->dir };
 	struct diag diag = { 0 };
 
-	assert_int_equal(decision_log_new(&f->loop, &config, &f->logger,
-	    &diag), ERR_INVAL);
+	assert_int_equal(decision_log_new(&f->loop, &config, &f->logger, &diag), ERR_INVAL);
 	assert_null(f->logger);
 }

@@ -23,8 +23,7 @@ setup(void **state)
 
 	strcpy(f->dir, "/tmp/regent-spool-XXXXXX");
 	assert_non_null(mkdtemp(f->dir));
-	assert_int_equal(spool_open(f->dir, SPOOL_BYTES, &f->spool, &diag),
-	    OK);
+	assert_int_equal(spool_open(f->dir, SPOOL_BYTES, &f->spool, &diag), OK);
 	*state = f;
 	return 0;
 }
@@ -49,8 +48,7 @@ reopen(struct fixture *f)
 	struct diag diag = { 0 };
 
 	spool_close(f->spool);
-	assert_int_equal(spool_open(f->dir, SPOOL_BYTES, &f->spool, &diag),
-	    OK);
+	assert_int_equal(spool_open(f->dir, SPOOL_BYTES, &f->spool, &diag), OK);
 }
 
 static void
@@ -58,8 +56,7 @@ add(struct fixture *f, const char *events)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(spool_add(f->spool, str_from_c(events), &diag),
-	    OK);
+	assert_int_equal(spool_add(f->spool, str_from_c(events), &diag), OK);
 }
 
 static void
@@ -82,10 +79,8 @@ oldest(const struct fixture *f, char ret[128])
 	ret[0] = '\0';
 	while ((entry = readdir(dir)) != NULL)
 		if (entry->d_name[0] != '.' &&
-		    (ret[0] == '\0' || strcmp(entry->d_name, ret +
-		    strlen(f->dir) + 1) < 0))
-			IGNORE_RESULT(snprintf(ret, 128, "%s/%.40s", f->dir,
-			    entry->d_name));
+		    (ret[0] == '\0' || strcmp(entry->d_name, ret + strlen(f->dir) + 1) < 0))
+			IGNORE_RESULT(snprintf(ret, 128, "%s/%.40s", f->dir, entry->d_name));
 	closedir(dir);
 }
 
@@ -148,8 +143,7 @@ TEST(corrupt_line_is_skipped_and_counted)
 	oldest(f, path);
 	file = fopen(path, "r+");
 	assert_non_null(file);
-	assert_int_equal(fseek(file, SPOOL_SUM + 5 + SPOOL_SUM + 2, SEEK_SET),
-	    0);
+	assert_int_equal(fseek(file, SPOOL_SUM + 5 + SPOOL_SUM + 2, SEEK_SET), 0);
 	assert_int_equal(fputc('x', file), 'x');
 	assert_int_equal(fclose(file), 0);
 	expect(f, ALL, "{1},{3}");
@@ -177,8 +171,7 @@ TEST(full_spool_evicts_the_oldest_events)
 	assert_int_equal(kept + spool_lost(f->spool), 200);
 	assert_true(limit_was_reached(LIMIT_ID_LOG_SPOOL));
 	assert_true(kept > 200 * SPOOL_BYTES / (200 * 1000) / 2);
-	assert_int_equal(memcmp(found.data + found.len - 905 + 0, "{199", 4),
-	    0);
+	assert_int_equal(memcmp(found.data + found.len - 905 + 0, "{199", 4), 0);
 	buf_fini(&found);
 }
 
@@ -207,8 +200,7 @@ TEST(batch_larger_than_the_spool_is_refused)
 	add(f, "{1}\n");
 	memset(event, 'x', SPOOL_BYTES);
 	event[SPOOL_BYTES] = '\n';
-	assert_int_equal(spool_add(f->spool, str_from(event, SPOOL_BYTES + 1),
-	    &diag), ERR_LIMIT);
+	assert_int_equal(spool_add(f->spool, str_from(event, SPOOL_BYTES + 1), &diag), ERR_LIMIT);
 	assert_int_equal(spool_lost(f->spool), 1);
 	expect(f, ALL, "{1}");
 	mem_free(event);

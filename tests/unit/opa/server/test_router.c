@@ -12,11 +12,11 @@
 
 /* Handles a request, stores the body in `out` and returns the status. */
 static unsigned
-call_api(struct opa *opa, const char *method, const char *target, const char *body,
-    struct buf *out)
+call_api(struct opa *opa, const char *method, const char *target, const char *body, struct buf *out)
 {
-	const struct opa_request request = { .method = str_from_c(method),
-		.target = str_from_c(target), .body = str_from_c(body) };
+	const struct opa_request request = {
+		.method = str_from_c(method), .target = str_from_c(target), .body = str_from_c(body)
+	};
 	struct opa_response response = { 0 };
 
 	opa_handle(opa, &request, NULL, &response);
@@ -46,8 +46,7 @@ TEST(write_preserves_other_documents)
 	for (unsigned i = 0; i < 500; i++) {
 		buf_clear(&target);
 		buf_printf(&target, "/v1/data/many/k%u", i);
-		assert_int_equal(call_api(opa, "PUT", buf_cstr(&target), "[1]",
-		    &out), 204);
+		assert_int_equal(call_api(opa, "PUT", buf_cstr(&target), "[1]", &out), 204);
 	}
 	assert_int_equal(call_api(opa, "PUT", "/v1/data/n", "7", &out), 204);
 	assert_int_equal(call_api(opa, "GET", "/v1/data/many/k0", "", &out), 200);
@@ -62,8 +61,7 @@ TEST(write_preserves_other_documents)
 
 TEST(fuel_limit_stops_an_evaluation)
 {
-	const struct opa_config config = { .version = REGO_V1,
-		.limits = { .fuel = 10000 } };
+	const struct opa_config config = { .version = REGO_V1, .limits = { .fuel = 10000 } };
 	struct opa *opa = opa_new(&config);
 	struct buf out = { 0 };
 
@@ -110,9 +108,9 @@ TEST(print_output_is_returned)
 TEST(fast_path_handles_only_cheap_queries)
 {
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
-	struct opa_request request = { .method = STR("POST"),
-		.target = STR("/v1/data/p/x"),
-		.body = STR("{\"input\": 1}") };
+	struct opa_request request = {
+		.method = STR("POST"), .target = STR("/v1/data/p/x"), .body = STR("{\"input\": 1}")
+	};
 	struct opa_response response = { 0 };
 	struct buf out = { 0 };
 
@@ -128,8 +126,7 @@ TEST(fast_path_handles_only_cheap_queries)
 	response = (struct opa_response){ 0 };
 	request.target = STR("/v1/data/p/long");
 	assert_false(opa_handle_fast(opa, &request, &response));
-	assert_int_equal(response.status + response.body.len + response.printed.len,
-	    0);
+	assert_int_equal(response.status + response.body.len + response.printed.len, 0);
 	request.target = STR("/v1/data/p/x");
 	for (unsigned i = 0; i < OPA_FAST_SKIPS; i++)
 		assert_false(opa_handle_fast(opa, &request, &response));
@@ -147,7 +144,8 @@ TEST(data_filters_refer_to_opa)
 	struct buf response = { 0 };
 
 	assert_int_equal(call_api(opa, "POST", "/v1/compile/a/b", "{\"query\":\"true\"}",
-	    &response), 400);
+			     &response),
+	    400);
 	assert_non_null(strstr(buf_cstr(&response), "use opa"));
 	buf_fini(&response);
 	opa_free(opa);
@@ -172,10 +170,11 @@ TEST(a_long_query_is_refused)
 
 	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
 		buf_clear(&response);
-		assert_int_equal(call_api(opa, rows[i].method, rows[i].target,
-		    rows[i].body, &response), rows[i].status);
-		assert_int_equal(strstr(buf_cstr(&response), "more than 5 bytes") !=
-		    NULL, rows[i].status == 400);
+		assert_int_equal(call_api(opa, rows[i].method, rows[i].target, rows[i].body,
+				     &response),
+		    rows[i].status);
+		assert_int_equal(strstr(buf_cstr(&response), "more than 5 bytes") != NULL,
+		    rows[i].status == 400);
 	}
 	buf_fini(&response);
 	opa_free(opa);
@@ -183,8 +182,7 @@ TEST(a_long_query_is_refused)
 
 TEST(decisions_have_ids_of_their_own)
 {
-	const struct opa_config config = { .version = REGO_V1,
-		.decision_ids = true };
+	const struct opa_config config = { .version = REGO_V1, .decision_ids = true };
 	struct opa *opa = opa_new(&config);
 	struct buf one = { 0 }, other = { 0 };
 
@@ -199,16 +197,16 @@ TEST(decisions_have_ids_of_their_own)
 
 TEST(authz_sees_the_normalized_path)
 {
-	static const char *const secrets[] = { "/v1/data/secret",
-		"/v1/data/secret/", "/v1/data//secret", "/v1/data///secret//",
-		"/v1/data/%73ecret/?pretty" };
+	static const char *const secrets[] = { "/v1/data/secret", "/v1/data/secret/",
+		"/v1/data//secret", "/v1/data///secret//", "/v1/data/%73ecret/?pretty" };
 	struct opa_config config = { .version = REGO_V1, .authorizes = true };
 	struct opa *opa = opa_new(&config);
 	const struct rego_source source = { .file = "a.rego",
 		.version = REGO_V1,
-		.text = STR("package system.authz\n\ndefault allow := true\n\n"
-		    "allow := false if input.path == [\"v1\", \"data\", "
-		    "\"secret\"]\n\nallow := false if input.path == [\"\"]\n") };
+		.text = STR(
+		    "package system.authz\n\ndefault allow := true\n\n"
+		    "allow := false if input.path == [\"v1\", \"data\", \"secret\"]\n\nallow := "
+		    "false if input.path == [\"\"]\n") };
 	const struct opa_parts parts = { .sources = &source, .n_sources = 1 };
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf out = { 0 };
@@ -241,25 +239,28 @@ TEST(system_is_protected_from_both_apis)
 		{ "PATCH", "/v1/data", "[{\"op\":\"replace\",\"path\":\"/\",\"value\":{}}]" },
 	};
 	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1 });
-	const struct rego_source source = { .file = "a.rego", .version = REGO_V1,
+	const struct rego_source source = { .file = "a.rego",
+		.version = REGO_V1,
 		.text = STR("package system.authz\ndefault allow := false") };
 	struct opa_parts parts = { .sources = &source, .n_sources = 1 };
 	struct rego_errors errors = { .arena = arena_new() };
 	struct buf out = { 0 };
 
 	assert_int_equal(rego_parse_value(errors.arena, STR("{\"system\":{\"token\":1}}"),
-	    &parts.data, &errors), OK);
+			     &parts.data, &errors),
+	    OK);
 	assert_int_equal(opa_load(opa, &parts, &errors), OK);
 	for (size_t i = 0; i < ARRAY_LEN(refused); i++) {
-		assert_int_equal(call_api(opa, refused[i][0], refused[i][1], refused[i][2],
-		    &out), 400);
+		assert_int_equal(call_api(opa, refused[i][0], refused[i][1], refused[i][2], &out),
+		    400);
 		assert_non_null(strstr(buf_cstr(&out), "protected"));
 	}
 	assert_int_equal(call_api(opa, "GET", "/v1/policies", "", &out), 200);
 	assert_string_equal(buf_cstr(&out), "{\"result\":[]}\n");
 	assert_int_equal(call_api(opa, "PUT", "/v1/data/systems", "1", &out), 204);
 	assert_int_equal(call_api(opa, "PUT", "/v1/policies/x",
-	    "package systemd\nsystem.authz.allow := true", &out), 200);
+			     "package systemd\nsystem.authz.allow := true", &out),
+	    200);
 	assert_int_equal(call_api(opa, "GET", "/v1/data/system/authz/allow", "", &out), 200);
 	assert_string_equal(buf_cstr(&out), "{\"result\":false}\n");
 	buf_fini(&out);
@@ -271,21 +272,27 @@ TEST(diagnostic_parameters_do_not_change_a_result)
 {
 	static const char *const params[] = { "", "explain=fails", "explain=full",
 		"explain=notes&pretty", "instrument", "rule_labels" };
-	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1,
-	    .limits.fuel = 10000 });
+	struct opa *opa = opa_new(&(struct opa_config){ .version = REGO_V1, .limits.fuel = 10000 });
 	struct arena *arena = arena_new();
 	struct buf out = { 0 };
 
-	assert_int_equal(call_api(opa, "PUT", "/v1/policies/p", "package p\n"
-	    "c := 1\nc := 2\ndeny if { c; input.m == 1 }\nallow if not deny\n"
-	    "n := sum([x | some x in numbers.range(1, input); x > 0; x > 1; x > 2])",
-	    &out), 200);
+	assert_int_equal(
+	    call_api(opa, "PUT", "/v1/policies/p",
+		"package p\n"
+		"c := 1\nc := 2\ndeny if { c; input.m == 1 }\nallow if not deny\n"
+		"n := sum([x | some x in numbers.range(1, input); x > 0; x > 1; x > 2])",
+		&out),
+	    200);
 	for (size_t i = 0; i < ARRAY_LEN(params); i++) {
 		assert_int_equal(call_api(opa, "GET",
-		    arena_printf(arena, "/v1/data/p/allow?%s", params[i]), "", &out), 500);
+				     arena_printf(arena, "/v1/data/p/allow?%s", params[i]), "",
+				     &out),
+		    500);
 		/* Only the traced run exceeds the fuel limit. */
-		assert_int_equal(call_api(opa, "POST", arena_printf(arena, "/v1/data/p/n?%s",
-		    params[i]), "{\"input\":600}", &out), 200);
+		assert_int_equal(call_api(opa, "POST",
+				     arena_printf(arena, "/v1/data/p/n?%s", params[i]),
+				     "{\"input\":600}", &out),
+		    200);
 		assert_non_null(strstr(buf_cstr(&out), "180297"));
 		if (strstr(params[i], "notes") != NULL)
 			assert_non_null(strstr(buf_cstr(&out), "incomplete"));
@@ -302,7 +309,8 @@ count_up(void *opa)
 
 	for (unsigned i = 0; i < 100; i++)
 		assert_int_equal(call_api(opa, "PATCH", "/v1/data/list",
-		    "[{\"op\":\"add\",\"path\":\"-\",\"value\":1}]", &out), 204);
+				     "[{\"op\":\"add\",\"path\":\"-\",\"value\":1}]", &out),
+		    204);
 	buf_fini(&out);
 	return NULL;
 }
@@ -315,12 +323,12 @@ TEST(concurrent_writes_are_not_lost)
 
 	assert_int_equal(call_api(opa, "PUT", "/v1/data/list", "[]", &out), 204);
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++)
-		assert_int_equal(pthread_create(&threads[i], NULL, count_up,
-		    opa), 0);
+		assert_int_equal(pthread_create(&threads[i], NULL, count_up, opa), 0);
 	for (size_t i = 0; i < ARRAY_LEN(threads); i++)
 		assert_int_equal(pthread_join(threads[i], NULL), 0);
-	assert_int_equal(call_api(opa, "POST", "/v1/query",
-	    "{\"query\":\"n = count(data.list)\"}", &out), 200);
+	assert_int_equal(call_api(opa, "POST", "/v1/query", "{\"query\":\"n = count(data.list)\"}",
+			     &out),
+	    200);
 	assert_string_equal(buf_cstr(&out), "{\"result\":[{\"n\":400}]}\n");
 	buf_fini(&out);
 	opa_free(opa);
@@ -328,23 +336,21 @@ TEST(concurrent_writes_are_not_lost)
 
 TEST(response_size_is_bounded_by_memory_limit)
 {
-	const struct opa_config config = { .version = REGO_V1,
-		.limits = { .memory = 8 << 20 } };
+	const struct opa_config config = { .version = REGO_V1, .limits = { .memory = 8 << 20 } };
 	struct opa *opa = opa_new(&config);
 	struct buf body = { 0 }, out = { 0 };
 
 	buf_printf(&body, "{\"input\":\"%0100000d\",\"query\":", 0);
 	buf_add_c(&body, "\"some i in numbers.range(1, 200); x := input\"}");
-	assert_int_equal(call_api(opa, "POST", "/v1/query", buf_cstr(&body), &out),
-	    500);
+	assert_int_equal(call_api(opa, "POST", "/v1/query", buf_cstr(&body), &out), 500);
 	assert_non_null(strstr(buf_cstr(&out), "query a part of it"));
 	/* The result is small, but its explanation is large. */
 	buf_clear(&body);
 	buf_printf(&body, "{\"input\":\"%0100000d\",\"query\":", 0);
-	buf_add_c(&body, "\"n = count([i | x := input; some i in "
-	    "numbers.range(1, 200); x != i])\"}");
-	assert_int_equal(call_api(opa, "POST", "/v1/query?explain=full",
-	    buf_cstr(&body), &out), 200);
+	buf_add_c(&body,
+	    "\"n = count([i | x := input; some i in numbers.range(1, 200); x != i])\"}");
+	assert_int_equal(call_api(opa, "POST", "/v1/query?explain=full", buf_cstr(&body), &out),
+	    200);
 	assert_in_range(out.len, 4 << 20, 9 << 20);
 	assert_non_null(strstr(buf_cstr(&out), "\"result\":[{\"n\":200}]"));
 	/* Pretty-printing is limited too, since indentation grows with depth. */
@@ -353,8 +359,7 @@ TEST(response_size_is_bounded_by_memory_limit)
 	for (unsigned i = 0; i < 18000; i++)
 		buf_add_byte(&body, i < 9000 ? '[' : ']');
 	buf_add_byte(&body, '}');
-	assert_int_equal(call_api(opa, "POST", "/v1/query?pretty", buf_cstr(&body),
-	    &out), 200);
+	assert_int_equal(call_api(opa, "POST", "/v1/query?pretty", buf_cstr(&body), &out), 200);
 	assert_in_range(out.len, 18000, 9 << 20);
 	buf_fini(&body);
 	buf_fini(&out);
@@ -366,8 +371,7 @@ TEST(nothing_is_logged_before_the_first_bundle)
 {
 	uv_loop_t loop;
 	struct metrics *metrics = metrics_new();
-	const struct decision_log_config to = { .to = "/dev/null",
-		.metrics = metrics };
+	const struct decision_log_config to = { .to = "/dev/null", .metrics = metrics };
 	struct opa_config config = { .version = REGO_V1 };
 	struct opa_parts parts = { .awaiting_bundle = true };
 	struct rego_errors errors = { .arena = arena_new() };
@@ -375,20 +379,18 @@ TEST(nothing_is_logged_before_the_first_bundle)
 	struct opa *opa;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(decision_log_new(&loop, &to, &config.log.logger, NULL),
-	    OK);
+	assert_int_equal(decision_log_new(&loop, &to, &config.log.logger, NULL), OK);
 	opa = opa_new(&config);
 	for (unsigned i = 0; i < 2; i++) {
 		assert_int_equal(opa_load(opa, &parts, &errors), OK);
 		assert_int_equal(call_api(opa, "POST", "/v1/data/p/x",
-		    "{\"input\":{\"password\":\"x\"}}", &out), 200);
+				     "{\"input\":{\"password\":\"x\"}}", &out),
+		    200);
 		parts.awaiting_bundle = false;
 	}
 	decision_log_stop(config.log.logger);
-	assert_int_equal(metric_value(metrics, METRIC_DECISION_EVENTS, "lost",
-	    NULL), 1);
-	assert_int_equal(metric_value(metrics, METRIC_DECISION_EVENTS,
-	    "written", NULL), 1);
+	assert_int_equal(metric_value(metrics, METRIC_DECISION_EVENTS, "lost", NULL), 1);
+	assert_int_equal(metric_value(metrics, METRIC_DECISION_EVENTS, "written", NULL), 1);
 	opa_free(opa);
 	decision_log_free(config.log.logger);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);

@@ -30,8 +30,7 @@ with_sets(struct arena *arena, struct value v)
 		set = value_object_get_c(v, "$set");
 		if (set != NULL) {
 			v = with_sets(arena, *set);
-			items = arena_memdup(arena, v.items,
-			    v.len * sizeof(*items));
+			items = arena_memdup(arena, v.items, v.len * sizeof(*items));
 			return value_set_from(items, v.len);
 		}
 		pairs = arena_array(arena, v.len, sizeof(*pairs));
@@ -60,8 +59,7 @@ call(struct arena *arena, const char *name, const char *args, struct buf *out)
 
 	assert_non_null(b);
 	assert_non_null(b->fn);
-	if (value_from_json(arena, str_from_c(args), &json_limits_default,
-	    &list, &diag) != OK)
+	if (value_from_json(arena, str_from_c(args), &json_limits_default, &list, &diag) != OK)
 		fail_msg("%s: %s", args, diag.text);
 	list = with_sets(arena, list);
 	assert_int_equal(list.len, b->arity);
@@ -111,8 +109,7 @@ TEST(table_is_sorted_and_complete)
 	all = builtin_all(&n);
 	assert_int_equal(n, 209);
 	for (i = 0; i < n; i++) {
-		assert_ptr_equal(builtin_find(str_from_c(all[i].name)),
-		    &all[i]);
+		assert_ptr_equal(builtin_find(str_from_c(all[i].name)), &all[i]);
 		assert_true(all[i].arity <= BUILTIN_ARGS_MAX);
 		assert_int_equal(all[i].type[0], '(');
 		if (i > 0)
@@ -132,9 +129,8 @@ TEST(builtin_results_match_opa)
 		buf_clear(&got);
 		call(arena, cases[i].name, cases[i].args, &got);
 		if (strcmp(buf_cstr(&got), cases[i].want) != 0) {
-			print_error("%s(%s)\n  want %s\n  got  %s\n",
-			    cases[i].name, cases[i].args, cases[i].want,
-			    buf_cstr(&got));
+			print_error("%s(%s)\n  want %s\n  got  %s\n", cases[i].name, cases[i].args,
+			    cases[i].want, buf_cstr(&got));
 			failed++;
 		}
 		arena_reset(arena);
@@ -162,8 +158,8 @@ TEST(large_results_halt_at_memory_limit)
 		fuel_left = UINT64_MAX;
 		buf_clear(&got);
 		call(arena, big[i].name, big[i].args, &got);
-		assert_string_equal(buf_cstr(&got), "halt: the result exceeds "
-		    "the memory limit of the evaluation");
+		assert_string_equal(buf_cstr(&got),
+		    "halt: the result exceeds the memory limit of the evaluation");
 	}
 	buf_fini(&got);
 	arena_free(arena);
@@ -183,8 +179,7 @@ TEST(long_loops_halt_when_fuel_is_exhausted)
 
 /* Returns the fuel that a call spends when its arguments repeat `part` `n` times. */
 static uint64_t
-cost(const char *name, const char *head, const char *part, unsigned n,
-    const char *tail)
+cost(const char *name, const char *head, const char *part, unsigned n, const char *tail)
 {
 	struct arena *arena = arena_new();
 	struct buf args = { 0 }, got = { 0 };
@@ -208,8 +203,8 @@ TEST(big_serial_numbers_cost_quadratic_fuel)
 
 	assert_in_range(cost(name, "[\"MIID+DCCA/ICggPsAQAA", "AAAA", 333, "AAAwADAA\"]"), 0,
 	    10000);
-	assert_in_range(cost(name, "[\"MIInIDCCJxoCgicUAQAA", "AAAA", 3333, "AAAwADAA\"]"),
-	    300000, 1000000);
+	assert_in_range(cost(name, "[\"MIInIDCCJxoCgicUAQAA", "AAAA", 3333, "AAAwADAA\"]"), 300000,
+	    1000000);
 }
 
 /* The CA excludes 40 domains and the leaf certificate has 2,000 names. */
@@ -233,8 +228,8 @@ TEST(name_constraints_cost_fuel_per_pair)
 	    "MAUGAytlcANBAHQf9jdGzVpZBJmvsWz8Rvl6a9yzmEcNsEhBnQuiLA9rfJ7dp5bOvS"
 	    "p4DztgZEnQ1liPg+aeXO7fDhgbAMMaQQo=\"]";
 
-	assert_in_range(cost("crypto.x509.parse_and_verify_certificates", head,
-	    "ggFh", 2000, tail), 2000 * 40, 1000000);
+	assert_in_range(cost("crypto.x509.parse_and_verify_certificates", head, "ggFh", 2000, tail),
+	    2000 * 40, 1000000);
 }
 
 /* Each of 1,000 names is searched for among all of them. */
@@ -243,12 +238,16 @@ TEST(graphql_name_lookups_cost_quadratic_fuel)
 	const uint64_t min_cost = 1000 * 1000, max_cost = 10 * min_cost;
 
 	assert_in_range(cost("graphql.is_valid", "[\"{ a(", "x: 1 ", 1000,
-	    ") }\", \"type Query { a(x: Int): Int }\"]"), min_cost, max_cost);
+			    ") }\", \"type Query { a(x: Int): Int }\"]"),
+	    min_cost, max_cost);
 	assert_in_range(cost("graphql.is_valid", "[\"", "query q { a } ", 1000,
-	    "\", \"type Query { a: Int }\"]"), min_cost, max_cost);
-	assert_in_range(cost("graphql.schema_is_valid", "[\"directive @d(x: Int)"
-	    " on FIELD_DEFINITION type Query { a: Int @d(", "x: 1 ", 1000,
-	    ") }\"]"), min_cost, max_cost);
+			    "\", \"type Query { a: Int }\"]"),
+	    min_cost, max_cost);
+	assert_in_range(cost("graphql.schema_is_valid",
+			    "[\"directive @d(x: Int)"
+			    " on FIELD_DEFINITION type Query { a: Int @d(",
+			    "x: 1 ", 1000, ") }\"]"),
+	    min_cost, max_cost);
 }
 
 /* Braces around a glob keep its meaning but bypass the bit-parallel fast path. */
@@ -262,8 +261,8 @@ TEST(glob_fast_path_agrees_with_regex)
 
 	rng_seed(&rng, 11);
 	for (int i = 0; i < 20000; i++) {
-		static const char *const delimiters[] = { "null", "[]",
-			"[\"/\"]", "[\".\",\"/\"]" };
+		static const char *const delimiters[] = { "null", "[]", "[\"/\"]",
+			"[\".\",\"/\"]" };
 		const char *delimiter = delimiters[rng_below(&rng, 4)];
 		char glob[8], text[8], args[64];
 		size_t n = rng_below(&rng, 7), m = rng_below(&rng, 7);
@@ -277,11 +276,9 @@ TEST(glob_fast_path_agrees_with_regex)
 		buf_clear(&plain);
 		buf_clear(&braced);
 		fuel_left = 100000;
-		snprintf(args, sizeof(args), "[\"%s\",%s,\"%s\"]", glob,
-		    delimiter, text);
+		snprintf(args, sizeof(args), "[\"%s\",%s,\"%s\"]", glob, delimiter, text);
 		call(arena, "glob.match", args, &plain);
-		snprintf(args, sizeof(args), "[\"{%s}\",%s,\"%s\"]", glob,
-		    delimiter, text);
+		snprintf(args, sizeof(args), "[\"{%s}\",%s,\"%s\"]", glob, delimiter, text);
 		call(arena, "glob.match", args, &braced);
 		if (!str_eq(buf_str(&plain), buf_str(&braced)))
 			fail_msg("%s: %s", args, buf_cstr(&plain));

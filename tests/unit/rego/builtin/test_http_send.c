@@ -11,8 +11,7 @@ struct fake_net {
 };
 
 static enum err
-send(void *ctx, const struct rego_host_call *call, struct rego_reply *ret,
-    struct diag *diag)
+send(void *ctx, const struct rego_host_call *call, struct rego_reply *ret, struct diag *diag)
 {
 	struct fake_net *fake = ctx;
 
@@ -23,23 +22,19 @@ send(void *ctx, const struct rego_host_call *call, struct rego_reply *ret,
 }
 
 static enum err
-addresses(void *ctx, const struct rego_host_call *call, struct value *ret,
-    struct diag *diag)
+addresses(void *ctx, const struct rego_host_call *call, struct value *ret, struct diag *diag)
 {
 	struct fake_net *fake = ctx;
 
 	UNUSED(diag);
 	fake->sent++;
-	*ret = value_set_from(arena_memdup(call->arena, call->args,
-				  sizeof(struct value)),
-	    1);
+	*ret = value_set_from(arena_memdup(call->arena, call->args, sizeof(struct value)), 1);
 	return OK;
 }
 
 /* Evaluates a query and returns its result or error as text in the arena. */
 static const char *
-evaluate(struct fake_net *fake, struct rego_net_memo *memo, struct arena *arena,
-    const char *text)
+evaluate(struct fake_net *fake, struct rego_net_memo *memo, struct arena *arena, const char *text)
 {
 	const struct rego_net net = { send, addresses, fake };
 	const struct rego_host host = { .net = &net, .net_memo = memo };
@@ -53,9 +48,7 @@ evaluate(struct fake_net *fake, struct rego_net_memo *memo, struct arena *arena,
 	const char *ret;
 
 	assert_int_equal(rego_compile(NULL, 0, NULL, &policy, &errors), OK);
-	assert_int_equal(rego_prepare(policy, str_from_c(text), NULL, &query,
-			     &errors),
-	    OK);
+	assert_int_equal(rego_prepare(policy, str_from_c(text), NULL, &query, &errors), OK);
 	if (rego_eval_value(query, &eval, eval_arena, &v, &errors) != OK)
 		rego_errors_format(&errors, &out);
 	else if (value_defined(v))
@@ -77,8 +70,7 @@ TEST(response_headers_and_body_are_decoded)
 		{ { "Content-Type", 12 }, { "application/a+json ; b=c", 24 } },
 		{ { "x-two", 5 }, { "b", 1 } },
 	};
-	struct fake_net fake = { .reply = { 200, STR("200 OK"), headers, 3,
-				   STR("{\"a\": 1}") } };
+	struct fake_net fake = { .reply = { 200, STR("200 OK"), headers, 3, STR("{\"a\": 1}") } };
 	struct arena *arena = arena_new();
 
 	assert_string_equal(evaluate(&fake, NULL, arena, SEND "})"),
@@ -109,8 +101,8 @@ TEST(equal_requests_are_sent_once)
 	const char *twice =
 	    "[" SEND ", \"headers\": {\"a\": \"1\", \"b\": \"2\"}"
 	    ", \"cache_ignored_headers\": [\"a\"]}).status_code, " SEND
-	    ", \"headers\": {\"a\": \"3\", \"b\": \"2\"}, "
-	    "\"cache_ignored_headers\": [\"a\"]}).status_code]";
+	    ", \"headers\": {\"a\": \"3\", \"b\": \"2\"}, \"cache_ignored_headers\": "
+	    "[\"a\"]}).status_code]";
 
 	assert_string_equal(evaluate(&fake, NULL, arena, twice), "[500,500]");
 	assert_int_equal(fake.sent, 1);
@@ -122,9 +114,8 @@ TEST(equal_requests_are_sent_once)
 	assert_string_equal(evaluate(&fake, &memo, arena, twice), "[500,500]");
 	assert_string_equal(evaluate(&fake, &memo, arena, twice), "[500,500]");
 	assert_int_equal(fake.sent, 4);
-	assert_string_equal(
-	    evaluate(&fake, &memo, arena,
-		"[net.lookup_ip_addr(\"h\"), net.lookup_ip_addr(\"h\")]"),
+	assert_string_equal(evaluate(&fake, &memo, arena,
+				"[net.lookup_ip_addr(\"h\"), net.lookup_ip_addr(\"h\")]"),
 	    "[[\"h\"],[\"h\"]]");
 	assert_int_equal(fake.sent, 5);
 	arena_free(arena);
@@ -136,20 +127,17 @@ TEST(error_is_undefined_unless_raise_error_is_false)
 	struct arena *arena = arena_new();
 
 	assert_string_equal(evaluate(&fake, NULL, arena, SEND "})"), "");
-	assert_string_equal(evaluate(&fake, NULL, arena,
-				SEND ", \"raise_error\": false})"),
+	assert_string_equal(evaluate(&fake, NULL, arena, SEND ", \"raise_error\": false})"),
 	    "{\"error\":{\"code\":"
 	    "\"eval_http_send_network_error\",\"message\":\"it broke\"},"
 	    "\"status_code\":0}");
 	fake.e = ERR_EVAL;
-	assert_string_equal(evaluate(&fake, NULL, arena,
-				SEND ", \"raise_error\": false}).error"),
+	assert_string_equal(evaluate(&fake, NULL, arena, SEND ", \"raise_error\": false}).error"),
 	    "{\"code\":"
 	    "\"eval_http_send_internal_error\",\"message\":"
 	    "\"eval_builtin_error: http.send: it broke\"}");
 	fake.e = ERR_LIMIT;
-	assert_string_equal(evaluate(&fake, NULL, arena,
-				SEND ", \"raise_error\": false})"),
+	assert_string_equal(evaluate(&fake, NULL, arena, SEND ", \"raise_error\": false})"),
 	    "eval_cancel_error: http.send: it broke");
 	arena_free(arena);
 }

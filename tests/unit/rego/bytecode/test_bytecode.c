@@ -8,14 +8,12 @@ static struct rego_query *
 prepare(const char *module, const char *query)
 {
 	struct rego_errors errors = { .arena = arena_new() };
-	struct rego_source source = { "test.rego", str_from_c(module),
-		REGO_V1 };
+	struct rego_source source = { "test.rego", str_from_c(module), REGO_V1 };
 	struct rego_policy *policy = NULL;
 	struct rego_query *prepared = NULL;
 
 	if (rego_compile(&source, 1, NULL, &policy, &errors) == OK)
-		assert_int_equal(rego_prepare(policy, str_from_c(query), NULL,
-				     &prepared, &errors),
+		assert_int_equal(rego_prepare(policy, str_from_c(query), NULL, &prepared, &errors),
 		    OK);
 	rego_policy_unref(policy);
 	arena_free(errors.arena);
@@ -43,47 +41,39 @@ static const struct {
 	const char *rules, *value;
 } values[] = {
 	/* A break leaves both a `with` and the `not` around it. */
-	{ "p if not q with input as 1\nq if input == 1\n",
-	    "undefined" },
+	{ "p if not q with input as 1\nq if input == 1\n", "undefined" },
 	{ "p if not q with input as 2\nq if input == 1\n", "true" },
 	{ "p := [x | some x in [1, 2, 3]; not q(x) with input as 2]\n"
 	  "q(x) if x == input\n",
 	    "[1, 3]" },
 	/* A callee's return from a `with` or a rule scan must not become the
 	 * value of an undefined caller. */
-	{ "p if { q; input.admin }\nq if input == 1 with input as 1\n",
-	    "undefined" },
+	{ "p if { q; input.admin }\nq if input == 1 with input as 1\n", "undefined" },
 	{ "p if not q\nq if data.t.r[_]\nr.a := true\n", "undefined" },
-	{ "p if { f(1); input.admin }\nf(x) if input == x with input as 1\n",
-	    "undefined" },
+	{ "p if { f(1); input.admin }\nf(x) if input == x with input as 1\n", "undefined" },
 	/* Nested loops with empty inner loops. */
 	{ "p := [[x, y] | some x in [[], [1], [2, 3]]; some y in x]\n",
 	    "[[[1], 1], [[2, 3], 2], [[2, 3], 3]]" },
-	{ "p if every x in [[1], [2, 3]] { some y in x; y > 1 }\n",
-	    "undefined" },
+	{ "p if every x in [[1], [2, 3]] { some y in x; y > 1 }\n", "undefined" },
 	/* A mocked builtin inside a called function. */
-	{ "p := [f(1), x] if x := f(1) with ceil as 7\nf(n) := ceil(n)\n",
-	    "[1, 7]" },
+	{ "p := [f(1), x] if x := f(1) with ceil as 7\nf(n) := ceil(n)\n", "[1, 7]" },
 	/* An undefined result is memoized too. */
 	{ "p := [q, q]\nq := object.get({}, \"a\", 0) if not input.a.b\n"
 	  "q := 1 if input.a.b\n",
 	    "[0, 0]" },
 	/* Keys that are equal but not identical. */
-	{ "p := {1: x, 1.0: y} if { x := count([1]); y := count([]) }\n",
-	    "{1: 0}" },
+	{ "p := {1: x, 1.0: y} if { x := count([1]); y := count([]) }\n", "{1: 0}" },
 	{ "p := x if { x := 2 > 1; x }\n", "true" },
 	{ "p := [object.get(x, \"a\", 0), object.get(x, \"b\", 7),\n"
 	  "\tobject.get(x, [\"c\", \"d\"], 0), object.get(x, 1, x.a)] if {\n"
 	  "\tx := {\"a\": 5, \"c\": {\"d\": count([1])}}\n}\n",
 	    "[5, 7, 1, 5]" },
-	{ "p := [f(x) | some x in [null, true, false, 1, 2.5, \"a\", [], {}, "
-	  "set()]]\n"
-	  "f(x) := [is_null(x), is_boolean(x), is_number(x), "
-	  "is_string(x), is_array(x), is_object(x), is_set(x)]\n",
+	{ "p := [f(x) | some x in [null, true, false, 1, 2.5, \"a\", [], {}, set()]]\n"
+	  "f(x) := [is_null(x), is_boolean(x), is_number(x), is_string(x), is_array(x), "
+	  "is_object(x), is_set(x)]\n",
 	    NULL },
 	/* Valid and invalid precompiled patterns. */
-	{ "p := [regex.match(\"^a+$\", x) | some x in [\"aa\", \"b\"]]\n",
-	    "[true, false]" },
+	{ "p := [regex.match(\"^a+$\", x) | some x in [\"aa\", \"b\"]]\n", "[true, false]" },
 	{ "p := regex.replace(\"aXbX\", \"X\", \"-\")\n", "\"a-b-\"" },
 	{ "p if regex.match(\"(\", \"a\")\n", "undefined" },
 	/* min and max, with and without the fast path. */
@@ -123,8 +113,7 @@ TEST(both_interpreters_list_conflicting_values)
 		"f(x, y) := 1 if { x > 5; y > 6 }\n"
 		"f(x, y) := 2 if x > y - 6\n",
 	};
-	const struct value_pair pair = { value_string_c("a"),
-		value_bool(true) };
+	const struct value_pair pair = { value_string_c("a"), value_bool(true) };
 	struct rego_eval eval = { .input = value_object_sorted(&pair, 1) };
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -149,23 +138,20 @@ TEST(both_interpreters_list_conflicting_values)
 /* Appends a random leading condition on one of two documents. With `integer`,
  * it is a range comparison with an integer. */
 static void
-add_condition(struct rng *rng, const char *const *documents, bool integer,
-    struct buf *out)
+add_condition(struct rng *rng, const char *const *documents, bool integer, struct buf *out)
 {
-	static const char *const constants[] = { "1", "1.0", "2.5", "-3", "7",
-		"null", "true", "false", "\"a\"", "\"ab\"", "\"abc\"",
-		"\"b.c\"", "[1]", "[\"ab\", 2]", "{1: 2}" };
-	static const char *const patterns[] = { "a*", "a*c", "*c", "*", "?b",
-		"ab", "{a,b}*", "b.*" };
-	static const char *const orders[] = { "==", "==", "==", "!=", "<",
-		"<=", ">", ">=" };
+	static const char *const constants[] = { "1", "1.0", "2.5", "-3", "7", "null", "true",
+		"false", "\"a\"", "\"ab\"", "\"abc\"", "\"b.c\"", "[1]", "[\"ab\", 2]", "{1: 2}" };
+	static const char *const patterns[] = { "a*", "a*c", "*c", "*", "?b", "ab", "{a,b}*",
+		"b.*" };
+	static const char *const orders[] = { "==", "==", "==", "!=", "<", "<=", ">", ">=" };
 	const char *document = documents[rng_below(rng, 2)];
 	const char *constant = constants[rng_below(rng, ARRAY_LEN(constants))];
 	const char *text = constants[8 + rng_below(rng, 4)];
 
 	if (integer) {
-		buf_printf(out, "%s %s %d", document,
-		    orders[4 + rng_below(rng, 4)], (int)rng_below(rng, 12) - 4);
+		buf_printf(out, "%s %s %d", document, orders[4 + rng_below(rng, 4)],
+		    (int)rng_below(rng, 12) - 4);
 		return;
 	}
 	switch (rng_below(rng, 8)) {
@@ -183,12 +169,12 @@ add_condition(struct rng *rng, const char *const *documents, bool integer,
 		buf_printf(out, "%s in {%s, %s, 7}", document, constant, text);
 		break;
 	case 4:
-		buf_printf(out, "%s %s %s", constant,
-		    orders[rng_below(rng, ARRAY_LEN(orders))], document);
+		buf_printf(out, "%s %s %s", constant, orders[rng_below(rng, ARRAY_LEN(orders))],
+		    document);
 		break;
 	default:
-		buf_printf(out, "%s %s %s", document,
-		    orders[rng_below(rng, ARRAY_LEN(orders))], constant);
+		buf_printf(out, "%s %s %s", document, orders[rng_below(rng, ARRAY_LEN(orders))],
+		    constant);
 		break;
 	}
 }
@@ -198,25 +184,21 @@ prepare_many_rules(struct rng *rng)
 {
 	static const char *const inputs[] = { "input.x", "input.y.z" };
 	static const char *const arguments[] = { "x", "y" };
-	bool function = rng_below(rng, 3) == 0,
-	     integers = rng_below(rng, 4) == 0;
+	bool function = rng_below(rng, 3) == 0, integers = rng_below(rng, 4) == 0;
 	struct buf module = { 0 };
 	struct rego_query *query;
 	uint32_t n = 8 + rng_below(rng, 30);
 
 	buf_add_c(&module, "package t\n");
 	if (function)
-		buf_add_c(&module,
-		    "p := [f(input.x, input.y.z), "
-		    "f(input.y.z, input.x)]\n");
+		buf_add_c(&module, "p := [f(input.x, input.y.z), f(input.y.z, input.x)]\n");
 	for (uint32_t i = 0; i < n; i++) {
 		if (function)
 			buf_add_c(&module, "f(x, y) if {\n");
 		else
 			buf_printf(&module, "p contains %u if {\n", i);
 		for (uint32_t k = rng_below(rng, 4); k > 0; k--) {
-			add_condition(rng, function ? arguments : inputs,
-			    integers, &module);
+			add_condition(rng, function ? arguments : inputs, integers, &module);
 			buf_add_c(&module, "; ");
 		}
 		buf_add_c(&module, "true\n}\n");
@@ -244,14 +226,11 @@ TEST(rule_index_finds_all_matching_rules)
 		struct rego_query *query = prepare_many_rules(&rng);
 
 		compared += query != NULL; /* Some policies have type errors. */
-		for (size_t k = 0; query != NULL && k < ARRAY_LEN(inputs);
-		     k++) {
+		for (size_t k = 0; query != NULL && k < ARRAY_LEN(inputs); k++) {
 			struct rego_eval eval = { .strict_errors = i % 3 == 0 };
 
-			assert_int_equal(value_from_json(arena,
-					     str_from_c(inputs[k]),
-					     &json_limits_default, &eval.input,
-					     NULL),
+			assert_int_equal(value_from_json(arena, str_from_c(inputs[k]),
+					     &json_limits_default, &eval.input, NULL),
 			    OK);
 			buf_clear(&fast);
 			buf_clear(&plain);
@@ -309,19 +288,22 @@ TEST(key_index_selects_rules_by_present_keys)
 	struct buf module = { 0 }, out = { 0 };
 	struct rego_query *query;
 
-	buf_add_c(&module, "package t\nq := x if x := p with input.f as {\"k3\"}\n"
+	buf_add_c(&module,
+	    "package t\nq := x if x := p with input.f as {\"k3\"}\n"
 	    "p contains 5000 if not input.user\n");
 	for (int i = 0; i < 5000; i++)
-		buf_printf(&module, i % 2 == 0 ?
-		    "p contains %d if { input.user; input.f.k%d }\n" :
-		    "p contains %d if { input.f.k%d; input.user }\n", i, i);
+		buf_printf(&module,
+		    i % 2 == 0 ? "p contains %d if { input.user; input.f.k%d }\n" :
+				 "p contains %d if { input.f.k%d; input.user }\n",
+		    i, i);
 	query = prepare(buf_cstr(&module), "[data.t.p, data.t.q]");
 	assert_true(has_code(query, " choose "));
 	for (size_t i = 0; i < ARRAY_LEN(inputs); i++) {
 		struct rego_eval eval = { 0 };
 
-		assert_int_equal(value_from_json(arena, str_from_c(inputs[i]),
-		    &json_limits_default, &eval.input, NULL), OK);
+		assert_int_equal(value_from_json(arena, str_from_c(inputs[i]), &json_limits_default,
+				     &eval.input, NULL),
+		    OK);
 		assert_same(query, eval);
 		if (i == 0)
 			evaluate(query, eval, &out);
@@ -336,11 +318,10 @@ TEST(key_index_selects_rules_by_present_keys)
 /* Each loop iteration is charged for all of its statements. */
 TEST(loop_iterations_consume_fuel)
 {
-	struct rego_query *query =
-	    prepare("package t\n"
-		    "p := [1 | some x in numbers.range(1, 200)\n"
-		    "\tsome y in numbers.range(1, 200); x + y > 500]\n",
-		"data.t.p");
+	struct rego_query *query = prepare("package t\n"
+					   "p := [1 | some x in numbers.range(1, 200)\n"
+					   "\tsome y in numbers.range(1, 200); x + y > 500]\n",
+	    "data.t.p");
 	uint64_t used = 0;
 	struct buf out = { 0 };
 
@@ -348,8 +329,7 @@ TEST(loop_iterations_consume_fuel)
 	assert_string_equal(buf_cstr(&out), "[]");
 	assert_in_range(used, 200 * 200, 200 * 200 * 10);
 	buf_clear(&out);
-	evaluate(query, (struct rego_eval){ .limits = { .fuel = 20000 } },
-	    &out);
+	evaluate(query, (struct rego_eval){ .limits = { .fuel = 20000 } }, &out);
 	assert_non_null(strstr(buf_cstr(&out), "more than 20000 steps"));
 	rego_query_free(query);
 	buf_fini(&out);
@@ -357,10 +337,9 @@ TEST(loop_iterations_consume_fuel)
 
 TEST(float_fast_path_matches_exact_arithmetic)
 {
-	static const char *const numbers[] = { "0", "1", "3", "-2", "7", "0.1",
-		"0.3", "0.5", "2.5", "-0.7", "1.0", "0.333333333333333333",
-		"0.99999999999999999", "1e15", "12345678.875", "274877906944.5",
-		"9007199254740993", "1e400", "\"a\"", NULL };
+	static const char *const numbers[] = { "0", "1", "3", "-2", "7", "0.1", "0.3", "0.5", "2.5",
+		"-0.7", "1.0", "0.333333333333333333", "0.99999999999999999", "1e15",
+		"12345678.875", "274877906944.5", "9007199254740993", "1e400", "\"a\"", NULL };
 	static const char *const rules[] = {
 		"p := ceil((input.a * input.b) / input.c)",
 		"p := floor(input.a / (input.b / input.c))",
@@ -375,8 +354,8 @@ TEST(float_fast_path_matches_exact_arithmetic)
 	struct buf text = { 0 };
 
 	for (size_t r = 0; r < ARRAY_LEN(rules); r++) {
-		struct rego_query *query = prepare(arena_printf(arena,
-		    "package t\n%s\n", rules[r]), "data.t.p");
+		struct rego_query *query = prepare(arena_printf(arena, "package t\n%s\n", rules[r]),
+		    "data.t.p");
 
 		assert_true(has_code(query, " near_"));
 		for (size_t i = 0; i < n * n * n; i++) {
@@ -390,7 +369,8 @@ TEST(float_fast_path_matches_exact_arithmetic)
 					    numbers[rest % n]);
 			buf_add_byte(&text, '}');
 			assert_int_equal(value_from_json(arena, buf_str(&text),
-			    &json_limits_default, &eval.input, NULL), OK);
+					     &json_limits_default, &eval.input, NULL),
+			    OK);
 			assert_same(query, eval);
 		}
 		rego_query_free(query);
@@ -410,9 +390,8 @@ TEST(float_fast_path_matches_exact_arithmetic)
 
 TEST(inlined_rules_honor_with_and_depth_limit)
 {
-	static const char *const queries[] = { "data.t.p", "data.t",
-		"data.t.p with data.t.c as 7", "data.t.p with input.x as true",
-		"data.t.p with div as 5" };
+	static const char *const queries[] = { "data.t.p", "data.t", "data.t.p with data.t.c as 7",
+		"data.t.p with input.x as true", "data.t.p with div as 5" };
 	struct value_pair pair = { value_string_c("y") };
 	struct rego_eval eval = { .input = value_object_sorted(&pair, 1) };
 
@@ -433,16 +412,18 @@ TEST(inlined_rules_honor_with_and_depth_limit)
 TEST(error_in_inlinable_rule_is_reported_once)
 {
 	struct rego_query *query = prepare("package t\n"
-	    "p if q\np if q > 1\nq := 1 / count(input)\n", "data.t.p");
+					   "p if q\np if q > 1\nq := 1 / count(input)\n",
+	    "data.t.p");
 	struct arena *arena = arena_new();
-	struct rego_errors errors = { .arena = arena },
-			   reported = { .arena = arena };
+	struct rego_errors errors = { .arena = arena }, reported = { .arena = arena };
 	struct value v;
 
 	assert_true(has_code(query, " give "));
-	assert_int_equal(rego_eval_value(query, &(struct rego_eval){
-	    .input = value_array(NULL, 0), .builtin_errors = &reported }, arena, &v,
-	    &errors), OK);
+	assert_int_equal(rego_eval_value(query,
+			     &(struct rego_eval){
+				 .input = value_array(NULL, 0), .builtin_errors = &reported },
+			     arena, &v, &errors),
+	    OK);
 	assert_int_equal(reported.list.n, 1);
 	rego_query_free(query);
 	arena_free(arena);
@@ -457,8 +438,7 @@ TEST(code_prints_as_text)
 
 	rego_query_print_code(query, &out);
 	assert_non_null(strstr(buf_cstr(&out),
-	    "   1 bound        -> 3   "
-	    "call_builtin gt (L1, 1) -> L2, not false\n"));
+	    "   1 bound        -> 3   call_builtin gt (L1, 1) -> L2, not false\n"));
 	rego_query_free(query);
 	buf_fini(&out);
 }

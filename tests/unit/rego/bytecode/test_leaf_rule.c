@@ -42,8 +42,8 @@ read_input(struct fixture *t, const char *json)
 {
 	t->eval.slots = t->slots;
 	assert_int_equal(projection_from_json(t->arena, str_from_c(json), NULL,
-			     rego_query_input_projection(t->query, t->arena),
-			     &t->eval.input, t->slots, NULL),
+			     rego_query_input_projection(t->query, t->arena), &t->eval.input,
+			     t->slots, NULL),
 	    OK);
 }
 
@@ -79,8 +79,8 @@ listing(struct fixture *t)
 TEST(slots_and_constants_are_operands)
 {
 	struct fixture *t = fixture_new("default p := false\n"
-	    "p if { input.user.role in {\"a\", \"b\"}; not busy }\n"
-	    "busy if 0.5 <= input.load\n");
+					"p if { input.user.role in {\"a\", \"b\"}; not busy }\n"
+					"busy if 0.5 <= input.load\n");
 	const char *want = "   0 text         -> 4   input[\"user\"][\"role\"] {\"a\", \"b\"}\n"
 			   "   1 above        -> 3   input[\"load\"] 0.5\n"
 			   "   2 jump         -> 4\n"
@@ -108,8 +108,7 @@ TEST(loops_calls_and_data_are_not_leaf)
 
 TEST(errors_bail_out_to_bytecode)
 {
-	struct fixture *t =
-	    fixture_new("p := input.a / input.b\np := 1 if input.one");
+	struct fixture *t = fixture_new("p := input.a / input.b\np := 1 if input.one");
 
 	assert_non_null(listing(t));
 	read_input(t, "{\"a\": 1, \"b\": 0}");
@@ -127,8 +126,8 @@ TEST(errors_bail_out_to_bytecode)
  * name unfilled. */
 TEST(unfilled_slot_is_not_a_missing_member)
 {
-	struct fixture *t = fixture_new(
-	    "default p := 0\np := input.user if input.user.name == \"a\"");
+	struct fixture *t =
+	    fixture_new("default p := 0\np := input.user if input.user.name == \"a\"");
 
 	assert_non_null(listing(t));
 	read_input(t, "{\"user\": {\"name\": \"a\"}}");
@@ -138,8 +137,7 @@ TEST(unfilled_slot_is_not_a_missing_member)
 
 TEST(slots_are_not_read_where_the_input_is_replaced)
 {
-	struct fixture *t = fixture_new(
-	    "p := [q, x, q] if x := q with input.a as 2\nq := input.a");
+	struct fixture *t = fixture_new("p := [q, x, q] if x := q with input.a as 2\nq := input.a");
 
 	read_input(t, "{\"a\": 1}");
 	assert_string_equal(evaluate(t), "[1, 2, 1]");

@@ -7,18 +7,17 @@
 enum { TABLES = 500, MULTI_KEY_POLICIES = 60, RULES_MAX = 24, INPUTS = 60 };
 
 /* Condition templates: `@` is the document, `#` a number and `$` an unquoted string. */
-static const char *const texts[] = { "@ == \"$\"", "\"$\" = @",
-	"startswith(@, \"$\")", "endswith(@, \"$\")", "@ in {\"$\", \"$\"}",
-	"glob.match(\"$*\", [\"/\"], @)", "glob.match(\"$*\", [], @)",
-	"glob.match(\"$*\", null, @)", "glob.match(\"$*\", [\"/\", \".\"], @)",
-	"glob.match(\"$**\", [\"/\"], @)", "glob.match(\"$?\", [\"/\"], @)",
-	"glob.match(\"*$\", [\"/\"], @)", "glob.match(\"$\", [\"/\"], @)",
-	"@ == \"$\"; input.other", "startswith(@, \"$\"); endswith(@, \"a\")",
-	"@ != \"$\"; startswith(@, \"$\")", "@ >= \"$\"; @ < \"$\"" };
-static const char *const numbers[] = { "@ == #", "@ >= #; @ < #",
-	"@ > #; @ <= #", "# < @; # > @; @ >= #", "@ >= #; @ <= #; input.other",
-	"@ == #; @ > #", "@ in [#, #]", "@ > #; @ < #; @ != #", "@ == [#]",
-	"@ > #; @ < #; _ = input.other" };
+static const char *const texts[] = { "@ == \"$\"", "\"$\" = @", "startswith(@, \"$\")",
+	"endswith(@, \"$\")", "@ in {\"$\", \"$\"}", "glob.match(\"$*\", [\"/\"], @)",
+	"glob.match(\"$*\", [], @)", "glob.match(\"$*\", null, @)",
+	"glob.match(\"$*\", [\"/\", \".\"], @)", "glob.match(\"$**\", [\"/\"], @)",
+	"glob.match(\"$?\", [\"/\"], @)", "glob.match(\"*$\", [\"/\"], @)",
+	"glob.match(\"$\", [\"/\"], @)", "@ == \"$\"; input.other",
+	"startswith(@, \"$\"); endswith(@, \"a\")", "@ != \"$\"; startswith(@, \"$\")",
+	"@ >= \"$\"; @ < \"$\"" };
+static const char *const numbers[] = { "@ == #", "@ >= #; @ < #", "@ > #; @ <= #",
+	"# < @; # > @; @ >= #", "@ >= #; @ <= #; input.other", "@ == #; @ > #", "@ in [#, #]",
+	"@ > #; @ < #; @ != #", "@ == [#]", "@ > #; @ < #; _ = input.other" };
 
 #define PICK(rng, list) (list)[rng_below(rng, ARRAY_LEN(list))]
 
@@ -33,8 +32,8 @@ struct generator {
 static void
 write_number(struct generator *w)
 {
-	static const char *const ends[] = { ".0", ".5", "e0", "000000",
-		"e400", "0000000000000000000001" };
+	static const char *const ends[] = { ".0", ".5", "e0", "000000", "e400",
+		"0000000000000000000001" };
 
 	w->near += (int)rng_below(&w->rng, 3);
 	buf_printf(&w->text, "%d", w->near);
@@ -45,8 +44,8 @@ write_number(struct generator *w)
 static void
 write_pattern(struct generator *w, const char *pattern)
 {
-	static const char *const pieces[] = { "a", "b", "c", "d", "/", ".", "\\n",
-		"eleven byte", "more than a row has room for" };
+	static const char *const pieces[] = { "a", "b", "c", "d", "/", ".", "\\n", "eleven byte",
+		"more than a row has room for" };
 
 	for (const char *p = pattern; *p != '\0'; p++) {
 		if (*p == '@')
@@ -71,8 +70,7 @@ prepare(const struct generator *w, struct arena *arena)
 
 	source.text = buf_str(&w->text);
 	assert_int_equal(rego_compile(&source, 1, NULL, &policy, &errors), OK);
-	assert_int_equal(rego_prepare(policy, STR("data.p.q"), NULL, &query,
-	    &errors), OK);
+	assert_int_equal(rego_prepare(policy, STR("data.p.q"), NULL, &query, &errors), OK);
 	rego_policy_unref(policy);
 	return query;
 }
@@ -85,41 +83,35 @@ draw_table(struct generator *w, struct arena *arena, bool of_texts)
 	uint64_t n = 8 + rng_below(&w->rng, RULES_MAX);
 
 	buf_clear(&w->text);
-	buf_add_c(&w->text, function ? "package p\nq := f(input.x)\n" :
-				       "package p\ndefault q := -1\n");
+	buf_add_c(&w->text,
+	    function ? "package p\nq := f(input.x)\n" : "package p\ndefault q := -1\n");
 	w->document = function ? "x" : "input.x";
 	w->odd = (unsigned)rng_below(&w->rng, 3) * 6;
 	for (int i = 0; i < (int)n; i++) {
 		w->near = 4 * i - 20;
-		buf_printf(&w->text, "%s := %d if { ", function ? "f(x)" : "q",
-		    constant ? 1 : i);
-		write_pattern(w,
-		    of_texts ? PICK(&w->rng, texts) : PICK(&w->rng, numbers));
+		buf_printf(&w->text, "%s := %d if { ", function ? "f(x)" : "q", constant ? 1 : i);
+		write_pattern(w, of_texts ? PICK(&w->rng, texts) : PICK(&w->rng, numbers));
 		buf_add_c(&w->text, " }\n");
 	}
 	return prepare(w, arena);
 }
 
 static const char *
-evaluate(struct arena *arena, const struct rego_query *query,
-    const struct rego_eval *eval)
+evaluate(struct arena *arena, const struct rego_query *query, const struct rego_eval *eval)
 {
 	struct rego_errors errors = { .arena = arena };
 	struct value v = VALUE_UNDEF;
 
 	if (rego_eval_value(query, eval, arena, &v, &errors) != OK)
 		return errors.list.items[0].text;
-	return value_defined(v) && v.i >= 0 ?
-	    arena_printf(arena, "%d", (int)v.i) :
-	    "";
+	return value_defined(v) && v.i >= 0 ? arena_printf(arena, "%d", (int)v.i) : "";
 }
 
 TEST(indexed_rules_match_ir_interpreter)
 {
-	static const char *const inputs[] = { "{\"x\": #, \"other\": true}",
-		"{\"x\": #}", "{\"x\": [#]}", "{}", "{\"x\": \"$\"}",
-		"{\"x\": \"$\", \"other\": true}", "{\"x\": \"$$\"}",
-		"{\"x\": null}" };
+	static const char *const inputs[] = { "{\"x\": #, \"other\": true}", "{\"x\": #}",
+		"{\"x\": [#]}", "{}", "{\"x\": \"$\"}", "{\"x\": \"$\", \"other\": true}",
+		"{\"x\": \"$$\"}", "{\"x\": null}" };
 	struct arena *arena = arena_new();
 	struct generator w = { 0 };
 	int answers = 0;
@@ -135,17 +127,19 @@ TEST(indexed_rules_match_ir_interpreter)
 
 			buf_clear(&w.text);
 			w.near = (int)rng_below(&w.rng, 4 * RULES_MAX) - 24;
-			write_pattern(&w, inputs[k % 5 == 0 ?
-			    rng_below(&w.rng, ARRAY_LEN(inputs)) :
-			    (unsigned)i % 2 * 4 + rng_below(&w.rng, 2 + i % 2)]);
-			assert_int_equal(value_from_json(arena, buf_str(&w.text),
-			    NULL, &eval.input, NULL), OK);
+			write_pattern(&w,
+			    inputs[k % 5 == 0 ?
+				    rng_below(&w.rng, ARRAY_LEN(inputs)) :
+				    (unsigned)i % 2 * 4 + rng_below(&w.rng, 2 + i % 2)]);
+			assert_int_equal(value_from_json(arena, buf_str(&w.text), NULL, &eval.input,
+					     NULL),
+			    OK);
 			chosen = evaluate(arena, query, &eval);
 			eval.plain = true;
 			tried = evaluate(arena, query, &eval);
 			if (strcmp(chosen, tried) != 0)
-				fail_msg("%s%s: %s, not %s", rules,
-				    buf_cstr(&w.text), chosen, tried);
+				fail_msg("%s%s: %s, not %s", rules, buf_cstr(&w.text), chosen,
+				    tried);
 			answers += tried[0] != '\0';
 		}
 		rego_query_free(query);
@@ -156,8 +150,7 @@ TEST(indexed_rules_match_ir_interpreter)
 }
 
 /* Documents that the rules of a multi-key policy compare with a few values. */
-static const char *const documents[] = { "input.a", "input.b.c", "input.d",
-	"data.e", "input.f" };
+static const char *const documents[] = { "input.a", "input.b.c", "input.d", "data.e", "input.f" };
 static const char *const first_tests[] = { "@ == #", "@ in {#, #}", "@ > #; @ <= #", "@ < #" };
 static const char *const last_tests[] = { "startswith(@, \"$\")", "endswith(@, \"$\")",
 	"@ == \"$\"" };
@@ -177,8 +170,9 @@ write_multi_key_policy(struct generator *w)
 			w->near = (int)rng_below(&w->rng, values);
 			if (rng_below(&w->rng, often + 1) == 0)
 				continue;
-			write_pattern(w, k + 1 < ARRAY_LEN(documents) ?
-			    first_tests[rng_below(&w->rng, 1 + k)] : PICK(&w->rng, last_tests));
+			write_pattern(w,
+			    k + 1 < ARRAY_LEN(documents) ? first_tests[rng_below(&w->rng, 1 + k)] :
+							   PICK(&w->rng, last_tests));
 			buf_add_c(&w->text, "; ");
 		}
 		buf_add_c(&w->text, "true }\n");
@@ -201,8 +195,9 @@ TEST(multi_key_index_keeps_all_matching_rules)
 {
 	static const char *const inputs[] = {
 		"{\"d\": #, \"a\": #, \"b\": {\"c\": #}, \"f\": \"$$\"}",
-		"{\"a\": #, \"b\": {\"c\": #}, \"d\": #, \"f\": \"$\"}",
-		"{\"a\": #, \"d\": #}", "{\"b\": {\"c\": #}, \"a\": [#], \"d\": #, \"f\": #}" };
+		"{\"a\": #, \"b\": {\"c\": #}, \"d\": #, \"f\": \"$\"}", "{\"a\": #, \"d\": #}",
+		"{\"b\": {\"c\": #}, \"a\": [#], \"d\": #, \"f\": #}"
+	};
 	struct arena *arena = arena_new();
 	struct generator w = { 0 };
 	int answers = 0;
@@ -225,8 +220,7 @@ TEST(multi_key_index_keeps_all_matching_rules)
 		}
 		rego_query_free(query);
 	}
-	assert_in_range(answers, MULTI_KEY_POLICIES * INPUTS / 4,
-	    MULTI_KEY_POLICIES * INPUTS);
+	assert_in_range(answers, MULTI_KEY_POLICIES * INPUTS / 4, MULTI_KEY_POLICIES * INPUTS);
 	buf_fini(&w.text);
 	arena_free(arena);
 }
@@ -260,7 +254,8 @@ TEST(glob_index_runs_few_rules)
 
 	buf_add_c(&w.text, "package p\n");
 	for (int i = 0; i < 500; i++)
-		buf_printf(&w.text, "q := %d if glob.match(\"/t%d/*/x\", [\"/\"], input.a)\n", i, i);
+		buf_printf(&w.text, "q := %d if glob.match(\"/t%d/*/x\", [\"/\"], input.a)\n", i,
+		    i);
 	query = prepare(&w, arena);
 	eval.input = draw_value(&w, "{\"a\": \"/t499/y/x\"}", arena);
 	assert_string_equal(evaluate(arena, query, &eval), "499");

@@ -23,14 +23,13 @@ add_errors(const struct rego_errors *errors, struct buf *out)
 	for (size_t i = 0; i < errors->list.n; i++) {
 		const struct rego_error *e = &errors->list.items[i];
 
-		buf_printf(out, "%u:%u: %s: %s\n", e->loc.row, e->loc.col,
-		    rego_code_text(e->code), e->text);
+		buf_printf(out, "%u:%u: %s: %s\n", e->loc.row, e->loc.col, rego_code_text(e->code),
+		    e->text);
 	}
 }
 
 static struct compiled *
-compile_text(struct arena *arena, const char *text, const char *options,
-    struct rego_errors *errors)
+compile_text(struct arena *arena, const char *text, const char *options, struct rego_errors *errors)
 {
 	bool v0 = strchr(options, '0') != NULL;
 	struct rego_options o = {
@@ -40,8 +39,8 @@ compile_text(struct arena *arena, const char *text, const char *options,
 	struct ast_module *module;
 	struct compiled *compiled;
 
-	if (parse_module(arena, "t.rego", str_from_c(text),
-		v0 ? REGO_V0 : REGO_V1, &module, errors) != OK)
+	if (parse_module(arena, "t.rego", str_from_c(text), v0 ? REGO_V0 : REGO_V1, &module,
+		errors) != OK)
 		return NULL;
 	if (compile_modules(arena, &module, 1, &o, &compiled, errors) != OK)
 		return NULL;
@@ -53,10 +52,8 @@ check(const struct example *example)
 {
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
-	const char *text = arena_printf(arena, "package t\n%s",
-	    example->module);
-	struct compiled *compiled = compile_text(arena, text, example->options,
-	    &errors);
+	const char *text = arena_printf(arena, "package t\n%s", example->module);
+	struct compiled *compiled = compile_text(arena, text, example->options, &errors);
 	struct buf out = { 0 };
 
 	if (compiled == NULL)
@@ -99,8 +96,7 @@ TEST(compile_errors_match_opa)
 /* The first pass places d and then e. The second places b, and the third a. */
 TEST(bodies_are_reordered_pass_by_pass)
 {
-	check(&(struct example){
-	    "p if { a = b; b = d; c = b; d = 1; e = d; f = a }",
+	check(&(struct example){ "p if { a = b; b = d; c = b; d = 1; e = d; f = a }",
 	    "p = true if { d = 1; e = d; b = d; c = b; a = b; f = a }\n", "" });
 }
 
@@ -121,8 +117,7 @@ TEST(reversed_long_body_is_reordered)
 	compiled = compile_text(arena, buf_cstr(&text), "", &errors);
 	assert_non_null(compiled);
 	for (unsigned i = 0; i < N; i++)
-		assert_int_equal(compiled->rules[0]->body.exprs[i]->loc->row,
-		    2 + N - i);
+		assert_int_equal(compiled->rules[0]->body.exprs[i]->loc->row, 2 + N - i);
 	buf_fini(&text);
 	arena_free(arena);
 }
@@ -158,8 +153,7 @@ TEST(errors_stop_at_the_limit)
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena, .limit = 3 };
 
-	assert_null(compile_text(arena, "package t\np if { a; b; c; d; e }\n",
-	    "", &errors));
+	assert_null(compile_text(arena, "package t\np if { a; b; c; d; e }\n", "", &errors));
 	assert_int_equal(errors.list.n, 4);
 	assert_true(errors.limit_reached);
 	assert_string_equal(errors.list.items[0].text, "var a is unsafe");
@@ -194,8 +188,7 @@ parse_ref(struct arena *arena, const char *text)
 	struct rego_errors errors = { .arena = arena };
 	struct ast_term *term;
 
-	assert_int_equal(parse_term_text(arena, str_from_c(text), &term,
-			     &errors), OK);
+	assert_int_equal(parse_term_text(arena, str_from_c(text), &term, &errors), OK);
 	return term;
 }
 
@@ -205,7 +198,8 @@ TEST(the_rule_tree_is_ordered_and_found_by_ref)
 	struct rego_errors errors = { .arena = arena };
 	struct compiled *compiled = compile_text(arena,
 	    "package t.u\nz := 1\na := 2\na := 3 if false\n"
-	    "m[x].y := 1 if some x in [1]\n", "", &errors);
+	    "m[x].y := 1 if some x in [1]\n",
+	    "", &errors);
 	const struct rule_node *node;
 	size_t used;
 
@@ -233,12 +227,13 @@ TEST(rules_resolve_across_modules)
 	struct compiled *compiled;
 	struct buf out = { 0 };
 
-	assert_int_equal(parse_module(arena, "b.rego",
-	    STR("package b\np := q\n"), REGO_V1, &modules[0], &errors), OK);
-	assert_int_equal(parse_module(arena, "a.rego",
-	    STR("package b\nq := 1\n"), REGO_V1, &modules[1], &errors), OK);
-	assert_int_equal(compile_modules(arena, modules, 2, &options,
-			     &compiled, &errors), OK);
+	assert_int_equal(parse_module(arena, "b.rego", STR("package b\np := q\n"), REGO_V1,
+			     &modules[0], &errors),
+	    OK);
+	assert_int_equal(parse_module(arena, "a.rego", STR("package b\nq := 1\n"), REGO_V1,
+			     &modules[1], &errors),
+	    OK);
+	assert_int_equal(compile_modules(arena, modules, 2, &options, &compiled, &errors), OK);
 	assert_string_equal(compiled->modules[0]->file, "a.rego");
 	print_body(&compiled->rules[1]->body, &out);
 	assert_string_equal(buf_cstr(&out), "__local0__ = data.b.q");
@@ -254,17 +249,16 @@ assert_query(const char *text, const char *want)
 	struct arena *arena = arena_new();
 	struct rego_errors errors = { .arena = arena };
 	struct rego_options options = { 0 };
-	struct compiled *compiled = compile_text(arena,
-	    "package t\nf(x) := x + 1\np := 1\n", "", &errors);
+	struct compiled *compiled = compile_text(arena, "package t\nf(x) := x + 1\np := 1\n", "",
+	    &errors);
 	struct compiled_query query = { 0 };
 	struct ast_body body;
 	struct buf out = { 0 };
 
 	assert_non_null(compiled);
-	assert_int_equal(parse_query(arena, "", str_from_c(text), REGO_V1,
-			     false, &body, &errors), OK);
-	if (compile_query(arena, compiled, NULL, body, &options, &query,
-		&errors) == OK)
+	assert_int_equal(parse_query(arena, "", str_from_c(text), REGO_V1, false, &body, &errors),
+	    OK);
+	if (compile_query(arena, compiled, NULL, body, &options, &query, &errors) == OK)
 		print_body(&query.body, &out);
 	add_errors(&errors, &out);
 	for (size_t i = 0; i < query.n_vars; i++)
@@ -282,8 +276,8 @@ TEST(queries_capture_expression_values)
 	assert_query("data.t.p", "data.t.p = _ [$term1]");
 	assert_query("1 + 2", "plus(1, 2, _) [$term1]");
 	assert_query("x := data.t.f(1); y = x",
-	    "data.t.f(1, __localq1__); __localq0__ = __localq1__; "
-	    "y = __localq0__ x=__localq0__ y=y [] []");
+	    "data.t.f(1, __localq1__); __localq0__ = __localq1__; y = __localq0__ x=__localq0__ "
+	    "y=y [] []");
 }
 
 TEST(invalid_queries_report_errors)
@@ -291,8 +285,7 @@ TEST(invalid_queries_report_errors)
 	assert_query("x > 1",
 	    "1:1: rego_unsafe_var_error: var x is unsafe\n"
 	    "1:1: rego_unsafe_var_error: var _ is unsafe\n");
-	assert_query("data.t.g(1)",
-	    "1:1: rego_type_error: undefined function data.t.g\n");
+	assert_query("data.t.g(1)", "1:1: rego_type_error: undefined function data.t.g\n");
 }
 
 /* Checks every size, since small and large sets use different lookups. */
@@ -302,8 +295,7 @@ TEST(var_sets_keep_order_and_copy_independently)
 	struct var_set set = { 0 };
 
 	for (unsigned n = 0; n < 300; n++) {
-		struct str name = ast_numbered_name(arena, STR("v"), n,
-		    STR("_same_end"));
+		struct str name = ast_numbered_name(arena, STR("v"), n, STR("_same_end"));
 		struct var_set copy = var_set_copy(arena, &set);
 
 		(void)var_set_add(arena, &copy, name);
@@ -315,8 +307,7 @@ TEST(var_sets_keep_order_and_copy_independently)
 		(void)var_set_add(arena, &set, name);
 		assert_int_equal(set.n_live, n + 1);
 		for (unsigned i = 0; i <= n; i++)
-			assert_ptr_equal(var_set_get(&set, copy.entries[i].var),
-			    &set.entries[i]);
+			assert_ptr_equal(var_set_get(&set, copy.entries[i].var), &set.entries[i]);
 	}
 	arena_free(arena);
 }

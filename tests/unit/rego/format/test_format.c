@@ -7,19 +7,17 @@
 
 /* Returns the formatted text or the errors, allocated in the arena. */
 static struct str
-formatted(struct arena *arena, const char *text, enum rego_version oldest,
-    enum rego_version newest, bool drop)
+formatted(struct arena *arena, const char *text, enum rego_version oldest, enum rego_version newest,
+    bool drop)
 {
 	struct format_options options = { oldest, newest, drop, false };
 	struct rego_errors errors = { .arena = arena };
 	struct buf out = { 0 };
 	struct str result;
 
-	if (format_source(arena, "t.rego", str_from_c(text), oldest, &options,
-	    &out, &errors) != OK)
+	if (format_source(arena, "t.rego", str_from_c(text), oldest, &options, &out, &errors) != OK)
 		rego_errors_format(&errors, &out);
-	result = str_from(arena_strndup(arena, buf_cstr(&out), out.len),
-	    out.len);
+	result = str_from(arena_strndup(arena, buf_cstr(&out), out.len), out.len);
 	buf_fini(&out);
 	return result;
 }
@@ -37,12 +35,14 @@ static const struct {
 	{ REGO_V1, REGO_V1, false, "package t\np := .5\nq := -x",
 	    "package t\n\np := .5\nq := 0 - x\n" },
 	/* Necessary parentheses are kept, although opa fmt drops them. */
-	{ REGO_V1, REGO_V1, false, "package t\np if (a+b)*c\n"
+	{ REGO_V1, REGO_V1, false,
+	    "package t\np if (a+b)*c\n"
 	    "q if a-(b-c)\nr if (a*b)+c==d",
 	    "package t\n\np if (a + b) * c\nq if a - (b - c)\n"
 	    "r if (a * b) + c == d\n" },
 	/* A nested comparison keeps its parentheses; an assigned value does not. */
-	{ REGO_V1, REGO_V1, false, "package t\np if (a==b)==(c in d)\n"
+	{ REGO_V1, REGO_V1, false,
+	    "package t\np if (a==b)==(c in d)\n"
 	    "q := (a==b)\nr if x = (a in b)\ns if (a in b) == false",
 	    "package t\n\np if (a == b) == (c in d)\nq := a == b\n"
 	    "r if x = a in b\ns if (a in b) == false\n" },
@@ -53,18 +53,22 @@ static const struct {
 	    "package t\n\np := [\n\t1,\n\t2, 3,\n]\n" },
 	{ REGO_V1, REGO_V1, false, "package t\np if { a }\nq if {\na; b }",
 	    "package t\n\np if a\n\nq if {\n\ta\n\tb\n}\n" },
-	{ REGO_V1, REGO_V1, false, "package t\np if a else := 2 if b\n"
-	    "else := 3", "package t\n\np if a\n\nelse := 2 if b\n\n"
+	{ REGO_V1, REGO_V1, false,
+	    "package t\np if a else := 2 if b\n"
+	    "else := 3",
+	    "package t\n\np if a\n\nelse := 2 if b\n\n"
 	    "else := 3\n" },
 	/* Comments keep their position. */
-	{ REGO_V1, REGO_V1, false, "# one\n\npackage t # two\np if { # three\n"
+	{ REGO_V1, REGO_V1, false,
+	    "# one\n\npackage t # two\np if { # three\n"
 	    "a\n# four\n} # five\n# six",
 	    "# one\n\npackage t # two\n\np if { # three\n\ta\n\t# four\n"
 	    "} # five\n\n# six\n" },
 	{ REGO_V1, REGO_V1, false, "package t\np := [1, # a\n2] # b",
 	    "package t\n\np := [\n\t1, # a\n\t2, # b\n]\n" },
 	/* Imports are sorted within each group. */
-	{ REGO_V1, REGO_V1, false, "package t\nimport data.b\nimport data.a\n"
+	{ REGO_V1, REGO_V1, false,
+	    "package t\nimport data.b\nimport data.a\n"
 	    "\nimport data.d # d\nimport data.c",
 	    "package t\n\nimport data.a\nimport data.b\n\nimport data.c\n"
 	    "import data.d # d\n" },
@@ -74,34 +78,32 @@ static const struct {
 	    "q := 2\n" },
 	{ REGO_V0, REGO_V0, false, "package t\np { internal.member_2(1, [1]) }",
 	    "package t\n\nimport future.keywords.in\n\np {\n\t1 in [1]\n}\n" },
-	{ REGO_V1, REGO_V1, true, "package t\nimport rego.v1\np := 1",
-	    "package t\n\np := 1\n" },
-	{ REGO_V1, REGO_V2, false, "package t\nimport future.keywords.or\n"
-	    "p if a or b", "package t\n\nimport rego.v2\n\np if a or b\n" },
+	{ REGO_V1, REGO_V1, true, "package t\nimport rego.v1\np := 1", "package t\n\np := 1\n" },
+	{ REGO_V1, REGO_V2, false,
+	    "package t\nimport future.keywords.or\n"
+	    "p if a or b",
+	    "package t\n\nimport rego.v2\n\np if a or b\n" },
 	/* Errors. */
-	{ REGO_V0, REGO_V1, false, "package t\nimport data.a\nimport input.a\n"
+	{ REGO_V0, REGO_V1, false,
+	    "package t\nimport data.a\nimport input.a\n"
 	    "data = 1\np { any([input]) }",
 	    "3 errors occurred:\n"
-	    "t.rego:3: rego_compile_error: import must not shadow import "
-	    "data.a\n"
-	    "t.rego:4: rego_compile_error: rules must not shadow data (use a "
-	    "different rule name)\n"
-	    "t.rego:5: rego_type_error: deprecated built-in function calls in "
-	    "expression: any" },
+	    "t.rego:3: rego_compile_error: import must not shadow import data.a\n"
+	    "t.rego:4: rego_compile_error: rules must not shadow data (use a different rule name)\n"
+	    "t.rego:5: rego_type_error: deprecated built-in function calls in expression: any" },
 	{ REGO_V1, REGO_V1, false, "package t\np if plus(1)",
 	    "t.rego:2: rego_type_error: plus: arity mismatch\n"
 	    "\thave: (number)\n\twant: (number,number)" },
 	{ REGO_V1, REGO_V2, false, "package t\np := and",
-	    "t.rego:2: rego_parse_error: and keyword cannot be used for "
-	    "variable name" },
+	    "t.rego:2: rego_parse_error: and keyword cannot be used for variable name" },
 };
 
 TEST(examples_format_as_expected)
 {
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct arena *arena = arena_new();
-		struct str got = formatted(arena, cases[i].text,
-		    cases[i].oldest, cases[i].newest, cases[i].drop);
+		struct str got = formatted(arena, cases[i].text, cases[i].oldest, cases[i].newest,
+		    cases[i].drop);
 
 		assert_string_equal(got.p, cases[i].want);
 		arena_free(arena);
@@ -115,8 +117,8 @@ TEST(formatting_is_idempotent)
 		struct str got = str_from_c(cases[i].want);
 
 		if (str_starts_with(got, STR("package")))
-			got = formatted(arena, cases[i].want, cases[i].oldest,
-			    cases[i].newest, cases[i].drop);
+			got = formatted(arena, cases[i].want, cases[i].oldest, cases[i].newest,
+			    cases[i].drop);
 		assert_string_equal(got.p, cases[i].want);
 		arena_free(arena);
 	}
@@ -131,16 +133,14 @@ TEST(long_sources_are_formatted)
 
 	buf_add_c(&text, "package t\n\np := 0 if b");
 	for (int i = 0; i < 1000; i++)
-		buf_printf(&text, "\n\nelse := %d if a%s", i,
-		    i % 2 == 0 ? "" : " # why");
+		buf_printf(&text, "\n\nelse := %d if a%s", i, i % 2 == 0 ? "" : " # why");
 	buf_add_c(&text, "\n\nq := ");
 	for (int i = 0; i < 1000; i++)
 		buf_add_c(&text, "x + ");
 	buf_add_c(&text, "x\n");
 	got = formatted(arena, buf_cstr(&text), REGO_V1, REGO_V1, false);
 	assert_true(str_starts_with(got, STR("package t\n")));
-	assert_true(str_find(got, STR("else := 999 if a # why\n\nq := ("), 0) >
-	    0);
+	assert_true(str_find(got, STR("else := 999 if a # why\n\nq := ("), 0) > 0);
 	buf_fini(&text);
 	arena_free(arena);
 }
@@ -150,11 +150,11 @@ TEST(long_sources_are_formatted)
 static void
 add_random_term(struct rng *rng, unsigned depth, struct buf *out)
 {
-	static const char *const plain[] = { "a", "1", "-2", "\"s\"", "input.x",
-		"{1, a}", "{\"k\": a}", "[a]", "set()", "f(a)", "count(b)",
-		"a[b]", "{x | x := a}", "$\"{a} {1}\"" };
-	static const char *const operators[] = { "+", "-", "*", "/", "%", "&", "|",
-		"==", "!=", "<", "<=", ">", ">=", "in" };
+	static const char *const plain[] = { "a", "1", "-2", "\"s\"", "input.x", "{1, a}",
+		"{\"k\": a}", "[a]", "set()", "f(a)", "count(b)", "a[b]", "{x | x := a}",
+		"$\"{a} {1}\"" };
+	static const char *const operators[] = { "+", "-", "*", "/", "%", "&", "|", "==", "!=", "<",
+		"<=", ">", ">=", "in" };
 
 	if (depth == 0 || rng_below(rng, 4) == 0) {
 		buf_add_c(out, plain[rng_below(rng, ARRAY_LEN(plain))]);
@@ -167,14 +167,14 @@ add_random_term(struct rng *rng, unsigned depth, struct buf *out)
 		add_random_term(rng, depth - 1, out);
 		buf_add_c(out, " in ");
 	} else {
-		buf_printf(out, " %s ",
-		    operators[rng_below(rng, ARRAY_LEN(operators))]);
+		buf_printf(out, " %s ", operators[rng_below(rng, ARRAY_LEN(operators))]);
 	}
 	add_random_term(rng, depth - 1, out);
 	buf_add_byte(out, ')');
 }
 
 /* Contexts in which parentheses may matter. Each @ becomes a random term. */
+/* clang-format off */
 static const char *const contexts[] = {
 	"p := @", "p if @", "p if not @", "p if @ == @", "p if @ in @",
 	"p if @ + @", "p if @ | @", "p if { x = @; @ = x }", "p if x := @",
@@ -186,6 +186,7 @@ static const char *const contexts[] = {
 	"p if @ and @", "p if @ or @ and @", "p if (@ or @) and not @",
 	"p if not {@; @}", "p if not (@ and @)", "p if @[@]",
 };
+/* clang-format on */
 
 /* format_source() compares its output with its input, so formatting must
  * succeed and be idempotent. */
@@ -201,25 +202,20 @@ TEST(random_terms_keep_necessary_parentheses)
 		struct str once, twice;
 
 		buf_add_c(&text, "package t\n\nimport rego.v2\n\n");
-		for (const char *c = contexts[i % ARRAY_LEN(contexts)]; *c != '\0';
-		     c++)
+		for (const char *c = contexts[i % ARRAY_LEN(contexts)]; *c != '\0'; c++)
 			if (*c == '@')
 				add_random_term(&rng, 3, &text);
 			else
 				buf_add_byte(&text, *c);
-		once = formatted(arena, buf_cstr(&text), REGO_V1, REGO_V1,
-		    false);
+		once = formatted(arena, buf_cstr(&text), REGO_V1, REGO_V1, false);
 		twice = formatted(arena, once.p, REGO_V1, REGO_V1, false);
 		if (!str_starts_with(once, STR("package"))) {
-			assert_true(str_find(once, STR("rego_parse_error"),
-			    0) >= 0);
+			assert_true(str_find(once, STR("rego_parse_error"), 0) >= 0);
 			twice = once;
 			invalid++;
 		}
-		if (str_find(once, STR("rego_format_error"), 0) >= 0 ||
-		    !str_eq(once, twice))
-			fail_msg("%s\n%s\n%s", buf_cstr(&text), once.p,
-			    twice.p);
+		if (str_find(once, STR("rego_format_error"), 0) >= 0 || !str_eq(once, twice))
+			fail_msg("%s\n%s\n%s", buf_cstr(&text), once.p, twice.p);
 		buf_fini(&text);
 		arena_free(arena);
 	}
@@ -244,8 +240,7 @@ static const struct {
 
 TEST(changed_meaning_is_detected)
 {
-	const struct format_options options = { REGO_V1, REGO_V1, false, false,
-		NULL };
+	const struct format_options options = { REGO_V1, REGO_V1, false, false, NULL };
 
 	for (size_t i = 0; i < ARRAY_LEN(equivalence_cases); i++) {
 		struct arena *arena = arena_new();
@@ -254,12 +249,11 @@ TEST(changed_meaning_is_detected)
 		    equivalence_cases[i].source);
 		struct ast_module *module;
 
-		assert_int_equal(parse_module(arena, "t.rego",
-		    str_from_c(text), REGO_V1, &module, &errors), OK);
-		text = arena_printf(arena, "package t\n%s\n",
-		    equivalence_cases[i].formatted);
-		if (format_check_equivalence(arena, module, str_from_c(text),
-			&options, &errors) !=
+		assert_int_equal(parse_module(arena, "t.rego", str_from_c(text), REGO_V1, &module,
+				     &errors),
+		    OK);
+		text = arena_printf(arena, "package t\n%s\n", equivalence_cases[i].formatted);
+		if (format_check_equivalence(arena, module, str_from_c(text), &options, &errors) !=
 		    (equivalence_cases[i].same ? OK : ERR_INVAL))
 			fail_msg("%s", equivalence_cases[i].formatted);
 		arena_free(arena);

@@ -45,8 +45,8 @@ json(struct fixture *f, const char *text)
 {
 	struct value v;
 
-	assert_int_equal(value_from_json(f->arena, str_from_c(text),
-			     &json_limits_default, &v, &f->diag),
+	assert_int_equal(value_from_json(f->arena, str_from_c(text), &json_limits_default, &v,
+			     &f->diag),
 	    OK);
 	return v;
 }
@@ -71,12 +71,10 @@ assert_rules(struct fixture *f, const char *rules, const char *want)
 {
 	struct rego_source source = { .file = "t.rego",
 		.version = REGO_V1,
-		.text = str_from_c(arena_printf(f->arena, "package t\n%s",
-		    rules)) };
+		.text = str_from_c(arena_printf(f->arena, "package t\n%s", rules)) };
 
 	assert_int_equal(optimize(f, &source), OK);
-	assert_string_equal(source.text.p,
-	    arena_printf(f->arena, "package t\n%s", want));
+	assert_string_equal(source.text.p, arena_printf(f->arena, "package t\n%s", want));
 }
 
 TEST(data_only_expressions_are_folded)
@@ -96,9 +94,8 @@ TEST(varying_expressions_are_kept)
 	static const char *const rules[] = {
 		"p := time.now_ns()", "p if input.x",
 		"p if data.late.x", /* Missing data may be loaded later. */
-		"a := data.l\np if a == 1 with data.l as 1",
-		"p if count([1]) == 3 with count as 3", "default p := 1",
-		"p := 1 if data.l == 2 else := 2",
+		"a := data.l\np if a == 1 with data.l as 1", "p if count([1]) == 3 with count as 3",
+		"default p := 1", "p := 1 if data.l == 2 else := 2",
 		"p contains 1 if data.l == 7", /* Removing it would make p undefined. */
 	};
 	struct fixture *f = *state;
@@ -120,11 +117,9 @@ TEST(rule_is_kept_above_body_limit)
 	buf_add_c(&list, "]}");
 	f->data = json(f, buf_cstr(&list));
 	buf_fini(&list);
-	assert_rules(f, "p if data.l[_] == input.x",
-	    "p if data.l[_] == input.x");
+	assert_rules(f, "p if data.l[_] == input.x", "p if data.l[_] == input.x");
 	/* Intermediate branches do not count. */
-	assert_rules(f, "p if { some x in data.l; x < 1; x == input.x }",
-	    "p if 0 = input.x");
+	assert_rules(f, "p if { some x in data.l; x < 1; x == input.x }", "p if 0 = input.x");
 }
 
 TEST(an_edit_that_does_not_compile_is_left_out)
@@ -140,9 +135,9 @@ TEST(an_edit_that_does_not_compile_is_left_out)
 TEST(an_entry_point_is_needed)
 {
 	struct fixture *f = *state;
-	struct rego_source source = { .file = "t.rego",
-		.version = REGO_V1,
-		.text = STR("package t\n\np := 1") };
+	struct rego_source source = {
+		.file = "t.rego", .version = REGO_V1, .text = STR("package t\n\np := 1")
+	};
 
 	f->entry = "t/q";
 	assert_int_equal(optimize(f, &source), ERR_REFUSED);
@@ -150,22 +145,19 @@ TEST(an_entry_point_is_needed)
 	f->entry = NULL;
 	f->diag = (struct diag){ 0 };
 	assert_int_equal(optimize(f, &source), ERR_REFUSED);
-	source.text =
-	    STR("package t\n\n# METADATA\n# entrypoint: true\np := 1");
+	source.text = STR("package t\n\n# METADATA\n# entrypoint: true\np := 1");
 	assert_int_equal(optimize(f, &source), OK);
 }
 
 /* Partially evaluates a query against the rules of package t. */
 static enum err
-partial_eval(struct fixture *f, const char *rules, const char *query,
-    struct tool_residual *ret)
+partial_eval(struct fixture *f, const char *rules, const char *query, struct tool_residual *ret)
 {
 	static const struct rego_options options = { .partial_query = true };
 	static const char *const late = "data.late";
 	const struct rego_source source = { .file = "t.rego",
 		.version = REGO_V1,
-		.text = str_from_c(arena_printf(f->arena, "package t\n%s",
-		    rules)) };
+		.text = str_from_c(arena_printf(f->arena, "package t\n%s", rules)) };
 	const struct rego_eval eval = { .data = f->data, .input = f->input };
 	struct rego_policy *policy;
 	struct rego_query *prepared;
@@ -174,8 +166,8 @@ partial_eval(struct fixture *f, const char *rules, const char *query,
 	f->tool_options.refs = value_defined(f->input) ? &late : NULL;
 	f->tool_options.n_refs = 1;
 	assert_int_equal(rego_compile(&source, 1, &options, &policy, &f->errors), OK);
-	assert_int_equal(rego_prepare(policy, str_from_c(query), &options, &prepared,
-	    &f->errors), OK);
+	assert_int_equal(rego_prepare(policy, str_from_c(query), &options, &prepared, &f->errors),
+	    OK);
 	e = tool_partial_eval(prepared, &f->tool_options, &eval, f->arena, ret, &f->errors);
 	rego_query_free(prepared);
 	rego_policy_unref(policy);
@@ -186,8 +178,7 @@ partial_eval(struct fixture *f, const char *rules, const char *query,
  * ... in order, queries are separated by ` | `, and modules have one rule per
  * line. */
 static void
-assert_residual(struct fixture *f, const char *rules, const char *query,
-    const char *want)
+assert_residual(struct fixture *f, const char *rules, const char *query, const char *want)
 {
 	struct tool_residual rest;
 	struct buf all = { 0 }, out = { 0 };
@@ -197,17 +188,16 @@ assert_residual(struct fixture *f, const char *rules, const char *query,
 	for (size_t i = 0; i < rest.queries.list.n; i++)
 		buf_printf(&all, "%s" STR_FMT, i > 0 ? " | " : "",
 		    STR_ARG(rest.queries.list.items[i].text.len > 0 ?
-			rest.queries.list.items[i].text : STR("true")));
+			    rest.queries.list.items[i].text :
+			    STR("true")));
 	for (size_t i = 0; i < rest.modules.list.n; i++)
 		buf_printf(&all, "\n" STR_FMT, STR_ARG(rest.modules.list.items[i].text));
 	for (const char *at = buf_cstr(&all); *at != '\0'; at++) {
 		if (strncmp(at, "__local", 7) == 0) {
 			struct str name = str_from(at, (size_t)(strstr(at + 2, "__") - at));
-			const struct var_entry *e = var_set_add(f->arena,
-			    &generated, name);
+			const struct var_entry *e = var_set_add(f->arena, &generated, name);
 
-			buf_printf(&out, "_%c",
-			    (char)('a' + (e - generated.entries)));
+			buf_printf(&out, "_%c", (char)('a' + (e - generated.entries)));
 			at += name.len + 1;
 		} else if (*at != '\n' || (at[1] != '\n' && at[1] != '\0')) {
 			buf_add_byte(&out, *at);
@@ -225,16 +215,13 @@ TEST(residual_is_conditions_on_unknowns)
 			    "p if input.u == data.l[_]\np if input.admin";
 
 	f->data = json(f, "{\"l\": [1, 2]}");
-	assert_residual(f, rules, "data.t.p == true",
-	    "input.u = 1 | input.u = 2 | input.admin");
+	assert_residual(f, rules, "data.t.p == true", "input.u = 1 | input.u = 2 | input.admin");
 	assert_residual(f, rules, "1 < 2", "true");
 	assert_residual(f, rules, "data.l[_] > 2", "");
-	assert_residual(f, "f(x) := x + 1", "y = data.t.f(input.x)",
-	    "y = input.x + 1");
+	assert_residual(f, "f(x) := x + 1", "y = data.t.f(input.x)", "y = input.x + 1");
 	assert_residual(f, "", "input.a = \"\\u0001\\u0007\\\\x\\udb40\\udc01\"",
 	    "input.a = \"\\u0001\\u0007\\\\x\xf3\xa0\x80\x81\"");
-	assert_residual(f, "", "x := data.l[0]; y := input.y",
-	    "y = input.y\nx = 1");
+	assert_residual(f, "", "x := data.l[0]; y := input.y", "y = input.y\nx = 1");
 }
 
 TEST(with_target_is_known_outside_its_scope)
@@ -247,8 +234,10 @@ TEST(with_target_is_known_outside_its_scope)
 	assert_residual(f, rules, "data.t.r", "data.late.x");
 	assert_residual(f, rules, "data.t.s", "");
 	/* A `with` that the query cannot reach has no effect either. */
-	assert_residual(f, "default p := 0\np := input.u if data.late.x\n"
-	    "test_p if p with input as {}", "data.t.p",
+	assert_residual(f,
+	    "default p := 0\np := input.u if data.late.x\n"
+	    "test_p if p with input as {}",
+	    "data.t.p",
 	    "data.partial.t.p\npackage partial.t\ndefault p := 0\np := 1 if data.late.x");
 	f->input = VALUE_UNDEF;
 	assert_residual(f, rules, "data.t.q",
@@ -262,17 +251,17 @@ TEST(copy_propagation_preserves_meaning)
 {
 	struct fixture *f = *state;
 
-	assert_residual(f, "p if { a := input.a; a > 0\n"
-	    "[1 | a == 2 with input.a as 2] }", "data.t.p",
-	    "_a = input.a\n_a > 0\n[1 | _a = 2 with input.a as 2]");
 	assert_residual(f,
-	    "p if { object = input.a; object.get(object, \"k\", 0) }",
-	    "data.t.p", "object.get(input.a, \"k\", 0)");
+	    "p if { a := input.a; a > 0\n"
+	    "[1 | a == 2 with input.a as 2] }",
+	    "data.t.p", "_a = input.a\n_a > 0\n[1 | _a = 2 with input.a as 2]");
+	assert_residual(f, "p if { object = input.a; object.get(object, \"k\", 0) }", "data.t.p",
+	    "object.get(input.a, \"k\", 0)");
 	assert_residual(f, "p if { x := input.l[i]; x < i + 1 }", "data.t.p",
 	    "_a = input.l[_b]\n_a < _b + 1");
 	f->data = json(f, "{\"low\": -5}");
-	assert_residual(f, "p if { low := data.low; input.n > 0; low < input.t }",
-	    "data.t.p", "input.n > 0\n(-5) < input.t");
+	assert_residual(f, "p if { low := data.low; input.n > 0; low < input.t }", "data.t.p",
+	    "input.n > 0\n(-5) < input.t");
 	assert_rules(f, "p if { low := data.low; input.n > 0; low < input.t }",
 	    "p if {\n\tinput.n > 0;\n\t-5 < input.t\n}");
 }
@@ -282,13 +271,11 @@ TEST(known_data_is_enumerated_for_unknown_key)
 	struct fixture *f = *state;
 
 	f->data = json(f, "{\"l\": {\"a\": 1, \"b\": 2}, \"z\": [1, 1.0, 1]}");
-	assert_residual(f, "p if data.l[input.k] > 1", "data.t.p",
-	    "input.k = \"b\"");
-	assert_residual(f, "p if { some x in data.z; input.a = json.marshal(x) }",
-	    "data.t.p", "input.a = \"1\" | input.a = \"1.0\"");
+	assert_residual(f, "p if data.l[input.k] > 1", "data.t.p", "input.k = \"b\"");
+	assert_residual(f, "p if { some x in data.z; input.a = json.marshal(x) }", "data.t.p",
+	    "input.a = \"1\" | input.a = \"1.0\"");
 	assert_residual(f, "", "x = [1 | data.l[input.k]; not data.none]",
-	    "x = [1 | _a = input.k; {\"a\": 1, \"b\": 2}[_a]; "
-	    "not data.partial.__nothing__]");
+	    "x = [1 | _a = input.k; {\"a\": 1, \"b\": 2}[_a]; not data.partial.__nothing__]");
 }
 
 TEST(collections_are_decomposed)
@@ -297,13 +284,10 @@ TEST(collections_are_decomposed)
 
 	assert_residual(f, "", "[input.a, 2] = [1, x]", "input.a = 1\nx = 2");
 	assert_residual(f, "", "[input.a, 2] = [1, 3]", "");
-	assert_residual(f,
-	    "p if { k := \"a\"; o := {\"a\": input.a, k: 1}; o.a == 2 }",
-	    "data.t.p", "");
-	assert_residual(f, "p := {\"a\": input.a, \"b\": 1}", "data.t.p.a > 1",
-	    "input.a > 1");
-	assert_residual(f, "p := [input.a, 2]", "data.t.p[i] = 1",
-	    "input.a = 1\ni = 0");
+	assert_residual(f, "p if { k := \"a\"; o := {\"a\": input.a, k: 1}; o.a == 2 }", "data.t.p",
+	    "");
+	assert_residual(f, "p := {\"a\": input.a, \"b\": 1}", "data.t.p.a > 1", "input.a > 1");
+	assert_residual(f, "p := [input.a, 2]", "data.t.p[i] = 1", "input.a = 1\ni = 0");
 }
 
 TEST(all_rule_kinds_are_inlined)
@@ -312,12 +296,12 @@ TEST(all_rule_kinds_are_inlined)
 
 	assert_residual(f, "p := 1 if input.a\np := 2 if input.b", "x = data.t.p",
 	    "input.a\nx = 1 | input.b\nx = 2");
-	assert_residual(f, "default p := 0\np := 1 if input.a\np := 2 if input.b",
-	    "data.t.p = 2", "input.b");
-	assert_residual(f, "p[k] := 1 if input[k]\np.a := 1 if input.b",
-	    "data.t.p.a", "input.a | input.b");
-	assert_residual(f, "p[k].s contains input.v if k := input.k",
-	    "data.t.p.a.s[3]", "\"a\" = input.k\n3 = input.v");
+	assert_residual(f, "default p := 0\np := 1 if input.a\np := 2 if input.b", "data.t.p = 2",
+	    "input.b");
+	assert_residual(f, "p[k] := 1 if input[k]\np.a := 1 if input.b", "data.t.p.a",
+	    "input.a | input.b");
+	assert_residual(f, "p[k].s contains input.v if k := input.k", "data.t.p.a.s[3]",
+	    "\"a\" = input.k\n3 = input.v");
 	assert_residual(f, "a if input.a\nb if input.b\nf(_) := 1", "data.t[x]",
 	    "input.a\nx = \"a\" | input.b\nx = \"b\"");
 }
@@ -326,37 +310,36 @@ TEST(negation_is_distributed)
 {
 	struct fixture *f = *state;
 
-	assert_residual(f, "default p := false\np if input.a = 1\np if input.b",
-	    "not data.t.p", "not input.a = 1\nnot input.b");
+	assert_residual(f, "default p := false\np if input.a = 1\np if input.b", "not data.t.p",
+	    "not input.a = 1\nnot input.b");
 	assert_residual(f, "p if { input.a = 1; not input.b = 2 }", "not data.t.p",
 	    "not input.a = 1 | input.b = 2");
 	assert_residual(f, "", "not input.a = data.none", "true");
 	/* Without input.a, `not p` holds but the negated condition does not. */
 	assert_residual(f, "p if startswith(input.a, \"x\")", "not data.t.p",
 	    "not data.partial.t.p\npackage partial.t\np if startswith(input.a, \"x\")");
-	assert_residual(f, "import future.keywords.not\n"
-	    "p if { a := input.a; not { input.l[_] > a } }", "data.t.p",
+	assert_residual(f,
+	    "import future.keywords.not\n"
+	    "p if { a := input.a; not { input.l[_] > a } }",
+	    "data.t.p",
 	    "_a = input.a\nnot data.partial.__not0__(_a)\n"
 	    "package partial\n__not0__(_b) if input.l[_] > _b");
-	assert_residual(f, "import future.keywords.or\nimport future.keywords.and\n"
-	    "p if input.a > 1 or input.b and input.c", "data.t.p",
-	    "input.a > 1 | input.b\ninput.c");
+	assert_residual(f,
+	    "import future.keywords.or\nimport future.keywords.and\n"
+	    "p if input.a > 1 or input.b and input.c",
+	    "data.t.p", "input.a > 1 | input.b\ninput.c");
 }
 
 TEST(every_is_unrolled_over_known_domain)
 {
 	struct fixture *f = *state;
 
-	assert_residual(f,
-	    "p if every k, v in {\"a\": 1, \"b\": 2} { input[k] > v }",
-	    "data.t.p", "input.a > 1\ninput.b > 2");
-	assert_residual(f, "p if every v in [] { input.a > v }", "data.t.p",
-	    "true");
-	assert_residual(f, "p if every v in [1, 2] { v > 1; input.a }",
-	    "data.t.p", "");
+	assert_residual(f, "p if every k, v in {\"a\": 1, \"b\": 2} { input[k] > v }", "data.t.p",
+	    "input.a > 1\ninput.b > 2");
+	assert_residual(f, "p if every v in [] { input.a > v }", "data.t.p", "true");
+	assert_residual(f, "p if every v in [1, 2] { v > 1; input.a }", "data.t.p", "");
 	f->data = json(f, "{\"n\": 1}");
-	assert_residual(f, "p if every v in data.n { input.a > v }", "data.t.p",
-	    "");
+	assert_residual(f, "p if every v in data.n { input.a > v }", "data.t.p", "");
 }
 
 TEST(whole_rule_use_generates_support_module)
@@ -366,17 +349,14 @@ TEST(whole_rule_use_generates_support_module)
 	assert_residual(f, "default p := true\np if input.a = 1", "data.t.p",
 	    "data.partial.t.p\npackage partial.t\ndefault p := true\np if input.a = 1");
 	/* A set without members is empty, not undefined. */
-	assert_residual(f, "s contains 1 if { 1 > 2; input.a }",
-	    "count(data.t.s) > input.n",
+	assert_residual(f, "s contains 1 if { 1 > 2; input.a }", "count(data.t.s) > input.n",
 	    "count(data.partial.t.s) > input.n\npackage partial.t\n"
 	    "s contains _a if _a = data.partial.__nothing__");
 	f->data = json(f, "{\"n\": 5}");
-	assert_residual(f,
-	    "p := 1 if input.a else := 2 if data.n < 0 else := data.n",
+	assert_residual(f, "p := 1 if input.a else := 2 if data.n < 0 else := data.n",
 	    "data.t.p > 1",
 	    "data.partial.t.p > 1\npackage partial.t\np := 1 if input.a\nelse := 5");
-	assert_residual(f, "p[k] if some k in input.l\np.a if input.a",
-	    "not data.t.p.a",
+	assert_residual(f, "p[k] if some k in input.l\np.a if input.a", "not data.t.p.a",
 	    "not data.partial.t.p.a\npackage partial.t\n"
 	    "p[_a] if _a = input.l[_b]\np[\"a\"] if input.a");
 }
@@ -415,12 +395,9 @@ TEST(residual_passes_type_checking)
 	struct fixture *f = *state;
 
 	f->data = json(f, "{\"n\": 7}");
-	assert_residual(f, "p if input.a\np if startswith(input.b, data.n)",
-	    "data.t.p", "input.a");
-	assert_residual(f, "p if not startswith(input.b, data.n)", "data.t.p",
-	    "_a = input.b");
-	assert_residual(f, "p if { n := data.n; [1 | startswith(input.b, n)] }",
-	    "data.t.p",
+	assert_residual(f, "p if input.a\np if startswith(input.b, data.n)", "data.t.p", "input.a");
+	assert_residual(f, "p if not startswith(input.b, data.n)", "data.t.p", "_a = input.b");
+	assert_residual(f, "p if { n := data.n; [1 | startswith(input.b, n)] }", "data.t.p",
 	    "[1 | _a = input.b; startswith(_a, object.get({\"\": 7}, \"\", null))]");
 }
 
@@ -431,8 +408,9 @@ TEST(rules_do_not_shadow_inlined_builtins)
 	const char *own = "package t\np if data.u.q\nstartswith(_, _) := true";
 	struct rego_source sources[] = { { "t.rego", str_from_c(own), REGO_V1 },
 		{ "u.rego", STR("package u\nq if startswith(input.a, \"a\")"), REGO_V1 } };
-	const struct tool_optimize_options tool_options = { .options = &options, .level = 2,
-		.entries = &f->entry, .n_entries = 1 };
+	const struct tool_optimize_options tool_options = {
+		.options = &options, .level = 2, .entries = &f->entry, .n_entries = 1
+	};
 
 	assert_int_equal(tool_optimize(f->arena, sources, 2, &tool_options, &f->errors, &f->diag),
 	    OK);
@@ -447,15 +425,14 @@ TEST(error_in_known_expression_is_returned)
 	struct fixture *f = *state;
 	struct tool_residual rest;
 
-	assert_int_equal(partial_eval(f, "p := x if some x in [1, 2]",
-	    "input.a = data.t.p", &rest), ERR_EVAL);
+	assert_int_equal(partial_eval(f, "p := x if some x in [1, 2]", "input.a = data.t.p", &rest),
+	    ERR_EVAL);
 	assert_int_equal(f->errors.list.items[0].code, REGO_EVAL_CONFLICT);
 }
 
 /* Repeats `format` n times, with # as the line number and + as the next one. */
 static const char *
-lines(struct fixture *f, const char *before, const char *format, int n,
-    const char *after)
+lines(struct fixture *f, const char *before, const char *format, int n, const char *after)
 {
 	struct buf text = { 0 };
 	const char *ret;
@@ -478,11 +455,15 @@ TEST(exponential_growth_is_bounded)
 	struct fixture *f = *state;
 	struct tool_residual rest;
 
-	assert_int_equal(partial_eval(f, lines(f, "p if {\nx0 := input.a\n",
-	    "x+ := input.b[x#][x#]\n", 40, "x40 }"), "data.t.p", &rest), OK);
+	assert_int_equal(partial_eval(f,
+			     lines(f, "p if {\nx0 := input.a\n", "x+ := input.b[x#][x#]\n", 40,
+				 "x40 }"),
+			     "data.t.p", &rest),
+	    OK);
 	assert_in_range(rest.queries.list.items[0].text.len, 1000, 10000);
-	assert_int_equal(partial_eval(f, lines(f, "", "p# if { p+; p+ }\n", 40,
-	    "p40 if input.a"), "data.t.p0", &rest), OK);
+	assert_int_equal(partial_eval(f, lines(f, "", "p# if { p+; p+ }\n", 40, "p40 if input.a"),
+			     "data.t.p0", &rest),
+	    OK);
 	assert_int_equal(rest.modules.list.n, 1);
 	assert_int_equal(partial_eval(f,
 			     "p if { some n in numbers.range(0, 10000)\n"
@@ -490,11 +471,12 @@ TEST(exponential_growth_is_bounded)
 			     "data.t.p", &rest),
 	    OK);
 	assert_in_range(rest.queries.list.n, 1, PARTIAL_QUERIES_MAX);
-	assert_int_equal(partial_eval(f, lines(f, "p if {\nx0 := input.a\n",
-	    "x+ := [x#, x#]\n", 40, "x40 = input.b }"), "data.t.p", &rest), OK);
 	assert_int_equal(partial_eval(f,
-			     lines(f, "x0 := [1]\n", "x+ := [x#, x#]\n", 30,
-				 ""),
+			     lines(f, "p if {\nx0 := input.a\n", "x+ := [x#, x#]\n", 40,
+				 "x40 = input.b }"),
+			     "data.t.p", &rest),
+	    OK);
+	assert_int_equal(partial_eval(f, lines(f, "x0 := [1]\n", "x+ := [x#, x#]\n", 30, ""),
 			     "input.a = data.t.x30", &rest),
 	    ERR_LIMIT);
 }

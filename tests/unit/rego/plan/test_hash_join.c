@@ -12,16 +12,13 @@ rows_new(struct arena *arena, uint32_t n)
 	for (uint32_t i = 0; i < n; i++) {
 		struct value_pair *row = arena_array(arena, 3, sizeof(*row));
 		struct value *tags = arena_array(arena, 2, sizeof(*tags));
-		struct value key = value_string_c(arena_printf(arena, "k%u",
-		    i / 8));
+		struct value key = value_string_c(arena_printf(arena, "k%u", i / 8));
 
 		tags[0] = key;
 		tags[1] = value_int(i / 8);
 		row[0] = (struct value_pair){ value_string_c("k"), key };
-		row[1] = (struct value_pair){ value_string_c("v"),
-			value_int(i) };
-		row[2] = (struct value_pair){ value_string_c("t"),
-			value_array(tags, 2) };
+		row[1] = (struct value_pair){ value_string_c("v"), value_int(i) };
+		row[2] = (struct value_pair){ value_string_c("t"), value_array(tags, 2) };
 		rows[i] = value_object_from(row, 3);
 	}
 	return value_array(rows, n);
@@ -31,13 +28,11 @@ enum eval_mode { DEFAULT_MODE, TRACED, PRECOMPUTED };
 
 /* Appends the value of `data.t.p` or the first error, and returns the fuel used. */
 static uint64_t
-measure_fuel(const char *rules, uint32_t n, enum eval_mode mode, bool strict,
-    struct buf *out)
+measure_fuel(const char *rules, uint32_t n, enum eval_mode mode, bool strict, struct buf *out)
 {
 	struct arena *arena = arena_new();
 	const struct rego_source source = { "t.rego",
-		str_from_c(arena_printf(arena, "package t\n%s\n", rules)),
-		REGO_V1 };
+		str_from_c(arena_printf(arena, "package t\n%s\n", rules)), REGO_V1 };
 	const struct rego_options options = { .trace = mode == TRACED };
 	struct rego_errors errors = { .arena = arena };
 	struct rego_policy *policy = NULL;
@@ -53,9 +48,7 @@ measure_fuel(const char *rules, uint32_t n, enum eval_mode mode, bool strict,
 
 	if (rego_compile(&source, 1, &options, &policy, &errors) != OK)
 		fail_msg("%s: %s", errors.list.items[0].text, rules);
-	assert_int_equal(rego_prepare(policy, STR("data.t.p"), &options, &query,
-			     &errors),
-	    OK);
+	assert_int_equal(rego_prepare(policy, STR("data.t.p"), &options, &query, &errors), OK);
 	if (mode == PRECOMPUTED)
 		eval.precomputed = steady = rego_precomputed_new(policy, eval.data);
 	if (rego_eval_value(query, &eval, arena, &v, &errors) == OK)
@@ -111,17 +104,15 @@ TEST(grouping_and_joining_use_linear_fuel)
 
 	for (size_t i = 0; i < ARRAY_LEN(linear); i++) {
 		struct buf out = { 0 }, all = { 0 };
-		uint64_t few = measure_fuel(linear[i], FEW, DEFAULT_MODE, true,
-		    &out);
+		uint64_t few = measure_fuel(linear[i], FEW, DEFAULT_MODE, true, &out);
 		uint64_t many;
 
 		IGNORE_RESULT(measure_fuel(linear[i], FEW, TRACED, true, &all));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		many = measure_fuel(linear[i], MANY, DEFAULT_MODE, true, &out);
 		if (many > 10 * few)
-			fail_msg("%llu steps, then %llu: %s",
-			    (unsigned long long)few, (unsigned long long)many,
-			    linear[i]);
+			fail_msg("%llu steps, then %llu: %s", (unsigned long long)few,
+			    (unsigned long long)many, linear[i]);
 		buf_fini(&out);
 		buf_fini(&all);
 	}
@@ -180,14 +171,11 @@ TEST(join_results_match_full_scan)
 	for (size_t i = 0; i < 2 * ARRAY_LEN(edge_cases); i++) {
 		struct buf out = { 0 }, all = { 0 };
 
-		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, DEFAULT_MODE,
-		    i % 2 != 0, &out));
-		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, TRACED,
-		    i % 2 != 0, &all));
+		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, DEFAULT_MODE, i % 2 != 0, &out));
+		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, TRACED, i % 2 != 0, &all));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		buf_clear(&out);
-		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, PRECOMPUTED,
-		    i % 2 != 0, &out));
+		IGNORE_RESULT(measure_fuel(edge_cases[i / 2], 40, PRECOMPUTED, i % 2 != 0, &out));
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		buf_fini(&out);
 		buf_fini(&all);
@@ -206,35 +194,39 @@ TEST(precomputed_rules_use_no_fuel)
 		{ "p := sum([r.v | some r in data.rows])", true },
 		{ KEY "p := [r.v | k := key; some r in data.rows; r.k == k]", true },
 		{ KEY "last[r.k] := r.v if { some r in data.rows; r.v % 8 == 7 }\n"
-		      "p := [last[key], count(last)]", true },
+		      "p := [last[key], count(last)]",
+		    true },
 		{ KEY "total := sum([r.v | some r in data.rows])\n"
-		      "p := [total, x, key] if x := total with input as 1", true },
+		      "p := [total, x, key] if x := total with input as 1",
+		    true },
 		/* One rule exceeds the limits and another has a conflict. */
 		{ KEY "b := count([1 | x := data.rows[_]; y := data.rows[_]; y.v < 0])\n"
 		      "c := r.v if some r in data.rows\n"
-		      "d := count([1 | data.rows[_]])\np := [d, key]", true },
+		      "d := count([1 | data.rows[_]])\np := [d, key]",
+		    true },
 		{ KEY "c := r.v if some r in data.rows\n"
-		      "p := [count([key | data.rows[_]]), c]", false },
+		      "p := [count([key | data.rows[_]]), c]",
+		    false },
 		{ KEY "n := count([1 | data.rows[_]; time.now_ns() == 0])\n"
-		      "p := [n, key]", false },
+		      "p := [n, key]",
+		    false },
 		{ KEY "n := count([1 | data.rows[_]]) + data.more\n"
-		      "p := [x, key] if x := n with data.more as 1", false },
+		      "p := [x, key] if x := n with data.more as 1",
+		    false },
 		{ KEY "n := sum([abs(r.v) | some r in data.rows])\n"
-		      "p := [x, key] if x := n with abs as 1", false },
+		      "p := [x, key] if x := n with abs as 1",
+		    false },
 	};
 	enum { ROWS = 8000 };
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf out = { 0 }, all = { 0 };
-		uint64_t steps = measure_fuel(cases[i].rules, ROWS, PRECOMPUTED,
-		    false, &out);
+		uint64_t steps = measure_fuel(cases[i].rules, ROWS, PRECOMPUTED, false, &out);
 
-		assert_true(measure_fuel(cases[i].rules, ROWS, DEFAULT_MODE,
-				false, &all) > ROWS);
+		assert_true(measure_fuel(cases[i].rules, ROWS, DEFAULT_MODE, false, &all) > ROWS);
 		assert_string_equal(buf_cstr(&out), buf_cstr(&all));
 		if ((steps < ROWS / 2) != cases[i].steady)
-			fail_msg("%llu steps: %s", (unsigned long long)steps,
-			    cases[i].rules);
+			fail_msg("%llu steps: %s", (unsigned long long)steps, cases[i].rules);
 		buf_fini(&out);
 		buf_fini(&all);
 	}

@@ -10,8 +10,7 @@ static struct rego_query *
 prepare(struct arena *arena, const char *rules, bool trace)
 {
 	const struct rego_source source = { "p.rego",
-		str_from_c(arena_printf(arena, "package p\n%s\n", rules)),
-		REGO_V1 };
+		str_from_c(arena_printf(arena, "package p\n%s\n", rules)), REGO_V1 };
 	const struct rego_options options = { .trace = trace };
 	struct rego_errors errors = { .arena = arena };
 	struct rego_policy *policy;
@@ -66,8 +65,7 @@ TEST(projection_contains_exactly_the_read_paths)
 		{ "q if input.a.b == input.c\nr := input.d", "{a{b} c}" },
 		{ "q if input.a\nq if not input.b.c", "{a{} b{c{}}}" },
 		{ "q if { x := input.a; x.b > 1; x.c < 1 }", "{a{b c}}" },
-		{ "q if input.a == 1\nq if { x := input.b; x.c == 1 }",
-		    "{a b{c}}" },
+		{ "q if input.a == 1\nq if { x := input.b; x.c == 1 }", "{a b{c}}" },
 		{ "q if { some x in input.a; x.b == 1 }", "{a{*{b}}}" },
 		{ "q if { every x in input.a { x.b == 1 } }", "{a{*{b}}}" },
 		{ "q := input.a[input.k].b", "{a{*{b}} k}" },
@@ -81,8 +79,7 @@ TEST(projection_contains_exactly_the_read_paths)
 		{ "q := object.get(input.a, \"b\", input.c).d", "{a{b{d}} c{d}}" },
 		{ "q := [count(input.a), is_object(input.b)]", "{a{*{}} b{}}" },
 		{ "q := json.marshal(input.a)", "{a}" },
-		{ "r.a := input.a\nr.b := input.b\ns := input.c\nq := r[input.k]",
-		    "{a b k}" },
+		{ "r.a := input.a\nr.b := input.b\ns := input.c\nq := r[input.k]", "{a b k}" },
 		{ "r := input.a\nq if r == 1 with input.a as input.b", "{a b}" },
 		{ "f(x) := x.b\nq if f(input.a) with f as json.marshal", "" },
 	};
@@ -110,19 +107,16 @@ TEST(cyclic_flow_widens_to_whole_value)
 
 /* Templates: `@` is an input value, `?` a condition, `#` an earlier rule, `$` a
  * new variable and `%` the latest variable. */
-static const char *const values[] = { "input.a", "input.b", "input.a.b",
-	"input.c[0]", "%", "%.a", "%.b.c", "%[_]", "%[1]", "input[_]",
-	"%[input.c]", "f(@)", "g(@).a", "#", "#.a", "#[_].b",
-	"object.get(@, \"a\", @)", "object.get(@, [\"a\", \"b\"], 1)",
-	"[% | ?][_]" };
-static const char *const conditions[] = { "@", "not %.c", "@ == 1", "@ != @",
-	"$ := @", "$ := @", "some $ in @", "some _, $ in @", "[$, _] = @",
-	"{\"a\": $} = @", "count(@) > 1", "is_array(@)", "type_name(@) != \"null\"",
-	"every e in % { e.a }", "1 in @", "# with input.a.b as %",
-	"# with input as %", "not f(%)", "$ := @; %.b == input.b[_].a" };
+static const char *const values[] = { "input.a", "input.b", "input.a.b", "input.c[0]", "%", "%.a",
+	"%.b.c", "%[_]", "%[1]", "input[_]", "%[input.c]", "f(@)", "g(@).a", "#", "#.a", "#[_].b",
+	"object.get(@, \"a\", @)", "object.get(@, [\"a\", \"b\"], 1)", "[% | ?][_]" };
+static const char *const conditions[] = { "@", "not %.c", "@ == 1", "@ != @", "$ := @", "$ := @",
+	"some $ in @", "some _, $ in @", "[$, _] = @", "{\"a\": $} = @", "count(@) > 1",
+	"is_array(@)", "type_name(@) != \"null\"", "every e in % { e.a }", "1 in @",
+	"# with input.a.b as %", "# with input as %", "not f(%)", "$ := @; %.b == input.b[_].a" };
 static const char *const heads[] = { " := @ if { $ := @; ?; ? }", " := % if { $ := @ }",
-	" if { $ := @; ?; ? }", " contains @ if { $ := @; ? }",
-	"[k] := %.a if { some k, $ in @ }", " := %.b if { $ := @; ? } else := input.c" };
+	" if { $ := @; ?; ? }", " contains @ if { $ := @; ? }", "[k] := %.a if { some k, $ in @ }",
+	" := %.b if { $ := @; ? } else := input.c" };
 
 struct generator {
 	struct rng rng;
@@ -144,8 +138,7 @@ write_pattern(struct generator *w, const char *pattern)
 		else if (*p == '?')
 			write_pattern(w, w->depth > 2 ? "%.a" : PICK(w, conditions));
 		else if (*p == '#')
-			buf_printf(&w->text, "r%u",
-			    (unsigned)rng_below(&w->rng, w->rule));
+			buf_printf(&w->text, "r%u", (unsigned)rng_below(&w->rng, w->rule));
 		else if (*p == '$')
 			buf_printf(&w->text, "v%u", declared = w->var + 1);
 		else if (*p == '%' && w->var > 0)
@@ -165,8 +158,7 @@ write_pattern(struct generator *w, const char *pattern)
 static void
 write_input(struct generator *w, unsigned depth)
 {
-	static const char *const scalars[] = { "1", "1", "0", "\"a\"", "false",
-		"null" };
+	static const char *const scalars[] = { "1", "1", "0", "\"a\"", "false", "null" };
 	uint64_t kind = depth == 0 ? 2 : rng_below(&w->rng, 6);
 	size_t begin = w->text.len + 1;
 
@@ -198,8 +190,8 @@ evaluate(struct arena *arena, const struct rego_query *query, struct str text,
 	struct buf out = { 0 };
 	const char *result;
 
-	assert_int_equal(projection_from_json(arena, text, NULL, parts,
-	    &eval.input, slots, NULL), OK);
+	assert_int_equal(projection_from_json(arena, text, NULL, parts, &eval.input, slots, NULL),
+	    OK);
 	if (rego_eval_value(query, &eval, arena, &v, &errors) != OK)
 		rego_errors_format(&errors, &out);
 	else if (value_defined(v))
@@ -244,11 +236,9 @@ TEST(projected_input_gives_same_result)
 			buf_clear(&w.text);
 			write_input(&w, 0);
 			all = evaluate(arena, query, buf_str(&w.text), NULL, k % 2);
-			some = evaluate(arena, query, buf_str(&w.text), parts,
-			    k % 2);
+			some = evaluate(arena, query, buf_str(&w.text), parts, k % 2);
 			if (strcmp(all, some) != 0)
-				fail_msg("%s\n%s\n%s, not %s", rules,
-				    buf_cstr(&w.text), some, all);
+				fail_msg("%s\n%s\n%s, not %s", rules, buf_cstr(&w.text), some, all);
 			answers += all[0] != '\0';
 		}
 		rego_query_free(query);

@@ -48,13 +48,12 @@ compiled(const char *pattern)
 }
 
 static bool
-search(struct regex *regex, const char *text, size_t from, uint32_t *captures,
-    size_t n)
+search(struct regex *regex, const char *text, size_t from, uint32_t *captures, size_t n)
 {
 	bool found;
 
-	assert_int_equal(regex_search(regex, str_from_c(text), from, &budget,
-	    captures, n, &found), OK);
+	assert_int_equal(regex_search(regex, str_from_c(text), from, &budget, captures, n, &found),
+	    OK);
 	return found;
 }
 
@@ -92,8 +91,7 @@ TEST(assertions_see_text_before_start_offset)
 TEST(iterator_skips_adjacent_empty_matches)
 {
 	struct regex *regex = compiled("a*");
-	struct regex_iterator walk = { .regex = regex, .text = STR("baac"),
-		.budget = &budget };
+	struct regex_iterator walk = { .regex = regex, .text = STR("baac"), .budget = &budget };
 	static const uint32_t want[][2] = { { 0, 0 }, { 1, 3 }, { 4, 4 } };
 	uint32_t captures[2];
 	bool found;
@@ -119,8 +117,7 @@ steps(struct regex *regex, size_t n)
 	bool found;
 
 	memset(text, 'x', n);
-	assert_int_equal(regex_search(regex, str_from(text, n), 0, &budget,
-	    NULL, 0, &found), OK);
+	assert_int_equal(regex_search(regex, str_from(text, n), 0, &budget, NULL, 0, &found), OK);
 	assert_false(found);
 	mem_free(text);
 	return owner.spent - before;
@@ -128,8 +125,8 @@ steps(struct regex *regex, size_t n)
 
 TEST(search_time_is_linear)
 {
-	static const char *const patterns[] = { "(x+x+)+y", "(x|x|x)*y",
-		"(?:x*)*y", "(x?){50}x{50}y" };
+	static const char *const patterns[] = { "(x+x+)+y", "(x|x|x)*y", "(?:x*)*y",
+		"(x?){50}x{50}y" };
 	size_t i;
 
 	for (i = 0; i < ARRAY_LEN(patterns); i++) {
@@ -150,8 +147,9 @@ TEST(exhausted_budget_stops_search)
 
 	memset(text, 'a', sizeof(text));
 	owner.fuel = owner.spent + 1000;
-	assert_int_equal(regex_search(regex, str_from(text, sizeof(text)), 0,
-	    &budget, NULL, 0, &found), ERR_LIMIT);
+	assert_int_equal(regex_search(regex, str_from(text, sizeof(text)), 0, &budget, NULL, 0,
+			     &found),
+	    ERR_LIMIT);
 	regex_free(regex);
 }
 
@@ -162,19 +160,16 @@ TEST(exhausted_budget_stops_compilation)
 	struct diag diag = { 0 };
 
 	owner.bytes = 4096;
-	assert_int_equal(regex_compile(str_from_c(pattern), &budget, &regex,
-	    &diag), ERR_LIMIT);
+	assert_int_equal(regex_compile(str_from_c(pattern), &budget, &regex, &diag), ERR_LIMIT);
 	owner.bytes = SIZE_MAX;
 	owner.fuel = 100;
-	assert_int_equal(regex_compile(str_from_c(pattern), &budget, &regex,
-	    &diag), ERR_LIMIT);
+	assert_int_equal(regex_compile(str_from_c(pattern), &budget, &regex, &diag), ERR_LIMIT);
 }
 
 /* Compiles a generated pattern and expects Go's error `error`, or success if
  * that is NULL. */
 static void
-check_limit(const char *head, const char *part, size_t n, const char *tail,
-    const char *error)
+check_limit(const char *head, const char *part, size_t n, const char *tail, const char *error)
 {
 	struct buf pattern = { 0 };
 	struct diag diag = { 0 };
@@ -189,8 +184,8 @@ check_limit(const char *head, const char *part, size_t n, const char *tail,
 	if (error == NULL) {
 		regex_free(compiled(buf_cstr(&pattern)));
 	} else {
-		assert_int_equal(regex_compile(buf_str(&pattern), &budget,
-		    &regex, &diag), ERR_SYNTAX);
+		assert_int_equal(regex_compile(buf_str(&pattern), &budget, &regex, &diag),
+		    ERR_SYNTAX);
 		assert_non_null(strstr(diag.text, error));
 	}
 	buf_fini(&pattern);

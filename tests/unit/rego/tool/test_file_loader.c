@@ -57,8 +57,7 @@ put(struct fixture *f, const char *name, const char *text)
 	*slash = '\0';
 	assert_int_equal(file_make_dirs(path, &diag), OK);
 	*slash = '/';
-	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag),
-	    OK);
+	assert_int_equal(file_write_atomic(path, text, strlen(text), &diag), OK);
 }
 
 static const char *
@@ -91,10 +90,8 @@ TEST(directory_loads_policies_and_nested_data)
 	put(f, "notes.txt", "not data");
 	assert_int_equal(load(f, f->dir), OK);
 	assert_int_equal(f->load.sources.n, 2);
-	assert_string_equal(f->load.sources.items[0].file,
-	    fixture_path(f, "a/z.rego"));
-	assert_string_equal(f->load.sources.items[1].file,
-	    fixture_path(f, "b.rego"));
+	assert_string_equal(f->load.sources.items[0].file, fixture_path(f, "a/z.rego"));
+	assert_string_equal(f->load.sources.items[1].file, fixture_path(f, "b.rego"));
 	assert_string_equal(json(f, f->load.data),
 	    "{\"a\":{\"v\":\"yes\",\"x\":{\"k\":[1,2.50]}},\"t\":1}");
 }
@@ -104,10 +101,8 @@ TEST(prefix_sets_the_data_path)
 	struct fixture *f = *state;
 
 	put(f, "d.json", "{\"k\": 1}");
-	assert_int_equal(load(f, arena_printf(f->arena, "p.q:%s",
-	    fixture_path(f, "d.json"))), OK);
-	assert_string_equal(json(f, f->load.data),
-	    "{\"p\":{\"q\":{\"k\":1}}}");
+	assert_int_equal(load(f, arena_printf(f->arena, "p.q:%s", fixture_path(f, "d.json"))), OK);
+	assert_string_equal(json(f, f->load.data), "{\"p\":{\"q\":{\"k\":1}}}");
 }
 
 TEST(a_file_named_twice_is_read_once)
@@ -129,9 +124,9 @@ TEST(data_conflict_error_names_both_files)
 	assert_int_equal(load(f, f->dir), ERR_SYNTAX);
 	assert_int_equal(f->errors.list.n, 1);
 	assert_string_equal(f->errors.list.items[0].text,
-	    arena_printf(f->arena, "%s: merge error: conflicting values at "
-	    "data.x.y, also defined in %s", fixture_path(f, "b.json"),
-	    fixture_path(f, "a.json")));
+	    arena_printf(f->arena,
+		"%s: merge error: conflicting values at data.x.y, also defined in %s",
+		fixture_path(f, "b.json"), fixture_path(f, "a.json")));
 }
 
 TEST(every_unreadable_file_is_reported)
@@ -148,13 +143,10 @@ TEST(every_unreadable_file_is_reported)
 	assert_int_equal(load(f, fixture_path(f, "t.txt")), ERR_SYNTAX);
 	assert_int_equal(f->errors.list.n, 5);
 	report_errors(&f->errors, report_is_loading(&f->errors), &out);
-	assert_true(str_starts_with(buf_str(&out),
-	    STR("5 errors occurred during loading:\n")));
-	assert_non_null(strstr(buf_cstr(&out),
-	    "a.json: document must be of type object\n"));
+	assert_true(str_starts_with(buf_str(&out), STR("5 errors occurred during loading:\n")));
+	assert_non_null(strstr(buf_cstr(&out), "a.json: document must be of type object\n"));
 	assert_non_null(strstr(buf_cstr(&out), "b.json:2:"));
-	assert_non_null(strstr(buf_cstr(&out),
-	    "/none: no such file or directory\n"));
+	assert_non_null(strstr(buf_cstr(&out), "/none: no such file or directory\n"));
 	buf_fini(&out);
 }
 

@@ -33,8 +33,7 @@ check(const struct example *example)
 	struct rego_policy *policy = NULL;
 	struct buf text = { 0 };
 
-	source.text = str_from_c(arena_printf(arena, "package t\n%s",
-	    example->module));
+	source.text = str_from_c(arena_printf(arena, "package t\n%s", example->module));
 	if (rego_compile(&source, 1, NULL, &policy, &errors) != OK)
 		format(&errors, &text);
 	else
@@ -53,12 +52,13 @@ TEST(type_errors_match_opa)
 }
 
 static void
-assert_errors(struct arena *arena, const char *module,
-    const struct rego_options *options, const char *want)
+assert_errors(struct arena *arena, const char *module, const struct rego_options *options,
+    const char *want)
 {
 	struct rego_errors errors = { .arena = arena };
-	struct rego_source source = { .file = "t.rego", .version = REGO_V1,
-		.text = str_from_c(module) };
+	struct rego_source source = {
+		.file = "t.rego", .version = REGO_V1, .text = str_from_c(module)
+	};
 	struct rego_policy *policy = NULL;
 	struct buf text = { 0 };
 
@@ -75,8 +75,8 @@ json(struct arena *arena, const char *text)
 	struct value v;
 	struct diag diag;
 
-	assert_int_equal(value_from_json(arena, str_from_c(text),
-			     &json_limits_default, &v, &diag), OK);
+	assert_int_equal(value_from_json(arena, str_from_c(text), &json_limits_default, &v, &diag),
+	    OK);
 	return v;
 }
 
@@ -84,27 +84,32 @@ TEST(schemas_determine_document_types)
 {
 	struct arena *arena = arena_new();
 	struct rego_schema schemas[2] = {
-		{ json(arena, "[]"), json(arena, "{\"properties\": "
-			"{\"a\": {\"type\": \"string\"}, "
-			"\"next\": {\"$ref\": \"#\"}}}") },
-		{ json(arena, "[\"x\", \"y\"]"), json(arena,
-			"{\"type\": \"array\", "
-			"\"items\": {\"type\": \"number\"}}") },
+		{ json(arena, "[]"),
+		    json(arena,
+			"{\"properties\": {\"a\": {\"type\": \"string\"}, \"next\": {\"$ref\": "
+			"\"#\"}}}") },
+		{ json(arena, "[\"x\", \"y\"]"),
+		    json(arena, "{\"type\": \"array\", \"items\": {\"type\": \"number\"}}") },
 	};
-	const struct rego_options options = { .schemas = schemas,
-		.n_schemas = 2 };
+	const struct rego_options options = { .schemas = schemas, .n_schemas = 2 };
 
-	assert_errors(arena, "package t\np if input.next.next.a == 1\n"
-		"q if input.next.a == \"x\"\n", &options,
+	assert_errors(arena,
+	    "package t\np if input.next.next.a == 1\n"
+	    "q if input.next.a == \"x\"\n",
+	    &options,
 	    "t.rego:2: rego_type_error: match error\n"
 	    "\tleft  : string\n\tright : number");
-	assert_errors(arena, "package t\n# METADATA\n# schemas:\n"
-		"# - input.list: schema.x.y\n"
-		"p if input.list[0] == \"a\"\n", &options,
+	assert_errors(arena,
+	    "package t\n# METADATA\n# schemas:\n"
+	    "# - input.list: schema.x.y\n"
+	    "p if input.list[0] == \"a\"\n",
+	    &options,
 	    "t.rego:5: rego_type_error: match error\n"
 	    "\tleft  : number\n\tright : string");
-	assert_errors(arena, "package t\n# METADATA\n# schemas:\n"
-		"# - input: schema.z\np if input.b\n", &options,
+	assert_errors(arena,
+	    "package t\n# METADATA\n# schemas:\n"
+	    "# - input: schema.z\np if input.b\n",
+	    &options,
 	    "2 errors occurred:\n"
 	    "t.rego:5: rego_type_error: undefined schema: schema.z\n"
 	    "t.rego:5: rego_type_error: undefined ref: input.b\n"
@@ -112,9 +117,9 @@ TEST(schemas_determine_document_types)
 	    "\t      want (one of): [\"a\" \"next\"]");
 	schemas[0].schema = json(arena, "{\"type\": \"nothing\"}");
 	assert_errors(arena, "package t\np if input.b\n", &options,
-	    "rego_type_error: unable to compile the schema: has a primitive "
-	    "type that is NOT VALID -- given: /nothing/ Expected valid values "
-	    "are:[array boolean integer number null object string]");
+	    "rego_type_error: unable to compile the schema: has a primitive type that is NOT VALID "
+	    "-- given: /nothing/ Expected valid values are:[array boolean integer number null "
+	    "object string]");
 	arena_free(arena);
 }
 
@@ -131,8 +136,7 @@ assert_text(const struct type *type, const char *want)
 static const struct type *
 read_type(struct arena *arena, const char *text)
 {
-	return type_from_decl(arena, arena_printf(arena, "() %s", text))
-	    ->function.result.type;
+	return type_from_decl(arena, arena_printf(arena, "() %s", text))->function.result.type;
 }
 
 TEST(all_builtin_signatures_parse)
@@ -159,8 +163,7 @@ TEST(type_text_round_trips)
 {
 	static const char *const texts[] = { "any", "null", "set[any]", "set",
 		"any<boolean, number>", "array<string, number>[any]",
-		"object<a: number, b: array[string]>[string: any]",
-		"object[any: any]" };
+		"object<a: number, b: array[string]>[string: any]", "object[any: any]" };
 	struct arena *arena = arena_new();
 
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
@@ -191,12 +194,10 @@ TEST(select_keys_and_values_return_element_types)
 	const struct type *array = read_type(arena, "array<null, string>");
 
 	assert_text(type_select(arena, object, value_string_c("b")), "string");
-	assert_text(type_select(arena, object, value_string_c("x")),
-	    "any<null, boolean>");
+	assert_text(type_select(arena, object, value_string_c("x")), "any<null, boolean>");
 	assert_null(type_select(arena, object, value_int(1)));
 	assert_text(type_keys(arena, object), "string");
-	assert_text(type_values(arena, object),
-	    "any<null, boolean, number, string>");
+	assert_text(type_values(arena, object), "any<null, boolean, number, string>");
 	assert_text(type_select(arena, array, value_int(1)), "string");
 	assert_null(type_select(arena, array, value_int(2)));
 	assert_null(type_keys(arena, &type_string));
@@ -241,8 +242,7 @@ TEST(type_depth_and_size_are_bounded)
 		const struct type *twice[2] = { wide, wide };
 
 		deep = type_set(arena, deep);
-		wide = type_array(arena,
-		    arena_memdup(arena, twice, sizeof(twice)), 2, NULL);
+		wide = type_array(arena, arena_memdup(arena, twice, sizeof(twice)), 2, NULL);
 		assert_true(deep->depth <= TYPE_DEPTH_MAX);
 		assert_true(wide->size <= TYPE_SIZE_MAX);
 	}

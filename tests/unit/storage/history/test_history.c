@@ -23,8 +23,7 @@ open_history(const struct place *place, const struct history_options *options)
 	struct history *history = NULL;
 	struct diag diag = { 0 };
 
-	assert_int_equal(history_open(place->dir, options, &history, &diag),
-	    OK);
+	assert_int_equal(history_open(place->dir, options, &history, &diag), OK);
 	return history;
 }
 
@@ -113,8 +112,7 @@ compact(struct place *place, int64_t now_s)
 {
 	struct diag diag = { 0 };
 
-	assert_int_equal(history_compact(place->history, now_s * NS_PER_S, &diag),
-	    OK);
+	assert_int_equal(history_compact(place->history, now_s * NS_PER_S, &diag), OK);
 }
 
 /* Checks the bodies that a query finds, as "a b c". Long bodies are omitted. */
@@ -127,8 +125,8 @@ expect(struct place *place, const struct history_query *query, const char *due)
 
 	while (history_next(reader, &record))
 		if (record.body.len < 100)
-			buf_printf(&found, "%s" STR_FMT,
-			    found.len == 0 ? "" : " ", STR_ARG(record.body));
+			buf_printf(&found, "%s" STR_FMT, found.len == 0 ? "" : " ",
+			    STR_ARG(record.body));
 	history_reader_free(reader);
 	assert_string_equal(buf_cstr(&found), due);
 	buf_fini(&found);
@@ -156,20 +154,14 @@ TEST(records_are_read_in_order)
 	add(place, "eu/a/deployment/web2", "3");
 	add(place, "eu/a/deployment/web", "4");
 	expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3 4");
-	expect(place, &(struct history_query){ .newest_first = true },
-	    "4 3 2 1");
+	expect(place, &(struct history_query){ .newest_first = true }, "4 3 2 1");
 	expect(place, &(struct history_query){ .region = STR("eu") }, "1 3 4");
 	expect(place, &(struct history_query){ .region = STR("e") }, "");
-	expect(place,
-	    &(struct history_query){ .key = STR("eu/a/deployment/web") },
-	    "1 4");
-	expect(place,
-	    &(struct history_query){
-		.from_ns = 2 * NS_PER_S, .to_ns = 4 * NS_PER_S },
+	expect(place, &(struct history_query){ .key = STR("eu/a/deployment/web") }, "1 4");
+	expect(place, &(struct history_query){ .from_ns = 2 * NS_PER_S, .to_ns = 4 * NS_PER_S },
 	    "2 3");
 	expect(place, &(struct history_query){ .after = 2 }, "3 4");
-	expect(place,
-	    &(struct history_query){ .after = 2, .newest_first = true }, "1");
+	expect(place, &(struct history_query){ .after = 2, .newest_first = true }, "1");
 }
 
 TEST(query_filters_by_kind)
@@ -186,12 +178,9 @@ TEST(query_filters_by_kind)
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "2");
 	for (int i = 0; i < 2; i++) {
-		expect(place, &(struct history_query){ .kinds = 1u << HISTORY_GAP },
-		    "gap");
-		expect(place, &(struct history_query){
-		    .kinds = 1u << HISTORY_DECISION }, "1 2");
-		expect(place, &(struct history_query){
-		    .kinds = 1u << HISTORY_CHECKPOINT }, "");
+		expect(place, &(struct history_query){ .kinds = 1u << HISTORY_GAP }, "gap");
+		expect(place, &(struct history_query){ .kinds = 1u << HISTORY_DECISION }, "1 2");
+		expect(place, &(struct history_query){ .kinds = 1u << HISTORY_CHECKPOINT }, "");
 		compact(place, 100);
 		reopen(place, &roomy);
 	}
@@ -209,17 +198,11 @@ TEST(compressed_segments_are_readable)
 	compact(place, 100);
 	assert_int_equal(files(place, ".pack"), 1);
 	for (int i = 0; i < 2; i++) {
-		expect(place, &(struct history_query){ .from_ns = 0 },
-		    "1 2 3 4");
-		expect(place, &(struct history_query){ .newest_first = true },
-		    "4 3 2 1");
-		expect(place, &(struct history_query){ .region = STR("eu") },
-		    "1 4");
+		expect(place, &(struct history_query){ .from_ns = 0 }, "1 2 3 4");
+		expect(place, &(struct history_query){ .newest_first = true }, "4 3 2 1");
+		expect(place, &(struct history_query){ .region = STR("eu") }, "1 4");
 		expect(place, &(struct history_query){ .key = STR("*") }, "2");
-		expect(place,
-		    &(struct history_query){
-			.key = STR("us/a/deployment/web") },
-		    "3");
+		expect(place, &(struct history_query){ .key = STR("us/a/deployment/web") }, "3");
 		reopen(place, &roomy);
 	}
 	assert_int_equal(history_counts(place->history).from_ns, NS_PER_S);
@@ -298,8 +281,7 @@ TEST(blob_lives_as_long_as_its_records)
 {
 	struct place *place = *state;
 	char digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
-	struct history_record record = new_decision(place, "eu/a/deployment/web",
-	    STR("1"));
+	struct history_record record = new_decision(place, "eu/a/deployment/web", STR("1"));
 	struct buf found = { 0 };
 	struct diag diag = { 0 };
 
@@ -310,25 +292,19 @@ TEST(blob_lives_as_long_as_its_records)
 	assert_int_equal(history_write(place->history, &diag), OK);
 	assert_true(history_find_missing_blob(place->history, lacks));
 	assert_string_equal(lacks, digest);
-	assert_int_equal(history_put_blob(place->history, digest, STR("bundle"),
-			     &diag),
-	    OK);
+	assert_int_equal(history_put_blob(place->history, digest, STR("bundle"), &diag), OK);
 	assert_false(history_find_missing_blob(place->history, lacks));
 	fill(place, "eu/b/deployment/noise");
 	add(place, "eu/a/deployment/web", "2");
 	compact(place, 100);
 	reopen(place, &roomy);
-	assert_int_equal(history_get_blob(place->history, str_from_c(digest),
-			     &found, &diag),
-	    OK);
+	assert_int_equal(history_get_blob(place->history, str_from_c(digest), &found, &diag), OK);
 	assert_string_equal(buf_cstr(&found), "bundle");
 	compact(place, 5000); /* deletes the record */
 	compact(place, 5000); /* deletes its blob */
-	assert_int_equal(history_get_blob(place->history, str_from_c(digest),
-			     &found, &diag),
+	assert_int_equal(history_get_blob(place->history, str_from_c(digest), &found, &diag),
 	    ERR_NOTFOUND);
-	assert_int_equal(history_get_blob(place->history, STR("../../1"), &found,
-			     &diag),
+	assert_int_equal(history_get_blob(place->history, STR("../../1"), &found, &diag),
 	    ERR_INVAL);
 	buf_fini(&found);
 }
@@ -341,9 +317,7 @@ TEST(blob_survives_until_its_record_arrives)
 
 	sha256_hex("early", 5, digest);
 	assert_false(history_has_blob(place->history, digest));
-	assert_int_equal(history_put_blob(place->history, digest, STR("early"),
-			     &diag),
-	    OK);
+	assert_int_equal(history_put_blob(place->history, digest, STR("early"), &diag), OK);
 	compact(place, 1);
 	reopen(place, &roomy);
 	compact(place, 2);
@@ -359,8 +333,7 @@ TEST(unavailable_blob_is_not_requested_again)
 {
 	struct place *place = *state;
 	char digest[SHA256_HEX_SIZE], lacks[SHA256_HEX_SIZE];
-	struct history_record record = new_decision(place, "eu/a/deployment/web",
-	    STR("1"));
+	struct history_record record = new_decision(place, "eu/a/deployment/web", STR("1"));
 	struct diag diag = { 0 };
 
 	sha256_hex("gone", 4, digest);
@@ -368,8 +341,7 @@ TEST(unavailable_blob_is_not_requested_again)
 	history_add(place->history, &record);
 	assert_int_equal(history_write(place->history, &diag), OK);
 	assert_true(history_find_missing_blob(place->history, lacks));
-	assert_int_equal(history_put_blob(place->history, lacks, STR(""), &diag),
-	    OK);
+	assert_int_equal(history_put_blob(place->history, lacks, STR(""), &diag), OK);
 	assert_false(history_find_missing_blob(place->history, lacks));
 }
 
@@ -404,8 +376,10 @@ TEST(failed_write_leaves_a_gap_record)
 	history_add(place->history, &record);
 	signal(SIGXFSZ, SIG_IGN);
 	assert_int_equal(getrlimit(RLIMIT_FSIZE, &limit), 0);
-	assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){
-	    history_counts(place->history).bytes + 5, limit.rlim_max }), 0);
+	assert_int_equal(setrlimit(RLIMIT_FSIZE,
+			     &(struct rlimit){
+				 history_counts(place->history).bytes + 5, limit.rlim_max }),
+	    0);
 	e = history_write(place->history, NULL);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_int_equal(e, ERR_IO);
@@ -441,8 +415,7 @@ TEST(corrupt_segment_is_skipped)
 	add(place, "eu/a/deployment/web", "2");
 	compact(place, 100);
 	snprintf(path, sizeof(path), "%s/1.pack", place->dir);
-	assert_int_equal(file_write(path, "RGHP and then noise", 19, &diag),
-	    OK);
+	assert_int_equal(file_write(path, "RGHP and then noise", 19, &diag), OK);
 	expect(place, &(struct history_query){ .from_ns = 0 }, "2");
 	reopen(place, &roomy);
 	assert_int_equal(history_counts(place->history).damaged, 1);

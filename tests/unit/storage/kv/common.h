@@ -15,8 +15,7 @@ temporary_dir(void)
 	const char *base = getenv("TMPDIR");
 	struct buf path = { 0 };
 
-	buf_printf(&path, "%s/regent-store-XXXXXX",
-	    base == NULL ? "/tmp" : base);
+	buf_printf(&path, "%s/regent-store-XXXXXX", base == NULL ? "/tmp" : base);
 	IGNORE_RESULT(buf_cstr(&path));
 	assert_non_null(mkdtemp(path.data));
 	return buf_take(&path);
@@ -50,13 +49,11 @@ key_of(const char *text)
 }
 
 static inline void
-put(struct store_txn *txn, enum store_table table, const char *key,
-    const char *value)
+put(struct store_txn *txn, enum store_table table, const char *key, const char *value)
 {
 	struct store_key k = key_of(key);
 
-	assert_int_equal(store_put(txn, table, &k, str_from_c(value), NULL),
-	    OK);
+	assert_int_equal(store_put(txn, table, &k, str_from_c(value), NULL), OK);
 }
 
 /* Commits one row in its own transaction. */

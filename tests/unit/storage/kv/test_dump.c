@@ -88,12 +88,10 @@ TEST(corrupt_dump_keeps_old_state)
 		char was = dump.data[at];
 
 		dump.data[at] = (char)(was ^ (1 << rng_below(&rng, 8)));
-		assert_int_not_equal(store_restore(store, buf_str(&dump),
-		    &diag), OK);
+		assert_int_not_equal(store_restore(store, buf_str(&dump), &diag), OK);
 		assert_true(diag.text[0] != '\0');
 		dump.data[at] = was;
-		assert_int_equal(store_restore(store,
-		    str_from(dump.data, at), NULL), ERR_CORRUPT);
+		assert_int_equal(store_restore(store, str_from(dump.data, at), NULL), ERR_CORRUPT);
 	}
 	after = stamp_of(store);
 	assert_memory_equal(&before, &after, sizeof(before));
@@ -128,8 +126,7 @@ TEST(dump_with_more_tables_is_refused)
 	dump_of(one, &dump);
 	put_number(&dump, TABLES, 4, STORE__COUNT);
 	update_digest(&dump);
-	assert_int_equal(store_restore(two, buf_str(&dump), &diag),
-	    ERR_VERSION);
+	assert_int_equal(store_restore(two, buf_str(&dump), &diag), ERR_VERSION);
 	assert_non_null(strstr(diag.text, "another version wrote it"));
 	buf_fini(&dump);
 	store_close(one);
@@ -153,8 +150,7 @@ TEST(forged_dump_is_refused)
 	for (int i = 0; i < 150; i++) {
 		/* Index and term are not covered by the rows' hash. */
 		size_t from = 8 + 4 + 16;
-		size_t at = from +
-		    rng_below(&rng, dump.len - SHA256_SIZE - from);
+		size_t at = from + rng_below(&rng, dump.len - SHA256_SIZE - from);
 		char was = dump.data[at];
 		enum err e;
 
@@ -190,8 +186,7 @@ TEST(killed_restore_is_atomic)
 	store = open_store(dir);
 	assert_int_equal(store_restore(store, buf_str(&dumps[0]), NULL), OK);
 	store_close(store);
-	for (int round = 0; round < 200 &&
-	    (round < 20 || seen[0] == 0 || seen[1] == 0); round++) {
+	for (int round = 0; round < 200 && (round < 20 || seen[0] == 0 || seen[1] == 0); round++) {
 		struct store_stamp stamp;
 		pid_t pid = fork();
 
@@ -199,13 +194,11 @@ TEST(killed_restore_is_atomic)
 		if (pid == 0) {
 			store = open_store(dir);
 			for (int i = 1;; i++)
-				if (store_restore(store,
-				    buf_str(&dumps[i % 2]), NULL) != OK)
+				if (store_restore(store, buf_str(&dumps[i % 2]), NULL) != OK)
 					_exit(1);
 		}
 		/* Increase the delay, because a restore takes longer on a slow disk. */
-		usleep((useconds_t)(3000 +
-		    rng_below(&rng, 60000 * (1 + (uint64_t)round / 10))));
+		usleep((useconds_t)(3000 + rng_below(&rng, 60000 * (1 + (uint64_t)round / 10))));
 		kill(pid, SIGKILL);
 		waitpid(pid, NULL, 0);
 		store = open_store(dir);
@@ -234,8 +227,7 @@ TEST(restore_leftovers_are_removed_on_open)
 	buf_printf(&path, "%s/db.new", dir);
 	assert_int_equal(mkdir(buf_cstr(&path), 0700), 0);
 	buf_add_c(&path, "/data.mdb");
-	assert_int_equal(file_write_atomic(buf_cstr(&path), "half", 4, NULL),
-	    OK);
+	assert_int_equal(file_write_atomic(buf_cstr(&path), "half", 4, NULL), OK);
 	store = open_store(dir);
 	assert_int_equal(stamp_of(store).index, 3);
 	assert_int_not_equal(stat(buf_cstr(&path), &st), 0);
@@ -428,8 +420,7 @@ reader_main(void *data)
 		if (e == OK) {
 			e = store_verify(view, NULL);
 			if (e == OK)
-				e = store_get(view, STORE_TARGET, &key, &value,
-				    NULL);
+				e = store_get(view, STORE_TARGET, &key, &value, NULL);
 			store_abort(view);
 			reader->reading->seen[reader->number]++;
 		}
@@ -451,14 +442,12 @@ TEST(concurrent_views_are_consistent)
 	dump_of(reading.store, &dump);
 	for (unsigned i = 0; i < READERS; i++) {
 		readers[i] = (struct reader){ &reading, i, OK };
-		assert_int_equal(pthread_create(&threads[i], NULL, reader_main,
-		    &readers[i]), 0);
+		assert_int_equal(pthread_create(&threads[i], NULL, reader_main, &readers[i]), 0);
 	}
 	for (uint64_t i = 2; i < 40; i++) {
 		fill(reading.store, i, 30, (char)('a' + i % 20));
 		if (i % 8 == 0)
-			assert_int_equal(store_restore(reading.store,
-			    buf_str(&dump), NULL), OK);
+			assert_int_equal(store_restore(reading.store, buf_str(&dump), NULL), OK);
 	}
 	atomic_store(&reading.stop, true);
 	for (unsigned i = 0; i < READERS; i++) {

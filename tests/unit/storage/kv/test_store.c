@@ -15,8 +15,9 @@
 TEST(defragmentation_stays_within_half_of_map)
 {
 	enum { COMMITS = 6000, ROWS = 200 };
-	static const struct store_options quick = { .map_bytes = 16 << 20,
-		.sparse = true, .no_sync = true };
+	static const struct store_options quick = {
+		.map_bytes = 16 << 20, .sparse = true, .no_sync = true
+	};
 	char *dir = temporary_dir();
 	struct store *store;
 	struct store_txn *view;
@@ -29,8 +30,7 @@ TEST(defragmentation_stays_within_half_of_map)
 	for (uint64_t i = 1; i <= COMMITS; i++) {
 		memset(value, 'a' + (int)(i % 26), sizeof(value));
 		value[rng_below(&rng, sizeof(value))] = '\0';
-		snprintf(key, sizeof(key), "%llu",
-		    (unsigned long long)rng_below(&rng, ROWS));
+		snprintf(key, sizeof(key), "%llu", (unsigned long long)rng_below(&rng, ROWS));
 		put_one(store, i, key, value);
 		store_usage(store, &used, &map);
 		assert_true(used <= map / 2);
@@ -73,8 +73,7 @@ reader_main(void *data)
 		usleep(200);
 		writing = atomic_load(&looking->writing);
 		looking->n_seen++;
-		looking->n_old += writing != 0 &&
-		    mdb_txn_id(view->txn) + 1 < writing;
+		looking->n_old += writing != 0 && mdb_txn_id(view->txn) + 1 < writing;
 		store_abort(view);
 	}
 	return NULL;
@@ -83,8 +82,9 @@ reader_main(void *data)
 /* An older view would pin the pages that the last commit freed. */
 TEST(low_space_write_waits_for_old_views)
 {
-	static const struct store_options quick = { .map_bytes = 8 << 20,
-		.sparse = true, .no_sync = true };
+	static const struct store_options quick = {
+		.map_bytes = 8 << 20, .sparse = true, .no_sync = true
+	};
 	char *dir = temporary_dir(), *big = mem_zalloc(STORE_VALUE_MAX);
 	struct looking looking = { 0 };
 	struct store_txn *txn;
@@ -96,8 +96,9 @@ TEST(low_space_write_waits_for_old_views)
 		struct store_key key = { 0 };
 
 		store_key_add_u64(&key, i);
-		assert_int_equal(store_put(txn, STORE_BLOB, &key,
-		    str_from(big, STORE_VALUE_MAX), NULL), OK);
+		assert_int_equal(store_put(txn, STORE_BLOB, &key, str_from(big, STORE_VALUE_MAX),
+				     NULL),
+		    OK);
 	}
 	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
 	assert_true(store_is_low_on_space(looking.store));
@@ -172,14 +173,16 @@ TEST(damaged_row_is_neither_returned_nor_absent)
 	static const struct {
 		const char *text;
 		char byte;
-	} cases[] = { { "intact", 'x' }, { "row-300", 'a' }, { "row-300", 'z' },
-		{ "row-000", 'z' }, { "row-599", 'a' }, { "row-1", 'a' }, { "row-2", 'z' } };
+	} cases[] = { { "intact", 'x' }, { "row-300", 'a' }, { "row-300", 'z' }, { "row-000", 'z' },
+		{ "row-599", 'a' }, { "row-1", 'a' }, { "row-2", 'z' } };
 	char name[16];
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		unsigned n_reported = 0, n_corrupt = 0;
-		const struct store_options options = { .map_bytes = STORE_MAP_MIN, .no_sync = true,
-			.on_damage = count_damage, .data = &n_reported };
+		const struct store_options options = { .map_bytes = STORE_MAP_MIN,
+			.no_sync = true,
+			.on_damage = count_damage,
+			.data = &n_reported };
 		char *dir = temporary_dir();
 		struct store_txn *txn;
 		struct store *store;
@@ -319,8 +322,7 @@ TEST(hash_is_independent_of_write_order)
 	assert_memory_not_equal(a.hash, b.hash, SHA256_SIZE);
 	assert_int_equal(store_begin(two, &txn, NULL), OK);
 	assert_int_equal(store_delete(txn, STORE_TARGET, &key, NULL), OK);
-	assert_int_equal(store_delete(txn, STORE_TARGET, &key, NULL),
-	    ERR_NOTFOUND);
+	assert_int_equal(store_delete(txn, STORE_TARGET, &key, NULL), ERR_NOTFOUND);
 	assert_int_equal(store_commit(txn, 5, 1, NULL), OK);
 	assert_int_equal(store_sync(two, NULL), OK);
 	b = stamp_of(two);
@@ -353,10 +355,8 @@ TEST(incremental_hash_matches_full_scan)
 	for (uint64_t index = 1; index <= 60; index++) {
 		assert_int_equal(store_begin(store, &txn, NULL), OK);
 		for (int i = 0; i < 20; i++) {
-			snprintf(name, sizeof(name), "k%d",
-			    (int)rng_below(&rng, 50));
-			snprintf(value, sizeof(value), "%llx",
-			    (unsigned long long)rng_u64(&rng));
+			snprintf(name, sizeof(name), "k%d", (int)rng_below(&rng, 50));
+			snprintf(value, sizeof(value), "%llx", (unsigned long long)rng_u64(&rng));
 			key = key_of(name);
 			if (rng_below(&rng, 3) == 0) {
 				e = store_delete(txn, STORE_TARGET, &key, NULL);
@@ -394,8 +394,8 @@ TEST(view_is_a_snapshot)
 }
 
 static void
-collect(struct store *store, const struct store_key *prefix,
-    const struct store_key *from, bool backward, struct buf *out)
+collect(struct store *store, const struct store_key *prefix, const struct store_key *from,
+    bool backward, struct buf *out)
 {
 	struct store_cursor *cursor;
 	struct store_txn *view;
@@ -404,21 +404,21 @@ collect(struct store *store, const struct store_key *prefix,
 
 	buf_clear(out);
 	assert_int_equal(store_view(store, &view, NULL), OK);
-	assert_int_equal(store_cursor_open(view, STORE_TARGET, prefix, from,
-	    backward, &cursor, NULL), OK);
+	assert_int_equal(store_cursor_open(view, STORE_TARGET, prefix, from, backward, &cursor,
+			     NULL),
+	    OK);
 	while ((e = store_cursor_next(cursor, &key, &value, NULL)) == OK)
 		buf_add_str(out, value);
 	assert_int_equal(e, ERR_NOTFOUND);
-	assert_int_equal(store_cursor_next(cursor, &key, &value, NULL),
-	    ERR_NOTFOUND);
+	assert_int_equal(store_cursor_next(cursor, &key, &value, NULL), ERR_NOTFOUND);
 	store_cursor_close(cursor);
 	store_abort(view);
 }
 
 TEST(cursor_scans_prefix_in_both_directions)
 {
-	static const char *const parts[][2] = { { "a", "1" }, { "b", "2" },
-		{ "b", "3" }, { "bb", "4" }, { "b", "5" } };
+	static const char *const parts[][2] = { { "a", "1" }, { "b", "2" }, { "b", "3" },
+		{ "bb", "4" }, { "b", "5" } };
 	char *dir = temporary_dir();
 	struct store *store = open_store(dir);
 	struct store_key prefix = key_of("b"), from = key_of("b");
@@ -430,8 +430,8 @@ TEST(cursor_scans_prefix_in_both_directions)
 		struct store_key key = key_of(parts[i][0]);
 
 		store_key_add_u64(&key, i * 1000);
-		assert_int_equal(store_put(txn, STORE_TARGET, &key,
-		    str_from_c(parts[i][1]), NULL), OK);
+		assert_int_equal(store_put(txn, STORE_TARGET, &key, str_from_c(parts[i][1]), NULL),
+		    OK);
 	}
 	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
 	store_key_add_u64(&from, 2000);
@@ -496,14 +496,13 @@ TEST(exceeded_limit_changes_nothing)
 	store_key_add_str(&nul, str_from("a\0b", 3));
 	assert_true(nul.bad);
 	assert_int_equal(store_begin(store, &txn, NULL), OK);
-	assert_int_equal(store_put(txn, STORE_TARGET, &key, STR("v"), NULL),
+	assert_int_equal(store_put(txn, STORE_TARGET, &key, STR("v"), NULL), ERR_LIMIT);
+	assert_int_equal(store_get(txn, STORE_TARGET, &nul, &value, NULL), ERR_LIMIT);
+	assert_int_equal(store_put(txn, STORE_TARGET, &good, str_from(big, STORE_VALUE_MAX + 1),
+			     NULL),
 	    ERR_LIMIT);
-	assert_int_equal(store_get(txn, STORE_TARGET, &nul, &value, NULL),
-	    ERR_LIMIT);
-	assert_int_equal(store_put(txn, STORE_TARGET, &good,
-	    str_from(big, STORE_VALUE_MAX + 1), NULL), ERR_LIMIT);
-	assert_int_equal(store_put(txn, STORE_TARGET, &good,
-	    str_from(big, STORE_VALUE_MAX), NULL), OK);
+	assert_int_equal(store_put(txn, STORE_TARGET, &good, str_from(big, STORE_VALUE_MAX), NULL),
+	    OK);
 	assert_int_equal(store_commit(txn, 1, 1, NULL), OK);
 	assert_int_equal(stamp_of(store).rows, 1);
 	store_close(store);
@@ -553,8 +552,7 @@ TEST(full_map_is_an_io_error)
 		struct store_key key = { 0 };
 
 		store_key_add_u64(&key, i);
-		e = store_put(txn, STORE_BLOB, &key,
-		    str_from(big, STORE_VALUE_MAX), NULL);
+		e = store_put(txn, STORE_BLOB, &key, str_from(big, STORE_VALUE_MAX), NULL);
 	}
 	assert_int_equal(e, ERR_IO);
 	store_abort(txn);
@@ -599,8 +597,7 @@ TEST(killed_writer_leaves_committed_state)
 					_exit(1);
 			}
 		}
-		usleep((useconds_t)(20000 +
-		    rng_below(&rng, 30000 * (1 + (uint64_t)round / 8))));
+		usleep((useconds_t)(20000 + rng_below(&rng, 30000 * (1 + (uint64_t)round / 8))));
 		kill(pid, SIGKILL);
 		waitpid(pid, NULL, 0);
 		store = open_store(dir);
@@ -614,12 +611,10 @@ TEST(killed_writer_leaves_committed_state)
 			char name[16], want[24];
 
 			snprintf(name, sizeof(name), "%d", k);
-			snprintf(want, sizeof(want), "%llu",
-			    (unsigned long long)index);
+			snprintf(want, sizeof(want), "%llu", (unsigned long long)index);
 			key = key_of(name);
 			assert_int_equal(store_view(store, &view, NULL), OK);
-			assert_int_equal(store_get(view, STORE_TARGET, &key,
-			    &value, NULL), OK);
+			assert_int_equal(store_get(view, STORE_TARGET, &key, &value, NULL), OK);
 			assert_true(str_eq_c(value, want));
 			store_abort(view);
 		}

@@ -47,8 +47,7 @@ static _Atomic size_t first_len; /* when it was loaded or restored */
 void
 node_path(uint64_t id, const char *name, char out[256])
 {
-	snprintf(out, 256, "%s/%" PRIu64 "%s%s", node_base, id,
-	    *name == 0 ? "" : "/", name);
+	snprintf(out, 256, "%s/%" PRIu64 "%s%s", node_base, id, *name == 0 ? "" : "/", name);
 }
 
 static int
@@ -150,8 +149,8 @@ commit(struct diag *diag, void *data)
 	UNUSED(data);
 	assert(node.state.len > before);
 	node.written_len = node.state.len;
-	return file_write_all(node.state_fd, node.state.data + before,
-	    node.state.len - before, diag);
+	return file_write_all(node.state_fd, node.state.data + before, node.state.len - before,
+	    diag);
 }
 
 /* Checks that a sync follows a commit, never another sync. */
@@ -219,8 +218,7 @@ publish(const char *name, const char *text)
 	node_path(node.id, name, path);
 	snprintf(beside, sizeof(beside), "%s.new", path);
 	file = fopen(beside, "w");
-	if (file == NULL || fputs(text, file) < 0 || fclose(file) != 0 ||
-	    rename(beside, path) != 0)
+	if (file == NULL || fputs(text, file) < 0 || fclose(file) != 0 || rename(beside, path) != 0)
 		_exit(3);
 }
 
@@ -231,14 +229,13 @@ publish_status(void)
 	char text[256];
 
 	cluster_status(node.cluster, &status);
-	snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %d %u",
-	    node.applied, status.commit_index, (int)status.role, node.n_reads);
+	snprintf(text, sizeof(text), "%" PRIu64 " %" PRIu64 " %d %u", node.applied,
+	    status.commit_index, (int)status.role, node.n_reads);
 	publish("status", text);
 }
 
 static void
-on_applied(uint64_t index, uint64_t term, struct cluster_results *results,
-    void *data)
+on_applied(uint64_t index, uint64_t term, struct cluster_results *results, void *data)
 {
 	UNUSED(term);
 	UNUSED(data);
@@ -255,14 +252,12 @@ on_restored(uint64_t index, void *data)
 }
 
 static size_t
-make_entry(const struct cluster_command commands[], size_t n, struct buf *entry,
-    void *data)
+make_entry(const struct cluster_command commands[], size_t n, struct buf *entry, void *data)
 {
 	size_t i;
 
 	UNUSED(data);
-	for (i = 0; i < n && (i == 0 || entry->len + commands[i].len + 8 <
-	    CLUSTER_ENTRY_MAX); i++)
+	for (i = 0; i < n && (i == 0 || entry->len + commands[i].len + 8 < CLUSTER_ENTRY_MAX); i++)
 		buf_add(entry, commands[i].bytes, commands[i].len);
 	return i;
 }
@@ -294,11 +289,10 @@ on_forwarded(enum err e, struct cluster_results *results, size_t i, void *data)
 }
 
 static void
-on_request(uint64_t from, const unsigned char *bytes, size_t len,
-    struct cluster_reply *reply, void *data)
+on_request(uint64_t from, const unsigned char *bytes, size_t len, struct cluster_reply *reply,
+    void *data)
 {
-	enum err e = cluster_propose(node.cluster, bytes, len, on_forwarded,
-	    reply);
+	enum err e = cluster_propose(node.cluster, bytes, len, on_forwarded, reply);
 
 	UNUSED(from);
 	UNUSED(data);
@@ -349,18 +343,17 @@ issue(void)
 	char *copy;
 	enum err e;
 
-	snprintf(text, sizeof(text), "<%" PRIu64 ".%d.%" PRIu64 ">", node.id,
-	    (int)getpid(), ++node.sequence);
+	snprintf(text, sizeof(text), "<%" PRIu64 ".%d.%" PRIu64 ">", node.id, (int)getpid(),
+	    ++node.sequence);
 	copy = mem_strdup(text);
 	buf_add_c(&bytes, text);
 	for (size_t i = 0; i < node_load.padding; i++)
 		buf_add_byte(&bytes, (char)('a' + i % 26));
 	if (cluster_is_leader(node.cluster))
-		e = cluster_propose(node.cluster, bytes.data, bytes.len,
-		    on_done, copy);
+		e = cluster_propose(node.cluster, bytes.data, bytes.len, on_done, copy);
 	else
-		e = cluster_request(node.cluster, leader, bytes.data, bytes.len,
-		    2000, on_response, copy);
+		e = cluster_request(node.cluster, leader, bytes.data, bytes.len, 2000, on_response,
+		    copy);
 	buf_fini(&bytes);
 	if (e == OK)
 		node.outstanding++;
@@ -476,15 +469,14 @@ node_main(uint64_t id)
 	uv_loop_init(&node.loop);
 	node.acks_fd = open_file("acks", O_APPEND);
 	node.notes_fd = open_file("notes", O_APPEND);
-	if (cluster_must_rejoin(node.dir) && cluster_rejoin(node.dir, id, "test",
-	    node_peers, node_count, "state", &diag) != OK) {
+	if (cluster_must_rejoin(node.dir) &&
+	    cluster_rejoin(node.dir, id, "test", node_peers, node_count, "state", &diag) != OK) {
 		write_line(node.notes_fd, diag.text);
 		_exit(4);
 	}
 	load_state();
 	options = options_of(id);
-	if (cluster_start(&node.loop, &options, &ops, NULL, &node.cluster,
-		&diag) != OK) {
+	if (cluster_start(&node.loop, &options, &ops, NULL, &node.cluster, &diag) != OK) {
 		write_line(node.notes_fd, diag.text);
 		_exit(4);
 	}
@@ -507,8 +499,7 @@ node_try(uint64_t id, const char *sub, uint64_t applied)
 	uv_loop_init(&node.loop);
 	options = options_of(id);
 	options.applied_index = applied;
-	e = cluster_start(&node.loop, &options, &ops, NULL, &node.cluster,
-	    &diag);
+	e = cluster_start(&node.loop, &options, &ops, NULL, &node.cluster, &diag);
 	publish("error", diag.text);
 	return e;
 }

@@ -30,9 +30,8 @@ entry_of(raft_term term)
 }
 
 static int
-io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
-    struct raft_snapshot **snapshot, raft_index *start_index,
-    struct raft_entry *entries[], size_t *n_entries)
+io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
+    raft_index *start_index, struct raft_entry *entries[], size_t *n_entries)
 {
 	struct raft_configuration conf;
 
@@ -46,11 +45,11 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 	raft_configuration_init(&conf);
 	for (unsigned id = 1; id <= 3; id++)
 		assert_int_equal(raft_configuration_add(&conf, id,
-		    (const char *[]){ "", "a", "b", "c" }[id], RAFT_VOTER), 0);
+				     (const char *[]){ "", "a", "b", "c" }[id], RAFT_VOTER),
+		    0);
 	(*entries)[0].term = 1;
 	(*entries)[0].type = RAFT_CHANGE;
-	assert_int_equal(raft_configuration_encode(&conf, &(*entries)[0].buf),
-	    0);
+	assert_int_equal(raft_configuration_encode(&conf, &(*entries)[0].buf), 0);
 	(*entries)[0].batch = (*entries)[0].buf.base;
 	raft_configuration_close(&conf);
 	for (unsigned i = 0; i < node.n_log; i++)
@@ -59,8 +58,7 @@ io_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
 }
 
 static int
-io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb on_tick,
-    raft_io_recv_cb recv)
+io_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb on_tick, raft_io_recv_cb recv)
 {
 	UNUSED(io);
 	UNUSED(msecs);
@@ -94,8 +92,8 @@ io_set_vote(struct raft_io *io, raft_id id)
 }
 
 static int
-io_send(struct raft_io *io, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	UNUSED(io);
 	if (node.send_status != 0)
@@ -118,8 +116,8 @@ end_sends(void)
 }
 
 static int
-io_append(struct raft_io *io, struct raft_io_append *req,
-    const struct raft_entry entries[], unsigned n, raft_io_append_cb cb)
+io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[],
+    unsigned n, raft_io_append_cb cb)
 {
 	UNUSED(io);
 	UNUSED(entries);
@@ -154,8 +152,7 @@ io_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
 }
 
 static int
-io_get(struct raft_io *io, struct raft_io_snapshot_get *req,
-    raft_io_snapshot_get_cb cb)
+io_get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
 {
 	UNUSED(io);
 	UNUSED(req);
@@ -226,18 +223,28 @@ void
 start(unsigned off)
 {
 	static const struct raft_io functions = {
-		.version = 2, .init = io_init, .close = io_close,
-		.load = io_load, .start = io_start, .bootstrap = io_conf,
-		.recover = io_conf, .set_term = io_set_term,
-		.set_vote = io_set_vote, .send = io_send,
-		.append = io_append, .truncate = io_truncate,
-		.snapshot_put = io_put, .snapshot_get = io_get,
-		.time = io_time, .random = io_random,
+		.version = 2,
+		.init = io_init,
+		.close = io_close,
+		.load = io_load,
+		.start = io_start,
+		.bootstrap = io_conf,
+		.recover = io_conf,
+		.set_term = io_set_term,
+		.set_vote = io_set_vote,
+		.send = io_send,
+		.append = io_append,
+		.truncate = io_truncate,
+		.snapshot_put = io_put,
+		.snapshot_get = io_get,
+		.time = io_time,
+		.random = io_random,
 	};
 
 	node.io = functions;
-	node.fsm = (struct raft_fsm){ .version = 2, .apply = fsm_apply,
-		.snapshot = fsm_snapshot, .restore = fsm_restore };
+	node.fsm = (struct raft_fsm){
+		.version = 2, .apply = fsm_apply, .snapshot = fsm_snapshot, .restore = fsm_restore
+	};
 	node.options.die = on_die;
 	node.options.on_noop = on_noop;
 	if (off < GUARD__COUNT)
@@ -245,8 +252,7 @@ start(unsigned off)
 	if (node.disk_term == 0)
 		node.disk_term = 1;
 	node.guard = shim_new(&node.io, &node.options);
-	assert_int_equal(raft_init(&node.raft, shim_io(node.guard),
-	    &node.fsm, 1, "a"), 0);
+	assert_int_equal(raft_init(&node.raft, shim_io(node.guard), &node.fsm, 1, "a"), 0);
 	assert_int_equal(raft_start(&node.raft), 0);
 }
 
@@ -274,10 +280,8 @@ append_done(int status)
 
 	assert_true(node.n_appends > 0);
 	node.n_appends--;
-	memmove(node.appends, node.appends + 1,
-	    node.n_appends * sizeof(node.appends[0]));
-	memmove(node.append_cbs, node.append_cbs + 1,
-	    node.n_appends * sizeof(node.append_cbs[0]));
+	memmove(node.appends, node.appends + 1, node.n_appends * sizeof(node.appends[0]));
+	memmove(node.append_cbs, node.append_cbs + 1, node.n_appends * sizeof(node.append_cbs[0]));
 	cb(req, status);
 	end_sends();
 }
@@ -320,8 +324,7 @@ acknowledge(raft_id from, raft_index index)
 }
 
 void
-send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
-    unsigned n)
+send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term, unsigned n)
 {
 	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
 	struct raft_append_entries *append = &message.append_entries;
@@ -336,15 +339,15 @@ send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
 		append->entries = raft_calloc(n, sizeof(*append->entries));
 		for (unsigned i = 0; i < n; i++)
 			append->entries[i] = (struct raft_entry){ .term = term,
-				.type = RAFT_COMMAND, .batch = batch,
+				.type = RAFT_COMMAND,
+				.batch = batch,
 				.buf = { batch + 8 * i, 8 } };
 	}
 	receive(&message, from);
 }
 
 void
-send_snapshot(raft_id from, raft_term term, raft_index last_index,
-    raft_term last_term)
+send_snapshot(raft_id from, raft_term term, raft_index last_index, raft_term last_term)
 {
 	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT };
 	struct raft_install_snapshot *install = &message.install_snapshot;
@@ -356,7 +359,8 @@ send_snapshot(raft_id from, raft_term term, raft_index last_index,
 	raft_configuration_init(&install->conf);
 	for (unsigned id = 1; id <= 3; id++)
 		assert_int_equal(raft_configuration_add(&install->conf, id,
-		    (const char *[]){ "", "a", "b", "c" }[id], RAFT_VOTER), 0);
+				     (const char *[]){ "", "a", "b", "c" }[id], RAFT_VOTER),
+		    0);
 	install->data.len = 8;
 	install->data.base = raft_calloc(1, 8);
 	receive(&message, from);
@@ -445,8 +449,10 @@ int
 setup(void **state)
 {
 	static struct raft_heap heap = {
-		.malloc = heap_malloc, .free = heap_free,
-		.calloc = heap_calloc, .realloc = heap_realloc,
+		.malloc = heap_malloc,
+		.free = heap_free,
+		.calloc = heap_calloc,
+		.realloc = heap_realloc,
 	};
 
 	UNUSED(state);
@@ -494,8 +500,7 @@ on_proposed(enum err e, raft_index index, void *data)
 enum err
 propose(size_t len)
 {
-	enum err e = shim_propose(node.guard, raft_calloc(1, len), len,
-	    on_proposed, NULL);
+	enum err e = shim_propose(node.guard, raft_calloc(1, len), len, on_proposed, NULL);
 
 	end_sends();
 	return e;
@@ -506,8 +511,7 @@ count_blocks(void)
 {
 	unsigned n = 0;
 
-	for (const struct block *block = blocks; block != NULL;
-	     block = block->next)
+	for (const struct block *block = blocks; block != NULL; block = block->next)
 		n++;
 	return n;
 }

@@ -63,11 +63,9 @@ void win_election(void);
 /* Delivers an acknowledgment of `index` from follower `from`. */
 void acknowledge(raft_id from, raft_index index);
 /* Delivers `n` entries after (prev, prev_term) from leader `from`. */
-void send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term,
-    unsigned n);
+void send_entries(raft_id from, raft_term term, raft_index prev, raft_term prev_term, unsigned n);
 /* Delivers a snapshot from leader `from`. */
-void send_snapshot(raft_id from, raft_term term, raft_index last_index,
-    raft_term last_term);
+void send_snapshot(raft_id from, raft_term term, raft_index last_index, raft_term last_term);
 /* Returns the last message of a type that the member sent, or NULL. */
 const struct raft_message *last_sent(unsigned short type);
 /* Returns how many messages of a type the member sent. */

@@ -21,8 +21,7 @@ setup(void **state)
 		return -1;
 	for (unsigned i = 0; i < N; i++) {
 		peers[i].id = i + 1;
-		snprintf(peers[i].address, sizeof(peers[i].address),
-		    "127.0.0.1:%u", 7001 + i);
+		snprintf(peers[i].address, sizeof(peers[i].address), "127.0.0.1:%u", 7001 + i);
 	}
 	return 0;
 }
@@ -63,12 +62,9 @@ TEST(members_share_cluster_id_but_not_incarnation)
 	assert_int_equal(init(2, "a", turned, N, &second), OK);
 	assert_int_equal(init(3, "b", peers, N, &other), OK);
 	assert_int_equal(first.id, 1);
-	assert_memory_equal(first.cluster_id, second.cluster_id,
-	    CLUSTER_ID_SIZE);
-	assert_memory_not_equal(first.cluster_id, other.cluster_id,
-	    CLUSTER_ID_SIZE);
-	assert_memory_not_equal(first.incarnation, second.incarnation,
-	    MEMBER_RANDOM_SIZE);
+	assert_memory_equal(first.cluster_id, second.cluster_id, CLUSTER_ID_SIZE);
+	assert_memory_not_equal(first.cluster_id, other.cluster_id, CLUSTER_ID_SIZE);
+	assert_memory_not_equal(first.incarnation, second.incarnation, MEMBER_RANDOM_SIZE);
 }
 
 TEST(second_init_is_refused)
@@ -78,8 +74,7 @@ TEST(second_init_is_refused)
 
 	assert_int_equal(init(1, "a", peers, N, NULL), OK);
 	snprintf(dir, sizeof(dir), "%s/1", base);
-	assert_int_equal(cluster_init(dir, 1, "a", peers, N, &diag),
-	    ERR_EXISTS);
+	assert_int_equal(cluster_init(dir, 1, "a", peers, N, &diag), ERR_EXISTS);
 }
 
 TEST(interrupted_init_can_be_repeated)
@@ -114,8 +109,7 @@ TEST(interrupted_rejoin_is_resumed)
 	assert_int_equal(init(1, "a", peers, N, NULL), OK);
 	snprintf(dir, sizeof(dir), "%s/1", base);
 	assert_false(cluster_must_rejoin(dir));
-	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL),
-	    OK);
+	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL), OK);
 	assert_false(cluster_must_rejoin(dir));
 	/* A missing member file alone does not trigger a rejoin; an operator
 	 * must decide. */
@@ -125,8 +119,7 @@ TEST(interrupted_rejoin_is_resumed)
 	snprintf(path, sizeof(path), "%s/renews", dir);
 	assert_int_equal(file_write_atomic(path, "", 0, NULL), OK);
 	assert_true(cluster_must_rejoin(dir));
-	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL),
-	    OK);
+	assert_int_equal(cluster_rejoin(dir, 1, "a", peers, N, "state", NULL), OK);
 	assert_int_equal(member_load(&member, dir, NULL), OK);
 	assert_int_equal(member.phase, MEMBER_REJOINING);
 	assert_false(cluster_must_rejoin(dir));

@@ -16,8 +16,8 @@ static struct {
 } w;
 
 static int
-io_send(struct raft_io *io, struct raft_io_send *req,
-    const struct raft_message *message, raft_io_send_cb cb)
+io_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message,
+    raft_io_send_cb cb)
 {
 	UNUSED(io);
 	assert_true(w.n_sent < ARRAY_LEN(w.sent));
@@ -57,8 +57,7 @@ TEST_FIXTURE(setup, NULL);
 static void
 acknowledge(raft_id id, raft_term term, raft_index index)
 {
-	struct raft_message message = { .type = RAFT_APPEND_ENTRIES_RESULT,
-		.server_id = id };
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES_RESULT, .server_id = id };
 
 	message.append_entries_result.term = term;
 	message.append_entries_result.last_log_index = index;
@@ -97,8 +96,7 @@ TEST(up_to_date_follower_is_notified_once)
 
 TEST(append_entries_replaces_notification)
 {
-	struct raft_message message = { .type = RAFT_APPEND_ENTRIES,
-		.server_id = 2 };
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES, .server_id = 2 };
 
 	message.append_entries.leader_commit = 10;
 	commit_notify_on_send(&w.committed, &w.raft, &message);

@@ -25,7 +25,8 @@ members(unsigned n)
 	raft_configuration_init(&ret);
 	for (unsigned i = 1; i <= n; i++, address[0]++)
 		assert_int_equal(raft_configuration_add(&ret, i, address,
-		    i == n ? RAFT_STANDBY : RAFT_VOTER), 0);
+				     i == n ? RAFT_STANDBY : RAFT_VOTER),
+		    0);
 	return ret;
 }
 
@@ -50,11 +51,9 @@ setup(void **state)
 	memset(entries, 0, sizeof(entries));
 	conf = (struct conf){ .index = 0 };
 	raft.current_term = 2;
-	*fake_log(&raft) = (struct raft_log){ .entries = entries,
-		.size = ENTRIES, .back = 10 };
+	*fake_log(&raft) = (struct raft_log){ .entries = entries, .size = ENTRIES, .back = 10 };
 	for (unsigned i = 0; i < 10; i++)
-		entries[i] = (struct raft_entry){ .term = 2,
-			.type = RAFT_COMMAND };
+		entries[i] = (struct raft_entry){ .term = 2, .type = RAFT_COMMAND };
 	raft_configuration_init(&raft.configuration);
 	return 0;
 }
@@ -82,8 +81,7 @@ TEST(libraft_configuration_is_decoded)
 	assert_int_equal(after.n, 3);
 	for (unsigned i = 0; i < 3; i++) {
 		assert_int_equal(after.servers[i].id, i + 1);
-		assert_string_equal(after.servers[i].address,
-		    before.servers[i].address);
+		assert_string_equal(after.servers[i].address, before.servers[i].address);
 		assert_int_equal(after.servers[i].role, before.servers[i].role);
 	}
 	raft_configuration_close(&after);
@@ -116,8 +114,10 @@ receive_conflict(raft_index index)
 {
 	struct raft_entry entry = { .term = 3, .type = RAFT_COMMAND };
 	struct raft_append_entries append = { .term = 3,
-		.prev_log_index = index - 1, .prev_log_term = 2,
-		.entries = &entry, .n_entries = 1 };
+		.prev_log_index = index - 1,
+		.prev_log_term = 2,
+		.entries = &entry,
+		.n_entries = 1 };
 
 	raft_index cut = conf_truncation_index(&raft, &append);
 
@@ -160,8 +160,7 @@ TEST(truncating_two_configurations_restores_previous)
 
 TEST(rollback_falls_back_to_snapshot)
 {
-	struct raft_snapshot snapshot = { .index = 4, .term = 2,
-		.configuration_index = 2 };
+	struct raft_snapshot snapshot = { .index = 4, .term = 2, .configuration_index = 2 };
 
 	snapshot.configuration = members(2);
 	conf_save_snapshot(&conf, &snapshot);

@@ -69,8 +69,8 @@ on_message(struct raft_message *message, void *data)
 
 /* Echoes the request, immediately or when the test says so. */
 static void
-on_request(uint64_t from, const unsigned char *bytes, size_t len,
-    struct cluster_reply *reply, void *data)
+on_request(uint64_t from, const unsigned char *bytes, size_t len, struct cluster_reply *reply,
+    void *data)
 {
 	struct side *side = data;
 
@@ -98,7 +98,9 @@ vitals(struct peer_status *ret_vitals, void *data)
 	const struct side *side = data;
 
 	*ret_vitals = (struct peer_status){ .role = CLUSTER_LEADER,
-		.term = 7, .applied_index = side->last_index, .digest = 99,
+		.term = 7,
+		.applied_index = side->last_index,
+		.digest = 99,
 		.last_index = side->last_index,
 		.conf_index = side->conf_index,
 		.clock_ns = clock_system_ns() + side->clock_ns,
@@ -147,12 +149,11 @@ start_with(struct side *side, size_t n)
 
 	strcpy(side->member.address, side->address.address);
 
-	assert_int_equal(net_address_parse(side->address.address, &listen,
-	    NULL), OK);
+	assert_int_equal(net_address_parse(side->address.address, &listen, NULL), OK);
 	assert_int_equal(member_start(&side->member, NULL), OK);
 	assert_int_equal(peers_new(&loop, &side->member, &listen, side->pki,
-	    &sides[3 - side->id].address, n, &events, side, &side->peers,
-	    NULL), OK);
+			     &sides[3 - side->id].address, n, &events, side, &side->peers, NULL),
+	    OK);
 }
 
 static void
@@ -193,8 +194,8 @@ setup(void **state)
 		side->id = side->address.id = id;
 		snprintf(side->dir, sizeof(side->dir), "%s/%" PRIu64, base, id);
 		assert_int_equal(file_make_dirs(side->dir, NULL), OK);
-		snprintf(side->address.address, sizeof(side->address.address),
-		    "127.0.0.1:%u", reserve_port());
+		snprintf(side->address.address, sizeof(side->address.address), "127.0.0.1:%u",
+		    reserve_port());
 		member_create(&side->member, side->dir, cluster_id, id);
 		side->last_index = 10;
 	}
@@ -294,18 +295,15 @@ TEST(pong_clears_refusal_of_duplicate)
 
 TEST(messages_arrive_with_sender_id)
 {
-	struct raft_message message = { .type = RAFT_REQUEST_VOTE,
-		.server_id = 2 };
+	struct raft_message message = { .type = RAFT_REQUEST_VOTE, .server_id = 2 };
 	struct raft_io_send req = { .data = &sides[1] };
 
 	start(&sides[1]);
-	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
-	    RAFT_NOCONNECTION);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent), RAFT_NOCONNECTION);
 	stop(&sides[1]);
 	connect_both();
 	message.request_vote.term = 42;
-	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
-	    0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent), 0);
 	assert_int_equal(sides[1].n_sent, 0); /* never called synchronously */
 	RUN_UNTIL(sides[2].n_messages == 1 && sides[1].n_sent == 1);
 	assert_int_equal(sides[2].message.server_id, 1);
@@ -315,25 +313,21 @@ TEST(messages_arrive_with_sender_id)
 /* Otherwise libraft would keep its match index for a log that may be gone. */
 TEST(first_append_after_reconnect_fails)
 {
-	struct raft_message message = { .type = RAFT_APPEND_ENTRIES,
-		.server_id = 2 };
+	struct raft_message message = { .type = RAFT_APPEND_ENTRIES, .server_id = 2 };
 	struct raft_io_send req = { .data = &sides[1] };
 
 	connect_both();
-	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
-	    0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent), 0);
 	RUN_UNTIL(sides[2].n_messages == 1 && sides[1].n_sent == 1);
 	assert_int_equal(sides[1].sent_status, 0);
 	stop(&sides[2]);
 	RUN_UNTIL(!get_peer_status(1).connected);
 	start(&sides[2]);
 	RUN_UNTIL(get_peer_status(1).connected);
-	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
-	    0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent), 0);
 	RUN_UNTIL(sides[1].n_sent == 2);
 	assert_int_equal(sides[1].sent_status, RAFT_NOCONNECTION);
-	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
-	    0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent), 0);
 	RUN_UNTIL(sides[2].n_messages == 2 && sides[1].n_sent == 3);
 	assert_int_equal(sides[1].sent_status, 0);
 }
@@ -341,10 +335,8 @@ TEST(first_append_after_reconnect_fails)
 TEST(messages_overtake_large_snapshot)
 {
 	static unsigned char bytes[5 << 20];
-	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT,
-		.server_id = 2 };
-	struct raft_message vote = { .type = RAFT_REQUEST_VOTE,
-		.server_id = 2 };
+	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT, .server_id = 2 };
+	struct raft_message vote = { .type = RAFT_REQUEST_VOTE, .server_id = 2 };
 	struct raft_install_snapshot *install = &message.install_snapshot;
 	struct raft_io_send req = { .data = &sides[1] };
 	struct raft_io_send vote_req = { .data = &sides[2] };
@@ -357,23 +349,17 @@ TEST(messages_overtake_large_snapshot)
 	install->last_term = 1;
 	install->data = (struct raft_buffer){ bytes, sizeof(bytes) };
 	raft_configuration_init(&install->conf);
-	assert_int_equal(raft_configuration_add(&install->conf, 1, "a",
-	    RAFT_VOTER), 0);
-	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
-	    0);
+	assert_int_equal(raft_configuration_add(&install->conf, 1, "a", RAFT_VOTER), 0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent), 0);
 	/* Only one snapshot is sent at a time, and other messages overtake it. */
-	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
-	    RAFT_NOCONNECTION);
-	assert_int_equal(peers_send(sides[1].peers, &vote_req, &vote, on_sent),
-	    0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent), RAFT_NOCONNECTION);
+	assert_int_equal(peers_send(sides[1].peers, &vote_req, &vote, on_sent), 0);
 	RUN_UNTIL(sides[2].n_messages == 1);
 	assert_int_equal(sides[2].message.type, RAFT_REQUEST_VOTE);
 	RUN_UNTIL(sides[2].n_messages == 2);
 	assert_int_equal(sides[2].message.type, RAFT_INSTALL_SNAPSHOT);
-	assert_int_equal(sides[2].message.install_snapshot.data.len,
-	    sizeof(bytes));
-	assert_memory_equal(sides[2].message.install_snapshot.data.base, bytes,
-	    sizeof(bytes));
+	assert_int_equal(sides[2].message.install_snapshot.data.len, sizeof(bytes));
+	assert_memory_equal(sides[2].message.install_snapshot.data.base, bytes, sizeof(bytes));
 	RUN_UNTIL(sides[1].n_sent == 1);
 	assert_int_equal(sides[1].sent_status, 0);
 	raft_configuration_close(&install->conf);
@@ -382,8 +368,7 @@ TEST(messages_overtake_large_snapshot)
 TEST(disconnect_ends_snapshot_transfer)
 {
 	static unsigned char bytes[64 << 20];
-	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT,
-		.server_id = 2 };
+	struct raft_message message = { .type = RAFT_INSTALL_SNAPSHOT, .server_id = 2 };
 	struct raft_install_snapshot *install = &message.install_snapshot;
 	struct raft_io_send req = { .data = &sides[1] };
 
@@ -391,10 +376,8 @@ TEST(disconnect_ends_snapshot_transfer)
 	install->term = install->last_term = install->last_index = 1;
 	install->data = (struct raft_buffer){ bytes, sizeof(bytes) };
 	raft_configuration_init(&install->conf);
-	assert_int_equal(raft_configuration_add(&install->conf, 1, "a",
-	    RAFT_VOTER), 0);
-	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent),
-	    0);
+	assert_int_equal(raft_configuration_add(&install->conf, 1, "a", RAFT_VOTER), 0);
+	assert_int_equal(peers_send(sides[1].peers, &req, &message, on_sent), 0);
 	peers_close(sides[2].peers);
 	RUN_UNTIL(sides[1].n_sent == 1);
 	assert_int_equal(sides[1].sent_status, RAFT_NOCONNECTION);
@@ -404,40 +387,39 @@ TEST(disconnect_ends_snapshot_transfer)
 TEST(requests_of_any_size_get_responses)
 {
 	static unsigned char bytes[CLUSTER_REQUEST_MAX + 1];
-	const size_t sizes[] = { 0, 1, 1 << 20, (1 << 20) - 12, 3 << 20,
-		CLUSTER_REQUEST_MAX };
+	const size_t sizes[] = { 0, 1, 1 << 20, (1 << 20) - 12, 3 << 20, CLUSTER_REQUEST_MAX };
 
 	for (size_t i = 0; i < sizeof(bytes); i++)
 		bytes[i] = (unsigned char)(i * 5 >> 2);
 	connect_both();
 	for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
 		answer.n = 0;
-		assert_int_equal(peers_request(sides[1].peers, 2, bytes,
-		    sizes[i], 10000, on_response, NULL), OK);
+		assert_int_equal(peers_request(sides[1].peers, 2, bytes, sizes[i], 10000,
+				     on_response, NULL),
+		    OK);
 		RUN_UNTIL(answer.n == 1);
 		assert_int_equal(answer.e, OK);
 		assert_int_equal(answer.len, sizes[i]);
 		assert_true(answer.sum == sum_of(bytes, sizes[i]));
 	}
-	assert_int_equal(peers_request(sides[1].peers, 2, bytes,
-	    sizeof(bytes), 1000, on_response, NULL), ERR_LIMIT);
-	assert_int_equal(peers_request(sides[1].peers, 9, bytes, 1, 1000,
-	    on_response, NULL), ERR_NOTFOUND);
+	assert_int_equal(peers_request(sides[1].peers, 2, bytes, sizeof(bytes), 1000, on_response,
+			     NULL),
+	    ERR_LIMIT);
+	assert_int_equal(peers_request(sides[1].peers, 9, bytes, 1, 1000, on_response, NULL),
+	    ERR_NOTFOUND);
 }
 
 TEST(unanswered_request_times_out)
 {
 	connect_both();
 	sides[2].keep = true;
-	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 50,
-	    on_response, NULL), OK);
+	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 50, on_response, NULL), OK);
 	RUN_UNTIL(answer.n == 1);
 	assert_int_equal(answer.e, ERR_TIMEOUT);
 	/* A late response is ignored. */
 	RUN_UNTIL(sides[2].reply != NULL);
 	cluster_reply(sides[2].reply, "late", 4);
-	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 5000,
-	    on_response, NULL), OK);
+	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 5000, on_response, NULL), OK);
 	sides[2].keep = false;
 	RUN_UNTIL(answer.n == 2);
 	assert_int_equal(answer.e, OK);
@@ -447,8 +429,7 @@ TEST(disconnect_fails_requests_and_ignores_replies)
 {
 	connect_both();
 	sides[2].keep = true;
-	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 20000,
-	    on_response, NULL), OK);
+	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 20000, on_response, NULL), OK);
 	RUN_UNTIL(sides[2].reply != NULL);
 	peers_close(sides[1].peers);
 	RUN_UNTIL(answer.n == 1);
@@ -510,8 +491,7 @@ TEST(old_disk_cannot_order_resync)
 	old->member = copy;
 	/* Only member 2 dials, so member 1 validates first. */
 	strcpy(right, other->address.address);
-	snprintf(other->address.address, sizeof(right), "127.0.0.1:%u",
-	    reserve_port());
+	snprintf(other->address.address, sizeof(right), "127.0.0.1:%u", reserve_port());
 	start(old);
 	strcpy(other->address.address, right);
 	start(other);
@@ -547,8 +527,7 @@ TEST(moved_peer_is_found)
 	strcpy(before, sides[2].address.address);
 	stop(&sides[2]);
 	RUN_UNTIL(!get_peer_status(1).connected);
-	snprintf(sides[2].address.address, sizeof(before), "127.0.0.1:%u",
-	    reserve_port());
+	snprintf(sides[2].address.address, sizeof(before), "127.0.0.1:%u", reserve_port());
 	start(&sides[2]);
 	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
 	assert_string_equal(get_peer_status(1).address, sides[2].address.address);
@@ -568,8 +547,7 @@ TEST(new_configured_address_is_dialed)
 {
 	struct cluster_peer is = sides[2].address;
 
-	snprintf(sides[2].address.address, sizeof(is.address), "127.0.0.1:%u",
-	    reserve_port());
+	snprintf(sides[2].address.address, sizeof(is.address), "127.0.0.1:%u", reserve_port());
 	start(&sides[1]);
 	sides[2].address = is;
 	start_with(&sides[2], 0);
@@ -603,13 +581,11 @@ TEST(joining_member_learns_cluster_id)
 	sides[1].conf_index = 5;
 	start_with(&sides[1], 0);
 	start(&sides[2]);
-	RUN_UNTIL(strstr(sides[2].notes, "regent cluster member add 2 127.0.0.1:") !=
-	    NULL);
+	RUN_UNTIL(strstr(sides[2].notes, "regent cluster member add 2 127.0.0.1:") != NULL);
 	assert_false(sides[2].removed);
 	peers_set(sides[1].peers, &sides[2].address, 1, 9, false);
 	RUN_UNTIL(get_peer_status(2).connected && get_peer_status(1).connected);
-	assert_memory_equal(sides[2].member.cluster_id, cluster_id,
-	    CLUSTER_ID_SIZE);
+	assert_memory_equal(sides[2].member.cluster_id, cluster_id, CLUSTER_ID_SIZE);
 	assert_int_equal(member_load(&loaded, sides[2].dir, NULL), OK);
 	assert_false(member_is_joining(&loaded));
 }
@@ -619,8 +595,7 @@ TEST(clock_offset_is_estimated)
 	sides[2].clock_ns = 3600 * NS_PER_S;
 	connect_both();
 	RUN_UNTIL(sides[1].last_status.has_clock && sides[2].last_status.has_clock);
-	assert_true(llabs(sides[1].last_status.clock_ns - 3600 * NS_PER_S) <
-	    NS_PER_S);
+	assert_true(llabs(sides[1].last_status.clock_ns - 3600 * NS_PER_S) < NS_PER_S);
 	assert_true(llabs(sides[2].last_status.clock_ns) < NS_PER_S);
 	assert_int_equal(sides[1].last_status.digest, 99);
 }
@@ -635,10 +610,8 @@ expect_closed(const void *bytes, size_t len)
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
 	int64_t end = clock_mono_ns() + 8 * NS_PER_S;
 
-	assert_int_equal(net_address_parse(sides[1].address.address, &address,
-	    NULL), OK);
-	IGNORE_RESULT(connect(fd, (struct sockaddr *)&address.sockaddr,
-	    address.len));
+	assert_int_equal(net_address_parse(sides[1].address.address, &address, NULL), OK);
+	IGNORE_RESULT(connect(fd, (struct sockaddr *)&address.sockaddr, address.len));
 	for (int i = 0; i < 20; i++)
 		uv_run(&loop, UV_RUN_NOWAIT);
 	assert_int_equal(write(fd, bytes, len), (ssize_t)len);
@@ -683,10 +656,10 @@ TEST(remote_host_requires_tls)
 	struct net_address listen;
 	struct diag diag = { 0 };
 
-	assert_int_equal(net_address_parse(sides[1].address.address, &listen,
-	    NULL), OK);
-	assert_int_equal(peers_new(&loop, &sides[1].member, &listen, NULL,
-	    &far, 1, &events, &sides[1], &sides[1].peers, &diag), ERR_DENIED);
+	assert_int_equal(net_address_parse(sides[1].address.address, &listen, NULL), OK);
+	assert_int_equal(peers_new(&loop, &sides[1].member, &listen, NULL, &far, 1, &events,
+			     &sides[1], &sides[1].peers, &diag),
+	    ERR_DENIED);
 	assert_non_null(strstr(diag.text, "--pki-dir"));
 }
 
@@ -719,8 +692,7 @@ TEST(peers_authenticate_with_certificates)
 	certs_setup(state);
 	start_as(*state, "member/2");
 	RUN_UNTIL(get_peer_status(1).connected && get_peer_status(2).connected);
-	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 10000,
-	    on_response, NULL), OK);
+	assert_int_equal(peers_request(sides[1].peers, 2, "x", 1, 10000, on_response, NULL), OK);
 	RUN_UNTIL(answer.n == 1);
 	assert_int_equal(answer.e, OK);
 	free_credentials(state);
@@ -729,19 +701,16 @@ TEST(peers_authenticate_with_certificates)
 /* The certificate, not the hello, determines the identity. */
 TEST(wrong_certificate_is_refused)
 {
-	static const char *const names[] = { "member/3", "agent/eu/n2",
-		"operator/ann" };
+	static const char *const names[] = { "member/3", "agent/eu/n2", "operator/ann" };
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++) {
 		certs_setup(state);
 		start_as(*state, names[i]);
 		RUN_UNTIL(strstr(sides[1].notes, names[i]) != NULL);
-		RUN_UNTIL(get_peer_status(1).refused[0] != 0 &&
-		    get_peer_status(2).refused[0] != 0);
+		RUN_UNTIL(get_peer_status(1).refused[0] != 0 && get_peer_status(2).refused[0] != 0);
 		for (int k = 0; k < 50; k++)
 			uv_run(&loop, UV_RUN_ONCE);
-		assert_false(get_peer_status(1).connected ||
-		    get_peer_status(2).connected);
+		assert_false(get_peer_status(1).connected || get_peer_status(2).connected);
 		assert_int_equal(sides[1].member.n_peers, 0);
 		free_credentials(state);
 		sides[1].notes[0] = sides[2].notes[0] = 0;

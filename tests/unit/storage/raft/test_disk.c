@@ -93,7 +93,9 @@ static void
 put_snapshot(void)
 {
 	char bytes[] = "the state";
-	struct raft_snapshot snapshot = { .index = 5, .term = 1, .n_bufs = 1,
+	struct raft_snapshot snapshot = { .index = 5,
+		.term = 1,
+		.n_bufs = 1,
 		.bufs = &(struct raft_buffer){ bytes, sizeof(bytes) },
 		.configuration_index = 1 };
 	struct raft_io_snapshot_put req;

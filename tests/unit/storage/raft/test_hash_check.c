@@ -18,8 +18,7 @@ TEST_FIXTURE(setup, NULL);
 
 TEST(equal_digests_match)
 {
-	const struct hash_check_peer *other = hash_check_report(&agree, 2, 90,
-	    1090);
+	const struct hash_check_peer *other = hash_check_report(&agree, 2, 90, 1090);
 
 	assert_int_equal(other->differs_at, 0);
 	assert_int_equal(other->equal_at, 90);
@@ -120,8 +119,7 @@ TEST(median_clock_is_used)
 	assert_int_equal(hash_check_clock_offset_ns(&agree), 0);
 	/* Both peers report an earlier time. */
 	set_clock(3, -HOURS_3 + 50);
-	assert_int_equal(hash_check_clock_offset_ns(&agree),
-	    (-HOURS_3 + 50) * NS_PER_MS);
+	assert_int_equal(hash_check_clock_offset_ns(&agree), (-HOURS_3 + 50) * NS_PER_MS);
 	/* Less than a second is tolerated. */
 	set_clock(2, 999);
 	set_clock(3, 1000);

@@ -73,8 +73,7 @@ TEST(second_proposal_is_busy)
 	assert_int_equal(propose(12), ERR_INVAL);
 	assert_int_equal(propose(8), OK);
 	assert_int_equal(propose(8), ERR_BUSY);
-	assert_int_equal(shim_barrier(node.guard, on_proposed, NULL),
-	    ERR_BUSY);
+	assert_int_equal(shim_barrier(node.guard, on_proposed, NULL), ERR_BUSY);
 	append_done(0);
 	acknowledge(2, 3);
 	assert_int_equal(proposed.n, 1);
@@ -169,7 +168,8 @@ TEST(no_election_during_snapshot_install)
 	node.put_cb(node.put, 0);
 	node.put = NULL;
 	assert_int_equal(last_sent(RAFT_APPEND_ENTRIES_RESULT)
-	    ->append_entries_result.last_log_index, 10);
+			     ->append_entries_result.last_log_index,
+	    10);
 }
 
 TEST(stale_result_is_not_sent_to_new_leader)
@@ -281,11 +281,11 @@ TEST(rejected_pre_vote_carries_own_term)
 
 	node.disk_term = 5;
 	start(GUARD__COUNT);
-	message.request_vote = (struct raft_request_vote){ .term = 3,
-		.candidate_id = 2, .pre_vote = true };
+	message.request_vote = (struct raft_request_vote){
+		.term = 3, .candidate_id = 2, .pre_vote = true
+	};
 	receive(&message, 2);
-	assert_int_equal(last_sent(RAFT_REQUEST_VOTE_RESULT)
-	    ->request_vote_result.term, 5);
+	assert_int_equal(last_sent(RAFT_REQUEST_VOTE_RESULT)->request_vote_result.term, 5);
 }
 
 TEST(loaded_entries_have_no_batch)
@@ -299,8 +299,7 @@ TEST(rule_names_round_trip)
 	enum shim_rule rule;
 
 	for (unsigned i = 0; i < GUARD__COUNT; i++) {
-		assert_true(shim_rule_parse(
-		    shim_rule_name((enum shim_rule)i), &rule));
+		assert_true(shim_rule_parse(shim_rule_name((enum shim_rule)i), &rule));
 		assert_int_equal(rule, i);
 		assert_true(shim_rule_text(rule)[0] != 0);
 	}

@@ -22,7 +22,8 @@ TEST(without_clamp_rule_stale_tail_is_acked)
 	start(GUARD_CLAMP);
 	send_entries(2, 3, 1, 1, 0);
 	assert_int_equal(last_sent(RAFT_APPEND_ENTRIES_RESULT)
-	    ->append_entries_result.last_log_index, 3);
+			     ->append_entries_result.last_log_index,
+	    3);
 }
 
 TEST(unstartable_write_stops_node)

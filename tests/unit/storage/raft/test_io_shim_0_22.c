@@ -32,7 +32,8 @@ heartbeat(raft_index prev, raft_term prev_term, raft_index commit)
 	struct raft_message message = { .type = RAFT_APPEND_ENTRIES };
 
 	message.append_entries = (struct raft_append_entries){ .term = 2,
-		.prev_log_index = prev, .prev_log_term = prev_term,
+		.prev_log_index = prev,
+		.prev_log_term = prev_term,
 		.leader_commit = commit };
 	receive(&message, 2);
 }
@@ -88,8 +89,9 @@ TEST(repeated_vote_does_not_rewrite_the_term)
 	struct raft_message message = { .type = RAFT_REQUEST_VOTE };
 
 	start(GUARD__COUNT);
-	message.request_vote = (struct raft_request_vote){ .term = 2,
-		.candidate_id = 2, .last_log_index = 1, .last_log_term = 1 };
+	message.request_vote = (struct raft_request_vote){
+		.term = 2, .candidate_id = 2, .last_log_index = 1, .last_log_term = 1
+	};
 	receive(&message, 2);
 	node.set_term_status = RAFT_IOERR;
 	receive(&message, 2);
@@ -133,7 +135,9 @@ TEST(configuration_after_a_command_commits)
 	entries[0] = (struct raft_entry){ 2, RAFT_COMMAND, { conf.base, 8 }, conf.base };
 	entries[1] = (struct raft_entry){ 2, RAFT_CHANGE, conf, conf.base };
 	message.append_entries = (struct raft_append_entries){ .term = 2,
-		.prev_log_index = 1, .prev_log_term = 1, .entries = entries,
+		.prev_log_index = 1,
+		.prev_log_term = 1,
+		.entries = entries,
 		.n_entries = 2 };
 	receive(&message, 2);
 	assert_int_equal(node.raft.configuration_uncommitted_index, 3);
@@ -174,7 +178,8 @@ TEST(rejection_of_an_old_term_names_the_last_index)
 	start(GUARD__COUNT);
 	heartbeat(9, 2, 0);
 	assert_int_equal(last_sent(RAFT_APPEND_ENTRIES_RESULT)
-	    ->append_entries_result.last_log_index, 1);
+			     ->append_entries_result.last_log_index,
+	    1);
 }
 
 TEST(snapshot_is_read_once_for_a_follower)

@@ -29,12 +29,14 @@ TEST_FIXTURE(setup, teardown);
 
 /* The closed segment that raft_uv writes for the first configuration of one
  * voter with the address "a". */
+/* clang-format off */
 static const unsigned char first_segment[] = {
 	1, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xf2, 0x04, 0x9b, 0xdf, 0x6c, 0x12, 0x79,
 	1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0,
 	3, 0, 0, 0, 0x18, 0, 0, 0, 1, 1, 0, 0, 0, 0, 0, 0,
 	0, 1, 0, 0, 0, 0, 0, 0, 0, 0x61, 0, 1, 0xff, 0xff, 0xff, 0x7f,
 };
+/* clang-format on */
 enum { BATCH = sizeof(first_segment) - 8 };
 
 static void
@@ -77,8 +79,7 @@ expect_damage(const char *file, const char *what)
 TEST(empty_and_intact_logs_pass)
 {
 	assert_int_equal(scan_log(dir, NULL), OK);
-	write_file("0000000000000001-0000000000000001", first_segment,
-	    sizeof(first_segment));
+	write_file("0000000000000001-0000000000000001", first_segment, sizeof(first_segment));
 	write_open("open-1", 3, 0);
 	write_open("open-2", 0, 0);
 	write_file("metadata1", "xx", 2);
@@ -119,10 +120,8 @@ TEST(incomplete_closed_segment_is_corrupt)
 	bytes[50] ^= 1;
 	write_file("0000000000000001-0000000000000001", bytes, sizeof(bytes));
 	expect_damage("0000000000000001-0000000000000001", "fewer valid entries");
-	write_file("0000000000000001-0000000000000001", first_segment,
-	    sizeof(first_segment));
-	write_file("0000000000000002-0000000000000003", first_segment,
-	    sizeof(first_segment));
+	write_file("0000000000000001-0000000000000001", first_segment, sizeof(first_segment));
+	write_file("0000000000000002-0000000000000003", first_segment, sizeof(first_segment));
 	expect_damage("0000000000000002-0000000000000003", "fewer valid entries");
 }
 
@@ -165,9 +164,8 @@ TEST(newest_snapshot_is_found_by_either_file)
 /* An LZ4 frame with two blocks and a trailing checksum. */
 TEST(truncated_snapshot_is_corrupt)
 {
-	static const unsigned char frame[] = { 0x04, 0x22, 0x4d, 0x18, 0x64,
-		0x40, 0xa7, 3, 0, 0, 0x80, 'a', 'b', 'c', 2, 0, 0, 0x80, 'd',
-		'e', 0, 0, 0, 0, 1, 2, 3, 4 };
+	static const unsigned char frame[] = { 0x04, 0x22, 0x4d, 0x18, 0x64, 0x40, 0xa7, 3, 0, 0,
+		0x80, 'a', 'b', 'c', 2, 0, 0, 0x80, 'd', 'e', 0, 0, 0, 0, 1, 2, 3, 4 };
 
 	for (size_t len = 7; len < sizeof(frame); len++) {
 		write_file("snapshot-1-512-9", frame, len);

@@ -20,8 +20,7 @@ setup(void **state)
 	strcpy(dir, "/tmp/member_XXXXXX");
 	assert_non_null(mkdtemp(dir));
 	member_create(&member, dir, cluster_id, 1);
-	claim = (struct member_hello){ .from = 2, .to = 1, .starts = 5,
-		.last_index = 100 };
+	claim = (struct member_hello){ .from = 2, .to = 1, .starts = 5, .last_index = 100 };
 	memcpy(claim.cluster_id, cluster_id, sizeof(cluster_id));
 	memset(claim.incarnation, 7, sizeof(claim.incarnation));
 	memset(claim.run, 8, sizeof(claim.run));
@@ -89,8 +88,7 @@ TEST(member_file_round_trips)
 	assert_int_equal(member_load(&loaded, dir, NULL), OK);
 	assert_int_equal(loaded.id, 1);
 	assert_memory_equal(loaded.cluster_id, cluster_id, CLUSTER_ID_SIZE);
-	assert_memory_equal(loaded.incarnation, member.incarnation,
-	    MEMBER_RANDOM_SIZE);
+	assert_memory_equal(loaded.incarnation, member.incarnation, MEMBER_RANDOM_SIZE);
 	assert_int_equal(loaded.n_peers, 1);
 	assert_int_equal(loaded.peers[0].acked, 77);
 	assert_int_equal(loaded.peers[0].starts, 5);
@@ -155,8 +153,7 @@ TEST(member_list_round_trips)
 	assert_int_equal(loaded[1].id, 7);
 	assert_string_equal(loaded[1].address, "[::1]:2");
 	snprintf(path, sizeof(path), "%s/members", dir);
-	assert_int_equal(file_write_atomic(path, "member 1 a:1\n", 13, NULL),
-	    OK);
+	assert_int_equal(file_write_atomic(path, "member 1 a:1\n", 13, NULL), OK);
 	assert_int_equal(member_load_group(dir, loaded), 0);
 }
 
@@ -172,8 +169,7 @@ TEST(bit_flip_is_detected)
 	assert_int_equal(file_read(path, 1 << 14, &bytes, NULL), OK);
 	for (size_t i = 0; i < bytes.len; i += 7) {
 		bytes.data[i] ^= 4;
-		assert_int_equal(file_write_atomic(path, bytes.data,
-		    bytes.len, NULL), OK);
+		assert_int_equal(file_write_atomic(path, bytes.data, bytes.len, NULL), OK);
 		assert_int_not_equal(member_load(&loaded, dir, NULL), OK);
 		bytes.data[i] ^= 4;
 	}
@@ -201,7 +197,9 @@ TEST(uninitialized_directory_is_refused)
 TEST(damaged_file_is_reported)
 {
 	static const char *const texts[] = {
-		"", "regent-member 1\n", "regent-member 1\ncluster x\nid 1\n",
+		"",
+		"regent-member 1\n",
+		"regent-member 1\ncluster x\nid 1\n",
 		"regent-member 1\ncluster " ZEROS "\nid 0\n" REST,
 		"regent-member 1\ncluster " ZEROS "\nid 1\n" REST "peer 2\n",
 	};
@@ -217,8 +215,7 @@ TEST(damaged_file_is_reported)
 		buf_fini(&text);
 		assert_int_equal(member_load(&loaded, dir, NULL), ERR_CORRUPT);
 	}
-	assert_int_equal(file_write_atomic(path, "regent-member 9\n", 16, NULL),
-	    OK);
+	assert_int_equal(file_write_atomic(path, "regent-member 9\n", 16, NULL), OK);
 	assert_int_equal(member_load(&loaded, dir, NULL), ERR_VERSION);
 }
 

@@ -14,13 +14,15 @@ setup(void **state)
 {
 	UNUSED(state);
 	diag = (struct diag){ 0 };
-	group = (struct cluster_status){ .id = 1, .leader_id = 1,
-		.last_index = 9000, .commit_index = 9000, .n_members = 3 };
+	group = (struct cluster_status){
+		.id = 1, .leader_id = 1, .last_index = 9000, .commit_index = 9000, .n_members = 3
+	};
 	for (unsigned i = 0; i < group.n_members; i++) {
-		group.members[i] = (struct cluster_member){ .id = i + 1,
-			.connected = true, .last_index = 9000 };
-		snprintf(group.members[i].address,
-		    sizeof(group.members[i].address), "127.0.0.1:%u", 7001 + i);
+		group.members[i] = (struct cluster_member){
+			.id = i + 1, .connected = true, .last_index = 9000
+		};
+		snprintf(group.members[i].address, sizeof(group.members[i].address), "127.0.0.1:%u",
+		    7001 + i);
 	}
 	return 0;
 }
@@ -31,7 +33,9 @@ static void
 newcomer(enum cluster_suffrage part, uint64_t last_index)
 {
 	group.members[group.n_members++] = (struct cluster_member){ .id = 4,
-		.address = "127.0.0.1:7004", .connected = true, .suffrage = part,
+		.address = "127.0.0.1:7004",
+		.connected = true,
+		.suffrage = part,
 		.last_index = last_index };
 }
 

@@ -96,8 +96,8 @@ read_status(uint64_t id)
 	struct buf buf = { 0 };
 
 	read_file(id, "status", &buf);
-	IGNORE_RESULT(sscanf(buf_cstr(&buf), "%" SCNu64 " %" SCNu64 " %d %u",
-	    &seen.applied, &seen.committed, &seen.role, &seen.n_reads));
+	IGNORE_RESULT(sscanf(buf_cstr(&buf), "%" SCNu64 " %" SCNu64 " %d %u", &seen.applied,
+	    &seen.committed, &seen.role, &seen.n_reads));
 	buf_fini(&buf);
 	return seen;
 }
@@ -197,16 +197,15 @@ check_all(void)
 		char *line, *rest = NULL;
 		const char *from = first.data;
 
-		for (line = strtok_r((char *)buf_cstr(&acks[i]), "\n", &rest);
-		     line != NULL; line = strtok_r(NULL, "\n", &rest)) {
-			const char *at = memmem(from, first.len -
-			    (size_t)(from - first.data), line, strlen(line));
+		for (line = strtok_r((char *)buf_cstr(&acks[i]), "\n", &rest); line != NULL;
+		     line = strtok_r(NULL, "\n", &rest)) {
+			const char *at = memmem(from, first.len - (size_t)(from - first.data), line,
+			    strlen(line));
 
 			/* Commands are mostly in order; otherwise search again from the
 			 * start. */
 			if (at == NULL)
-				at = memmem(first.data, first.len, line,
-				    strlen(line));
+				at = memmem(first.data, first.len, line, strlen(line));
 			if (at == NULL)
 				fail_msg("acknowledged and lost: %s", line);
 			from = at;
@@ -230,8 +229,8 @@ setup_n(unsigned n)
 		return -1;
 	for (unsigned i = 0; i < node_count; i++) {
 		node_peers[i].id = i + 1;
-		snprintf(node_peers[i].address, sizeof(node_peers[i].address),
-		    "127.0.0.1:%u", reserve_port());
+		snprintf(node_peers[i].address, sizeof(node_peers[i].address), "127.0.0.1:%u",
+		    reserve_port());
 	}
 	for (unsigned i = 0; i < node_count; i++)
 		init_node(i + 1);
@@ -308,8 +307,7 @@ TEST(isolated_leader_serves_no_read)
 	for (unsigned i = 0; i < node_count; i++)
 		kill(pids[i], SIGCONT);
 	wait_for_progress(20);
-	WAIT_FOR(leader() >= 0 &&
-	    read_status((uint64_t)leader() + 1).n_reads > before);
+	WAIT_FOR(leader() >= 0 && read_status((uint64_t)leader() + 1).n_reads > before);
 }
 
 TEST(lagging_follower_gets_snapshot)
@@ -463,8 +461,7 @@ copy_node(uint64_t id, const char *sub, bool back)
 	assert_non_null(handle);
 	while ((entry = readdir(handle)) != NULL) {
 		snprintf(from, sizeof(from), "%s/%s", dir, entry->d_name);
-		snprintf(to, sizeof(to), "%s/copy%s/%s", node_base, sub,
-		    entry->d_name);
+		snprintf(to, sizeof(to), "%s/copy%s/%s", node_base, sub, entry->d_name);
 		if (stat(back ? to : from, &st) == 0 && S_ISREG(st.st_mode))
 			copy_file(back ? to : from, back ? from : to);
 	}
@@ -532,8 +529,7 @@ damage_open_segment(uint64_t id)
 	assert_non_null(handle);
 	while ((entry = readdir(handle)) != NULL)
 		if (strncmp(entry->d_name, "open-", 5) == 0)
-			first = MIN(first,
-			    (unsigned)strtoul(entry->d_name + 5, NULL, 10));
+			first = MIN(first, (unsigned)strtoul(entry->d_name + 5, NULL, 10));
 	closedir(handle);
 	snprintf(path, sizeof(path), "%s/open-%u", dir, first);
 	fd = open(path, O_RDWR);

@@ -21,8 +21,9 @@ setup(void **state)
 	/* Creates a follower in term 7 with 10 entries, the last of term 7. */
 	raft.state = RAFT_FOLLOWER;
 	raft.current_term = 7;
-	*fake_log(&raft) = (struct raft_log){ .entries = entries,
-		.size = ARRAY_LEN(entries), .back = 10 };
+	*fake_log(&raft) = (struct raft_log){
+		.entries = entries, .size = ARRAY_LEN(entries), .back = 10
+	};
 	for (int i = 0; i < 10; i++)
 		entries[i].term = i < 8 ? 5 : 7;
 	raft.last_stored = 10;

@@ -44,8 +44,7 @@ put_files(const unsigned ranges[][2], size_t n)
 	char path[128];
 
 	for (size_t i = 0; i < n; i++) {
-		snprintf(path, sizeof(path), "%s/%016u-%016u", dir,
-		    ranges[i][0], ranges[i][1]);
+		snprintf(path, sizeof(path), "%s/%016u-%016u", dir, ranges[i][0], ranges[i][1]);
 		assert_int_equal(file_write_atomic(path, "x", 1, NULL), OK);
 	}
 	snprintf(path, sizeof(path), "%s/open-1", dir);
@@ -139,8 +138,7 @@ write_entries(struct disk *disk, uv_loop_t *loop, unsigned n)
 		entries[i].buf.base = raft_calloc(1, 8);
 	}
 	written = false;
-	assert_int_equal(disk->io.append(&disk->io, &req, entries, n,
-	    on_written), 0);
+	assert_int_equal(disk->io.append(&disk->io, &req, entries, n, on_written), 0);
 	while (!written)
 		uv_run(loop, UV_RUN_ONCE);
 	for (unsigned i = 0; i < n; i++)
@@ -168,8 +166,8 @@ TEST(intent_file_lasts_until_next_append)
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(disk_init(&disk, &loop, dir, &vote, NULL), OK);
 	assert_int_equal(disk.io.init(&disk.io, 1, "a"), 0);
-	assert_int_equal(disk.io.load(&disk.io, &term, &voted_for, &snapshot,
-	    &start, &entries, &n), 0);
+	assert_int_equal(disk.io.load(&disk.io, &term, &voted_for, &snapshot, &start, &entries, &n),
+	    0);
 	write_entries(&disk, &loop, 5);
 	assert_false(file_is_present("cut"));
 	assert_int_equal(disk.io.truncate(&disk.io, 3), 0);

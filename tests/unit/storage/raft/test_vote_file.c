@@ -28,8 +28,7 @@ TEST_FIXTURE(setup, teardown);
 
 /* Writes a metadata file in raft_uv's format. */
 static void
-write_metadata(int file, unsigned char version, unsigned char term,
-    unsigned char vote)
+write_metadata(int file, unsigned char version, unsigned char term, unsigned char vote)
 {
 	char bytes[32] = { 1 }, path[100];
 
@@ -37,8 +36,7 @@ write_metadata(int file, unsigned char version, unsigned char term,
 	bytes[16] = (char)term;
 	bytes[24] = (char)vote;
 	snprintf(path, sizeof(path), "%s/metadata%d", dir, file);
-	assert_int_equal(file_write_atomic(path, bytes, sizeof(bytes), NULL),
-	    OK);
+	assert_int_equal(file_write_atomic(path, bytes, sizeof(bytes), NULL), OK);
 }
 
 static void
@@ -81,18 +79,15 @@ TEST(damaged_vote_file_is_reported)
 	bool mended;
 
 	write_metadata(1, 5, 9, 2);
-	assert_int_equal(vote_open(dir, &read, &mended, &diag),
-	    ERR_CORRUPT);
+	assert_int_equal(vote_open(dir, &read, &mended, &diag), ERR_CORRUPT);
 	assert_non_null(strstr(diag.text, "/vote is gone"));
 	assert_int_equal(vote_save(dir, &vote, NULL), OK);
 	snprintf(path, sizeof(path), "%s/vote", dir);
 	assert_int_equal(file_read(path, 4096, &bytes, NULL), OK);
 	bytes.data[5] ^= 1;
-	assert_int_equal(file_write_atomic(path, bytes.data, bytes.len, NULL),
-	    OK);
+	assert_int_equal(file_write_atomic(path, bytes.data, bytes.len, NULL), OK);
 	buf_fini(&bytes);
-	assert_int_equal(vote_open(dir, &read, &mended, &diag),
-	    ERR_CORRUPT);
+	assert_int_equal(vote_open(dir, &read, &mended, &diag), ERR_CORRUPT);
 	assert_non_null(strstr(diag.text, "/vote is damaged"));
 	assert_non_null(strstr(diag.text, "regentd rejoin"));
 }

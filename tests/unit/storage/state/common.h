@@ -10,7 +10,9 @@
 #include "unit/harness.h"
 
 static const struct store_options test_options = {
-	.map_bytes = 16 << 20, .sparse = true, .no_sync = true,
+	.map_bytes = 16 << 20,
+	.sparse = true,
+	.no_sync = true,
 };
 enum { TEST_QUOTA = 8 << 20 };
 
@@ -38,8 +40,7 @@ fixture_new(void)
 	struct fixture *f = mem_zalloc(sizeof(*f));
 	struct buf path = { 0 };
 
-	buf_printf(&path, "%s/regent-state-XXXXXX",
-	    base == NULL ? "/tmp" : base);
+	buf_printf(&path, "%s/regent-state-XXXXXX", base == NULL ? "/tmp" : base);
 	IGNORE_RESULT(buf_cstr(&path));
 	assert_non_null(mkdtemp(path.data));
 	f->dir = buf_take(&path);
@@ -93,19 +94,21 @@ json(struct fixture *f, const char *fmt, ...)
 
 /* Encodes a command in the fixture's arena. */
 static inline struct str
-command(struct fixture *f, enum state_command_kind kind, struct value args,
-    struct str body, const char *client, uint64_t seq)
+command(struct fixture *f, enum state_command_kind kind, struct value args, struct str body,
+    const char *client, uint64_t seq)
 {
-	struct state_command c = { .kind = kind, .args = args, .body = body,
-		.principal = STR("1000@1"), .client = str_from_c(client),
+	struct state_command c = { .kind = kind,
+		.args = args,
+		.body = body,
+		.principal = STR("1000@1"),
+		.client = str_from_c(client),
 		.seq = seq };
 	struct buf bytes = { 0 };
 	struct str copy;
 
 	if (state_command_encode(&c, &bytes, &f->diag) != OK)
 		fail_msg("encode: %s", f->diag.text);
-	copy = str_from(arena_memdup(f->arena, bytes.data, bytes.len),
-	    bytes.len);
+	copy = str_from(arena_memdup(f->arena, bytes.data, bytes.len), bytes.len);
 	buf_fini(&bytes);
 	return copy;
 }
@@ -122,8 +125,7 @@ entry(struct fixture *f, const struct str commands[], size_t n)
 		assert_true(state_batch_add(&batch, commands[i]));
 	state_batch_finish(&batch, f->now, TEST_QUOTA, &bytes);
 	assert_int_equal(bytes.len % 8, 0);
-	copy = str_from(arena_memdup(f->arena, bytes.data, bytes.len),
-	    bytes.len);
+	copy = str_from(arena_memdup(f->arena, bytes.data, bytes.len), bytes.len);
 	buf_fini(&bytes);
 	state_batch_fini(&batch);
 	return copy;
@@ -131,8 +133,8 @@ entry(struct fixture *f, const struct str commands[], size_t n)
 
 /* Applies and commits one entry. */
 static inline enum err
-apply_and_commit(struct state *state, uint64_t index, uint64_t term,
-    struct str bytes, struct state_results **ret_results, struct diag *diag)
+apply_and_commit(struct state *state, uint64_t index, uint64_t term, struct str bytes,
+    struct state_results **ret_results, struct diag *diag)
 {
 	enum err e = state_apply(state, index, term, bytes, ret_results, diag);
 
@@ -145,16 +147,14 @@ apply_entry(struct fixture *f, struct str bytes)
 	state_results_free(f->results);
 	f->results = NULL;
 	f->now += NS_PER_S;
-	if (apply_and_commit(f->state, ++f->index, 1, bytes, &f->results,
-	    &f->diag) != OK)
+	if (apply_and_commit(f->state, ++f->index, 1, bytes, &f->results, &f->diag) != OK)
 		fail_msg("apply: %s", f->diag.text);
 	assert_false(f->results->skipped);
 }
 
 /* Applies one command in its own entry and returns its result. */
 static inline const struct state_result *
-apply_body(struct fixture *f, enum state_command_kind kind, struct value args,
-    struct str body)
+apply_body(struct fixture *f, enum state_command_kind kind, struct value args, struct str body)
 {
 	struct str c = command(f, kind, args, body, "", 0);
 
@@ -176,8 +176,7 @@ does(struct fixture *f, enum state_command_kind kind, struct value args)
 	const struct state_result *r = apply(f, kind, args);
 
 	if (r->code != OK)
-		fail_msg("%s: %s %s", state_command_name(kind),
-		    err_name(r->code), r->text);
+		fail_msg("%s: %s %s", state_command_name(kind), err_name(r->code), r->text);
 }
 
 static inline struct state_view *
@@ -218,8 +217,7 @@ row_of(struct fixture *f, enum state_table table, const char *key)
 {
 	struct state_view *view = view_of(f);
 	struct value row = VALUE_UNDEF;
-	enum err e = state_get(view, table, str_from_c(key), f->arena, &row,
-	    &f->diag);
+	enum err e = state_get(view, table, str_from_c(key), f->arena, &row, &f->diag);
 
 	assert_true(e == OK || e == ERR_NOTFOUND);
 	state_view_close(view);
@@ -227,8 +225,7 @@ row_of(struct fixture *f, enum state_table table, const char *key)
 }
 
 static inline uint64_t
-number_of(struct fixture *f, enum state_table table, const char *key,
-    const char *field)
+number_of(struct fixture *f, enum state_table table, const char *key, const char *field)
 {
 	return wire_u64_or(row_of(f, table, key), field, UINT64_MAX);
 }
@@ -248,16 +245,15 @@ assert_text(struct value object, const char *field, const char *want)
 static inline void
 put_target(struct fixture *f, const char *key, int min, int max)
 {
-	does(f, STATE_PUT_TARGET, json(f,
-	    "{\"key\":\"%s\",\"spec\":{\"min\":%d,\"max\":%d}}", key, min,
-	    max));
+	does(f, STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"%s\",\"spec\":{\"min\":%d,\"max\":%d}}", key, min, max));
 }
 
 static inline void
 put_circuit(struct fixture *f, const char *key)
 {
-	does(f, STATE_PUT_CIRCUIT, json(f,
-	    "{\"key\":\"%s\",\"spec\":{\"service\":\"payments\"}}", key));
+	does(f, STATE_PUT_CIRCUIT,
+	    json(f, "{\"key\":\"%s\",\"spec\":{\"service\":\"payments\"}}", key));
 }
 
 /* Uploads `size` bytes of `c` and returns their SHA-256. */
@@ -270,12 +266,14 @@ upload(struct fixture *f, char c, size_t size)
 	memset(bytes, c, size);
 	sha256_hex(bytes, size, hex);
 	for (size_t at = 0; at < size; at += STATE_CHUNK_SIZE) {
-		struct str piece = str_from(bytes + at,
-		    MIN(size - at, (size_t)STATE_CHUNK_SIZE));
+		struct str piece = str_from(bytes + at, MIN(size - at, (size_t)STATE_CHUNK_SIZE));
 
-		assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-		    "{\"sha256\":\"%s\",\"chunk\":%zu}", hex,
-		    at / STATE_CHUNK_SIZE), piece)->code, OK);
+		assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
+				     json(f, "{\"sha256\":\"%s\",\"chunk\":%zu}", hex,
+					 at / STATE_CHUNK_SIZE),
+				     piece)
+				     ->code,
+		    OK);
 	}
 	return hex;
 }
@@ -283,31 +281,35 @@ upload(struct fixture *f, char c, size_t size)
 static inline void
 push(struct fixture *f, const char *region, char c, bool activate)
 {
-	does(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"%s\",\"sha256\":"
-	    "\"%s\",\"size\":1000,\"activate\":%s,\"note\":\"%c\"}", region,
-	    upload(f, c, 1000), activate ? "true" : "false", c));
+	does(f, STATE_PUSH_BUNDLE,
+	    json(f,
+		"{\"region\":\"%s\",\"sha256\":"
+		"\"%s\",\"size\":1000,\"activate\":%s,\"note\":\"%c\"}",
+		region, upload(f, c, 1000), activate ? "true" : "false", c));
 }
 
 /* Uploads `json` as a document and returns the result. */
 static inline const struct state_result *
-put_document(struct fixture *f, const char *region, const char *path,
-    const char *text, const char *more)
+put_document(struct fixture *f, const char *region, const char *path, const char *text,
+    const char *more)
 {
 	char hex[SHA256_HEX_SIZE];
 	size_t size = strlen(text);
 
 	sha256_hex(text, size, hex);
-	assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-	    "{\"sha256\":\"%s\",\"chunk\":0}", hex), str_from_c(text))->code,
+	assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
+			     json(f, "{\"sha256\":\"%s\",\"chunk\":0}", hex), str_from_c(text))
+			     ->code,
 	    OK);
-	return apply(f, STATE_PUT_DATA, json(f, "{\"region\":\"%s\","
-	    "\"path\":\"%s\",\"sha256\":\"%s\",\"size\":%zu%s}", region, path,
-	    hex, size, more));
+	return apply(f, STATE_PUT_DATA,
+	    json(f,
+		"{\"region\":\"%s\","
+		"\"path\":\"%s\",\"sha256\":\"%s\",\"size\":%zu%s}",
+		region, path, hex, size, more));
 }
 
 static inline void
-puts_document(struct fixture *f, const char *region, const char *path,
-    const char *text)
+puts_document(struct fixture *f, const char *region, const char *path, const char *text)
 {
 	const struct state_result *r = put_document(f, region, path, text, "");
 
@@ -331,8 +333,7 @@ backup_of(struct fixture *f, struct state_backup *ret)
 	struct buf file = { 0 };
 	struct str copy;
 
-	if (state_backup(view, STR("c0ffee"), backup_sink, &file, ret,
-	    &f->diag) != OK)
+	if (state_backup(view, STR("c0ffee"), backup_sink, &file, ret, &f->diag) != OK)
 		fail_msg("backup: %s", f->diag.text);
 	state_view_close(view);
 	assert_int_equal(file.len, ret->bytes);

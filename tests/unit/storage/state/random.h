@@ -8,10 +8,8 @@ static const char *const random_regions[] = { "eu", "us", "*" };
 static inline const char *
 random_key(struct fixture *f, struct rng *rng, bool circuit)
 {
-	return arena_printf(f->arena, "%s/p/%s/%c",
-	    random_regions[rng_below(rng, 2)],
-	    circuit ? "circuit" : "deployment",
-	    (char)('a' + rng_below(rng, 3)));
+	return arena_printf(f->arena, "%s/p/%s/%c", random_regions[rng_below(rng, 2)],
+	    circuit ? "circuit" : "deployment", (char)('a' + rng_below(rng, 3)));
 }
 
 /* Returns a decision that is usually current and sometimes stale. */
@@ -20,33 +18,30 @@ random_row(struct fixture *f, struct rng *rng)
 {
 	bool circuit = rng_below(rng, 3) == 0;
 	const char *key = random_key(f, rng, circuit);
-	struct value row = row_of(f,
-	    circuit ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, key);
+	struct value row = row_of(f, circuit ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, key);
 	struct state_view *view = view_of(f);
 	struct value active = VALUE_UNDEF, result;
 	struct str region = str_from(key, 2);
 
 	IGNORE_RESULT(state_active(view, region, f->arena, &active, NULL));
 	state_view_close(view);
-	result = json(f, "{\"kind\":\"%s\",\"key\":\"%s\",\"revision\":%llu,"
+	result = json(f,
+	    "{\"kind\":\"%s\",\"key\":\"%s\",\"revision\":%llu,"
 	    "\"activation\":%llu,\"version\":1,\"tick\":%lld,"
 	    "\"memory_only\":%s,\"override_expired\":%s,\"reason\":\"r\",\"memory\":[%d]}",
 	    circuit ? "circuit" : "target", key,
-	    (unsigned long long)(wire_u64_or(row, "revision", 0) -
-	    (rng_below(rng, 6) == 0)) & INT64_MAX,
+	    (unsigned long long)(wire_u64_or(row, "revision", 0) - (rng_below(rng, 6) == 0)) &
+		INT64_MAX,
 	    (unsigned long long)wire_u64_or(active, "activation", 0),
 	    (long long)(f->now + (int64_t)rng_below(rng, 3) - 1),
-	    rng_below(rng, 4) == 0 ? "true" : "false",
-	    rng_below(rng, 4) == 0 ? "true" : "false",
+	    rng_below(rng, 4) == 0 ? "true" : "false", rng_below(rng, 4) == 0 ? "true" : "false",
 	    (int)rng_below(rng, 100));
 	if (circuit)
-		return value_object_with(f->arena, result,
-		    value_string(STR("circuit")), json(f,
-		    "{\"state\":\"%s\",\"opens\":%d}", rng_below(rng, 2) ?
-		    "open" : "half_open", (int)rng_below(rng, 5)));
-	return value_object_with(f->arena, result,
-	    value_string(STR("desired")), value_int(
-	    (int64_t)rng_below(rng, 12)));
+		return value_object_with(f->arena, result, value_string(STR("circuit")),
+		    json(f, "{\"state\":\"%s\",\"opens\":%d}",
+			rng_below(rng, 2) ? "open" : "half_open", (int)rng_below(rng, 5)));
+	return value_object_with(f->arena, result, value_string(STR("desired")),
+	    value_int((int64_t)rng_below(rng, 12)));
 }
 
 static inline struct str
@@ -57,9 +52,10 @@ random_decide(struct fixture *f, struct rng *rng)
 
 	for (size_t i = 0; i < n; i++)
 		items[i] = random_row(f, rng);
-	return command(f, STATE_DECIDE, OBJECT(f->arena,
-	    { "rows", value_array(
-	    arena_memdup(f->arena, items, n * sizeof(items[0])), n) }), STR(""), "", 0);
+	return command(f, STATE_DECIDE,
+	    OBJECT(f->arena,
+		{ "rows", value_array(arena_memdup(f->arena, items, n * sizeof(items[0])), n) }),
+	    STR(""), "", 0);
 }
 
 /* Uses one of six small bundles. */
@@ -79,14 +75,14 @@ random_path(struct rng *rng)
 }
 
 static inline struct value
-random_document(struct fixture *f, struct rng *rng,
-    enum state_command_kind kind, const char *region, const char *hex)
+random_document(struct fixture *f, struct rng *rng, enum state_command_kind kind,
+    const char *region, const char *hex)
 {
 	const char *more = "";
 
 	if (kind == STATE_PUT_DATA)
-		more = arena_printf(f->arena, ",\"sha256\":\"%s\",\"size\":10%s",
-		    hex, rng_below(rng, 2) ? "" : ",\"source_revision\":3");
+		more = arena_printf(f->arena, ",\"sha256\":\"%s\",\"size\":10%s", hex,
+		    rng_below(rng, 2) ? "" : ",\"source_revision\":3");
 	else if (kind == STATE_SET_DATA_SOURCE)
 		more = ",\"url\":\"http://a/\",\"every_ns\":5000000000";
 	else if (kind == STATE_RECORD_DATA_ERROR)
@@ -97,27 +93,26 @@ random_document(struct fixture *f, struct rng *rng,
 	if ((kind == STATE_PUT_DATA || kind == STATE_DELETE_DATA) && rng_below(rng, 4) != 0)
 		more = arena_printf(f->arena, "%s,\"review\":{%s}", more,
 		    rng_below(rng, 2) ? "" : "\"held\":\"h\"");
-	return json(f, "{\"region\":\"%s\",\"path\":\"%s\"%s}", region,
-	    random_path(rng), more);
+	return json(f, "{\"region\":\"%s\",\"path\":\"%s\"%s}", region, random_path(rng), more);
 }
 
 static inline struct value
-random_pull(struct fixture *f, struct rng *rng, enum state_command_kind kind,
-    const char *region)
+random_pull(struct fixture *f, struct rng *rng, enum state_command_kind kind, const char *region)
 {
 	if (kind == STATE_SET_BUNDLE_SOURCE)
-		return json(f, "{\"region\":\"%s\",\"url\":\"http://a/\","
-		    "\"every_ns\":5000000000}", region);
+		return json(f,
+		    "{\"region\":\"%s\",\"url\":\"http://a/\","
+		    "\"every_ns\":5000000000}",
+		    region);
 	if (kind == STATE_DELETE_BUNDLE_SOURCE)
 		return json(f, "{\"region\":\"%s\"}", region);
-	return json(f, "{\"region\":\"%s\",\"source_revision\":%llu,\"error\":\"e\"}",
-	    region, (unsigned long long)wire_u64_or(wire_get(row_of(f,
-	    STATE_TABLE_PULL, region), "source"), "revision", rng_below(rng, 9)));
+	return json(f, "{\"region\":\"%s\",\"source_revision\":%llu,\"error\":\"e\"}", region,
+	    (unsigned long long)wire_u64_or(wire_get(row_of(f, STATE_TABLE_PULL, region), "source"),
+		"revision", rng_below(rng, 9)));
 }
 
 static inline struct value
-random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
-    const char *region)
+random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind, const char *region)
 {
 	static const char *const phases[] = { "in_progress", "waiting", "stopped" };
 	struct value active = row_of(f, STATE_TABLE_ACTIVE, region);
@@ -133,22 +128,25 @@ random_rollout(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 	if (kind == STATE_APPROVE_ROLLOUT || kind == STATE_PROMOTE_ROLLOUT)
 		return json(f, "{\"region\":\"%s\",\"note\":\"n\"}", own);
 	if (kind == STATE_RECORD_VERDICT)
-		return json(f, "{\"region\":\"%s\",\"to\":\"%s\",\"text\":\"t\","
-		    "\"activation\":%llu,\"step\":\"%s\",\"verdict\":\"%s\"}", region,
-		    phases[to], (unsigned long long)row.activation,
+		return json(f,
+		    "{\"region\":\"%s\",\"to\":\"%s\",\"text\":\"t\","
+		    "\"activation\":%llu,\"step\":\"%s\",\"verdict\":\"%s\"}",
+		    region, phases[to], (unsigned long long)row.activation,
 		    row_enum_name(ROW_ENUM_step, (int)row.step),
 		    row_enum_name(ROW_ENUM_verdict, ROW_VERDICT_PASSED + (int)to));
 	if (kind == STATE_START_ROLLOUT)
-		return json(f, "{\"region\":\"%s\",\"version\":%d,"
-		    "\"rules\":{\"shadow\":\"%ds\",\"canary_percent\":50}%s}", own,
-		    1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2),
+		return json(f,
+		    "{\"region\":\"%s\",\"version\":%d,"
+		    "\"rules\":{\"shadow\":\"%ds\",\"canary_percent\":50}%s}",
+		    own, 1 + (int)rng_below(rng, 5), (int)rng_below(rng, 2),
 		    to == 0 ? "" : ",\"staging\":{}");
 	if (kind != STATE_RECORD_COMPARISON)
 		return json(f, "{\"region\":\"%s\",\"note\":\"n\"%s}", region,
 		    kind == STATE_RESUME_ROLLOUT && to != 0 ? ",\"next\":true" : "");
-	return json(f, "{\"region\":\"%s\",\"activation\":%llu,\"step\":"
-	    "\"shadow\",\"comparison\":{\"seconds\":%d}}", region,
-	    (unsigned long long)wire_u64_or(rollout, "activation", 1),
+	return json(f,
+	    "{\"region\":\"%s\",\"activation\":%llu,\"step\":"
+	    "\"shadow\",\"comparison\":{\"seconds\":%d}}",
+	    region, (unsigned long long)wire_u64_or(rollout, "activation", 1),
 	    (int)rng_below(rng, 99));
 }
 
@@ -156,48 +154,48 @@ static inline struct value
 random_pin(struct fixture *f, struct rng *rng, const char *target)
 {
 	if (rng_below(rng, 2))
-		return json(f, "{\"key\":\"%s\",\"for_ns\":%d000000000}",
-		    target, 1 + (int)rng_below(rng, 9));
-	return json(f, "{\"key\":\"%s\",\"replicas\":%d}", target,
-	    (int)rng_below(rng, 12));
+		return json(f, "{\"key\":\"%s\",\"for_ns\":%d000000000}", target,
+		    1 + (int)rng_below(rng, 9));
+	return json(f, "{\"key\":\"%s\",\"replicas\":%d}", target, (int)rng_below(rng, 12));
 }
 
 static inline struct value
-random_target(struct fixture *f, struct rng *rng, enum state_command_kind kind,
-    const char *target)
+random_target(struct fixture *f, struct rng *rng, enum state_command_kind kind, const char *target)
 {
 	int min = (int)rng_below(rng, 4), max = min + (int)rng_below(rng, 9);
 
 	if (kind == STATE_OVERRIDE_TARGET)
 		return random_pin(f, rng, target);
-	return json(f, "{\"key\":\"%s\",\"spec\":{\"min\":%d,\"max\":%d%s}}",
-	    target, min, max, rng_below(rng, 3) ?
-	    ",\"actuator\":{\"labels\":{\"role\":\"x\"}}" : "");
+	return json(f, "{\"key\":\"%s\",\"spec\":{\"min\":%d,\"max\":%d%s}}", target, min, max,
+	    rng_below(rng, 3) ? ",\"actuator\":{\"labels\":{\"role\":\"x\"}}" : "");
 }
 
 static inline struct value
 random_agent(struct fixture *f, struct rng *rng)
 {
-	return json(f, "{\"agent\":\"a%d\",\"region\":\"%s\","
+	return json(f,
+	    "{\"agent\":\"a%d\",\"region\":\"%s\","
 	    "\"labels\":{\"role\":\"x\"},\"actuates\":[\"*\"]}",
 	    (int)rng_below(rng, 4), random_regions[rng_below(rng, 2)]);
 }
 
 /* Uses the target's lease token, or sometimes a wrong one. */
 static inline struct value
-random_lease(struct fixture *f, struct rng *rng, enum state_command_kind kind,
-    const char *target)
+random_lease(struct fixture *f, struct rng *rng, enum state_command_kind kind, const char *target)
 {
 	struct value row = row_of(f, STATE_TABLE_TARGET, target);
 	uint64_t token = wire_u64_or(wire_get(row, "lease"), "token", 0);
 
 	token += rng_below(rng, 6) == 0;
 	if (kind == STATE_GRANT_LEASE)
-		return json(f, "{\"key\":\"%s\",\"agent\":\"a%d\","
-		    "\"token\":%llu,\"hold_ms\":1000}", target,
-		    (int)rng_below(rng, 4), (unsigned long long)token);
-	return json(f, "{\"key\":\"%s\",\"token\":%llu,\"revision\":%llu,"
-	    "\"desired\":3}", target, (unsigned long long)token,
+		return json(f,
+		    "{\"key\":\"%s\",\"agent\":\"a%d\","
+		    "\"token\":%llu,\"hold_ms\":1000}",
+		    target, (int)rng_below(rng, 4), (unsigned long long)token);
+	return json(f,
+	    "{\"key\":\"%s\",\"token\":%llu,\"revision\":%llu,"
+	    "\"desired\":3}",
+	    target, (unsigned long long)token,
 	    (unsigned long long)wire_u64_or(row, "revision", 0) & INT64_MAX);
 }
 
@@ -205,24 +203,24 @@ static inline struct value
 of_circuit(struct fixture *f, enum state_command_kind kind, const char *circuit)
 {
 	return json(f, "{\"key\":\"%s\"%s}", circuit,
-	    kind == STATE_PUT_CIRCUIT ? ",\"spec\":{\"service\":\"s\"}" :
-	    kind == STATE_OVERRIDE_CIRCUIT ?
-	    ",\"state\":\"open\",\"for_ns\":9000000000" : "");
+	    kind == STATE_PUT_CIRCUIT	       ? ",\"spec\":{\"service\":\"s\"}" :
+		kind == STATE_OVERRIDE_CIRCUIT ? ",\"state\":\"open\",\"for_ns\":9000000000" :
+						 "");
 }
 
 static inline struct value
-random_sign_key(struct fixture *f, struct rng *rng,
-    enum state_command_kind kind, const char *region)
+random_sign_key(struct fixture *f, struct rng *rng, enum state_command_kind kind,
+    const char *region)
 {
-	return json(f, "{\"region\":\"%s\",\"name\":\"k%d\"%s}", region,
-	    (int)rng_below(rng, 3), kind == STATE_ADD_SIGNING_KEY ? ",\"alg\":"
-	    "\"ES256\",\"pem\":\"-----BEGIN PUBLIC KEY-----\"" : "");
+	return json(f, "{\"region\":\"%s\",\"name\":\"k%d\"%s}", region, (int)rng_below(rng, 3),
+	    kind == STATE_ADD_SIGNING_KEY ? ",\"alg\":"
+					    "\"ES256\",\"pem\":\"-----BEGIN PUBLIC KEY-----\"" :
+					    "");
 }
 
 /* Grants a role to one of two users, or revokes all of a user's roles. */
 static inline struct value
-random_role(struct fixture *f, struct rng *rng, enum state_command_kind kind,
-    const char *region)
+random_role(struct fixture *f, struct rng *rng, enum state_command_kind kind, const char *region)
 {
 	const char *who = rng_below(rng, 2) ? "ann" : "root@1";
 
@@ -233,13 +231,12 @@ random_role(struct fixture *f, struct rng *rng, enum state_command_kind kind,
 }
 
 static inline struct value
-random_activation(struct fixture *f, struct rng *rng,
-    enum state_command_kind kind, const char *region)
+random_activation(struct fixture *f, struct rng *rng, enum state_command_kind kind,
+    const char *region)
 {
 	if (kind == STATE_ROLLBACK_BUNDLE)
 		return json(f, "{\"region\":\"%s\"}", region);
-	return json(f, "{\"region\":\"%s\",\"version\":%d}", region,
-	    1 + (int)rng_below(rng, 5));
+	return json(f, "{\"region\":\"%s\",\"version\":%d}", region, 1 + (int)rng_below(rng, 5));
 }
 
 static inline struct value
@@ -249,8 +246,8 @@ random_removal(struct fixture *f, struct rng *rng, enum state_command_kind kind)
 
 	if (kind == STATE_DELETE_AGENT)
 		return json(f, "{\"agent\":\"a%d\"}", (int)rng_below(rng, 4));
-	return json(f, "{\"region\":\"%s\"%s}", region, kind ==
-	    STATE_DELETE_BUNDLE && rng_below(rng, 2) ? ",\"version\":2" : "");
+	return json(f, "{\"region\":\"%s\"%s}", region,
+	    kind == STATE_DELETE_BUNDLE && rng_below(rng, 2) ? ",\"version\":2" : "");
 }
 
 /* Creates or uses join tokens, sometimes with the wrong key. */
@@ -260,24 +257,27 @@ random_token(struct fixture *f, struct rng *rng, enum state_command_kind kind)
 	int n = (int)rng_below(rng, 4), key = (int)rng_below(rng, 2);
 
 	if (kind == STATE_CREATE_JOIN_TOKEN)
-		return json(f, "{\"agent\":\"a%d\",\"region\":\"eu\","
-		    "\"proof\":\"%064d\",\"for_ns\":9000000000}", n, n);
-	return json(f, "{\"agent\":\"a%d\",\"region\":\"eu\",\"proof\":"
-	    "\"%064d\",\"used\":\"%064d\"}", n, n, key);
+		return json(f,
+		    "{\"agent\":\"a%d\",\"region\":\"eu\","
+		    "\"proof\":\"%064d\",\"for_ns\":9000000000}",
+		    n, n);
+	return json(f,
+	    "{\"agent\":\"a%d\",\"region\":\"eu\",\"proof\":"
+	    "\"%064d\",\"used\":\"%064d\"}",
+	    n, n, key);
 }
 
 static inline struct value
-random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind,
-    const char *region)
+random_other(struct fixture *f, struct rng *rng, enum state_command_kind kind, const char *region)
 {
 	if (kind == STATE_REVOKE_CERTIFICATE || kind == STATE_DELETE_REVOCATION)
-		return json(f, "{\"key\":\"%s\"}",
-		    rng_below(rng, 2) ? "member/2" : "agent/eu/a1");
+		return json(f, "{\"key\":\"%s\"}", rng_below(rng, 2) ? "member/2" : "agent/eu/a1");
 	if (kind == STATE_ADD_RECEIVER || kind == STATE_DELETE_RECEIVER)
 		return json(f, "{\"region\":\"%s\",\"name\":\"r\"%s}", region,
 		    kind == STATE_ADD_RECEIVER ? ",\"webhook\":\"u\",\"format\":\"json\"" : "");
 	if (kind == STATE_RECORD_DELIVERY)
-		return json(f, "{\"region\":\"*\",\"name\":\"r\",\"created\":%llu,"
+		return json(f,
+		    "{\"region\":\"*\",\"name\":\"r\",\"created\":%llu,"
 		    "\"delivery\":{},\"incidents\":[{\"number\":1%s}]}",
 		    (unsigned long long)wire_u64_or(row_of(f, STATE_TABLE_RECEIVER, "*/r"),
 			"created", 0),
@@ -305,6 +305,7 @@ random_client(struct rng *rng, char client[2])
 		client[0] = (char)('a' + rng_below(rng, 3));
 }
 
+/* clang-format off */
 static inline struct str
 random_command(struct fixture *f, struct rng *rng)
 {
@@ -377,6 +378,7 @@ random_command(struct fixture *f, struct rng *rng)
 	}
 	return command(f, kind, args, body, client, rng_below(rng, 20));
 }
+/* clang-format on */
 
 /* Adds a restore of the current state to an entry. */
 static inline void
@@ -391,8 +393,7 @@ random_restore(struct fixture *f, struct str commands[2])
 	commands[0] = command(f, STATE_PUT_CHUNK,
 	    json(f, "{\"sha256\":\"" STATE_RESTORE_BLOB "\",\"chunk\":0}"), file, "", 0);
 	commands[1] = command(f, STATE_RESTORE_BACKUP,
-	    json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex, file.len), STR(""),
-	    "", 0);
+	    json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex, file.len), STR(""), "", 0);
 }
 
 /* Builds an entry of 1 to 5 commands for the fixture's next index. */

@@ -8,16 +8,16 @@ TEST_FIXTURE(setup, teardown);
 
 /* Builds a decision on CHECKOUT from the current state. */
 static struct value
-decision(struct fixture *f, uint64_t revision, uint64_t activation,
-    int64_t tick, int desired)
+decision(struct fixture *f, uint64_t revision, uint64_t activation, int64_t tick, int desired)
 {
-	return json(f, "{\"rows\":[{\"kind\":\"target\",\"key\":\"" CHECKOUT
+	return json(f,
+	    "{\"rows\":[{\"kind\":\"target\",\"key\":\"" CHECKOUT
 	    "\",\"revision\":%llu,\"activation\":%llu,\"version\":1,"
 	    "\"tick\":%lld,\"proposed\":%d,\"desired\":%d,\"reason\":"
 	    "\"load\",\"trace\":[\"raw %d\"],\"input\":{\"cpu\":0.9},"
 	    "\"memory\":{\"up\":[1]}}]}",
-	    (unsigned long long)revision, (unsigned long long)activation,
-	    (long long)tick, desired, desired, desired);
+	    (unsigned long long)revision, (unsigned long long)activation, (long long)tick, desired,
+	    desired, desired);
 }
 
 static uint64_t
@@ -54,8 +54,10 @@ TEST(desired_is_clamped_to_bounds)
 	struct fixture *f = *state;
 	struct value row;
 
-	does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":"
-	    "{\"min\":1,\"max\":10,\"replicas\":6}}"));
+	does(f, STATE_PUT_TARGET,
+	    json(f,
+		"{\"key\":\"" CHECKOUT "\",\"spec\":"
+		"{\"min\":1,\"max\":10,\"replicas\":6}}"));
 	assert_int_equal(desired_of(f), 6);
 	assert_int_equal(revision_of(f), 1);
 	put_target(f, CHECKOUT, 1, 4);
@@ -67,10 +69,9 @@ TEST(desired_is_clamped_to_bounds)
 	assert_text(wire_get(row, "changed"), "user", "1000@1");
 	does(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
 	assert_false(value_defined(row_of(f, STATE_TABLE_TARGET, CHECKOUT)));
-	assert_int_equal(apply(f, STATE_DELETE_TARGET,
-	    json(f, "{\"key\":\"" CHECKOUT "\"}"))->code, ERR_NOTFOUND);
-	assert_string_equal(f->results->items[0].text,
-	    "there is no target " CHECKOUT);
+	assert_int_equal(apply(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"))->code,
+	    ERR_NOTFOUND);
+	assert_string_equal(f->results->items[0].text, "there is no target " CHECKOUT);
 	assert_int_equal(f->results->revision, 4);
 }
 
@@ -89,8 +90,7 @@ TEST(spec_replicas_apply_until_first_decision)
 	assert_string_equal(decide(f,
 				json(f,
 				    "{\"rows\":[{\"kind\":\"target\","
-				    "\"key\":\"" CHECKOUT
-				    "\",\"revision\":%llu,\"activation\":0,"
+				    "\"key\":\"" CHECKOUT "\",\"revision\":%llu,\"activation\":0,"
 				    "\"version\":0,\"tick\":5,\"desired\":6}]}",
 				    (unsigned long long)revision_of(f))),
 	    "");
@@ -99,8 +99,7 @@ TEST(spec_replicas_apply_until_first_decision)
 		"{\"key\":\"" CHECKOUT "\",\"spec\":"
 		"{\"min\":1,\"max\":10,\"replicas\":8}}"));
 	assert_int_equal(desired_of(f), 8);
-	assert_string_equal(decide(f, decision(f, revision_of(f), 0, 10, 7)),
-	    "");
+	assert_string_equal(decide(f, decision(f, revision_of(f), 0, 10, 7)), "");
 	does(f, STATE_PUT_TARGET, later);
 	assert_int_equal(desired_of(f), 7);
 }
@@ -111,11 +110,11 @@ TEST(put_with_wrong_revision_conflicts)
 	const struct state_result *r;
 
 	put_target(f, CHECKOUT, 1, 10);
-	r = apply(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT
-	    "\",\"spec\":{\"min\":1,\"max\":5},\"if_revision\":0}"));
+	r = apply(f, STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":{\"min\":1,\"max\":5},\"if_revision\":0}"));
 	assert_int_equal(r->code, ERR_CONFLICT);
-	r = apply(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT
-	    "\",\"spec\":{\"min\":1,\"max\":5},\"if_revision\":1}"));
+	r = apply(f, STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":{\"min\":1,\"max\":5},\"if_revision\":1}"));
 	assert_int_equal(r->code, OK);
 }
 
@@ -133,8 +132,7 @@ TEST(decision_updates_target_and_is_logged)
 	assert_int_equal(wire_u64_or(row, "revision", 0), 2);
 	assert_true(value_eq(wire_get(row, "memory"), json(f, "{\"up\":[1]}")));
 	view = view_of(f);
-	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL),
-	    OK);
+	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL), OK);
 	state_view_close(view);
 	assert_int_equal(rows.len, 1);
 	row = rows.items[0];
@@ -149,8 +147,7 @@ TEST(stale_decision_is_dropped_with_reason)
 {
 	struct fixture *f = *state;
 
-	assert_string_equal(decide(f, decision(f, 1, 0, 10, 7)),
-	    "the object was deleted");
+	assert_string_equal(decide(f, decision(f, 1, 0, 10, 7)), "the object was deleted");
 	put_target(f, CHECKOUT, 1, 10);
 	assert_string_equal(decide(f, decision(f, 1, 0, 10, 11)),
 	    "the count is outside of the target's min and max");
@@ -181,10 +178,9 @@ TEST(rollback_invalidates_pending_decision)
 	push(f, "*", 'b', true);
 	put_target(f, CHECKOUT, 1, 10);
 	activation = number_of(f, STATE_TABLE_ACTIVE, "*", "activation");
-	two[0] = command(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"*\"}"),
-	    STR(""), "", 0);
-	two[1] = command(f, STATE_DECIDE,
-	    decision(f, revision_of(f), activation, 10, 8), STR(""), "", 0);
+	two[0] = command(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"*\"}"), STR(""), "", 0);
+	two[1] = command(f, STATE_DECIDE, decision(f, revision_of(f), activation, 10, 8), STR(""),
+	    "", 0);
 	apply_entry(f, entry(f, two, 2));
 	assert_int_equal(f->results->items[0].code, OK);
 	stale = wire_get(f->results->items[1].value, "dropped");
@@ -192,8 +188,7 @@ TEST(rollback_invalidates_pending_decision)
 	assert_int_equal(desired_of(f), 1);
 	/* A decision of the active version is applied. */
 	activation = number_of(f, STATE_TABLE_ACTIVE, "*", "activation");
-	assert_string_equal(decide(f, decision(f, revision_of(f), activation,
-	    10, 8)), "");
+	assert_string_equal(decide(f, decision(f, revision_of(f), activation, 10, 8)), "");
 }
 
 TEST(quiet_decision_updates_only_memory)
@@ -206,11 +201,15 @@ TEST(quiet_decision_updates_only_memory)
 
 	put_target(f, CHECKOUT, 1, 10);
 	before = status_of(f);
-	assert_string_equal(decide(f, json(f, "{\"rows\":[{\"kind\":"
-	    "\"target\",\"key\":\"" CHECKOUT "\",\"revision\":1,"
-	    "\"activation\":0,\"version\":0,\"tick\":5,\"memory_only\":true,"
-	    "\"desired\":9,\"memory\":{\"n\":1},\"status\":{\"observed\":3}}"
-	    "]}")), "");
+	assert_string_equal(
+	    decide(f,
+		json(f,
+		    "{\"rows\":[{\"kind\":"
+		    "\"target\",\"key\":\"" CHECKOUT "\",\"revision\":1,"
+		    "\"activation\":0,\"version\":0,\"tick\":5,\"memory_only\":true,"
+		    "\"desired\":9,\"memory\":{\"n\":1},\"status\":{\"observed\":3}}"
+		    "]}")),
+	    "");
 	after = status_of(f);
 	assert_int_equal(after.revision, before.revision);
 	assert_string_not_equal(after.hash, before.hash);
@@ -219,8 +218,7 @@ TEST(quiet_decision_updates_only_memory)
 	assert_int_equal(revision_of(f), 1);
 	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "tick"), 5);
 	view = view_of(f);
-	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL),
-	    OK);
+	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL), OK);
 	assert_int_equal(rows.len, 0);
 	state_view_close(view);
 }
@@ -236,16 +234,14 @@ TEST(baseline_is_kept_until_replaced)
 	args = decision(f, 1, 0, 10, 7);
 	row = ROW_REWRITE(f->arena, wire_get(args, "rows").items[0], proposed_decision,
 	    .baseline = usual);
-	args = value_object_with(f->arena, args, value_string_c("rows"),
-	    value_array(&row, 1));
+	args = value_object_with(f->arena, args, value_string_c("rows"), value_array(&row, 1));
 	assert_string_equal(decide(f, args), "");
 	assert_string_equal(decide(f, decision(f, 2, 0, 20, 8)), "");
 	row = row_of(f, STATE_TABLE_TARGET, CHECKOUT);
 	assert_true(value_eq(wire_get(row, "baseline"), usual));
 	/* The baseline is large and is not copied into the decision log. */
 	view = view_of(f);
-	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL),
-	    OK);
+	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL), OK);
 	assert_int_equal(rows.len, 2);
 	for (uint32_t i = 0; i < rows.len; i++)
 		assert_false(value_defined(wire_get(rows.items[i], "baseline")));
@@ -255,7 +251,8 @@ TEST(baseline_is_kept_until_replaced)
 static struct value
 circuit_row(struct fixture *f, uint64_t revision, int tick, const char *machine)
 {
-	return json(f, "{\"rows\":[{\"kind\":\"circuit\",\"key\":\"" PAYMENTS
+	return json(f,
+	    "{\"rows\":[{\"kind\":\"circuit\",\"key\":\"" PAYMENTS
 	    "\",\"revision\":%llu,\"activation\":0,\"version\":0,"
 	    "\"tick\":%d,\"circuit\":%s}]}",
 	    (unsigned long long)revision, tick, machine);
@@ -270,13 +267,18 @@ TEST(override_invalidates_older_circuit_decision)
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_text(row, "state", "closed");
 	assert_text(row, "mode", "auto");
-	assert_string_equal(decide(f, circuit_row(f, 1, 1, "{\"state\":"
-	    "\"open\",\"opens\":1,\"open_until\":99,\"frozen\":{\"e\":1}}")),
+	assert_string_equal(
+	    decide(f,
+		circuit_row(f, 1, 1,
+		    "{\"state\":"
+		    "\"open\",\"opens\":1,\"open_until\":99,\"frozen\":{\"e\":1}}")),
 	    "");
-	does(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
-	    "\"state\":\"closed\",\"note\":\"deploy\"}"));
-	assert_string_equal(decide(f, circuit_row(f, 2, 2,
-	    "{\"state\":\"half_open\",\"generation\":1}")),
+	does(f, STATE_OVERRIDE_CIRCUIT,
+	    json(f,
+		"{\"key\":\"" PAYMENTS "\","
+		"\"state\":\"closed\",\"note\":\"deploy\"}"));
+	assert_string_equal(decide(f,
+				circuit_row(f, 2, 2, "{\"state\":\"half_open\",\"generation\":1}")),
 	    "the object changed after the evaluation");
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_text(row, "state", "open");
@@ -287,13 +289,12 @@ TEST(override_invalidates_older_circuit_decision)
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_text(row, "mode", "auto");
 	assert_false(value_defined(wire_get(row, "override")));
-	assert_int_equal(apply(f, STATE_RELEASE_CIRCUIT,
-	    json(f, "{\"key\":\"" PAYMENTS "\"}"))->code, ERR_REFUSED);
-	assert_string_equal(decide(f, circuit_row(f, 4, 3,
-	    "{\"state\":\"ajar\"}")),
+	assert_int_equal(apply(f, STATE_RELEASE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\"}"))
+			     ->code,
+	    ERR_REFUSED);
+	assert_string_equal(decide(f, circuit_row(f, 4, 3, "{\"state\":\"ajar\"}")),
 	    "the circuit has an unknown state");
-	assert_string_equal(decide(f, circuit_row(f, 4, 3,
-	    "{\"mode\":\"auto\"}")),
+	assert_string_equal(decide(f, circuit_row(f, 4, 3, "{\"mode\":\"auto\"}")),
 	    "the circuit has unknown fields");
 }
 
@@ -303,12 +304,10 @@ TEST(zones_have_separate_breakers)
 	static const struct {
 		const char *zones, *reason;
 	} bad[] = {
-		{ "{\"a\":{\"state\":\"ajar\"}}",
-		    "the circuit has an unknown state" },
+		{ "{\"a\":{\"state\":\"ajar\"}}", "the circuit has an unknown state" },
 		{ "{\"a\":{\"state\":\"open\"},\"b\":{\"state\":1}}",
 		    "the circuit has unknown fields" },
-		{ "{\"a\":{\"mode\":\"auto\"}}",
-		    "the circuit has unknown fields" },
+		{ "{\"a\":{\"mode\":\"auto\"}}", "the circuit has unknown fields" },
 		{ "{\"a\":{\"zones\":{}}}", /* zones cannot be nested */
 		    "the circuit has unknown fields" },
 		{ "{\"a\":{\"settings\":{}}}", /* settings are per circuit */
@@ -323,49 +322,61 @@ TEST(zones_have_separate_breakers)
 
 	put_circuit(f, PAYMENTS);
 	for (i = 0; i < ARRAY_LEN(bad); i++)
-		assert_string_equal(decide(f, circuit_row(f, 1, 1,
-		    arena_printf(f->arena, "{\"zones\":%s}",
-		    bad[i].zones))), bad[i].reason);
+		assert_string_equal(decide(f,
+					circuit_row(f, 1, 1,
+					    arena_printf(f->arena, "{\"zones\":%s}",
+						bad[i].zones))),
+		    bad[i].reason);
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_false(value_defined(wire_get(row, "zones")));
-	assert_string_equal(decide(f, circuit_row(f, 1, 1, "{\"zones\":{"
-	    "\"\":{\"state\":\"closed\"},\"a\":{\"state\":\"open\","
-	    "\"since\":5,\"opens\":2,\"open_until\":99,\"frozen\":"
-	    "{\"e\":1}},\"b\":{\"state\":\"half_open\",\"generation\":3,"
-	    "\"permits\":{\"b1\":2}}}}")), "");
+	assert_string_equal(decide(f,
+				circuit_row(f, 1, 1,
+				    "{\"zones\":{"
+				    "\"\":{\"state\":\"closed\"},\"a\":{\"state\":\"open\","
+				    "\"since\":5,\"opens\":2,\"open_until\":99,\"frozen\":"
+				    "{\"e\":1}},\"b\":{\"state\":\"half_open\",\"generation\":3,"
+				    "\"permits\":{\"b1\":2}}}}")),
+	    "");
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	zones = wire_get(row, "zones");
 	assert_text(row, "state", "closed"); /* the fleet's breaker */
 	assert_int_equal(zones.len, 3);
 	assert_text(wire_get(zones, "a"), "state", "open");
-	assert_int_equal(wire_u64_or(wire_get(zones, "a"), "open_until", 0),
-	    99);
-	assert_int_equal(wire_u64_or(wire_get(wire_get(zones, "b"),
-	    "permits"), "b1", 0), 2);
+	assert_int_equal(wire_u64_or(wire_get(zones, "a"), "open_until", 0), 99);
+	assert_int_equal(wire_u64_or(wire_get(wire_get(zones, "b"), "permits"), "b1", 0), 2);
 	/* An omitted zone is removed. */
-	assert_string_equal(decide(f, circuit_row(f, 2, 2, "{\"zones\":{"
-	    "\"a\":{\"state\":\"closed\"}}}")), "");
+	assert_string_equal(decide(f,
+				circuit_row(f, 2, 2,
+				    "{\"zones\":{"
+				    "\"a\":{\"state\":\"closed\"}}}")),
+	    "");
 	zones = wire_get(row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS), "zones");
 	assert_int_equal(zones.len, 1);
 	/* An override also blocks decisions for zones. */
-	does(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
-	    "\"state\":\"closed\"}"));
+	does(f, STATE_OVERRIDE_CIRCUIT,
+	    json(f,
+		"{\"key\":\"" PAYMENTS "\","
+		"\"state\":\"closed\"}"));
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	revision = wire_u64_or(row, "revision", 0);
-	assert_string_equal(decide(f, circuit_row(f, revision, 3,
-	    "{\"zones\":{\"a\":{\"state\":\"open\"}}}")),
+	assert_string_equal(decide(f,
+				circuit_row(f, revision, 3,
+				    "{\"zones\":{\"a\":{\"state\":\"open\"}}}")),
 	    "an override is in effect");
-	assert_string_equal(decide(f, circuit_row(f, revision, 3,
-	    "{\"settings\":{\"timeout\":\"5ms\"}}")), "");
+	assert_string_equal(decide(f,
+				circuit_row(f, revision, 3,
+				    "{\"settings\":{\"timeout\":\"5ms\"}}")),
+	    "");
 }
 
 TEST(duplicate_command_is_applied_once)
 {
 	struct fixture *f = *state;
-	struct str c = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
-	    CHECKOUT "\",\"spec\":{\"min\":1,\"max\":10}}"), STR(""), "c1", 1);
-	struct str missing = command(f, STATE_DELETE_TARGET, json(f,
-	    "{\"key\":\"eu/a/b/c\"}"), STR(""), "c1", 2);
+	struct str c = command(f, STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":{\"min\":1,\"max\":10}}"), STR(""), "c1",
+	    1);
+	struct str missing = command(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"eu/a/b/c\"}"),
+	    STR(""), "c1", 2);
 
 	apply_entry(f, entry(f, &c, 1));
 	assert_false(f->results->items[0].duplicate);
@@ -374,15 +385,13 @@ TEST(duplicate_command_is_applied_once)
 	assert_true(f->results->items[0].duplicate);
 	assert_int_equal(f->results->items[0].code, OK);
 	assert_int_equal(f->results->items[0].revision, 1);
-	assert_int_equal(wire_u64_or(f->results->items[0].value, "revision", 0),
-	    1);
+	assert_int_equal(wire_u64_or(f->results->items[0].value, "revision", 0), 1);
 	assert_int_equal(f->results->revision, 2);
 	assert_int_equal(desired_of(f), 2);
 	for (int i = 0; i < 2; i++) {
 		apply_entry(f, entry(f, &missing, 1));
 		assert_int_equal(f->results->items[0].code, ERR_NOTFOUND);
-		assert_string_equal(f->results->items[0].text,
-		    "there is no target eu/a/b/c");
+		assert_string_equal(f->results->items[0].text, "there is no target eu/a/b/c");
 		assert_int_equal(f->results->items[0].duplicate, i == 1);
 	}
 }
@@ -392,21 +401,19 @@ TEST(replayed_index_changes_nothing)
 	struct fixture *f = *state;
 	struct state_results *results;
 	struct state_status before, after;
-	struct str c = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
-	    CHECKOUT "\",\"spec\":{\"min\":1,\"max\":10}}"), STR(""), "", 0);
+	struct str c = command(f, STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":{\"min\":1,\"max\":10}}"), STR(""), "", 0);
 	struct str bytes = entry(f, &c, 1);
 
 	apply_entry(f, bytes);
 	before = status_of(f);
-	assert_int_equal(apply_and_commit(f->state, 1, 1, bytes, &results, NULL),
-	    OK);
+	assert_int_equal(apply_and_commit(f->state, 1, 1, bytes, &results, NULL), OK);
 	assert_true(results->skipped);
 	assert_int_equal(results->n, 0);
 	state_results_free(results);
 	state_close(f->state);
 	fixture_open(f);
-	assert_int_equal(apply_and_commit(f->state, 1, 2, bytes, &results, NULL),
-	    OK);
+	assert_int_equal(apply_and_commit(f->state, 1, 2, bytes, &results, NULL), OK);
 	assert_true(results->skipped);
 	state_results_free(results);
 	after = status_of(f);
@@ -436,14 +443,15 @@ TEST(audit_log_is_hash_chained)
 	memset(previous, '0', sizeof(previous) - 1);
 	previous[sizeof(previous) - 1] = '\0';
 	put_target(f, CHECKOUT, 1, 10);
-	assert_int_equal(apply(f, STATE_DELETE_TARGET,
-	    json(f, "{\"key\":\"eu/a/b/c\"}"))->code, ERR_NOTFOUND);
-	does(f, STATE_RECORD_EVENT, json(f, "{\"event\":\"refused\",\"text\":"
-	    "\"bundle does not compile\"}"));
+	assert_int_equal(apply(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"eu/a/b/c\"}"))->code,
+	    ERR_NOTFOUND);
+	does(f, STATE_RECORD_EVENT,
+	    json(f,
+		"{\"event\":\"refused\",\"text\":"
+		"\"bundle does not compile\"}"));
 	put_circuit(f, PAYMENTS);
 	view = view_of(f);
-	assert_int_equal(state_list(view, STATE_TABLE_AUDIT, NULL, f->arena,
-	    &rows, NULL), OK);
+	assert_int_equal(state_list(view, STATE_TABLE_AUDIT, NULL, f->arena, &rows, NULL), OK);
 	state_view_close(view);
 	assert_int_equal(rows.len, 3);
 	assert_text(rows.items[0], "command", "put_target");
@@ -471,9 +479,9 @@ TEST(audit_log_is_hash_chained)
 TEST(repeated_registration_updates_only_time)
 {
 	struct fixture *f = *state;
-	struct value args = json(f, "{\"agent\":\"a1\",\"region\":\"eu\","
-	    "\"program\":\"regent-agent 0.1.0\",\"actuates\":[\"" CHECKOUT
-	    "\"]}");
+	struct value args = json(f,
+	    "{\"agent\":\"a1\",\"region\":\"eu\","
+	    "\"program\":\"regent-agent 0.1.0\",\"actuates\":[\"" CHECKOUT "\"]}");
 	struct value first, second;
 
 	does(f, STATE_REGISTER_AGENT, args);
@@ -482,10 +490,8 @@ TEST(repeated_registration_updates_only_time)
 	second = row_of(f, STATE_TABLE_AGENT, "a1");
 	assert_int_equal(wire_u64_or(second, "revision", 0), 1);
 	assert_int_equal(status_of(f).revision, 1);
-	assert_true(wire_i64_or(second, "last", 0) >
-	    wire_i64_or(first, "last", 0));
-	assert_int_equal(wire_i64_or(second, "first", 0),
-	    wire_i64_or(first, "first", 1));
+	assert_true(wire_i64_or(second, "last", 0) > wire_i64_or(first, "last", 0));
+	assert_int_equal(wire_i64_or(second, "first", 0), wire_i64_or(first, "first", 1));
 	does(f, STATE_REGISTER_AGENT,
 	    json(f, "{\"agent\":\"a1\",\"region\":\"eu\",\"program\":\"new\"}"));
 	assert_text(row_of(f, STATE_TABLE_AGENT, "a1"), "program", "new");
@@ -496,9 +502,12 @@ TEST(repeated_registration_updates_only_time)
 static enum err
 admit_grant(struct fixture *f, const char *space, bool namespaced)
 {
-	const struct state_command c = { .kind = STATE_GRANT_ROLE, .namespaced = namespaced,
-		.args = json(f, "{\"principal\":\"ann\",\"region\":\"eu\",\"namespace\":\"%s\","
-		"\"role\":\"viewer\"}", space) };
+	const struct state_command c = { .kind = STATE_GRANT_ROLE,
+		.namespaced = namespaced,
+		.args = json(f,
+		    "{\"principal\":\"ann\",\"region\":\"eu\",\"namespace\":\"%s\","
+		    "\"role\":\"viewer\"}",
+		    space) };
 	struct quota_reservation reservation = { 0 };
 	struct state_view *view = view_of(f);
 	struct region_quota quota = { 0 };
@@ -516,8 +525,11 @@ TEST(namespace_cannot_take_all_rows)
 	for (int i = 0; i < STATE_GRANTS_MAX * 3 / 4; i++) {
 		if (i == STATE_GRANTS_MAX * 3 / 4 - 1)
 			assert_int_equal(admit_grant(f, "blog", true), OK);
-		does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"u%d\",\"region\":\"eu\","
-		    "\"namespace\":\"blog\",\"role\":\"viewer\"}", i));
+		does(f, STATE_GRANT_ROLE,
+		    json(f,
+			"{\"principal\":\"u%d\",\"region\":\"eu\","
+			"\"namespace\":\"blog\",\"role\":\"viewer\"}",
+			i));
 	}
 	assert_int_equal(admit_grant(f, "blog", true), ERR_LIMIT);
 	assert_int_equal(admit_grant(f, "blog", false), OK);
@@ -526,8 +538,7 @@ TEST(namespace_cannot_take_all_rows)
 
 /* Applies many commands from `make` in one entry and returns the first error. */
 static enum err
-apply_many(struct fixture *f, int first, int n,
-    struct str (*make)(struct fixture *f, int i))
+apply_many(struct fixture *f, int first, int n, struct str (*make)(struct fixture *f, int i))
 {
 	struct state_batch batch = { 0 };
 	struct buf bytes = { 0 };
@@ -548,10 +559,13 @@ apply_many(struct fixture *f, int first, int n,
 static struct str
 large_target(struct fixture *f, int i)
 {
-	return command(f, STATE_PUT_TARGET, json(f, "{\"key\":\"eu/a/d/t%d\","
-	    "\"spec\":{\"min\":1,\"max\":9,\"labels\":{\"a\":\"%0700d\","
-	    "\"b\":\"%0700d\",\"c\":\"%0700d\"}}}", i, i, i, i), STR(""), "c",
-	    (uint64_t)i + 1);
+	return command(f, STATE_PUT_TARGET,
+	    json(f,
+		"{\"key\":\"eu/a/d/t%d\","
+		"\"spec\":{\"min\":1,\"max\":9,\"labels\":{\"a\":\"%0700d\","
+		"\"b\":\"%0700d\",\"c\":\"%0700d\"}}}",
+		i, i, i, i),
+	    STR(""), "c", (uint64_t)i + 1);
 }
 
 static struct str
@@ -564,9 +578,10 @@ scale_to_seven(struct fixture *f, int i)
 static struct str
 small_change(struct fixture *f, int i)
 {
-	return command(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS
-	    "\",\"state\":\"%s\",\"note\":\"%0100d\"}", i % 2 == 0 ? "open" :
-	    "closed", i), STR(""), "d", (uint64_t)i + 1);
+	return command(f, STATE_OVERRIDE_CIRCUIT,
+	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"%s\",\"note\":\"%0100d\"}",
+		i % 2 == 0 ? "open" : "closed", i),
+	    STR(""), "d", (uint64_t)i + 1);
 }
 
 /* Many commands in one entry do not fill the map either. */
@@ -592,8 +607,11 @@ static void
 reopen_with_small_map(struct fixture *f)
 {
 	state_close(f->state);
-	assert_int_equal(state_open(f->dir, &(struct store_options){ .map_bytes = STORE_MAP_MIN,
-	    .growable = true, .no_sync = true }, &f->state, NULL), OK);
+	assert_int_equal(state_open(f->dir,
+			     &(struct store_options){
+				 .map_bytes = STORE_MAP_MIN, .growable = true, .no_sync = true },
+			     &f->state, NULL),
+	    OK);
 }
 
 TEST(small_map_grows_for_a_snapshot_but_not_for_its_own_entries)
@@ -626,8 +644,7 @@ TEST(small_map_grows_for_a_snapshot_but_not_for_its_own_entries)
 
 TEST(decisions_are_filtered_by_object_region_and_revision)
 {
-	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b",
-		"us/p/d/a" };
+	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b", "us/p/d/a" };
 	struct fixture *f = *state;
 	struct state_view *view;
 	struct value rows;
@@ -636,28 +653,40 @@ TEST(decisions_are_filtered_by_object_region_and_revision)
 		put_target(f, keys[i], 1, 10);
 	for (int tick = 1; tick <= 4; tick++)
 		for (size_t i = 0; i < ARRAY_LEN(keys); i++)
-			assert_string_equal(decide(f, json(f, "{\"rows\":[{"
-			    "\"kind\":\"target\",\"key\":\"%s\",\"revision\":"
-			    "%llu,\"activation\":0,\"version\":0,\"tick\":%d,"
-			    "\"desired\":%d}]}", keys[i],
-			    (unsigned long long)number_of(f,
-			    STATE_TABLE_TARGET, keys[i], "revision"), tick,
-			    tick)), "");
+			assert_string_equal(
+			    decide(f,
+				json(f,
+				    "{\"rows\":[{"
+				    "\"kind\":\"target\",\"key\":\"%s\",\"revision\":"
+				    "%llu,\"activation\":0,\"version\":0,\"tick\":%d,"
+				    "\"desired\":%d}]}",
+				    keys[i],
+				    (unsigned long long)number_of(f, STATE_TABLE_TARGET, keys[i],
+					"revision"),
+				    tick, tick)),
+			    "");
 	view = view_of(f);
-	assert_int_equal(state_decisions(view, &(struct state_decision_query){
-	    .key = STR("eu/p/d/a"), .limit = 2 }, f->arena, &rows, NULL), OK);
+	assert_int_equal(state_decisions(view,
+			     &(struct state_decision_query){ .key = STR("eu/p/d/a"), .limit = 2 },
+			     f->arena, &rows, NULL),
+	    OK);
 	assert_int_equal(rows.len, 2);
 	assert_int_equal(wire_u64_or(rows.items[0], "desired", 0), 4);
 	assert_int_equal(wire_u64_or(rows.items[1], "desired", 0), 3);
-	assert_int_equal(state_decisions(view, &(struct state_decision_query){
-	    .region = STR("us") }, f->arena, &rows, NULL), OK);
+	assert_int_equal(state_decisions(view,
+			     &(struct state_decision_query){ .region = STR("us") }, f->arena, &rows,
+			     NULL),
+	    OK);
 	assert_int_equal(rows.len, 4);
-	assert_int_equal(state_decisions(view, &(struct state_decision_query){
-	    .after = 10, .oldest_first = true }, f->arena, &rows, NULL), OK);
+	assert_int_equal(state_decisions(view,
+			     &(struct state_decision_query){ .after = 10, .oldest_first = true },
+			     f->arena, &rows, NULL),
+	    OK);
 	assert_int_equal(rows.len, 5);
 	assert_int_equal(wire_u64_or(rows.items[0], "revision", 0), 11);
-	assert_int_equal(state_decisions(view, &(struct state_decision_query){
-	    .before = 7 }, f->arena, &rows, NULL), OK);
+	assert_int_equal(state_decisions(view, &(struct state_decision_query){ .before = 7 },
+			     f->arena, &rows, NULL),
+	    OK);
 	assert_int_equal(rows.len, 3);
 	assert_int_equal(wire_u64_or(rows.items[0], "revision", 0), 6);
 	state_view_close(view);
@@ -667,8 +696,7 @@ TEST(decisions_are_filtered_by_object_region_and_revision)
  * evicted. */
 TEST(history_tables_stay_within_limits)
 {
-	struct state_decision_query query = { .key = STR(CHECKOUT),
-		.limit = STATE_LIST_MAX };
+	struct state_decision_query query = { .key = STR(CHECKOUT), .limit = STATE_LIST_MAX };
 	struct fixture *f = *state;
 	char *long_text = arena_alloc(f->arena, 30001);
 	struct state_view *view;
@@ -680,21 +708,22 @@ TEST(history_tables_stay_within_limits)
 	long_text[30000] = '\0';
 	put_target(f, CHECKOUT, 0, 1000);
 	for (int i = 1; i <= 150; i++)
-		assert_string_equal(decide(f, json(f, "{\"rows\":[{\"kind\":"
-		    "\"target\",\"key\":\"" CHECKOUT "\",\"revision\":%d,"
-		    "\"activation\":0,\"version\":0,\"tick\":%d,"
-		    "\"desired\":%d,\"input\":\"%s\"}]}", i, i, i,
-		    long_text)), "");
+		assert_string_equal(decide(f,
+					json(f,
+					    "{\"rows\":[{\"kind\":"
+					    "\"target\",\"key\":\"" CHECKOUT "\",\"revision\":%d,"
+					    "\"activation\":0,\"version\":0,\"tick\":%d,"
+					    "\"desired\":%d,\"input\":\"%s\"}]}",
+					    i, i, i, long_text)),
+		    "");
 	/* Each decision takes 8 overflow pages. */
 	bytes = (uint64_t)TEST_QUOTA / 4 / 30300 * (8 * 4096);
 	assert_in_range(status_of(f).bytes, bytes, bytes + 100000);
 	view = view_of(f);
-	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL),
-	    OK);
+	assert_int_equal(state_decisions(view, &query, f->arena, &rows, NULL), OK);
 	assert_int_equal(rows.len, TEST_QUOTA / 4 / 30300);
 	for (uint32_t i = 0; i < rows.len; i++)
-		assert_int_equal(wire_u64_or(rows.items[i], "desired", 0),
-		    150 - i);
+		assert_int_equal(wire_u64_or(rows.items[i], "desired", 0), 150 - i);
 	assert_int_equal(state_dump(view, &dump, &f->diag), OK);
 	state_view_close(view);
 	buf_fini(&dump);
@@ -708,10 +737,14 @@ TEST(oversized_decision_is_dropped)
 	memset(long_text, 'x', 40000);
 	long_text[40000] = '\0';
 	put_target(f, CHECKOUT, 0, 1000);
-	assert_string_equal(decide(f, json(f, "{\"rows\":[{\"kind\":"
-	    "\"target\",\"key\":\"" CHECKOUT "\",\"revision\":1,"
-	    "\"activation\":0,\"version\":0,\"tick\":1,\"desired\":3,"
-	    "\"memory\":\"%s\"}]}", long_text)), "the decision is too large");
+	assert_string_equal(decide(f,
+				json(f,
+				    "{\"rows\":[{\"kind\":"
+				    "\"target\",\"key\":\"" CHECKOUT "\",\"revision\":1,"
+				    "\"activation\":0,\"version\":0,\"tick\":1,\"desired\":3,"
+				    "\"memory\":\"%s\"}]}",
+				    long_text)),
+	    "the decision is too large");
 	assert_int_equal(desired_of(f), 1);
 	assert_int_equal(status_of(f).revision, 1);
 }
@@ -724,9 +757,9 @@ TEST(shared_transaction_is_atomic)
 	struct str bytes[3];
 
 	for (unsigned i = 0; i < ARRAY_LEN(bytes); i++) {
-		struct str c = command(f, STATE_PUT_TARGET, json(f,
-		    "{\"key\":\"eu/a/b/%u\",\"spec\":{\"min\":1,\"max\":9}}",
-		    i), STR(""), "c", i);
+		struct str c = command(f, STATE_PUT_TARGET,
+		    json(f, "{\"key\":\"eu/a/b/%u\",\"spec\":{\"min\":1,\"max\":9}}", i), STR(""),
+		    "c", i);
 
 		bytes[i] = entry(f, &c, 1);
 	}
@@ -734,8 +767,7 @@ TEST(shared_transaction_is_atomic)
 	for (unsigned i = 0; i < ARRAY_LEN(bytes); i++) {
 		struct state_results *results;
 
-		assert_int_equal(state_apply(f->state, i + 1, 1, bytes[i],
-		    &results, &f->diag), OK);
+		assert_int_equal(state_apply(f->state, i + 1, 1, bytes[i], &results, &f->diag), OK);
 		assert_int_equal(results->revision, i + 1);
 		assert_int_equal(results->items[0].code, OK);
 		state_results_free(results);
@@ -757,17 +789,16 @@ TEST(shared_transaction_is_atomic)
 TEST(failed_entry_aborts_its_transaction)
 {
 	struct fixture *f = *state;
-	struct str c = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
-	    CHECKOUT "\",\"spec\":{\"min\":1,\"max\":10}}"), STR(""), "", 0);
+	struct str c = command(f, STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":{\"min\":1,\"max\":10}}"), STR(""), "", 0);
 	struct str bytes = entry(f, &c, 1);
 	struct state_status before = status_of(f), after;
 	struct state_results *results;
 
-	assert_int_equal(state_apply(f->state, 1, 1, bytes, &results, &f->diag),
-	    OK);
+	assert_int_equal(state_apply(f->state, 1, 1, bytes, &results, &f->diag), OK);
 	state_results_free(results);
-	assert_int_equal(state_apply(f->state, 2, 1, STR("\2\2\3"), &results,
-	    &f->diag), ERR_VERSION);
+	assert_int_equal(state_apply(f->state, 2, 1, STR("\2\2\3"), &results, &f->diag),
+	    ERR_VERSION);
 	assert_int_equal(state_commit(f->state, &f->diag), OK);
 	after = status_of(f);
 	assert_same_status(&before, &after);
@@ -784,19 +815,17 @@ TEST(late_retry_is_refused)
 
 	for (uint64_t i = 0; i < SENT; i += ARRAY_LEN(commands)) {
 		for (uint64_t k = 0; k < ARRAY_LEN(commands); k++)
-			commands[k] = command(f, STATE_DELETE_TARGET, args,
-			    STR(""), "c", 1 + i + k);
+			commands[k] = command(f, STATE_DELETE_TARGET, args, STR(""), "c",
+			    1 + i + k);
 		apply_entry(f, entry(f, commands, ARRAY_LEN(commands)));
 		if (i + ARRAY_LEN(commands) == STATE_DEDUP_MAX)
 			rows = status_of(f).rows;
 	}
-	assert_in_range(status_of(f).rows, rows - 2 * STATE_DROP_ROWS,
-	    rows + 2);
+	assert_in_range(status_of(f).rows, rows - 2 * STATE_DROP_ROWS, rows + 2);
 	commands[0] = command(f, STATE_DELETE_TARGET, args, STR(""), "c", 99);
 	commands[1] = command(f, STATE_DELETE_TARGET, args, STR(""), "c",
 	    SENT - STATE_DEDUP_MAX + STATE_DROP_ROWS);
-	commands[2] = command(f, STATE_DELETE_TARGET, args, STR(""), "c",
-	    SENT - 1);
+	commands[2] = command(f, STATE_DELETE_TARGET, args, STR(""), "c", SENT - 1);
 	apply_entry(f, entry(f, commands, 3));
 	/* The outcome is unknown, so the command is not applied again. */
 	assert_int_equal(f->results->items[0].code, ERR_REFUSED);
@@ -814,8 +843,7 @@ apply_one_shot_clients(struct fixture *f, unsigned first, unsigned n)
 
 	for (unsigned i = 0; i < n; i += ARRAY_LEN(commands)) {
 		for (unsigned k = 0; k < ARRAY_LEN(commands); k++)
-			commands[k] = command(f, STATE_DELETE_TARGET, args,
-			    STR(""),
+			commands[k] = command(f, STATE_DELETE_TARGET, args, STR(""),
 			    arena_printf(f->arena, "s%u", first + i + k), 1);
 		apply_entry(f, entry(f, commands, ARRAY_LEN(commands)));
 	}
@@ -825,8 +853,7 @@ apply_one_shot_clients(struct fixture *f, unsigned first, unsigned n)
 static enum err
 retry(struct fixture *f, unsigned client)
 {
-	struct str c = command(f, STATE_DELETE_TARGET,
-	    json(f, "{\"key\":\"eu/a/b/c\"}"), STR(""),
+	struct str c = command(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"eu/a/b/c\"}"), STR(""),
 	    arena_printf(f->arena, "s%u", client), 1);
 
 	apply_entry(f, entry(f, &c, 1));
@@ -851,15 +878,13 @@ TEST(one_shot_clients_do_not_evict_recent_results)
 	/* After this time no client retries. */
 	f->now += (STATE_DEDUP_S + 1) * NS_PER_S;
 	apply_one_shot_clients(f, SENT, OLD);
-	assert_in_range(status_of(f).rows, 2 * (SENT - 2 * STATE_DROP_ROWS),
-	    2 * SENT + 10);
+	assert_in_range(status_of(f).rows, 2 * (SENT - 2 * STATE_DROP_ROWS), 2 * SENT + 10);
 	assert_int_equal(retry(f, OLD + OLD / 2), ERR_REFUSED);
 }
 
 TEST(list_continues_after_key)
 {
-	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b", "eu/q/d/a",
-		"us/p/d/a" };
+	static const char *const keys[] = { "eu/p/d/a", "eu/p/d/b", "eu/q/d/a", "us/p/d/a" };
 	struct state_list_query query = { .limit = 2 };
 	struct fixture *f = *state;
 	struct state_view *view;
@@ -868,22 +893,21 @@ TEST(list_continues_after_key)
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		put_target(f, keys[i], 1, 10);
 	view = view_of(f);
-	assert_int_equal(state_list(view, STATE_TABLE_TARGET, &query,
-	    f->arena, &rows, NULL), OK);
+	assert_int_equal(state_list(view, STATE_TABLE_TARGET, &query, f->arena, &rows, NULL), OK);
 	assert_int_equal(rows.len, 2);
 	assert_text(rows.items[1], "key", keys[1]);
 	query.after = str_from_c(keys[1]);
-	assert_int_equal(state_list(view, STATE_TABLE_TARGET, &query,
-	    f->arena, &rows, NULL), OK);
+	assert_int_equal(state_list(view, STATE_TABLE_TARGET, &query, f->arena, &rows, NULL), OK);
 	assert_int_equal(rows.len, 2);
 	assert_text(rows.items[0], "key", keys[2]);
-	query = (struct state_list_query){ .region = STR("eu"),
-		.newest_first = true, .after = str_from_c(keys[2]) };
-	assert_int_equal(state_list(view, STATE_TABLE_TARGET, &query,
-	    f->arena, &rows, NULL), OK);
+	query = (struct state_list_query){
+		.region = STR("eu"), .newest_first = true, .after = str_from_c(keys[2])
+	};
+	assert_int_equal(state_list(view, STATE_TABLE_TARGET, &query, f->arena, &rows, NULL), OK);
 	assert_int_equal(rows.len, 2);
 	assert_text(rows.items[0], "key", keys[1]);
-	assert_int_equal(state_get(view, STATE_TABLE_TARGET, STR("nonsense"),
-	    f->arena, &rows, &f->diag), ERR_INVAL);
+	assert_int_equal(state_get(view, STATE_TABLE_TARGET, STR("nonsense"), f->arena, &rows,
+			     &f->diag),
+	    ERR_INVAL);
 	state_view_close(view);
 }

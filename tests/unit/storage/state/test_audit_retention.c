@@ -10,10 +10,11 @@ enum { RETENTION_S = 100, FLOOD_MAX = 1500 };
 /* Encodes a command as a leader proposes it. Only root bypasses RBAC, and
  * a user whose name starts with "team" has a role in only one namespace. */
 static struct str
-command_as(struct fixture *f, const char *user, uint64_t elapsed_s,
-    enum state_command_kind kind, struct value args)
+command_as(struct fixture *f, const char *user, uint64_t elapsed_s, enum state_command_kind kind,
+    struct value args)
 {
-	const struct state_command c = { .kind = kind, .args = args,
+	const struct state_command c = { .kind = kind,
+		.args = args,
 		.principal = str_from_c(user),
 		.rbac_enforced = strcmp(user, "root@1") != 0,
 		.namespaced = str_starts_with(str_from_c(user), STR("team")),
@@ -29,8 +30,8 @@ command_as(struct fixture *f, const char *user, uint64_t elapsed_s,
 }
 
 static enum err
-run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
-    enum state_command_kind kind, struct value args)
+run_as(struct fixture *f, const char *user, uint64_t elapsed_s, enum state_command_kind kind,
+    struct value args)
 {
 	struct str encoded = command_as(f, user, elapsed_s, kind, args);
 
@@ -41,10 +42,11 @@ run_as(struct fixture *f, const char *user, uint64_t elapsed_s,
 static enum err
 change(struct fixture *f, const char *user, const char *scope, uint64_t elapsed_s)
 {
-	return run_as(f, user, elapsed_s, STATE_PUT_TARGET, json(f,
-	    "{\"key\":\"%s%s/deployment/web\",\"spec\":{\"min\":1,\"max\":%d},"
-	    "\"note\":\"%01000d\"}", scope, strchr(scope, '/') == NULL ? "/a" : "",
-	    2 + (int)f->index, 0));
+	return run_as(f, user, elapsed_s, STATE_PUT_TARGET,
+	    json(f,
+		"{\"key\":\"%s%s/deployment/web\",\"spec\":{\"min\":1,\"max\":%d},"
+		"\"note\":\"%01000d\"}",
+		scope, strchr(scope, '/') == NULL ? "/a" : "", 2 + (int)f->index, 0));
 }
 
 /* Returns the number of changes that were accepted. `scope` is REGION[/NAMESPACE]. */
@@ -81,7 +83,8 @@ TEST(flood_is_refused_and_leaves_space_for_others)
 	assert_in_range(flood(f, "ola", "eu"), 10, 50); /* the region is full */
 	assert_true(flood(f, "uma", "us") > n / 4);
 	assert_int_equal(run_as(f, "oli", 0, STATE_DELETE_TARGET,
-	    json(f, "{\"key\":\"eu/a/deployment/web\"}")), OK);
+			     json(f, "{\"key\":\"eu/a/deployment/web\"}")),
+	    OK);
 	assert_int_equal(verified(f).n, verified(f).last + 1);
 	assert_true(status_of(f).bytes < TEST_QUOTA / 2);
 	assert_int_equal(change(f, "oli", "eu", RETENTION_S - 1), ERR_LIMIT);
@@ -96,7 +99,8 @@ TEST(flood_of_many_regions_leaves_space_to_revoke)
 	for (int i = 0; i < STATE_REGIONS_MAX; i++)
 		flood(f, "oli", arena_printf(f->arena, "r%d", i));
 	assert_int_equal(run_as(f, "ann", 0, STATE_REVOKE_CERTIFICATE,
-	    json(f, "{\"key\":\"operator/oli\"}")), OK);
+			     json(f, "{\"key\":\"operator/oli\"}")),
+	    OK);
 }
 
 TEST(one_namespace_cannot_fill_its_region)
@@ -122,8 +126,8 @@ TEST(denied_requests_cannot_fill_a_region)
 
 	flood(f, "team0", "eu/blog");
 	for (int i = 0; i < 3; i++)
-		while (run_as(f, arena_printf(f->arena, "team%d", i), 0, STATE_RECORD_EVENT, json(f,
-		    "{\"event\":\"refused\",\"text\":\"%01000d\"}", 0)) == OK)
+		while (run_as(f, arena_printf(f->arena, "team%d", i), 0, STATE_RECORD_EVENT,
+			   json(f, "{\"event\":\"refused\",\"text\":\"%01000d\"}", 0)) == OK)
 			;
 	assert_true(flood(f, "sre", "eu/shop") > 200);
 }
@@ -137,9 +141,13 @@ TEST(overrides_have_room_and_displace_no_other_change)
 	flood(f, "ole", "eu");
 	n_changes = verified(f).n;
 	for (int i = 0; i < 200; i++)
-		assert_int_equal(run_as(f, "oli", 0, i % 2 == 0 ? STATE_OVERRIDE_TARGET :
-		    STATE_RELEASE_TARGET, json(f, "{\"key\":\"eu/a/deployment/web\",%s"
-		    "\"note\":\"%01000d\"}", i % 2 == 0 ? "\"replicas\":2," : "", 0)), OK);
+		assert_int_equal(run_as(f, "oli", 0,
+				     i % 2 == 0 ? STATE_OVERRIDE_TARGET : STATE_RELEASE_TARGET,
+				     json(f,
+					 "{\"key\":\"eu/a/deployment/web\",%s"
+					 "\"note\":\"%01000d\"}",
+					 i % 2 == 0 ? "\"replicas\":2," : "", 0)),
+		    OK);
 	assert_int_equal(verified(f).last + 1, n_changes + 200);
 	assert_true(verified(f).missing >= n_changes);
 	assert_in_range(verified(f).n, n_changes + 20, n_changes + 60);
@@ -156,7 +164,8 @@ TEST(only_elapsed_time_expires_records)
 	assert_int_equal(change(f, "ann", "eu", RETENTION_S - 1), OK);
 	f->now = now;
 	assert_int_equal(run_as(f, "root@1", 0, STATE_REWIND_CLOCK,
-	    json(f, "{\"to\":%lld,\"by_ns\":1}", (long long)now)), OK);
+			     json(f, "{\"to\":%lld,\"by_ns\":1}", (long long)now)),
+	    OK);
 	assert_int_equal(verified(f).n, 3);
 	assert_int_equal(change(f, "uma", "us", 1), OK);
 	assert_int_equal(verified(f).first, 1);
@@ -165,8 +174,7 @@ TEST(only_elapsed_time_expires_records)
 
 /* Verifies the log with one record replaced, or deleted if `record` is undefined. */
 static void
-expect_detected(struct fixture *f, uint64_t number, struct value record,
-    const char *text)
+expect_detected(struct fixture *f, uint64_t number, struct value record, const char *text)
 {
 	struct state_audit_chain chain;
 	struct state_view view;
@@ -176,10 +184,10 @@ expect_detected(struct fixture *f, uint64_t number, struct value record,
 	assert_int_equal(store_begin(f->state->store, &view.txn, NULL), OK);
 	assert_int_equal(counters_read(view.txn, &view.counters, NULL), OK);
 	assert_int_equal(value_defined(record) ?
-	    row_put(view.txn, STORE_AUDIT, &key, record, NULL) :
-	    store_delete(view.txn, STORE_AUDIT, &key, NULL), OK);
-	assert_int_equal(state_audit_verify(&view, STR(""), &chain, &f->diag),
-	    ERR_CORRUPT);
+		row_put(view.txn, STORE_AUDIT, &key, record, NULL) :
+		store_delete(view.txn, STORE_AUDIT, &key, NULL),
+	    OK);
+	assert_int_equal(state_audit_verify(&view, STR(""), &chain, &f->diag), ERR_CORRUPT);
 	store_abort(view.txn);
 	assert_non_null(strstr(f->diag.text, text));
 }
@@ -207,8 +215,8 @@ TEST(tampering_is_detected_despite_gaps)
 	expect_detected(f, 1, forged, "altered");
 	audit_hash(forged, digest);
 	hex_encode(digest, SHA256_SIZE, hash);
-	expect_detected(f, 1, ROW_REWRITE(f->arena, forged, audit,
-	    .hash = value_string_c(hash)), "removed");
+	expect_detected(f, 1, ROW_REWRITE(f->arena, forged, audit, .hash = value_string_c(hash)),
+	    "removed");
 }
 
 /* Returns a change or an override. In a busy period, no time passes. */
@@ -251,7 +259,8 @@ assert_usage_is_exact(struct fixture *f)
 	struct str key, bytes;
 
 	assert_int_equal(store_cursor_open(view->txn, STORE_AUDIT, NULL, NULL, false, &cursor,
-	    NULL), OK);
+			     NULL),
+	    OK);
 	while (store_cursor_next(cursor, &key, &bytes, NULL) == OK) {
 		struct value record;
 		struct str account;
@@ -260,8 +269,10 @@ assert_usage_is_exact(struct fixture *f)
 		account = wire_str_or(record, "account", STR(""));
 		for (size_t i = 0; i < ARRAY_LEN(names); i++)
 			if (str_starts_with(account, str_from_c(names[i])))
-				counted[i] += store_row_size(key.len, bytes.len) + store_row_size(
-				    key_from_pair(STR("queue"), account).len + key.len, 0);
+				counted[i] += store_row_size(key.len, bytes.len) +
+				    store_row_size(key_from_pair(STR("queue"), account).len +
+					    key.len,
+					0);
 	}
 	store_cursor_close(cursor);
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)

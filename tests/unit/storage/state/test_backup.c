@@ -10,12 +10,18 @@ restore(struct fixture *f, struct str file)
 
 	sha256_hex(file.p, file.len, hex);
 	for (size_t at = 0; at < file.len; at += STATE_CHUNK_SIZE)
-		assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-		    "{\"sha256\":\"%s\",\"chunk\":%zu}", STATE_RESTORE_BLOB,
-		    at / STATE_CHUNK_SIZE), str_from(file.p + at,
-		    MIN(file.len - at, (size_t)STATE_CHUNK_SIZE)))->code, OK);
-	return apply(f, STATE_RESTORE_BACKUP, json(f, "{\"sha256\":\"%s\","
-	    "\"size\":%zu,\"restore_roles\":true}", hex, file.len));
+		assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
+				     json(f, "{\"sha256\":\"%s\",\"chunk\":%zu}",
+					 STATE_RESTORE_BLOB, at / STATE_CHUNK_SIZE),
+				     str_from(file.p + at,
+					 MIN(file.len - at, (size_t)STATE_CHUNK_SIZE)))
+				     ->code,
+		    OK);
+	return apply(f, STATE_RESTORE_BACKUP,
+	    json(f,
+		"{\"sha256\":\"%s\","
+		"\"size\":%zu,\"restore_roles\":true}",
+		hex, file.len));
 }
 
 static void
@@ -38,8 +44,7 @@ list_of(struct fixture *f, enum state_table table)
 	struct state_view *view = view_of(f);
 	struct value list;
 
-	assert_int_equal(state_list(view, table, &all, f->arena, &list,
-	    &f->diag), OK);
+	assert_int_equal(state_list(view, table, &all, f->arena, &list, &f->diag), OK);
 	state_view_close(view);
 	return list;
 }
@@ -54,26 +59,33 @@ fill(struct fixture *f)
 	push(f, "*", 'a', true);
 	put_target(f, CHECKOUT, 2, 10);
 	put_circuit(f, PAYMENTS);
-	does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"us/a/b/c\",\"spec\":"
-	    "{\"min\":1,\"max\":9," LABELS "}}"));
-	does(f, STATE_OVERRIDE_TARGET, json(f,
-	    "{\"key\":\"us/a/b/c\",\"replicas\":7,\"note\":\"held\"}"));
+	does(f, STATE_PUT_TARGET,
+	    json(f,
+		"{\"key\":\"us/a/b/c\",\"spec\":"
+		"{\"min\":1,\"max\":9," LABELS "}}"));
+	does(f, STATE_OVERRIDE_TARGET,
+	    json(f, "{\"key\":\"us/a/b/c\",\"replicas\":7,\"note\":\"held\"}"));
 	puts_document(f, "eu", "calendar/days", "[1, 2]");
-	does(f, STATE_GRANT_ROLE, json(f, "{\"principal\":\"ann\",\"region\":\"*\","
-	    "\"role\":\"admin\"}"));
-	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"n1\","
-	    "\"region\":\"us\",\"labels\":{\"rack\":\"a\"},"
-	    "\"actuates\":[\"*\"]}"));
+	does(f, STATE_GRANT_ROLE,
+	    json(f,
+		"{\"principal\":\"ann\",\"region\":\"*\","
+		"\"role\":\"admin\"}"));
+	does(f, STATE_REGISTER_AGENT,
+	    json(f,
+		"{\"agent\":\"n1\","
+		"\"region\":\"us\",\"labels\":{\"rack\":\"a\"},"
+		"\"actuates\":[\"*\"]}"));
 	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"n1\",\"region\":\"ap\"}"));
-	does(f, STATE_GRANT_LEASE, json(f, "{\"key\":\"us/a/b/c\","
-	    "\"agent\":\"n1\",\"token\":0,\"hold_ms\":5000}"));
+	does(f, STATE_GRANT_LEASE,
+	    json(f,
+		"{\"key\":\"us/a/b/c\","
+		"\"agent\":\"n1\",\"token\":0,\"hold_ms\":5000}"));
 }
 
 TEST(restore_into_empty_state_has_all_configuration)
 {
-	static const enum state_table same[] = { STATE_TABLE_VERSION,
-		STATE_TABLE_DATA, STATE_TABLE_GRANT, STATE_TABLE_KEY,
-		STATE_TABLE_AGENT };
+	static const enum state_table same[] = { STATE_TABLE_VERSION, STATE_TABLE_DATA,
+		STATE_TABLE_GRANT, STATE_TABLE_KEY, STATE_TABLE_AGENT };
 	struct fixture *old = *state, *new = fixture_new();
 	struct state_backup made;
 	struct state_view *view;
@@ -86,26 +98,20 @@ TEST(restore_into_empty_state_has_all_configuration)
 	file = backup_of(old, &made);
 	must_restore(new, file);
 	for (size_t i = 0; i < ARRAY_LEN(same); i++)
-		assert_true(value_eq(list_of(old, same[i]),
-		    list_of(new, same[i])));
+		assert_true(value_eq(list_of(old, same[i]), list_of(new, same[i])));
 	assert_int_equal(list_of(new, STATE_TABLE_OVERRIDE).len, 1);
-	assert_int_equal(number_of(new, STATE_TABLE_TARGET, CHECKOUT,
-	    "desired"), 2);
-	assert_int_equal(number_of(new, STATE_TABLE_TARGET, "us/a/b/c",
-	    "desired"), 7);
-	assert_text(row_of(new, STATE_TABLE_CIRCUIT, PAYMENTS), "state",
-	    "closed");
-	assert_int_equal(number_of(new, STATE_TABLE_ACTIVE, "eu", "version"),
-	    2);
+	assert_int_equal(number_of(new, STATE_TABLE_TARGET, CHECKOUT, "desired"), 2);
+	assert_int_equal(number_of(new, STATE_TABLE_TARGET, "us/a/b/c", "desired"), 7);
+	assert_text(row_of(new, STATE_TABLE_CIRCUIT, PAYMENTS), "state", "closed");
+	assert_int_equal(number_of(new, STATE_TABLE_ACTIVE, "eu", "version"), 2);
 	view = view_of(new);
-	assert_int_equal(state_bundle_read(view, wire_str_or(row_of(new,
-	    STATE_TABLE_ACTIVE, "eu"), "sha256", STR("")), 0, 2000, &bundle,
-	    &size, &new->diag), OK);
+	assert_int_equal(state_bundle_read(view,
+			     wire_str_or(row_of(new, STATE_TABLE_ACTIVE, "eu"), "sha256", STR("")),
+			     0, 2000, &bundle, &size, &new->diag),
+	    OK);
 	assert_int_equal(size, 1000);
 	assert_int_equal(bundle.data[999], 'b');
-	assert_int_equal(state_ancestor_clusters(view, new->arena, &was,
-			     &new->diag),
-	    OK);
+	assert_int_equal(state_ancestor_clusters(view, new->arena, &was, &new->diag), OK);
 	assert_int_equal(was.len, 1);
 	state_view_close(view);
 	buf_fini(&bundle);
@@ -124,18 +130,19 @@ TEST(unfinished_upload_does_not_corrupt_bundle)
 	uint64_t size;
 
 	push(f, "eu", 'a', true);
-	sha256 = wire_str_or(row_of(f, STATE_TABLE_ACTIVE, "eu"), "sha256",
-	    STR(""));
+	sha256 = wire_str_or(row_of(f, STATE_TABLE_ACTIVE, "eu"), "sha256", STR(""));
 	file = backup_of(f, &made);
 	does(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-		    "{\"sha256\":\"" STR_FMT "\",\"chunk\":%d}",
-		    STR_ARG(sha256), i), STR("other"))->code, OK);
+		assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
+				     json(f, "{\"sha256\":\"" STR_FMT "\",\"chunk\":%d}",
+					 STR_ARG(sha256), i),
+				     STR("other"))
+				     ->code,
+		    OK);
 	must_restore(f, file);
 	view = view_of(f);
-	assert_int_equal(state_bundle_read(view, sha256, 0, 2000, &bundle,
-	    &size, &f->diag), OK);
+	assert_int_equal(state_bundle_read(view, sha256, 0, 2000, &bundle, &size, &f->diag), OK);
 	state_view_close(view);
 	assert_int_equal(bundle.len, 1000);
 	assert_int_equal(bundle.data[0], 'a');
@@ -167,8 +174,7 @@ TEST(restore_reverts_changes_and_advances_counters)
 	assert_int_equal(list_of(f, STATE_TABLE_TARGET).len, 2);
 	assert_int_equal(list_of(f, STATE_TABLE_VERSION).len, 3);
 	assert_int_equal(list_of(f, STATE_TABLE_GRANT).len, 1);
-	assert_true(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "revision") >
-	    before.revision);
+	assert_true(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "revision") > before.revision);
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 2);
 	push(f, "eu", 'd', true); /* version 3 was used already */
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 4);
@@ -186,21 +192,19 @@ TEST(restore_keeps_current_replicas_and_leases)
 
 	fill(f);
 	file = backup_of(f, &made);
-	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\","
-	    "\"replicas\":8}"));
-	does(f, STATE_RELEASE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
 	does(f, STATE_OVERRIDE_TARGET,
-	    json(f, "{\"key\":\"us/a/b/c\",\"replicas\":3}"));
+	    json(f,
+		"{\"key\":\"" CHECKOUT "\","
+		"\"replicas\":8}"));
+	does(f, STATE_RELEASE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
+	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"us/a/b/c\",\"replicas\":3}"));
 	lease = wire_get(row_of(f, STATE_TABLE_TARGET, "us/a/b/c"), "lease");
 	must_restore(f, file);
-	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "desired"),
-	    8);
+	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "desired"), 8);
 	/* With an override, the backup's count is restored. */
-	assert_int_equal(number_of(f, STATE_TABLE_TARGET, "us/a/b/c",
-	    "desired"), 7);
+	assert_int_equal(number_of(f, STATE_TABLE_TARGET, "us/a/b/c", "desired"), 7);
 	assert_true(value_defined(lease));
-	assert_true(value_eq(lease,
-	    wire_get(row_of(f, STATE_TABLE_TARGET, "us/a/b/c"), "lease")));
+	assert_true(value_eq(lease, wire_get(row_of(f, STATE_TABLE_TARGET, "us/a/b/c"), "lease")));
 }
 
 TEST(only_an_unexpired_set_restores_its_count)
@@ -259,13 +263,13 @@ TEST(stop_of_a_later_region_keeps_its_stream)
 static struct state_feed
 feed_since(struct fixture *f, uint64_t timeline, uint64_t revision)
 {
-	const struct state_feed_query query = { .region = STR("eu"),
-		.timeline = timeline, .revision = revision, .bytes = 1 << 20 };
+	const struct state_feed_query query = {
+		.region = STR("eu"), .timeline = timeline, .revision = revision, .bytes = 1 << 20
+	};
 	struct state_view *view = view_of(f);
 	struct state_feed feed;
 
-	assert_int_equal(state_feed(view, &query, f->arena, &feed, &f->diag),
-	    OK);
+	assert_int_equal(state_feed(view, &query, f->arena, &feed, &f->diag), OK);
 	state_view_close(view);
 	return feed;
 }
@@ -297,8 +301,8 @@ TEST(agents_get_snapshot_after_restore)
 
 TEST(invalid_backup_is_refused)
 {
-	static const char *const why[] = { "not a Regent backup",
-		"truncated or damaged", "with a newer version" };
+	static const char *const why[] = { "not a Regent backup", "truncated or damaged",
+		"with a newer version" };
 	struct fixture *f = *state;
 	struct state_backup made;
 	struct state_status before, after;
@@ -344,8 +348,7 @@ TEST(forged_backup_never_stops_a_member)
 		memcpy(copy, file.p, file.len);
 		copy[at] = (char)(copy[at] ^ 1 << rng_below(&rng, 8));
 		sha256_bytes(copy, len, (unsigned char *)copy + len);
-		if (state_verify_backup(str_from(copy, file.len), &f->diag) !=
-		    OK)
+		if (state_verify_backup(str_from(copy, file.len), &f->diag) != OK)
 			continue;
 		must_restore(f, str_from(copy, file.len));
 		taken++;
@@ -364,18 +367,15 @@ with_long_row(struct fixture *f, struct str file, enum store_table table)
 	const unsigned char *p;
 	size_t key, value;
 
-	assert_int_equal(wire_backup_open(f->arena, file, &about, &rows, NULL),
-	    OK);
+	assert_int_equal(wire_backup_open(f->arena, file, &about, &rows, NULL), OK);
 	p = (const unsigned char *)rows.p;
 	for (;; p += HEAD + key + value) {
 		key = (size_t)p[1] << 8 | p[2];
-		value = (size_t)p[3] << 24 | (size_t)p[4] << 16 |
-		    (size_t)p[5] << 8 | p[6];
+		value = (size_t)p[3] << 24 | (size_t)p[4] << 16 | (size_t)p[5] << 8 | p[6];
 		if (p[0] == table)
 			break;
 	}
-	value_to_msgpack(value_string(str_from(arena_zalloc(f->arena, MORE),
-	    MORE)), &text);
+	value_to_msgpack(value_string(str_from(arena_zalloc(f->arena, MORE), MORE)), &text);
 	buf_add(&out, file.p, (size_t)((const char *)p - file.p) + 3);
 	for (int shift = 24; shift >= 0; shift -= 8)
 		buf_add_byte(&out, (char)((value + 3 + text.len) >> shift));
@@ -386,13 +386,10 @@ with_long_row(struct fixture *f, struct str file, enum store_table table)
 	buf_add_str(&out, STR("\xa2zz"));
 	buf_add_str(&out, buf_str(&text));
 	p += HEAD + key + value;
-	buf_add(&out, p,
-	    (size_t)(file.p + file.len - (const char *)p) - SHA256_SIZE);
-	copy = str_from(arena_alloc(f->arena, out.len + SHA256_SIZE),
-	    out.len + SHA256_SIZE);
+	buf_add(&out, p, (size_t)(file.p + file.len - (const char *)p) - SHA256_SIZE);
+	copy = str_from(arena_alloc(f->arena, out.len + SHA256_SIZE), out.len + SHA256_SIZE);
 	memcpy((char *)(uintptr_t)copy.p, out.data, out.len);
-	sha256_bytes(copy.p, out.len,
-	    (unsigned char *)(uintptr_t)copy.p + out.len);
+	sha256_bytes(copy.p, out.len, (unsigned char *)(uintptr_t)copy.p + out.len);
 	buf_fini(&text);
 	buf_fini(&out);
 	return copy;
@@ -401,8 +398,7 @@ with_long_row(struct fixture *f, struct str file, enum store_table table)
 /* An oversized row must be refused before the restore starts writing. */
 TEST(oversized_row_is_refused)
 {
-	static const enum store_table tables[] = { STORE_ACTIVE, STORE_GRANT,
-		STORE_TARGET };
+	static const enum store_table tables[] = { STORE_ACTIVE, STORE_GRANT, STORE_TARGET };
 	struct fixture *f = *state;
 	struct state_backup made;
 	struct str file;
@@ -410,8 +406,8 @@ TEST(oversized_row_is_refused)
 	fill(f);
 	file = backup_of(f, &made);
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
-		assert_int_equal(state_verify_backup(with_long_row(f, file,
-		    tables[i]), &f->diag), ERR_INVAL);
+		assert_int_equal(state_verify_backup(with_long_row(f, file, tables[i]), &f->diag),
+		    ERR_INVAL);
 		assert_non_null(strstr(f->diag.text, "too large"));
 	}
 }
@@ -426,8 +422,11 @@ TEST(abandoned_upload_is_bounded_and_expires)
 	put_circuit(f, PAYMENTS);
 	bytes = status_of(f).bytes;
 	for (int i = 0; i <= LAST + 1; i++)
-		assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-		    "{\"sha256\":\"%s\",\"chunk\":%d}", STATE_RESTORE_BLOB, i), chunk)->code,
+		assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
+				     json(f, "{\"sha256\":\"%s\",\"chunk\":%d}", STATE_RESTORE_BLOB,
+					 i),
+				     chunk)
+				     ->code,
 		    i <= LAST ? OK : ERR_LIMIT);
 	assert_int_equal(status_of(f).bytes, bytes);
 	put_target(f, CHECKOUT, 2, 10);

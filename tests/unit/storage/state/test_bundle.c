@@ -12,31 +12,35 @@ TEST(pushed_bundle_is_read_back)
 	struct buf bytes = { 0 };
 	uint64_t size;
 
-	does(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\",\"sha256\":"
-	    "\"%s\",\"size\":%d,\"files\":[\"a.rego\"],\"note\":\"first\"}",
-	    sha256, SIZE));
-	assert_int_equal(wire_u64_or(f->results->items[0].value, "version",
-	    0), 1);
+	does(f, STATE_PUSH_BUNDLE,
+	    json(f,
+		"{\"region\":\"eu\",\"sha256\":"
+		"\"%s\",\"size\":%d,\"files\":[\"a.rego\"],\"note\":\"first\"}",
+		sha256, SIZE));
+	assert_int_equal(wire_u64_or(f->results->items[0].value, "version", 0), 1);
 	assert_text(row_of(f, STATE_TABLE_VERSION, "eu/1"), "note", "first");
 	view = view_of(f);
-	assert_int_equal(state_bundle_read(view, str_from_c(sha256), 0,
-	    SIZE_MAX, &bytes, &size, NULL), OK);
+	assert_int_equal(state_bundle_read(view, str_from_c(sha256), 0, SIZE_MAX, &bytes, &size,
+			     NULL),
+	    OK);
 	assert_int_equal(size, SIZE);
 	assert_int_equal(bytes.len, SIZE);
 	for (size_t i = 0; i < bytes.len; i++)
 		assert_int_equal(bytes.data[i], 'x');
 	buf_clear(&bytes);
-	assert_int_equal(state_bundle_read(view, str_from_c(sha256),
-	    STATE_CHUNK_SIZE - 5, 10, &bytes, &size, NULL), OK);
+	assert_int_equal(state_bundle_read(view, str_from_c(sha256), STATE_CHUNK_SIZE - 5, 10,
+			     &bytes, &size, NULL),
+	    OK);
 	assert_int_equal(bytes.len, 10);
 	buf_clear(&bytes);
-	assert_int_equal(state_bundle_read(view, str_from_c(sha256), SIZE, 10,
-	    &bytes, &size, NULL), OK);
+	assert_int_equal(state_bundle_read(view, str_from_c(sha256), SIZE, 10, &bytes, &size, NULL),
+	    OK);
 	assert_int_equal(bytes.len, 0);
-	assert_int_equal(state_bundle_read(view, str_from_c(sha256),
-	    SIZE + 1, 10, &bytes, &size, NULL), ERR_NOTFOUND);
-	assert_int_equal(state_active(view, STR("eu"), f->arena,
-	    &(struct value){ 0 }, &f->diag), ERR_NOTFOUND);
+	assert_int_equal(state_bundle_read(view, str_from_c(sha256), SIZE + 1, 10, &bytes, &size,
+			     NULL),
+	    ERR_NOTFOUND);
+	assert_int_equal(state_active(view, STR("eu"), f->arena, &(struct value){ 0 }, &f->diag),
+	    ERR_NOTFOUND);
 	state_view_close(view);
 	buf_fini(&bytes);
 }
@@ -47,21 +51,28 @@ TEST(missing_or_wrong_chunks_are_refused)
 	const char *sha256 = upload(f, 'x', 2 * STATE_CHUNK_SIZE);
 	const struct state_result *r;
 
-	r = apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
-	    "\"sha256\":\"%s\",\"size\":%d}", sha256,
-	    2 * STATE_CHUNK_SIZE + 1));
+	r = apply(f, STATE_PUSH_BUNDLE,
+	    json(f,
+		"{\"region\":\"eu\","
+		"\"sha256\":\"%s\",\"size\":%d}",
+		sha256, 2 * STATE_CHUNK_SIZE + 1));
 	assert_int_equal(r->code, ERR_NOTFOUND);
-	assert_string_equal(r->text,
-	    "chunk 2 of 3 is missing");
-	r = apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
-	    "\"sha256\":\"%s\",\"size\":%d}", sha256,
-	    2 * STATE_CHUNK_SIZE - 1));
+	assert_string_equal(r->text, "chunk 2 of 3 is missing");
+	r = apply(f, STATE_PUSH_BUNDLE,
+	    json(f,
+		"{\"region\":\"eu\","
+		"\"sha256\":\"%s\",\"size\":%d}",
+		sha256, 2 * STATE_CHUNK_SIZE - 1));
 	assert_int_equal(r->code, ERR_INVAL);
-	assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-	    "{\"sha256\":\"%s\",\"chunk\":1}", sha256),
-	    STR("other bytes"))->code, OK);
-	r = apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
-	    "\"sha256\":\"%s\",\"size\":%d}", sha256, STATE_CHUNK_SIZE + 11));
+	assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
+			     json(f, "{\"sha256\":\"%s\",\"chunk\":1}", sha256), STR("other bytes"))
+			     ->code,
+	    OK);
+	r = apply(f, STATE_PUSH_BUNDLE,
+	    json(f,
+		"{\"region\":\"eu\","
+		"\"sha256\":\"%s\",\"size\":%d}",
+		sha256, STATE_CHUNK_SIZE + 11));
 	assert_int_equal(r->code, ERR_INVAL);
 	assert_non_null(strstr(r->text, "have SHA-256"));
 	assert_false(value_defined(row_of(f, STATE_TABLE_VERSION, "eu/1")));
@@ -73,11 +84,11 @@ TEST(rollback_creates_new_activation)
 	struct value row;
 	uint64_t before;
 
-	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
-	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
+	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"))->code,
+	    ERR_NOTFOUND);
 	push(f, "eu", 'a', true);
-	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
-	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
+	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"))->code,
+	    ERR_NOTFOUND);
 	push(f, "eu", 'b', false);
 	push(f, "eu", 'c', true);
 	before = number_of(f, STATE_TABLE_ACTIVE, "eu", "activation");
@@ -89,19 +100,19 @@ TEST(rollback_creates_new_activation)
 	assert_true(wire_u64_or(row, "activation", 0) > before);
 	assert_text(row, "kind", "rollback");
 	/* Version 1 has no predecessor, although 3 was active before. */
-	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
-	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
-	does(f, STATE_ACTIVATE_BUNDLE, json(f,
-	    "{\"region\":\"eu\",\"version\":3}"));
+	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"))->code,
+	    ERR_NOTFOUND);
+	does(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":3}"));
 	/* Version 2 was never active. */
 	assert_int_equal(apply(f, STATE_ROLLBACK_BUNDLE,
-	    json(f, "{\"region\":\"eu\",\"version\":2}"))->code, ERR_REFUSED);
-	does(f, STATE_ROLLBACK_BUNDLE, json(f,
-	    "{\"region\":\"eu\",\"version\":1}"));
-	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"),
-	    1);
+			     json(f, "{\"region\":\"eu\",\"version\":2}"))
+			     ->code,
+	    ERR_REFUSED);
+	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":1}"));
+	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 1);
 	assert_int_equal(apply(f, STATE_ACTIVATE_BUNDLE,
-	    json(f, "{\"region\":\"eu\",\"version\":9}"))->code,
+			     json(f, "{\"region\":\"eu\",\"version\":9}"))
+			     ->code,
 	    ERR_NOTFOUND);
 }
 
@@ -118,11 +129,19 @@ step(struct fixture *f, const char *region, const char *what)
 		push(f, region, 'a', what[0] == '+');
 		return OK;
 	case 'a':
-		return apply(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"%s\","
-		    "\"version\":%s}", region, version))->code;
+		return apply(f, STATE_ACTIVATE_BUNDLE,
+		    json(f,
+			"{\"region\":\"%s\","
+			"\"version\":%s}",
+			region, version))
+		    ->code;
 	default:
-		return apply(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"%s\","
-		    "\"version\":%s}", region, version))->code;
+		return apply(f, STATE_ROLLBACK_BUNDLE,
+		    json(f,
+			"{\"region\":\"%s\","
+			"\"version\":%s}",
+			region, version))
+		    ->code;
 	}
 }
 
@@ -148,28 +167,20 @@ TEST(rollbacks_follow_activation_history)
 		const char *steps[10];
 		unsigned decides[10];
 	} cases[] = {
-		{ { "+", "-", "+", "+", "r", "r", "r" },
-		    { 1, 1, 3, 4, 3, 1, 0 } },
+		{ { "+", "-", "+", "+", "r", "r", "r" }, { 1, 1, 3, 4, 3, 1, 0 } },
 		/* A version that was rolled back is skipped unless it was activated
 		 * again. */
-		{ { "+", "+", "+", "r", "+", "r", "r", "r" },
-		    { 1, 2, 3, 2, 4, 2, 1, 0 } },
+		{ { "+", "+", "+", "r", "+", "r", "r", "r" }, { 1, 2, 3, 2, 4, 2, 1, 0 } },
 		{ { "+", "+", "r", "a2", "r", "r" }, { 1, 2, 1, 2, 1, 0 } },
 		/* Activating an older version pushes onto the stack. */
-		{ { "+", "+", "+", "a1", "r", "r", "r" },
-		    { 1, 2, 3, 1, 3, 2, 0 } },
-		{ { "+", "+", "a1", "a2", "a1", "r", "r" },
-		    { 1, 2, 1, 2, 1, 2, 0 } },
+		{ { "+", "+", "+", "a1", "r", "r", "r" }, { 1, 2, 3, 1, 3, 2, 0 } },
+		{ { "+", "+", "a1", "a2", "a1", "r", "r" }, { 1, 2, 1, 2, 1, 2, 0 } },
 		/* Rollbacks to explicit versions. */
-		{ { "+", "-", "+", "+", "r2", "r", "r" },
-		    { 1, 1, 3, 4, 0, 3, 1 } },
-		{ { "+", "+", "+", "+", "r2", "r", "r" },
-		    { 1, 2, 3, 4, 2, 1, 0 } },
-		{ { "+", "+", "a1", "r2", "r9", "r2", "r" },
-		    { 1, 2, 1, 2, 0, 0, 0 } },
+		{ { "+", "-", "+", "+", "r2", "r", "r" }, { 1, 1, 3, 4, 0, 3, 1 } },
+		{ { "+", "+", "+", "+", "r2", "r", "r" }, { 1, 2, 3, 4, 2, 1, 0 } },
+		{ { "+", "+", "a1", "r2", "r9", "r2", "r" }, { 1, 2, 1, 2, 0, 0, 0 } },
 		/* A failed rollback changes nothing. */
-		{ { "+", "+", "a7", "r", "r", "a2", "r" },
-		    { 1, 2, 0, 1, 0, 2, 1 } },
+		{ { "+", "+", "a7", "r", "r", "a2", "r" }, { 1, 2, 0, 1, 0, 2, 1 } },
 	};
 	struct fixture *f = *state;
 
@@ -180,11 +191,9 @@ TEST(rollbacks_follow_activation_history)
 		for (size_t k = 0; cases[i].steps[k] != NULL; k++) {
 			bool done = step(f, region, cases[i].steps[k]) == OK;
 
-			now = number_of(f, STATE_TABLE_ACTIVE, region,
-			    "version");
+			now = number_of(f, STATE_TABLE_ACTIVE, region, "version");
 			assert_int_equal(done, cases[i].decides[k] != 0);
-			assert_int_equal(now,
-			    done ? cases[i].decides[k] : before);
+			assert_int_equal(now, done ? cases[i].decides[k] : before);
 			before = now;
 		}
 	}
@@ -201,8 +210,7 @@ TEST(activated_versions_are_pruned_last)
 		push(f, "eu", 'b', false);
 	for (uint64_t version = 3; version > 0; version--) {
 		assert_int_equal(step(f, "eu", "r"), OK);
-		assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu",
-		    "version"), version);
+		assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), version);
 	}
 }
 
@@ -215,8 +223,7 @@ TEST(activating_active_version_changes_nothing)
 	revision = status_of(f).revision;
 	does(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":1}"));
 	assert_int_equal(status_of(f).revision, revision);
-	assert_int_equal(wire_u64_or(f->results->items[0].value, "activation",
-	    0), revision);
+	assert_int_equal(wire_u64_or(f->results->items[0].value, "activation", 0), revision);
 }
 
 TEST(region_without_bundle_uses_default)
@@ -228,11 +235,9 @@ TEST(region_without_bundle_uses_default)
 	push(f, "*", 'a', true);
 	push(f, "eu", 'b', true);
 	view = view_of(f);
-	assert_int_equal(state_active(view, STR("us"), f->arena, &row, NULL),
-	    OK);
+	assert_int_equal(state_active(view, STR("us"), f->arena, &row, NULL), OK);
 	assert_text(row, "region", "*");
-	assert_int_equal(state_active(view, STR("eu"), f->arena, &row, NULL),
-	    OK);
+	assert_int_equal(state_active(view, STR("eu"), f->arena, &row, NULL), OK);
 	assert_text(row, "region", "eu");
 	state_view_close(view);
 }
@@ -243,8 +248,7 @@ has_blob(struct fixture *f, const char *sha256)
 	struct state_view *view = view_of(f);
 	struct buf bytes = { 0 };
 	uint64_t size;
-	enum err e = state_bundle_read(view, str_from_c(sha256), 0, 1000,
-	    &bytes, &size, NULL);
+	enum err e = state_bundle_read(view, str_from_c(sha256), 0, 1000, &bytes, &size, NULL);
 
 	state_view_close(view);
 	buf_fini(&bytes);
@@ -275,8 +279,7 @@ TEST(pruning_keeps_needed_versions)
 	assert_true(has_blob(f, second));
 	assert_true(has_blob(f, third));
 	assert_false(has_blob(f, upload(f, 'd', 1000)));
-	assert_int_equal(number_of(f, STATE_TABLE_VERSION, "eu/36", "version"),
-	    36);
+	assert_int_equal(number_of(f, STATE_TABLE_VERSION, "eu/36", "version"), 36);
 }
 
 TEST(abandoned_uploads_are_deleted)
@@ -290,8 +293,12 @@ TEST(abandoned_uploads_are_deleted)
 	rows = status_of(f).rows;
 	(void)upload(f, 'Z', 1000);
 	assert_int_equal(status_of(f).rows, rows);
-	assert_int_equal(apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":"
-	    "\"eu\",\"sha256\":\"%s\",\"size\":1000}", first))->code,
+	assert_int_equal(apply(f, STATE_PUSH_BUNDLE,
+			     json(f,
+				 "{\"region\":"
+				 "\"eu\",\"sha256\":\"%s\",\"size\":1000}",
+				 first))
+			     ->code,
 	    ERR_NOTFOUND);
 	f->now += 2 * STATE_UPLOAD_S * NS_PER_S;
 	(void)upload(f, 'Y', 1000);

@@ -6,8 +6,11 @@ TEST_FIXTURE(setup, teardown);
 static uint64_t
 pull(struct fixture *f, const char *url)
 {
-	does(f, STATE_SET_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\",\"url\":\"%s\","
-	    "\"every_ns\":60000000000}", url));
+	does(f, STATE_SET_BUNDLE_SOURCE,
+	    json(f,
+		"{\"region\":\"eu\",\"url\":\"%s\","
+		"\"every_ns\":60000000000}",
+		url));
 	return status_of(f).revision;
 }
 
@@ -21,9 +24,12 @@ row(struct fixture *f)
 static enum err
 push_fetched(struct fixture *f, char c, uint64_t revision)
 {
-	return apply(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
-	    "\"sha256\":\"%s\",\"size\":1000,\"activate\":true,\"source_revision\":%llu}",
-	    upload(f, c, 1000), (unsigned long long)revision))->code;
+	return apply(f, STATE_PUSH_BUNDLE,
+	    json(f,
+		"{\"region\":\"eu\","
+		"\"sha256\":\"%s\",\"size\":1000,\"activate\":true,\"source_revision\":%llu}",
+		upload(f, c, 1000), (unsigned long long)revision))
+	    ->code;
 }
 
 TEST(source_records_last_fetched_digest)
@@ -36,8 +42,11 @@ TEST(source_records_last_fetched_digest)
 	/* The active bundle is not fetched again. */
 	revision = pull(f, "http://x/");
 	assert_text(row(f), "sha256", a);
-	does(f, STATE_RECORD_BUNDLE_ERROR, json(f, "{\"region\":\"eu\",\"source_revision\":%llu,"
-	    "\"error\":\"404\"}", (unsigned long long)revision));
+	does(f, STATE_RECORD_BUNDLE_ERROR,
+	    json(f,
+		"{\"region\":\"eu\",\"source_revision\":%llu,"
+		"\"error\":\"404\"}",
+		(unsigned long long)revision));
 	assert_text(wire_get(row(f), "error"), "text", "404");
 	assert_int_equal(push_fetched(f, 'b', revision), OK);
 	assert_text(row(f), "sha256", b);
@@ -57,8 +66,8 @@ TEST(fetch_from_replaced_source_is_refused)
 	assert_int_equal(push_fetched(f, 'a', second), OK);
 	does(f, STATE_DELETE_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(push_fetched(f, 'b', second), ERR_CONFLICT);
-	assert_int_equal(apply(f, STATE_DELETE_BUNDLE_SOURCE,
-	    json(f, "{\"region\":\"eu\"}"))->code, ERR_NOTFOUND);
+	assert_int_equal(apply(f, STATE_DELETE_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\"}"))->code,
+	    ERR_NOTFOUND);
 	assert_int_equal(number_of(f, STATE_TABLE_ACTIVE, "eu", "version"), 1);
 }
 
@@ -70,8 +79,8 @@ TEST(source_is_deleted_with_bundles)
 	does(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_false(value_defined(row(f)));
 	pull(f, "http://x/");
-	assert_int_equal(apply(f, STATE_DELETE_REGION,
-	    json(f, "{\"region\":\"eu\"}"))->code, ERR_REFUSED);
+	assert_int_equal(apply(f, STATE_DELETE_REGION, json(f, "{\"region\":\"eu\"}"))->code,
+	    ERR_REFUSED);
 }
 
 TEST(backup_includes_source)
@@ -86,9 +95,10 @@ TEST(backup_includes_source)
 	assert_true(file.len <= STATE_CHUNK_SIZE);
 	sha256_hex(file.p, file.len, hex);
 	does(f, STATE_DELETE_BUNDLE_SOURCE, json(f, "{\"region\":\"eu\"}"));
-	assert_int_equal(apply_body(f, STATE_PUT_CHUNK, json(f,
-	    "{\"sha256\":\"%s\",\"chunk\":0}", STATE_RESTORE_BLOB), file)->code, OK);
-	does(f, STATE_RESTORE_BACKUP, json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex,
-	    file.len));
+	assert_int_equal(apply_body(f, STATE_PUT_CHUNK,
+			     json(f, "{\"sha256\":\"%s\",\"chunk\":0}", STATE_RESTORE_BLOB), file)
+			     ->code,
+	    OK);
+	does(f, STATE_RESTORE_BACKUP, json(f, "{\"sha256\":\"%s\",\"size\":%zu}", hex, file.len));
 	assert_text(wire_get(row(f), "source"), "url", "http://x/");
 }

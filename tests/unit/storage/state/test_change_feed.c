@@ -18,20 +18,19 @@ apply_changes(struct fixture *f, struct follower *follower, struct value changes
 		struct value change = changes.items[i];
 		struct str kind = wire_str_or(change, "kind", STR(""));
 		struct str key = wire_str_or(change, "key", STR(""));
-		const char *name = arena_printf(f->arena, STR_FMT " " STR_FMT,
-		    STR_ARG(kind), STR_ARG(key));
+		const char *name = arena_printf(f->arena, STR_FMT " " STR_FMT, STR_ARG(kind),
+		    STR_ARG(key));
 		struct value value = wire_get(change, "value");
 
 		assert_true(value_defined(value));
-		follower->all = value_object_with(f->arena, follower->all,
-		    value_string_c(name), value);
+		follower->all = value_object_with(f->arena, follower->all, value_string_c(name),
+		    value);
 	}
 }
 
 /* Applies one page and returns the next cursor, or undefined after the last. */
 static struct value
-apply_page(struct fixture *f, struct follower *follower, struct value place,
-    size_t bytes)
+apply_page(struct fixture *f, struct follower *follower, struct value place, size_t bytes)
 {
 	const struct state_feed_query query = {
 		.region = str_from_c(follower->region),
@@ -61,16 +60,14 @@ apply_page(struct fixture *f, struct follower *follower, struct value place,
 static void
 catch_up(struct fixture *f, struct follower *follower)
 {
-	assert_false(value_defined(apply_page(f, follower, VALUE_UNDEF,
-	    1 << 20)));
+	assert_false(value_defined(apply_page(f, follower, VALUE_UNDEF, 1 << 20)));
 }
 
 /* Returns the subscriber's objects without the deleted ones. */
 static struct value
 present(struct fixture *f, struct value all)
 {
-	struct value_pair *pairs = arena_array(f->arena, all.len,
-	    sizeof(*pairs));
+	struct value_pair *pairs = arena_array(f->arena, all.len, sizeof(*pairs));
 	size_t n = 0;
 
 	for (uint32_t i = 0; i < all.len; i++)
@@ -94,8 +91,8 @@ assert_same_digest(struct fixture *f, const struct follower *follower)
 		sum += wire_change_digest(str_from(name.p, space),
 		    str_from(name.p + space + 1, name.len - space - 1), rows.pairs[i].val);
 	}
-	assert_int_equal(state_feed_digest(view, str_from_c(follower->region), false, &want,
-	    NULL), OK);
+	assert_int_equal(state_feed_digest(view, str_from_c(follower->region), false, &want, NULL),
+	    OK);
 	state_view_close(view);
 	assert_int_equal(want.revision, follower->revision);
 	assert_int_equal(want.digest, sum);
@@ -132,8 +129,7 @@ follow(struct fixture *f, struct follower *follower, struct rng *rng)
 			catch_up(f, follower);
 			return;
 		}
-		apply_changes(f, follower,
-		    value_copy(f->arena, r->streams[i].changes));
+		apply_changes(f, follower, value_copy(f->arena, r->streams[i].changes));
 		follower->revision = r->revision;
 	}
 }
@@ -141,8 +137,7 @@ follow(struct fixture *f, struct follower *follower, struct rng *rng)
 TEST(subscriber_with_gaps_converges)
 {
 	struct fixture *f = *state;
-	struct follower followers[2] = { { .region = "eu" },
-		{ .region = "us" } };
+	struct follower followers[2] = { { .region = "eu" }, { .region = "us" } };
 	struct rng rng;
 
 	rng_seed(&rng, 31);
@@ -172,11 +167,11 @@ write_one(struct fixture *f, struct rng *rng)
 	struct buf bytes = { 0 };
 	const char *key = random_key(f, rng, false);
 	struct value args = goes ? json(f, "{\"key\":\"%s\"}", key) :
-	    json(f, "{\"key\":\"%s\",\"spec\":{\"min\":1,\"max\":%d}}",
-	    key, 2 + (int)rng_below(rng, 9));
+				   json(f, "{\"key\":\"%s\",\"spec\":{\"min\":1,\"max\":%d}}", key,
+				       2 + (int)rng_below(rng, 9));
 
-	assert_true(state_batch_add(&batch, command(f, goes ?
-	    STATE_DELETE_TARGET : STATE_PUT_TARGET, args, STR(""), "", 0)));
+	assert_true(state_batch_add(&batch,
+	    command(f, goes ? STATE_DELETE_TARGET : STATE_PUT_TARGET, args, STR(""), "", 0)));
 	state_batch_finish(&batch, f->now, TEST_QUOTA, &bytes);
 	apply_entry(f, buf_str(&bytes));
 	state_batch_fini(&batch);
@@ -202,8 +197,7 @@ TEST(writes_between_pages_arrive_last)
 		for (int k = 0; k < 10; k++)
 			apply_entry(f, random_entry(f, &rng));
 		do {
-			place = apply_page(f, follower, place,
-			    1 + rng_below(&rng, 3) * 500);
+			place = apply_page(f, follower, place, 1 + rng_below(&rng, 3) * 500);
 			if (++parts < WRITES)
 				write_one(f, &rng);
 			assert_true(parts < 1000);
@@ -219,13 +213,15 @@ TEST(writes_between_pages_arrive_last)
 }
 
 static enum err
-query_after(struct fixture *f, const char *region, unsigned long long timeline,
-    int at, const char *key, struct state_feed *ret)
+query_after(struct fixture *f, const char *region, unsigned long long timeline, int at,
+    const char *key, struct state_feed *ret)
 {
 	const struct state_feed_query query = { .bytes = 1,
 		.region = str_from_c(region),
-		.cursor = json(f, "{\"timeline\":%llu,\"at\":%d,\"since\":0,"
-		    "\"kind\":\"target\",\"key\":\"%s\"}", timeline, at, key) };
+		.cursor = json(f,
+		    "{\"timeline\":%llu,\"at\":%d,\"since\":0,"
+		    "\"kind\":\"target\",\"key\":\"%s\"}",
+		    timeline, at, key) };
 	struct state_view *view = view_of(f);
 	enum err e = state_feed(view, &query, f->arena, ret, &f->diag);
 
@@ -242,18 +238,14 @@ TEST(cursor_from_newer_state_conflicts)
 
 	put_target(f, CHECKOUT, 1, 9);
 	timeline = f->results->timeline;
-	assert_int_equal(query_after(f, "eu", timeline, 2, "", &feed),
-	    ERR_CONFLICT);
-	assert_int_equal(query_after(f, "eu", timeline + 1, 1, "", &feed),
-	    ERR_CONFLICT);
+	assert_int_equal(query_after(f, "eu", timeline, 2, "", &feed), ERR_CONFLICT);
+	assert_int_equal(query_after(f, "eu", timeline + 1, 1, "", &feed), ERR_CONFLICT);
 	assert_int_equal(query_after(f, "eu", timeline, 1, "", &feed), OK);
 	assert_int_equal(feed.changes.len, 1);
 	/* A cursor at another region's object is invalid. */
-	assert_int_equal(query_after(f, "us", timeline, 0, "eu/a/deployment/a",
-	    &feed), OK);
+	assert_int_equal(query_after(f, "us", timeline, 0, "eu/a/deployment/a", &feed), OK);
 	assert_int_equal(feed.changes.len, 0);
-	assert_int_equal(query_after(f, "eu", timeline, 1, "/", &feed),
-	    ERR_INVAL);
+	assert_int_equal(query_after(f, "eu", timeline, 1, "/", &feed), ERR_INVAL);
 }
 
 TEST(stream_excludes_other_regions)
@@ -298,8 +290,7 @@ TEST(default_bundle_appears_in_regions_without_one)
 	/* An unknown region follows the stream of "*". */
 	catch_up(f, &xx);
 	assert_int_equal(xx.revision, f->results->revision);
-	does(f, STATE_REGISTER_AGENT,
-	    json(f, "{\"agent\":\"a\",\"region\":\"xx\"}"));
+	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"a\",\"region\":\"xx\"}"));
 	put_target(f, "xx/p/d/a", 1, 2);
 	assert_int_equal(f->results->streams[0].previous, xx.revision);
 	catch_up(f, &xx);
@@ -310,8 +301,8 @@ TEST(default_bundle_appears_in_regions_without_one)
 static const char *
 sha_of(struct fixture *f, const struct follower *follower)
 {
-	struct str sha256 = wire_str_or(wire_get(follower->all,
-	    "data days/off"), "sha256", STR(""));
+	struct str sha256 = wire_str_or(wire_get(follower->all, "data days/off"), "sha256",
+	    STR(""));
 
 	return arena_strndup(f->arena, sha256.p, sha256.len);
 }
@@ -337,22 +328,18 @@ TEST(documents_appear_in_streams_that_see_them)
 	assert_int_equal(f->results->n_streams, 1);
 	catch_up(f, &eu);
 	assert_string_not_equal(sha_of(f, &eu), of_all);
-	assert_int_equal(wire_u64_or(wire_get(eu.all, "data days/off"),
-	    "size", 0), 5);
+	assert_int_equal(wire_u64_or(wire_get(eu.all, "data days/off"), "size", 0), 5);
 	puts_document(f, "*", "days/off", "[3]");
 	catch_up(f, &us);
 	catch_up(f, &eu);
 	assert_string_not_equal(sha_of(f, &us), of_all);
-	assert_int_equal(wire_u64_or(wire_get(eu.all, "data days/off"),
-	    "size", 0), 5);
+	assert_int_equal(wire_u64_or(wire_get(eu.all, "data days/off"), "size", 0), 5);
 	assert_up_to_date(f, &eu);
 	/* The global document reappears when the regional one is deleted. */
-	does(f, STATE_DELETE_DATA,
-	    json(f, "{\"region\":\"eu\",\"path\":\"days/off\"}"));
+	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"eu\",\"path\":\"days/off\"}"));
 	catch_up(f, &eu);
 	assert_string_equal(sha_of(f, &eu), sha_of(f, &us));
-	does(f, STATE_DELETE_DATA,
-	    json(f, "{\"region\":\"*\",\"path\":\"days/off\"}"));
+	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"*\",\"path\":\"days/off\"}"));
 	catch_up(f, &eu);
 	assert_int_equal(wire_get(eu.all, "data days/off").tag, VALUE_NULL);
 	assert_int_equal(eu.wholes, 1);
@@ -371,9 +358,9 @@ TEST(regions_may_share_document_path)
 	for (size_t i = 0; i < ARRAY_LEN(regions); i++) {
 		put_target(f, i == 0 ? "eu/p/d/a" : "us/p/d/a", 1, 2);
 		puts_document(f, regions[i], "days/off", "[1]");
-		commands[i] = command(f, STATE_DELETE_DATA, json(f,
-		    "{\"region\":\"%s\",\"path\":\"days/off\"}",
-		    regions[i]), STR(""), "", 0);
+		commands[i] = command(f, STATE_DELETE_DATA,
+		    json(f, "{\"region\":\"%s\",\"path\":\"days/off\"}", regions[i]), STR(""), "",
+		    0);
 	}
 	apply_entry(f, entry(f, commands, ARRAY_LEN(commands)));
 	assert_int_equal(f->results->n_streams, 2);
@@ -419,8 +406,7 @@ TEST(feed_has_revision_of_user_change)
 		does(f, STATE_OVERRIDE_TARGET,
 		    json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":4}"));
 		catch_up(f, &eu);
-		changed = wire_get(wire_get(eu.all, "target " CHECKOUT),
-		    "changed");
+		changed = wire_get(wire_get(eu.all, "target " CHECKOUT), "changed");
 		assert_int_equal(wire_u64_or(changed, "revision", 0), revision);
 		assert_false(value_defined(wire_get(changed, "user")));
 	}
@@ -458,9 +444,12 @@ TEST(old_revisions_are_compacted)
 	put_target(f, CHECKOUT, 1, 9);
 	catch_up(f, &away);
 	for (int k = 0; k < 2; k++)
-		puts[k] = command(f, STATE_PUT_TARGET, json(f, "{\"key\":"
-		    "\"eu/p/d/%c\",\"spec\":{\"min\":1,\"max\":3}}",
-		    'a' + k), STR(""), "", 0);
+		puts[k] = command(f, STATE_PUT_TARGET,
+		    json(f,
+			"{\"key\":"
+			"\"eu/p/d/%c\",\"spec\":{\"min\":1,\"max\":3}}",
+			'a' + k),
+		    STR(""), "", 0);
 	for (int i = 0; i < BATCHES; i++) {
 		struct state_batch batch = { 0 };
 		struct buf bytes = { 0 };

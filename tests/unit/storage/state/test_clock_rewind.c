@@ -8,18 +8,18 @@ TEST_FIXTURE(setup, teardown);
 #define HOUR INT64_C(3600000000000)
 
 static const char *
-decide(struct fixture *f, enum state_table table, const char *key, int64_t tick,
-    const char *more)
+decide(struct fixture *f, enum state_table table, const char *key, int64_t tick, const char *more)
 {
 	struct value object = row_of(f, table, key), stale;
 	struct str reason;
 
-	does(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"%s\","
-	    "\"key\":\"%s\",\"revision\":%llu,\"activation\":0,"
-	    "\"version\":0,\"tick\":%lld%s}]}",
-	    table == STATE_TABLE_CIRCUIT ? "circuit" : "target", key,
-	    (unsigned long long)wire_u64_or(object, "revision", 0),
-	    (long long)tick, more));
+	does(f, STATE_DECIDE,
+	    json(f,
+		"{\"rows\":[{\"kind\":\"%s\","
+		"\"key\":\"%s\",\"revision\":%llu,\"activation\":0,"
+		"\"version\":0,\"tick\":%lld%s}]}",
+		table == STATE_TABLE_CIRCUIT ? "circuit" : "target", key,
+		(unsigned long long)wire_u64_or(object, "revision", 0), (long long)tick, more));
 	stale = wire_get(f->results->items[0].value, "dropped");
 	if (stale.len == 0)
 		return "";
@@ -31,8 +31,8 @@ static void
 rewind_by(struct fixture *f, int64_t by_ns)
 {
 	f->now -= by_ns;
-	does(f, STATE_REWIND_CLOCK, json(f, "{\"to\":%lld,\"by_ns\":%lld}",
-	    (long long)f->now, (long long)by_ns));
+	does(f, STATE_REWIND_CLOCK,
+	    json(f, "{\"to\":%lld,\"by_ns\":%lld}", (long long)f->now, (long long)by_ns));
 }
 
 static int64_t
@@ -50,8 +50,9 @@ TEST(decisions_resume_after_rewind)
 	put_target(f, CHECKOUT, 1, 10);
 	f->now += HOUR;
 	assert_string_equal(decide(f, STATE_TABLE_TARGET, CHECKOUT, f->now,
-	    ",\"desired\":4,\"memory\":{\"slots\":[[1700003600000000007,3]],"
-	    "\"scaled\":1699999999000000000}"), "");
+				",\"desired\":4,\"memory\":{\"slots\":[[1700003600000000007,3]],"
+				"\"scaled\":1699999999000000000}"),
+	    "");
 	rewind_by(f, HOUR);
 	row = row_of(f, STATE_TABLE_TARGET, CHECKOUT);
 	assert_int_equal(wire_u64_or(row, "desired", 0), 4);
@@ -60,8 +61,9 @@ TEST(decisions_resume_after_rewind)
 	assert_int_equal(time_in(row, "scaled"), NOW - NS_PER_S);
 	row = wire_get(row, "slots").items[0];
 	assert_true(value_eq(row, json(f, "[1700000000000000007,3]")));
-	assert_string_equal(decide(f, STATE_TABLE_TARGET, CHECKOUT,
-	    f->now + 10 * NS_PER_S, ",\"desired\":5"), "");
+	assert_string_equal(decide(f, STATE_TABLE_TARGET, CHECKOUT, f->now + 10 * NS_PER_S,
+				",\"desired\":5"),
+	    "");
 	/* The commit time follows the correct clock again. */
 	assert_in_range(f->results->time, NOW, NOW + 9 * NS_PER_S);
 }
@@ -76,8 +78,9 @@ TEST(open_circuit_expiry_is_shifted)
 	put_circuit(f, PAYMENTS);
 	f->now += HOUR;
 	assert_string_equal(decide(f, STATE_TABLE_CIRCUIT, PAYMENTS, f->now,
-	    ",\"circuit\":{\"state\":\"open\",\"since\":1700003600000000000,"
-	    "\"open_until\":1700003630000000000}"), "");
+				",\"circuit\":{\"state\":\"open\",\"since\":1700003600000000000,"
+				"\"open_until\":1700003630000000000}"),
+	    "");
 	before = number_of(f, STATE_TABLE_CIRCUIT, PAYMENTS, "revision");
 	rewind_by(f, HOUR);
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
@@ -97,16 +100,15 @@ TEST(earlier_override_keeps_its_expiry)
 	put_target(f, SEARCH, 1, 10);
 	does(f, STATE_OVERRIDE_TARGET,
 	    json(f, "{\"key\":\"" CHECKOUT "\",\"for_ns\":7200000000000}"));
-	until = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, CHECKOUT),
-	    "override"), "until");
+	until = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, CHECKOUT), "override"), "until");
 	f->now += HOUR;
-	does(f, STATE_OVERRIDE_TARGET,
-	    json(f, "{\"key\":\"" SEARCH "\",\"for_ns\":60000000000}"));
-	later = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, SEARCH), "override"),
-	    "until");
+	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" SEARCH "\",\"for_ns\":60000000000}"));
+	later = time_in(wire_get(row_of(f, STATE_TABLE_TARGET, SEARCH), "override"), "until");
 	rewind_by(f, HOUR);
-	assert_int_equal(time_in(wire_get(row_of(f, STATE_TABLE_TARGET,
-	    CHECKOUT), "override"), "until"), until);
-	assert_int_equal(time_in(wire_get(row_of(f, STATE_TABLE_TARGET,
-	    SEARCH), "override"), "until"), later - HOUR);
+	assert_int_equal(time_in(wire_get(row_of(f, STATE_TABLE_TARGET, CHECKOUT), "override"),
+			     "until"),
+	    until);
+	assert_int_equal(time_in(wire_get(row_of(f, STATE_TABLE_TARGET, SEARCH), "override"),
+			     "until"),
+	    later - HOUR);
 }

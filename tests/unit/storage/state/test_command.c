@@ -7,8 +7,7 @@ TEST(command_round_trips)
 {
 	struct fixture *f = *state;
 	struct value args = json(f, "{\"sha256\":\"%064d\",\"chunk\":3}", 7);
-	struct str bytes = command(f, STATE_PUT_CHUNK, args,
-	    str_from("\0\xff", 2), "client-1", 42);
+	struct str bytes = command(f, STATE_PUT_CHUNK, args, str_from("\0\xff", 2), "client-1", 42);
 	struct state_command c;
 
 	assert_int_equal(state_command_decode(f->arena, bytes, &c, NULL), OK);
@@ -21,11 +20,12 @@ TEST(command_round_trips)
 }
 
 static void
-expect_refused(struct fixture *f, enum state_command_kind kind, struct value args,
-    enum err want, const char *text)
+expect_refused(struct fixture *f, enum state_command_kind kind, struct value args, enum err want,
+    const char *text)
 {
-	struct state_command c = { .kind = kind, .args = args,
-		.body = STR(""), .principal = STR(""), .client = STR("") };
+	struct state_command c = {
+		.kind = kind, .args = args, .body = STR(""), .principal = STR(""), .client = STR("")
+	};
 	struct buf out = { 0 };
 
 	assert_int_equal(state_command_encode(&c, &out, &f->diag), want);
@@ -43,33 +43,48 @@ TEST(invalid_argument_is_named_in_error)
 	long_text[STATE_ARGS_MAX] = '\0';
 	expect_refused(f, STATE_PUT_TARGET, json(f, "{\"spec\":{}}"), ERR_INVAL,
 	    "command put_target: field \"key\" is missing");
-	expect_refused(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" PAYMENTS "\","
-	    "\"spec\":{}}"), ERR_INVAL,
-	    "\"" PAYMENTS "\": a target cannot be of kind circuit");
-	expect_refused(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT "\","
-	    "\"spec\":{\"x\":\"%s\"}}", long_text), ERR_LIMIT,
-	    "command put_target has 24659 bytes of arguments; the limit is 24576");
-	expect_refused(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
-	    "\"state\":\"ajar\"}"), ERR_INVAL,
-	    "a circuit can only be forced open or closed");
-	expect_refused(f, STATE_ACTIVATE_BUNDLE, json(f, "{\"region\":\"e u\","
-	    "\"version\":1}"), ERR_INVAL, "the region \"e u\" must contain "
-	    "only letters, digits, '-', '_' and '.'");
-	expect_refused(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
-	    "\"sha256\":\"%064d\",\"size\":99999999}", 1), ERR_LIMIT,
-	    "a bundle must have 1 to 16777216 bytes");
-	expect_refused(f, STATE_PUSH_BUNDLE, json(f, "{\"region\":\"eu\","
-	    "\"sha256\":\"AB\",\"size\":9}"), ERR_INVAL,
-	    "sha256: expected 64 hexadecimal digits");
-	expect_refused(f, STATE_PUT_CHUNK, json(f, "{\"sha256\":\"%064d\","
-	    "\"chunk\":0}", 1), ERR_INVAL,
-	    "a chunk must have 1 to 65536 bytes, not 0");
-	expect_refused(f, STATE_RECORD_EVENT,
-	    json(f, "{\"event\":\"x\",\"text\":\"%.*s\"}", STATE_NOTE_MAX + 1,
+	expect_refused(f, STATE_PUT_TARGET,
+	    json(f,
+		"{\"key\":\"" PAYMENTS "\","
+		"\"spec\":{}}"),
+	    ERR_INVAL, "\"" PAYMENTS "\": a target cannot be of kind circuit");
+	expect_refused(f, STATE_PUT_TARGET,
+	    json(f,
+		"{\"key\":\"" CHECKOUT "\","
+		"\"spec\":{\"x\":\"%s\"}}",
 		long_text),
+	    ERR_LIMIT, "command put_target has 24659 bytes of arguments; the limit is 24576");
+	expect_refused(f, STATE_OVERRIDE_CIRCUIT,
+	    json(f,
+		"{\"key\":\"" PAYMENTS "\","
+		"\"state\":\"ajar\"}"),
+	    ERR_INVAL, "a circuit can only be forced open or closed");
+	expect_refused(f, STATE_ACTIVATE_BUNDLE,
+	    json(f,
+		"{\"region\":\"e u\","
+		"\"version\":1}"),
+	    ERR_INVAL, "the region \"e u\" must contain only letters, digits, '-', '_' and '.'");
+	expect_refused(f, STATE_PUSH_BUNDLE,
+	    json(f,
+		"{\"region\":\"eu\","
+		"\"sha256\":\"%064d\",\"size\":99999999}",
+		1),
+	    ERR_LIMIT, "a bundle must have 1 to 16777216 bytes");
+	expect_refused(f, STATE_PUSH_BUNDLE,
+	    json(f,
+		"{\"region\":\"eu\","
+		"\"sha256\":\"AB\",\"size\":9}"),
+	    ERR_INVAL, "sha256: expected 64 hexadecimal digits");
+	expect_refused(f, STATE_PUT_CHUNK,
+	    json(f,
+		"{\"sha256\":\"%064d\","
+		"\"chunk\":0}",
+		1),
+	    ERR_INVAL, "a chunk must have 1 to 65536 bytes, not 0");
+	expect_refused(f, STATE_RECORD_EVENT,
+	    json(f, "{\"event\":\"x\",\"text\":\"%.*s\"}", STATE_NOTE_MAX + 1, long_text),
 	    ERR_LIMIT, "text: at most 1024 bytes are allowed");
-	expect_refused(f, STATE_DECIDE,
-	    json(f, "{\"rows\":[{\"kind\":\"target\"}]}"), ERR_INVAL,
+	expect_refused(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"target\"}]}"), ERR_INVAL,
 	    "decision: field \"key\" is missing");
 }
 
@@ -82,12 +97,12 @@ TEST(unknown_command_is_named_in_error)
 	buf_add(&bytes, "\1\0\0\0\x08", 5);
 	value_to_msgpack(json(f, "{\"c\":\"fly\"}"), &bytes);
 	bytes.data[4] = (char)(bytes.len - 5);
-	assert_int_equal(state_command_decode(f->arena, buf_str(&bytes), &c,
-	    &f->diag), ERR_VERSION);
+	assert_int_equal(state_command_decode(f->arena, buf_str(&bytes), &c, &f->diag),
+	    ERR_VERSION);
 	assert_string_equal(f->diag.text, "unknown command \"fly\"");
 	bytes.data[0] = 9;
-	assert_int_equal(state_command_decode(f->arena, buf_str(&bytes), &c,
-	    &f->diag), ERR_VERSION);
+	assert_int_equal(state_command_decode(f->arena, buf_str(&bytes), &c, &f->diag),
+	    ERR_VERSION);
 	buf_fini(&bytes);
 }
 
@@ -98,8 +113,8 @@ TEST(malformed_command_does_not_stop_entry)
 	struct str commands[2];
 
 	commands[0] = STR("\1\0\0\0\x7f garbage");
-	commands[1] = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
-	    CHECKOUT "\",\"spec\":{\"min\":1,\"max\":3}}"), STR(""), "", 0);
+	commands[1] = command(f, STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":{\"min\":1,\"max\":3}}"), STR(""), "", 0);
 	apply_entry(f, entry(f, commands, 2));
 	assert_int_equal(f->results->items[0].code, ERR_INVAL);
 	assert_int_equal(f->results->items[1].code, OK);
@@ -120,24 +135,25 @@ TEST(corrupt_entry_is_fatal_and_changes_nothing)
 	struct state_results *results;
 	struct state_status before, after;
 	struct rng rng;
-	struct str c = command(f, STATE_PUT_TARGET, json(f, "{\"key\":\""
-	    CHECKOUT "\",\"spec\":{\"min\":1,\"max\":3}}"), STR(""), "", 0);
+	struct str c = command(f, STATE_PUT_TARGET,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":{\"min\":1,\"max\":3}}"), STR(""), "", 0);
 	struct str bytes = entry(f, &c, 1);
 	char *copy = arena_memdup(f->arena, bytes.p, bytes.len);
 
 	put_circuit(f, PAYMENTS);
 	before = status_of(f);
 	copy[0] = REGENT_FORMAT_ENTRY + 1;
-	assert_int_equal(apply_and_commit(f->state, 2, 1, str_from(copy,
-	    bytes.len), &results, &f->diag), ERR_VERSION);
+	assert_int_equal(apply_and_commit(f->state, 2, 1, str_from(copy, bytes.len), &results,
+			     &f->diag),
+	    ERR_VERSION);
 	assert_non_null(strstr(f->diag.text, "a newer version wrote it"));
 	copy[0] = REGENT_FORMAT_ENTRY;
 	for (size_t len = 0; len < (unsigned char)bytes.p[4]; len++)
-		assert_int_equal(apply_and_commit(f->state, 2, 1,
-		    str_from(bytes.p, len), &results, &f->diag), ERR_CORRUPT);
+		assert_int_equal(apply_and_commit(f->state, 2, 1, str_from(bytes.p, len), &results,
+				     &f->diag),
+		    ERR_CORRUPT);
 	copy[bytes.len - 1] = 'x'; /* in the padding, or the command's text */
-	IGNORE_RESULT(apply_and_commit(f->state, 1, 1, str_from(copy, bytes.len),
-	    &results, NULL));
+	IGNORE_RESULT(apply_and_commit(f->state, 1, 1, str_from(copy, bytes.len), &results, NULL));
 	state_results_free(results);
 	after = status_of(f);
 	assert_same_status(&before, &after);
@@ -148,8 +164,8 @@ TEST(corrupt_entry_is_fatal_and_changes_nothing)
 
 		memcpy(copy, bytes.p, bytes.len);
 		copy[at] = (char)rng_u64(&rng);
-		if (apply_and_commit(f->state, 100 + i, 1,
-		    str_from(copy, bytes.len), &results, &f->diag) == OK)
+		if (apply_and_commit(f->state, 100 + i, 1, str_from(copy, bytes.len), &results,
+			&f->diag) == OK)
 			state_results_free(results);
 	}
 }
@@ -162,9 +178,9 @@ TEST(batch_respects_entry_size)
 	struct buf bytes = { 0 };
 	size_t n = 0;
 
-	while (state_batch_add(&batch, command(f, STATE_PUT_CHUNK, json(f,
-	    "{\"sha256\":\"%064d\",\"chunk\":%zu}", 1, n),
-	    str_from(body, STATE_CHUNK_SIZE), "", 0)))
+	while (state_batch_add(&batch,
+	    command(f, STATE_PUT_CHUNK, json(f, "{\"sha256\":\"%064d\",\"chunk\":%zu}", 1, n),
+		str_from(body, STATE_CHUNK_SIZE), "", 0)))
 		n++;
 	assert_int_equal(n, 3);
 	state_batch_finish(&batch, f->now, TEST_QUOTA, &bytes);
@@ -181,8 +197,8 @@ TEST(batch_respects_entry_size)
 static uint64_t
 subject(struct fixture *f, enum state_command_kind kind, const char *args)
 {
-	return state_command_subject(&(struct state_command){ .kind = kind,
-		.args = json(f, "%s", args) });
+	return state_command_subject(&(struct state_command){
+	    .kind = kind, .args = json(f, "%s", args) });
 }
 
 TEST(commands_on_one_object_share_a_subject)
@@ -190,18 +206,16 @@ TEST(commands_on_one_object_share_a_subject)
 	struct fixture *f = *state;
 	uint64_t put = subject(f, STATE_PUT_TARGET,
 	    "{\"key\":\"" CHECKOUT "\",\"spec\":{\"max\":1}}");
-	uint64_t data = subject(f, STATE_PUT_DATA,
-	    "{\"region\":\"eu\",\"path\":\"a\",\"size\":1}");
+	uint64_t data = subject(f, STATE_PUT_DATA, "{\"region\":\"eu\",\"path\":\"a\",\"size\":1}");
 
-	assert_int_equal(put, subject(f, STATE_OVERRIDE_TARGET,
-	    "{\"key\":\"" CHECKOUT "\",\"replicas\":3}"));
-	assert_int_not_equal(put, subject(f, STATE_OVERRIDE_TARGET,
-	    "{\"key\":\"" CHECKOUT "2\"}"));
-	assert_int_equal(data, subject(f, STATE_SET_DATA_SOURCE,
-	    "{\"region\":\"eu\",\"path\":\"a\",\"url\":\"x\"}"));
-	assert_int_not_equal(data, subject(f, STATE_PUT_DATA,
-	    "{\"region\":\"a\",\"path\":\"eu\"}"));
-	assert_int_not_equal(data, subject(f, STATE_PUT_DATA,
-	    "{\"region\":\"us\",\"path\":\"a\"}"));
+	assert_int_equal(put,
+	    subject(f, STATE_OVERRIDE_TARGET, "{\"key\":\"" CHECKOUT "\",\"replicas\":3}"));
+	assert_int_not_equal(put, subject(f, STATE_OVERRIDE_TARGET, "{\"key\":\"" CHECKOUT "2\"}"));
+	assert_int_equal(data,
+	    subject(f, STATE_SET_DATA_SOURCE, "{\"region\":\"eu\",\"path\":\"a\",\"url\":\"x\"}"));
+	assert_int_not_equal(data,
+	    subject(f, STATE_PUT_DATA, "{\"region\":\"a\",\"path\":\"eu\"}"));
+	assert_int_not_equal(data,
+	    subject(f, STATE_PUT_DATA, "{\"region\":\"us\",\"path\":\"a\"}"));
 	assert_int_equal(subject(f, STATE_PUT_CHUNK, "{\"chunk\":1}"), 0);
 }

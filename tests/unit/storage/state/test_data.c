@@ -14,8 +14,9 @@ external(struct fixture *f, const char *region, const char **ret_digest)
 	struct value value;
 	const char *copy;
 
-	assert_int_equal(state_external(view, str_from_c(region), f->arena,
-	    &value, digest, &f->diag), OK);
+	assert_int_equal(state_external(view, str_from_c(region), f->arena, &value, digest,
+			     &f->diag),
+	    OK);
 	state_view_close(view);
 	value_to_json(value, JSON_COMPACT, &text);
 	copy = arena_strdup(f->arena, buf_cstr(&text));
@@ -41,15 +42,16 @@ TEST(regional_document_shadows_global_one)
 	puts_document(f, "*", "services/degraded", "[\"payments\"]");
 	puts_document(f, "*", "calendar", "{\"freeze\":false}");
 	puts_document(f, "eu", "calendar", "{\"freeze\":true}");
-	assert_string_equal(external(f, "eu", &first), "{\"calendar\":"
+	assert_string_equal(external(f, "eu", &first),
+	    "{\"calendar\":"
 	    "{\"freeze\":true},\"services\":{\"degraded\":[\"payments\"]}}");
-	assert_string_equal(external(f, "us", &second), "{\"calendar\":"
+	assert_string_equal(external(f, "us", &second),
+	    "{\"calendar\":"
 	    "{\"freeze\":false},\"services\":{\"degraded\":[\"payments\"]}}");
 	assert_string_equal(external(f, "*", &none), external(f, "us", NULL));
 	assert_string_equal(none, second);
 	assert_string_not_equal(first, second);
-	does(f, STATE_DELETE_DATA,
-	    json(f, "{\"region\":\"eu\",\"path\":\"calendar\"}"));
+	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"eu\",\"path\":\"calendar\"}"));
 	IGNORE_RESULT(external(f, "eu", &first));
 	assert_string_equal(first, second);
 }
@@ -73,7 +75,9 @@ static void
 put_version(struct fixture *f, const char *path, int content, bool held)
 {
 	assert_int_equal(put_document(f, "eu", path, arena_printf(f->arena, "%d", content),
-	    held ? ",\"review\":{\"held\":\"harm\"}" : "")->code, OK);
+			     held ? ",\"review\":{\"held\":\"harm\"}" : "")
+			     ->code,
+	    OK);
 }
 
 static enum err
@@ -165,13 +169,12 @@ TEST(pruned_version_frees_its_blob)
 	assert_text(row, "user", "1000@1");
 	/* Identical content is stored once. */
 	puts_document(f, "eu", "a", "1");
-	does(f, STATE_DELETE_DATA,
-	    json(f, "{\"region\":\"*\",\"path\":\"a\"}"));
+	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"*\",\"path\":\"a\"}"));
 	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
-	does(f, STATE_DELETE_DATA, json(f,
-	    "{\"region\":\"eu\",\"path\":\"a\"}"));
-	assert_int_equal(apply(f, STATE_DELETE_DATA, json(f,
-	    "{\"region\":\"eu\",\"path\":\"a\"}"))->code, ERR_NOTFOUND);
+	does(f, STATE_DELETE_DATA, json(f, "{\"region\":\"eu\",\"path\":\"a\"}"));
+	assert_int_equal(apply(f, STATE_DELETE_DATA, json(f, "{\"region\":\"eu\",\"path\":\"a\"}"))
+			     ->code,
+	    ERR_NOTFOUND);
 }
 
 TEST(nested_paths_conflict)
@@ -180,34 +183,41 @@ TEST(nested_paths_conflict)
 		const char *region, *path;
 		enum err code;
 	} cases[] = {
-		{ "*", "a", ERR_CONFLICT }, { "eu", "a", ERR_CONFLICT },
-		{ "*", "a/b/c", ERR_CONFLICT }, { "eu", "a/b/c",
-		    ERR_CONFLICT }, { "*", "a/bc", OK }, { "eu", "a/b", OK },
-		{ "us", "x", OK }, { "eu", "x/y", OK },
+		{ "*", "a", ERR_CONFLICT },
+		{ "eu", "a", ERR_CONFLICT },
+		{ "*", "a/b/c", ERR_CONFLICT },
+		{ "eu", "a/b/c", ERR_CONFLICT },
+		{ "*", "a/bc", OK },
+		{ "eu", "a/b", OK },
+		{ "us", "x", OK },
+		{ "eu", "x/y", OK },
 		{ "*", "x", ERR_CONFLICT },
 	};
 	struct fixture *f = *state;
 
 	puts_document(f, "*", "a/b", "{}");
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++)
-		assert_int_equal(put_document(f, cases[i].region, cases[i].path, "{}",
-		    "")->code, cases[i].code);
+		assert_int_equal(put_document(f, cases[i].region, cases[i].path, "{}", "")->code,
+		    cases[i].code);
 }
 
 TEST(invalid_document_is_refused_before_proposal)
 {
-	static const char *const bad[] = { "", "/a", "a/", "a//b", "a b",
-		"a/../\xc3\xa9", "1/2/3/4/5/6/7/8/9" };
+	static const char *const bad[] = { "", "/a", "a/", "a//b", "a b", "a/../\xc3\xa9",
+		"1/2/3/4/5/6/7/8/9" };
 	struct fixture *f = *state;
 	struct diag diag = { 0 };
 
 	for (size_t i = 0; i < ARRAY_LEN(bad); i++)
-		assert_int_equal(state_path_check(str_from_c(bad[i]), &diag),
-		    ERR_INVAL);
+		assert_int_equal(state_path_check(str_from_c(bad[i]), &diag), ERR_INVAL);
 	assert_int_equal(state_path_check(STR("a/b-c/d.e_f"), &diag), OK);
 	/* The content was never uploaded. */
-	assert_int_equal(apply(f, STATE_PUT_DATA, json(f, "{\"region\":\"*\","
-	    "\"path\":\"a\",\"sha256\":\"%064d\",\"size\":3}", 7))->code,
+	assert_int_equal(apply(f, STATE_PUT_DATA,
+			     json(f,
+				 "{\"region\":\"*\","
+				 "\"path\":\"a\",\"sha256\":\"%064d\",\"size\":3}",
+				 7))
+			     ->code,
 	    ERR_NOTFOUND);
 	assert_false(value_defined(document(f, "*/a")));
 }
@@ -219,16 +229,21 @@ TEST(fetch_from_replaced_source_is_refused)
 	struct value row;
 	const char *more;
 
-	does(f, STATE_SET_DATA_SOURCE, json(f, "{\"region\":\"*\",\"path\":\"a\","
-	    "\"url\":\"http://x/\",\"every_ns\":5000000000}"));
+	does(f, STATE_SET_DATA_SOURCE,
+	    json(f,
+		"{\"region\":\"*\",\"path\":\"a\","
+		"\"url\":\"http://x/\",\"every_ns\":5000000000}"));
 	assert_string_equal(external(f, "eu", NULL), "{}");
 	row = document(f, "*/a");
 	pull = wire_u64_or(wire_get(row, "source"), "revision", 0);
 	assert_true(pull > 0);
 	more = arena_printf(f->arena, ",\"source_revision\":%llu", pull);
 	assert_int_equal(put_document(f, "*", "a", "1", more)->code, OK);
-	does(f, STATE_RECORD_DATA_ERROR, json(f, "{\"region\":\"*\",\"path\":\"a\""
-	    "%s,\"error\":\"404\"}", more));
+	does(f, STATE_RECORD_DATA_ERROR,
+	    json(f,
+		"{\"region\":\"*\",\"path\":\"a\""
+		"%s,\"error\":\"404\"}",
+		more));
 	row = document(f, "*/a");
 	assert_text(wire_get(row, "error"), "text", "404");
 	assert_string_equal(external(f, "eu", NULL), "{\"a\":1}");
@@ -237,14 +252,21 @@ TEST(fetch_from_replaced_source_is_refused)
 	assert_false(value_defined(wire_get(row, "error")));
 	assert_true(value_defined(wire_get(row, "source")));
 	/* The source has changed, so the old source's fetch is refused. */
-	does(f, STATE_SET_DATA_SOURCE, json(f, "{\"region\":\"*\",\"path\":\"a\","
-	    "\"url\":\"http://y/\",\"every_ns\":5000000000}"));
+	does(f, STATE_SET_DATA_SOURCE,
+	    json(f,
+		"{\"region\":\"*\",\"path\":\"a\","
+		"\"url\":\"http://y/\",\"every_ns\":5000000000}"));
 	assert_int_equal(put_document(f, "*", "a", "3", more)->code, ERR_CONFLICT);
 	/* A manual put removes the source. */
 	puts_document(f, "*", "a", "4");
 	assert_false(value_defined(wire_get(document(f, "*/a"), "source")));
-	assert_int_equal(apply(f, STATE_RECORD_DATA_ERROR, json(f, "{\"region\":\"*\","
-	    "\"path\":\"a\"%s}", more))->code, ERR_CONFLICT);
+	assert_int_equal(apply(f, STATE_RECORD_DATA_ERROR,
+			     json(f,
+				 "{\"region\":\"*\","
+				 "\"path\":\"a\"%s}",
+				 more))
+			     ->code,
+	    ERR_CONFLICT);
 }
 
 TEST(document_count_is_limited)

@@ -41,18 +41,16 @@ dump_of(struct fixture *f, struct buf *out)
 
 /* Applies entries `from` to `to` on a member, repeating the first ones. */
 static void
-replay(struct fixture *member, const struct history *history, uint64_t from,
-    uint64_t to)
+replay(struct fixture *member, const struct history *history, uint64_t from, uint64_t to)
 {
 	for (uint64_t i = from; i <= to; i++) {
 		struct state_results *results;
 		struct state_status status;
 		bool again = i <= status_of(member).index;
 
-		if (apply_and_commit(member->state, i, 1, history->entries[i],
-		    &results, &member->diag) != OK)
-			fail_msg("entry %llu: %s", (unsigned long long)i,
-			    member->diag.text);
+		if (apply_and_commit(member->state, i, 1, history->entries[i], &results,
+			&member->diag) != OK)
+			fail_msg("entry %llu: %s", (unsigned long long)i, member->diag.text);
 		assert_int_equal(results->skipped, again);
 		state_results_free(results);
 		status = status_of(member);
@@ -71,8 +69,7 @@ TEST(replicas_converge_despite_restarts_and_restores)
 	rng_seed(&rng, 2025);
 	history = make_history(f, &rng);
 	/* Some of the histories must include a backup restore. */
-	assert_true(history->after[ENTRIES].timeline >
-	    history->after[1].timeline);
+	assert_true(history->after[ENTRIES].timeline > history->after[1].timeline);
 	for (uint64_t i = 1; i <= ENTRIES;) {
 		uint64_t ahead = rng_below(&rng, 40);
 		uint64_t back = rng_below(&rng, MIN(i, (uint64_t)10));
@@ -89,8 +86,7 @@ TEST(replicas_converge_despite_restarts_and_restores)
 			dump_of(member, &dump);
 			fixture_free(member);
 			member = fixture_new();
-			assert_int_equal(state_restore(member->state,
-			    buf_str(&dump), NULL), OK);
+			assert_int_equal(state_restore(member->state, buf_str(&dump), NULL), OK);
 			break;
 		default:
 			break;
@@ -127,16 +123,15 @@ TEST(killed_member_has_only_complete_entries)
 			for (uint64_t i = index + 1; i <= ENTRIES; i++) {
 				struct state_results *results;
 
-				if (apply_and_commit(member->state, i, 1,
-				    history->entries[i], &results, NULL) != OK)
+				if (apply_and_commit(member->state, i, 1, history->entries[i],
+					&results, NULL) != OK)
 					_exit(1);
 				state_results_free(results);
 			}
 			_exit(0);
 		}
 		/* Increase the delay, for slow disks. */
-		usleep((useconds_t)(2000 +
-		    rng_below(&rng, 15000 * (1 + (uint64_t)round / 20))));
+		usleep((useconds_t)(2000 + rng_below(&rng, 15000 * (1 + (uint64_t)round / 20))));
 		kill(pid, SIGKILL);
 		waitpid(pid, NULL, 0);
 		fixture_open(member);
@@ -160,11 +155,10 @@ struct model {
 };
 
 static void
-model_decide(struct model *m, uint64_t revision, int64_t tick, uint64_t desired,
-    uint64_t now)
+model_decide(struct model *m, uint64_t revision, int64_t tick, uint64_t desired, uint64_t now)
 {
-	if (!m->exists || m->revision != revision || tick <= m->tick ||
-	    desired < m->min || desired > m->max)
+	if (!m->exists || m->revision != revision || tick <= m->tick || desired < m->min ||
+	    desired > m->max)
 		return;
 	m->desired = desired;
 	m->revision = now;
@@ -202,18 +196,19 @@ TEST(target_matches_reference_model)
 		case 1:
 			if (rng_below(&rng, 3) > 0)
 				break;
-			(void)apply(f, STATE_DELETE_TARGET,
-			    json(f, "{\"key\":\"" CHECKOUT "\"}"));
+			(void)apply(f, STATE_DELETE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"));
 			m.exists = false;
 			break;
 		default:
 			from &= INT64_MAX;
-			does(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":"
-			    "\"target\",\"key\":\"" CHECKOUT "\","
-			    "\"revision\":%llu,\"activation\":0,"
-			    "\"version\":0,\"tick\":%lld,\"desired\":%llu}]}",
-			    (unsigned long long)from, (long long)tick,
-			    (unsigned long long)desired));
+			does(f, STATE_DECIDE,
+			    json(f,
+				"{\"rows\":[{\"kind\":"
+				"\"target\",\"key\":\"" CHECKOUT "\","
+				"\"revision\":%llu,\"activation\":0,"
+				"\"version\":0,\"tick\":%lld,\"desired\":%llu}]}",
+				(unsigned long long)from, (long long)tick,
+				(unsigned long long)desired));
 			model_decide(&m, from, tick, desired, next);
 			applied += m.revision == next;
 			break;

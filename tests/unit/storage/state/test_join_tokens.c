@@ -9,17 +9,22 @@ TEST_FIXTURE(setup, teardown);
 static void
 put(struct fixture *f, const char *agent, const char *proof, int seconds)
 {
-	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{\"agent\":\"%s\",\"region\":\"eu\","
-	    "\"proof\":\"%s\",\"for_ns\":%d000000000}", agent, proof,
-	    seconds));
+	does(f, STATE_CREATE_JOIN_TOKEN,
+	    json(f,
+		"{\"agent\":\"%s\",\"region\":\"eu\","
+		"\"proof\":\"%s\",\"for_ns\":%d000000000}",
+		agent, proof, seconds));
 }
 
 static enum err
 use(struct fixture *f, const char *region, const char *proof, const char *key)
 {
-	return apply(f, STATE_USE_JOIN_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":"
-	    "\"%s\",\"proof\":\"%s\",\"used\":\"%s\"}", region, proof,
-	    key))->code;
+	return apply(f, STATE_USE_JOIN_TOKEN,
+	    json(f,
+		"{\"agent\":\"n1\",\"region\":"
+		"\"%s\",\"proof\":\"%s\",\"used\":\"%s\"}",
+		region, proof, key))
+	    ->code;
 }
 
 TEST(token_is_bound_to_one_key)
@@ -49,8 +54,7 @@ TEST(audit_log_names_the_agent)
 	put(f, "n1", PROOF, 60);
 	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
 	view = view_of(f);
-	assert_int_equal(state_list(view, STATE_TABLE_AUDIT, NULL, f->arena,
-	    &rows, NULL), OK);
+	assert_int_equal(state_list(view, STATE_TABLE_AUDIT, NULL, f->arena, &rows, NULL), OK);
 	state_view_close(view);
 	assert_int_equal(rows.len, 2);
 	for (uint32_t i = 0; i < rows.len; i++) {
@@ -64,8 +68,10 @@ TEST(regions_have_separate_tokens_for_a_shared_id)
 	struct fixture *f = *state;
 
 	put(f, "n1", PROOF, 60);
-	does(f, STATE_CREATE_JOIN_TOKEN, json(f, "{\"agent\":\"n1\",\"region\":\"us\","
-	    "\"proof\":\"" OTHER "\",\"for_ns\":60000000000}"));
+	does(f, STATE_CREATE_JOIN_TOKEN,
+	    json(f,
+		"{\"agent\":\"n1\",\"region\":\"us\","
+		"\"proof\":\"" OTHER "\",\"for_ns\":60000000000}"));
 	assert_int_equal(use(f, "us", PROOF, PROOF), ERR_DENIED);
 	assert_int_equal(use(f, "us", OTHER, OTHER), OK);
 	assert_int_equal(use(f, "eu", PROOF, PROOF), OK);
@@ -89,8 +95,11 @@ TEST(expired_tokens_are_evicted)
 		snprintf(name, sizeof(name), "a%d", i);
 		put(f, name, PROOF, i == 0 ? 9000 : 90000);
 	}
-	assert_int_equal(apply(f, STATE_CREATE_JOIN_TOKEN, json(f, "{\"agent\":\"n1\","
-	    "\"region\":\"eu\",\"proof\":\"" PROOF "\",\"for_ns\":1}"))->code,
+	assert_int_equal(apply(f, STATE_CREATE_JOIN_TOKEN,
+			     json(f,
+				 "{\"agent\":\"n1\","
+				 "\"region\":\"eu\",\"proof\":\"" PROOF "\",\"for_ns\":1}"))
+			     ->code,
 	    ERR_LIMIT);
 	f->now += 9000 * NS_PER_S;
 	put(f, "n1", PROOF, 60);

@@ -6,18 +6,21 @@ TEST_FIXTURE(setup, teardown);
 static void
 put(struct fixture *f, const char *actuator)
 {
-	does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"" CHECKOUT "\",\"spec\":"
-	    "{\"min\":1,\"max\":9,\"actuator\":%s}}", actuator));
+	does(f, STATE_PUT_TARGET,
+	    json(f,
+		"{\"key\":\"" CHECKOUT "\",\"spec\":"
+		"{\"min\":1,\"max\":9,\"actuator\":%s}}",
+		actuator));
 }
 
 static void
 register_agent(struct fixture *f, const char *agent, const char *more)
 {
-	does(f, STATE_REGISTER_AGENT,
-	    json(f, "{\"agent\":\"%s\"%s}", agent, more));
+	does(f, STATE_REGISTER_AGENT, json(f, "{\"agent\":\"%s\"%s}", agent, more));
 }
 
-#define SCALER ",\"region\":\"eu\",\"labels\":{\"role\":\"scaler\"," \
+#define SCALER \
+	",\"region\":\"eu\",\"labels\":{\"role\":\"scaler\"," \
 	"\"zone\":\"a\"},\"actuates\":[\"*\"]"
 #define BY_LABELS "{\"labels\":{\"role\":\"scaler\"}}"
 
@@ -42,17 +45,19 @@ revision(struct fixture *f)
 static enum err
 lease(struct fixture *f, const char *agent, uint64_t instead)
 {
-	return apply(f, STATE_GRANT_LEASE, json(f, "{\"key\":\"" CHECKOUT
-	    "\",\"agent\":\"%s\",\"token\":%llu,\"hold_ms\":6000}", agent,
-	    (unsigned long long)instead))->code;
+	return apply(f, STATE_GRANT_LEASE,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"agent\":\"%s\",\"token\":%llu,\"hold_ms\":6000}",
+		agent, (unsigned long long)instead))
+	    ->code;
 }
 
 static enum err
 done(struct fixture *f, uint64_t with, uint64_t of)
 {
-	return apply(f, STATE_RECORD_ACTUATION, json(f, "{\"key\":\"" CHECKOUT
-	    "\",\"token\":%llu,\"revision\":%llu,\"desired\":3}",
-	    (unsigned long long)with, (unsigned long long)of))->code;
+	return apply(f, STATE_RECORD_ACTUATION,
+	    json(f, "{\"key\":\"" CHECKOUT "\",\"token\":%llu,\"revision\":%llu,\"desired\":3}",
+		(unsigned long long)with, (unsigned long long)of))
+	    ->code;
 }
 
 static void
@@ -75,7 +80,8 @@ TEST(lease_requires_matching_labels_and_hook)
 	register_agent(f, "far",
 	    ",\"region\":\"us\",\"labels\":{\"role\":\"scaler\"},"
 	    "\"actuates\":[\"*\"]");
-	register_agent(f, "idle", ",\"region\":\"eu\",\"labels\":{\"role\":"
+	register_agent(f, "idle",
+	    ",\"region\":\"eu\",\"labels\":{\"role\":"
 	    "\"scaler\"},\"actuates\":[1,\"eu/x/y/z\"]");
 	assert_int_equal(lease(f, "plain", 0), ERR_REFUSED);
 	assert_int_equal(lease(f, "other", 0), ERR_REFUSED);
@@ -124,15 +130,13 @@ TEST(unknown_outcome_gets_new_revision)
 	assert_int_equal(revision(f), before); /* no previous holder */
 	assert_int_equal(lease(f, "a2", token(f)), OK);
 	assert_int_equal(revision(f), token(f));
-	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "desired"),
-	    1);
+	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "desired"), 1);
 	/* An action that is known to be done is not repeated. */
 	before = revision(f);
 	assert_int_equal(done(f, token(f), before), OK);
 	assert_int_equal(lease(f, "a1", token(f)), OK);
 	assert_int_equal(revision(f), before);
-	assert_int_equal(wire_u64_or(wire_get(target(f), "last_actuation"), "revision",
-	    0), before);
+	assert_int_equal(wire_u64_or(wire_get(target(f), "last_actuation"), "revision", 0), before);
 }
 
 TEST(only_holder_advances_last_action)
@@ -149,12 +153,10 @@ TEST(only_holder_advances_last_action)
 	assert_text(wire_get(target(f), "last_actuation"), "agent", "a1");
 	assert_int_equal(done(f, old, revision(f)), ERR_REFUSED);
 	assert_int_equal(lease(f, "a2", old), OK);
-	does(f, STATE_OVERRIDE_TARGET,
-	    json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":5}"));
+	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":5}"));
 	now = revision(f);
 	assert_int_equal(done(f, old, now), ERR_CONFLICT);
-	assert_true(wire_u64_or(wire_get(target(f), "last_actuation"), "revision", 0) <
-	    now);
+	assert_true(wire_u64_or(wire_get(target(f), "last_actuation"), "revision", 0) < now);
 	assert_int_equal(done(f, token(f), now), OK);
 	assert_text(wire_get(target(f), "last_actuation"), "agent", "a2");
 }
@@ -162,10 +164,12 @@ TEST(only_holder_advances_last_action)
 static enum err
 lost(struct fixture *f, uint64_t with, uint64_t of)
 {
-	return apply(f, STATE_RECORD_ACTUATION, json(f, "{\"key\":\"" CHECKOUT
-	    "\",\"token\":%llu,\"revision\":%llu,\"desired\":3,"
-	    "\"lost\":true}", (unsigned long long)with,
-	    (unsigned long long)of))->code;
+	return apply(f, STATE_RECORD_ACTUATION,
+	    json(f,
+		"{\"key\":\"" CHECKOUT "\",\"token\":%llu,\"revision\":%llu,\"desired\":3,"
+		"\"lost\":true}",
+		(unsigned long long)with, (unsigned long long)of))
+	    ->code;
 }
 
 TEST(undone_action_gets_new_revision)
@@ -196,12 +200,13 @@ TEST(decision_and_spec_update_keep_lease)
 	begin(f);
 	assert_int_equal(lease(f, "a1", 0), OK);
 	held = token(f);
-	does(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"target\","
-	    "\"key\":\"" CHECKOUT "\",\"revision\":%llu,\"activation\":0,"
-	    "\"version\":0,\"tick\":9,\"desired\":4}]}",
-	    (unsigned long long)revision(f)));
-	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT,
-	    "desired"), 4);
+	does(f, STATE_DECIDE,
+	    json(f,
+		"{\"rows\":[{\"kind\":\"target\","
+		"\"key\":\"" CHECKOUT "\",\"revision\":%llu,\"activation\":0,"
+		"\"version\":0,\"tick\":9,\"desired\":4}]}",
+		(unsigned long long)revision(f)));
+	assert_int_equal(number_of(f, STATE_TABLE_TARGET, CHECKOUT, "desired"), 4);
 	put(f, BY_LABELS);
 	assert_int_equal(token(f), held);
 	assert_false(value_defined(wire_get(target(f), "fence")));
@@ -210,7 +215,8 @@ TEST(decision_and_spec_update_keep_lease)
 	put(f, "{\"labels\":{\"zone\":\"b\"}}");
 	assert_int_equal(token(f), held);
 	assert_int_equal(lease(f, "a2", held), ERR_REFUSED);
-	register_agent(f, "b1", ",\"region\":\"eu\",\"labels\":{\"zone\":\"b\"},"
+	register_agent(f, "b1",
+	    ",\"region\":\"eu\",\"labels\":{\"zone\":\"b\"},"
 	    "\"actuates\":[\"" CHECKOUT "\"]");
 	assert_int_equal(lease(f, "b1", held), OK);
 	assert_int_equal(revision(f), token(f));

@@ -21,8 +21,7 @@ desired(struct fixture *f)
 static void
 pin(struct fixture *f, const char *more)
 {
-	does(f, STATE_OVERRIDE_TARGET,
-	    json(f, "{\"key\":\"" CHECKOUT "\"%s}", more));
+	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"%s}", more));
 }
 
 static size_t
@@ -31,8 +30,8 @@ n_overridden(struct fixture *f)
 	struct state_view *view = view_of(f);
 	struct value rows;
 
-	assert_int_equal(state_list(view, STATE_TABLE_OVERRIDE, NULL, f->arena,
-	    &rows, &f->diag), OK);
+	assert_int_equal(state_list(view, STATE_TABLE_OVERRIDE, NULL, f->arena, &rows, &f->diag),
+	    OK);
 	state_view_close(view);
 	return rows.len;
 }
@@ -45,12 +44,13 @@ decide(struct fixture *f, struct value object, int64_t tick, const char *more)
 	struct value stale;
 	struct str reason;
 
-	does(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"%s\","
-	    "\"key\":\"%s\",\"revision\":%llu,\"activation\":0,"
-	    "\"version\":0,\"tick\":%lld,\"reason\":\"r\"%s}]}",
-	    circuit ? "circuit" : "target", circuit ? PAYMENTS : CHECKOUT,
-	    (unsigned long long)wire_u64_or(object, "revision", 0),
-	    (long long)tick, more));
+	does(f, STATE_DECIDE,
+	    json(f,
+		"{\"rows\":[{\"kind\":\"%s\","
+		"\"key\":\"%s\",\"revision\":%llu,\"activation\":0,"
+		"\"version\":0,\"tick\":%lld,\"reason\":\"r\"%s}]}",
+		circuit ? "circuit" : "target", circuit ? PAYMENTS : CHECKOUT,
+		(unsigned long long)wire_u64_or(object, "revision", 0), (long long)tick, more));
 	stale = wire_get(f->results->items[0].value, "dropped");
 	if (stale.len == 0)
 		return "";
@@ -76,8 +76,9 @@ TEST(override_takes_effect_immediately)
 	assert_false(value_defined(wire_get(target(f), "override")));
 	assert_int_equal(desired(f), 7);
 	assert_int_equal(n_overridden(f), 0);
-	assert_int_equal(apply(f, STATE_RELEASE_TARGET, json(f,
-	    "{\"key\":\"" CHECKOUT "\"}"))->code, ERR_REFUSED);
+	assert_int_equal(apply(f, STATE_RELEASE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"))
+			     ->code,
+	    ERR_REFUSED);
 }
 
 TEST(override_outside_bounds_is_refused)
@@ -85,14 +86,13 @@ TEST(override_outside_bounds_is_refused)
 	struct fixture *f = *state;
 	const struct state_result *r;
 
-	assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\""
-	    CHECKOUT "\"}"))->code, ERR_NOTFOUND);
+	assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\"}"))
+			     ->code,
+	    ERR_NOTFOUND);
 	put_target(f, CHECKOUT, 2, 10);
-	r = apply(f, STATE_OVERRIDE_TARGET,
-	    json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":11}"));
+	r = apply(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"" CHECKOUT "\",\"replicas\":11}"));
 	assert_int_equal(r->code, ERR_REFUSED);
-	assert_string_equal(r->text,
-	    "11 is outside of the target's bounds, 2 to 10");
+	assert_string_equal(r->text, "11 is outside of the target's bounds, 2 to 10");
 	assert_int_equal(desired(f), 2);
 	/* New bounds also apply to an overridden target. */
 	pin(f, ",\"replicas\":9");
@@ -128,8 +128,7 @@ TEST(pause_keeps_current_replicas)
 	assert_string_equal(decide(f, target(f), 10, ",\"desired\":4"), "");
 	pin(f, "");
 	assert_text(wire_get(target(f), "override"), "kind", "pause");
-	assert_int_equal(wire_u64_or(wire_get(target(f), "override"), "replicas", 0),
-	    4);
+	assert_int_equal(wire_u64_or(wire_get(target(f), "override"), "replicas", 0), 4);
 	assert_string_equal(decide(f, target(f), 11, ",\"desired\":5"),
 	    "an override sets a different replica count");
 	assert_int_equal(desired(f), 4);
@@ -147,11 +146,11 @@ TEST(override_ends_by_decision_after_expiry)
 	until = wire_i64_or(wire_get(target(f), "override"), "until", 0);
 	assert_int_equal(until, f->results->time + SOON_S * NS_PER_S);
 	assert_string_equal(decide(f, target(f), until - 1,
-	    ",\"desired\":5,\"override_expired\":true"),
+				",\"desired\":5,\"override_expired\":true"),
 	    "the override has not expired yet");
 	assert_int_equal(desired(f), 1);
-	assert_string_equal(decide(f, target(f), until,
-	    ",\"desired\":5,\"override_expired\":true"), "");
+	assert_string_equal(decide(f, target(f), until, ",\"desired\":5,\"override_expired\":true"),
+	    "");
 	assert_int_equal(desired(f), 5);
 	assert_false(value_defined(wire_get(target(f), "override")));
 	assert_int_equal(n_overridden(f), 0);
@@ -180,13 +179,15 @@ TEST(circuit_override_expires)
 	int64_t until;
 
 	put_circuit(f, PAYMENTS);
-	does(f, STATE_OVERRIDE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\","
-	    "\"state\":\"open\",\"for_ns\":100000000000}"));
+	does(f, STATE_OVERRIDE_CIRCUIT,
+	    json(f,
+		"{\"key\":\"" PAYMENTS "\","
+		"\"state\":\"open\",\"for_ns\":100000000000}"));
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	until = wire_i64_or(wire_get(row, "override"), "until", 0);
 	assert_int_equal(n_overridden(f), 1);
-	assert_string_equal(decide(f, row, 10,
-	    ",\"circuit\":{\"state\":\"open\"}"), "an override is in effect");
+	assert_string_equal(decide(f, row, 10, ",\"circuit\":{\"state\":\"open\"}"),
+	    "an override is in effect");
 	assert_string_equal(decide(f, row, 11, ""), "");
 	row = row_of(f, STATE_TABLE_CIRCUIT, PAYMENTS);
 	assert_string_equal(decide(f, row, until, ",\"override_expired\":true"), "");
@@ -213,8 +214,10 @@ TEST(duration_is_one_second_to_thirty_days)
 		const char *ns;
 		enum err code;
 	} cases[] = {
-		{ "999999999", ERR_INVAL }, { "1000000000", OK },
-		{ "2592000000000000", OK }, { "2592000000000001", ERR_INVAL },
+		{ "999999999", ERR_INVAL },
+		{ "1000000000", OK },
+		{ "2592000000000000", OK },
+		{ "2592000000000001", ERR_INVAL },
 		{ "0", ERR_INVAL },
 	};
 	struct fixture *f = *state;
@@ -223,10 +226,8 @@ TEST(duration_is_one_second_to_thirty_days)
 		struct state_command c = { .kind = STATE_OVERRIDE_TARGET };
 		struct buf bytes = { 0 };
 
-		c.args = json(f, "{\"key\":\"" CHECKOUT "\",\"for_ns\":%s}",
-		    cases[i].ns);
-		assert_int_equal(state_command_encode(&c, &bytes, &f->diag),
-		    cases[i].code);
+		c.args = json(f, "{\"key\":\"" CHECKOUT "\",\"for_ns\":%s}", cases[i].ns);
+		assert_int_equal(state_command_encode(&c, &bytes, &f->diag), cases[i].code);
 		buf_fini(&bytes);
 	}
 }
@@ -323,9 +324,12 @@ TEST(invalid_stop_is_rejected)
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct buf bytes = { 0 };
 
-		assert_int_equal(state_command_encode(&(struct state_command){
-		    .kind = cases[i].kind, .args = key_args(f, cases[i].key, cases[i].more) },
-		    &bytes, &f->diag), ERR_INVAL);
+		assert_int_equal(state_command_encode(&(struct state_command){ .kind =
+										   cases[i].kind,
+							  .args = key_args(f, cases[i].key,
+							      cases[i].more) },
+				     &bytes, &f->diag),
+		    ERR_INVAL);
 		buf_fini(&bytes);
 	}
 	assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, key_args(f, "typo/*/*/*", ""))->code,
@@ -340,8 +344,10 @@ TEST(stops_of_namespaces_cannot_prevent_a_wider_one)
 	put_target(f, CHECKOUT, 1, 10);
 	put_target(f, "us/shop/deployment/web", 1, 10);
 	for (int i = 0; i <= share; i++)
-		assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, key_args(f, arena_printf(f->arena,
-		    "eu/n%d/*/*", i), ""))->code, i < share ? OK : ERR_LIMIT);
+		assert_int_equal(apply(f, STATE_OVERRIDE_TARGET,
+				     key_args(f, arena_printf(f->arena, "eu/n%d/*/*", i), ""))
+				     ->code,
+		    i < share ? OK : ERR_LIMIT);
 	does(f, STATE_OVERRIDE_TARGET, key_args(f, "us/shop/*/*", ""));
 	does(f, STATE_OVERRIDE_TARGET, key_args(f, "eu/*/*/*", ""));
 }
@@ -349,8 +355,8 @@ TEST(stops_of_namespaces_cannot_prevent_a_wider_one)
 TEST(full_state_refuses_objects_but_allows_overrides)
 {
 	struct fixture *f = *state;
-	struct str c = command(f, STATE_PUT_CIRCUIT, json(f, "{\"key\":\""
-	    PAYMENTS "\",\"spec\":{\"service\":\"p\"}}"), STR(""), "", 0);
+	struct str c = command(f, STATE_PUT_CIRCUIT,
+	    json(f, "{\"key\":\"" PAYMENTS "\",\"spec\":{\"service\":\"p\"}}"), STR(""), "", 0);
 	struct state_batch batch = { 0 };
 	struct buf bytes = { 0 };
 	struct row_circuit forced;
@@ -360,13 +366,13 @@ TEST(full_state_refuses_objects_but_allows_overrides)
 		put_circuit(f, arena_printf(f->arena, "eu/a/circuit/c%d", i));
 	put_circuit(f, PAYMENTS);
 	full = status_of(f).bytes;
-	assert_true(state_batch_add(&batch, command(f, STATE_PUT_CIRCUIT,
-	    json(f, "{\"key\":\"eu/a/circuit/new\",\"spec\":{}}"), STR(""),
-	    "", 0)));
+	assert_true(state_batch_add(&batch,
+	    command(f, STATE_PUT_CIRCUIT, json(f, "{\"key\":\"eu/a/circuit/new\",\"spec\":{}}"),
+		STR(""), "", 0)));
 	assert_true(state_batch_add(&batch, c));
-	assert_true(state_batch_add(&batch, command(f, STATE_OVERRIDE_CIRCUIT,
-	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"open\"}"),
-	    STR(""), "", 0)));
+	assert_true(state_batch_add(&batch,
+	    command(f, STATE_OVERRIDE_CIRCUIT,
+		json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"open\"}"), STR(""), "", 0)));
 	state_batch_finish(&batch, f->now, full, &bytes);
 	apply_entry(f, buf_str(&bytes));
 	assert_int_equal(f->results->items[0].code, ERR_LIMIT);
@@ -375,16 +381,18 @@ TEST(full_state_refuses_objects_but_allows_overrides)
 	/* Far above the quota, only overrides and commands that free space run. */
 	buf_clear(&bytes);
 	assert_true(state_batch_add(&batch, c));
-	assert_true(state_batch_add(&batch, command(f, STATE_OVERRIDE_CIRCUIT,
-	    json(f, "{\"key\":\"eu/a/circuit/c1\",\"state\":\"open\",\"note\":\"why\"}"),
-	    STR(""), "", 0)));
-	assert_true(state_batch_add(&batch, command(f, STATE_OVERRIDE_TARGET,
-	    json(f, "{\"key\":\"*/*/*/*\"}"), STR(""), "", 0)));
-	assert_true(state_batch_add(&batch, command(f, STATE_OVERRIDE_CIRCUIT,
-	    json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"closed\"}"),
-	    STR(""), "", 0)));
-	assert_true(state_batch_add(&batch, command(f, STATE_DELETE_CIRCUIT,
-	    json(f, "{\"key\":\"" PAYMENTS "\"}"), STR(""), "", 0)));
+	assert_true(state_batch_add(&batch,
+	    command(f, STATE_OVERRIDE_CIRCUIT,
+		json(f, "{\"key\":\"eu/a/circuit/c1\",\"state\":\"open\",\"note\":\"why\"}"),
+		STR(""), "", 0)));
+	assert_true(state_batch_add(&batch,
+	    command(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"*/*/*/*\"}"), STR(""), "", 0)));
+	assert_true(state_batch_add(&batch,
+	    command(f, STATE_OVERRIDE_CIRCUIT,
+		json(f, "{\"key\":\"" PAYMENTS "\",\"state\":\"closed\"}"), STR(""), "", 0)));
+	assert_true(state_batch_add(&batch,
+	    command(f, STATE_DELETE_CIRCUIT, json(f, "{\"key\":\"" PAYMENTS "\"}"), STR(""), "",
+		0)));
 	state_batch_finish(&batch, f->now, full / 2, &bytes);
 	apply_entry(f, buf_str(&bytes));
 	assert_int_equal(f->results->items[0].code, ERR_LIMIT);

@@ -9,8 +9,9 @@ enum { MANY = STATE_TARGETS_MAX, AT_ONCE = 500 };
 static void
 open_large(struct fixture *f)
 {
-	const struct store_options options = { .map_bytes = 128 << 20,
-		.sparse = true, .no_sync = true };
+	const struct store_options options = {
+		.map_bytes = 128 << 20, .sparse = true, .no_sync = true
+	};
 
 	state_close(f->state);
 	assert_int_equal(state_open(f->dir, &options, &f->state, &f->diag), OK);
@@ -23,9 +24,13 @@ put_many(struct fixture *f)
 	struct buf bytes = { 0 };
 
 	for (int i = 0; i < MANY; i++) {
-		assert_true(state_batch_add(&batch, command(f, STATE_PUT_TARGET,
-		    json(f, "{\"key\":\"eu/p/d/t%05d\",\"spec\":{\"min\":1,"
-		    "\"max\":2}}", i), STR(""), "", 0)));
+		assert_true(state_batch_add(&batch,
+		    command(f, STATE_PUT_TARGET,
+			json(f,
+			    "{\"key\":\"eu/p/d/t%05d\",\"spec\":{\"min\":1,"
+			    "\"max\":2}}",
+			    i),
+			STR(""), "", 0)));
 		if (batch.n < AT_ONCE)
 			continue;
 		buf_clear(&bytes);
@@ -51,15 +56,15 @@ TEST(maximum_number_of_objects_is_listed)
 		struct arena *arena = arena_new();
 		char want[32];
 
-		assert_int_equal(state_list_page(view, STATE_TABLE_TARGET,
-		    &query, arena, &page, &f->diag), OK);
+		assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query, arena, &page,
+				     &f->diag),
+		    OK);
 		assert_in_range(page.rows.len, 1, 1000);
 		for (uint32_t i = 0; i < page.rows.len; i++) {
 			snprintf(want, sizeof(want), "eu/p/d/t%05u", n++);
 			assert_text(page.rows.items[i], "key", want);
 		}
-		page.next = str_from_c(arena_strndup(f->arena, page.next.p,
-		    page.next.len));
+		page.next = str_from_c(arena_strndup(f->arena, page.next.p, page.next.len));
 		query.cursor = page.next;
 		pages++;
 		arena_free(arena);
@@ -77,8 +82,9 @@ TEST(last_page_has_no_cursor)
 	struct state_view *view = view_of(f);
 	struct state_page page;
 
-	assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query,
-	    f->arena, &page, &f->diag), OK);
+	assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query, f->arena, &page,
+			     &f->diag),
+	    OK);
 	state_view_close(view);
 	assert_int_equal(page.rows.len + page.next.len, 0);
 	put_target(f, "eu/p/d/a", 1, 2);
@@ -86,28 +92,33 @@ TEST(last_page_has_no_cursor)
 	put_target(f, "us/p/d/a", 1, 2);
 	view = view_of(f);
 	query.region = STR("eu");
-	assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query,
-	    f->arena, &page, &f->diag), OK);
+	assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query, f->arena, &page,
+			     &f->diag),
+	    OK);
 	assert_int_equal(page.rows.len, 2);
 	assert_int_equal(page.next.len, 0);
 	query.region = STR("");
-	assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query,
-	    f->arena, &page, &f->diag), OK);
+	assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query, f->arena, &page,
+			     &f->diag),
+	    OK);
 	assert_true(page.next.len != 0);
 	query.cursor = STR("xy");
-	assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query,
-	    f->arena, &page, &f->diag), ERR_INVAL);
+	assert_int_equal(state_list_page(view, STATE_TABLE_TARGET, &query, f->arena, &page,
+			     &f->diag),
+	    ERR_INVAL);
 	state_view_close(view);
 }
 
 static void
 decide(struct fixture *f, int tick)
 {
-	does(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"target\","
-	    "\"key\":\"eu/p/d/a\",\"revision\":%llu,\"activation\":0,"
-	    "\"version\":0,\"tick\":%d,\"desired\":%d}]}",
-	    (unsigned long long)number_of(f, STATE_TABLE_TARGET, "eu/p/d/a",
-	    "revision"), tick, tick));
+	does(f, STATE_DECIDE,
+	    json(f,
+		"{\"rows\":[{\"kind\":\"target\","
+		"\"key\":\"eu/p/d/a\",\"revision\":%llu,\"activation\":0,"
+		"\"version\":0,\"tick\":%d,\"desired\":%d}]}",
+		(unsigned long long)number_of(f, STATE_TABLE_TARGET, "eu/p/d/a", "revision"), tick,
+		tick));
 }
 
 /* Page in both directions, over all objects and over one. */
@@ -129,11 +140,11 @@ TEST(decision_pages_continue_from_cursor)
 		do {
 			struct state_page page;
 
-			assert_int_equal(state_decisions_page(view, &query,
-			    f->arena, &page, &f->diag), OK);
+			assert_int_equal(state_decisions_page(view, &query, f->arena, &page,
+					     &f->diag),
+			    OK);
 			for (uint32_t i = 0; i < page.rows.len; i++, n++) {
-				assert_int_equal(wire_i64_or(
-				    page.rows.items[i], "tick", 0), want);
+				assert_int_equal(wire_i64_or(page.rows.items[i], "tick", 0), want);
 				want += query.oldest_first ? 1 : -1;
 			}
 			query.cursor = page.next;

@@ -49,8 +49,10 @@ act(struct fixture *f, enum state_command_kind kind, const char *more)
 static enum err
 record(struct fixture *f, enum state_command_kind kind, const char *step, const char *more)
 {
-	return act(f, kind, arena_printf(f->arena, ",\"activation\":%llu,\"step\":\"%s\",%s",
-	    (unsigned long long)active(f).rollout.activation, step, more))->code;
+	return act(f, kind,
+	    arena_printf(f->arena, ",\"activation\":%llu,\"step\":\"%s\",%s",
+		(unsigned long long)active(f).rollout.activation, step, more))
+	    ->code;
 }
 
 static enum err
@@ -60,8 +62,7 @@ leader_set_phase(struct fixture *f, const char *step, const char *verdict)
 }
 
 static void
-expect_phase(struct fixture *f, uint64_t version, enum row_step step,
-    enum row_phase course)
+expect_phase(struct fixture *f, uint64_t version, enum row_step step, enum row_phase course)
 {
 	struct row_active row = active(f);
 
@@ -73,8 +74,7 @@ expect_phase(struct fixture *f, uint64_t version, enum row_step step,
 
 /* Returns true if a decision on the object with this activation is applied. */
 static bool
-decision_applies(struct fixture *f, const char *key, uint64_t version,
-    uint64_t activation)
+decision_applies(struct fixture *f, const char *key, uint64_t version, uint64_t activation)
 {
 	const struct state_result *r;
 
@@ -84,11 +84,9 @@ decision_applies(struct fixture *f, const char *key, uint64_t version,
 		"{\"rows\":[{\"kind\":\"target\","
 		"\"key\":\"%s\",\"revision\":%llu,\"activation\":%llu,\"version\":"
 		"%llu,\"tick\":%lld,\"desired\":%d}]}",
-		key,
-		(unsigned long long)number_of(f, STATE_TABLE_TARGET, key,
-		    "revision"),
-		(unsigned long long)activation, (unsigned long long)version,
-		(long long)f->now, 2 + (int)version));
+		key, (unsigned long long)number_of(f, STATE_TABLE_TARGET, key, "revision"),
+		(unsigned long long)activation, (unsigned long long)version, (long long)f->now,
+		2 + (int)version));
 	assert_int_equal(r->code, OK);
 	return wire_u64_or(r->value, "applied", 0) == 1;
 }
@@ -130,20 +128,17 @@ TEST(candidate_controls_only_the_canary)
 
 	put_target(f, WEB, 1, 9);
 	put_target(f, API, 1, 9);
-	begin_test_rollout(f,
-	    "{" NO_REPLAY ",\"canary_objects\":[\"shop/deployment/web\"]}");
+	begin_test_rollout(f, "{" NO_REPLAY ",\"canary_objects\":[\"shop/deployment/web\"]}");
 	row = active(f);
 	assert_false(decision_applies(f, WEB, 2, row.rollout.activation));
 	assert_true(decision_applies(f, WEB, 1, row.activation));
-	assert_int_equal(act(f, STATE_RESUME_ROLLOUT,
-	    ",\"next\":true,\"note\":\"n\"")->code, OK);
+	assert_int_equal(act(f, STATE_RESUME_ROLLOUT, ",\"next\":true,\"note\":\"n\"")->code, OK);
 	assert_false(decision_applies(f, WEB, 1, row.activation));
 	assert_true(decision_applies(f, WEB, 2, row.rollout.activation));
 	assert_false(decision_applies(f, API, 2, row.rollout.activation));
 	assert_true(decision_applies(f, API, 1, row.activation));
 	/* A rollback aborts the rollout and keeps the active version. */
-	does(f, STATE_ROLLBACK_BUNDLE,
-	    json(f, "{\"region\":\"eu\",\"note\":\"bad\"}"));
+	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\",\"note\":\"bad\"}"));
 	expect_phase(f, 1, ROW_STEP_CANARY, ROW_STOPPED);
 	assert_false(decision_applies(f, WEB, 2, row.rollout.activation));
 	assert_true(decision_applies(f, WEB, 1, row.activation));
@@ -164,15 +159,13 @@ TEST(canary_can_be_selected_by_zone)
 	struct row_rollout rollout;
 
 	begin_test_rollout(f,
-	    "{" NO_REPLAY
-	    ",\"shadow\":0,\"canary_objects\":[\"shop/deployment/api\"],"
+	    "{" NO_REPLAY ",\"shadow\":0,\"canary_objects\":[\"shop/deployment/api\"],"
 	    "\"canary_labels\":{\"zone\":\"a\"}}");
 	rollout = active(f).rollout;
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
 		struct value row = json(f, "{\"spec\":%s}", cases[i].spec);
 
-		assert_int_equal(state_rollout_controls(&rollout, STR(WEB), row),
-		    cases[i].has);
+		assert_int_equal(state_rollout_controls(&rollout, STR(WEB), row), cases[i].has);
 		assert_true(state_rollout_controls(&rollout, STR(API), row));
 	}
 }
@@ -185,13 +178,12 @@ TEST(failed_step_needs_note_to_advance)
 	begin_test_rollout(f, "{" NO_REPLAY "}");
 	assert_int_equal(leader_set_phase(f, "shadow", FAILED), OK);
 	expect_phase(f, 1, ROW_STEP_SHADOW, ROW_STOPPED);
-	assert_non_null(strstr(act(f, STATE_RESUME_ROLLOUT, "")->text,
-	    "errors"));
+	assert_non_null(strstr(act(f, STATE_RESUME_ROLLOUT, "")->text, "errors"));
 	assert_false(active(f).rollout.aborted);
-	assert_int_equal(act(f, STATE_RESUME_ROLLOUT, ",\"next\":true")->code,
-	    ERR_INVAL);
-	assert_int_equal(act(f, STATE_RESUME_ROLLOUT,
-	    ",\"next\":true,\"note\":\"it is meant\"")->code, OK);
+	assert_int_equal(act(f, STATE_RESUME_ROLLOUT, ",\"next\":true")->code, ERR_INVAL);
+	assert_int_equal(act(f, STATE_RESUME_ROLLOUT, ",\"next\":true,\"note\":\"it is meant\"")
+			     ->code,
+	    OK);
 	expect_phase(f, 1, ROW_STEP_CANARY, ROW_IN_PROGRESS);
 	assert_int_equal(active(f).rollout.reason.len, 0);
 	/* The completed step records the user and note. */
@@ -210,10 +202,8 @@ TEST(abort_keeps_stop_reason)
 	assert_int_equal(leader_set_phase(f, "replay", FAILED), OK);
 	assert_int_equal(act(f, STATE_ABORT_ROLLOUT, ",\"note\":\"so it does\"")->code, OK);
 	assert_true(active(f).rollout.aborted);
-	assert_true(str_starts_with(active(f).rollout.reason,
-	    STR("errors; ")));
-	assert_true(str_ends_with(active(f).rollout.reason,
-	    STR(" stopped it: so it does")));
+	assert_true(str_starts_with(active(f).rollout.reason, STR("errors; ")));
+	assert_true(str_ends_with(active(f).rollout.reason, STR(" stopped it: so it does")));
 	assert_int_equal(act(f, STATE_ABORT_ROLLOUT, "")->code, ERR_REFUSED);
 }
 
@@ -247,8 +237,7 @@ TEST(comparison_is_saved_with_its_step)
 	assert_int_equal(status_of(f).revision, revision);
 	assert_int_equal(leader_set_phase(f, "shadow", PASSED), OK);
 	assert_int_equal(active(f).rollout.comparison.seconds, 0);
-	assert_int_equal(apply(f, STATE_RECORD_COMPARISON, found)->code,
-	    ERR_CONFLICT);
+	assert_int_equal(apply(f, STATE_RECORD_COMPARISON, found)->code, ERR_CONFLICT);
 }
 
 static void
@@ -270,8 +259,7 @@ TEST(push_with_rules_starts_rollout)
 	assert_int_equal(active(f).version, 1);
 	push_by_rules(f, 'b');
 	expect_phase(f, 1, ROW_STEP_REPLAY, ROW_IN_PROGRESS);
-	assert_int_equal(apply(f, STATE_DELETE_BUNDLE,
-			     json(f, "{\"region\":\"eu\",\"version\":2}"))
+	assert_int_equal(apply(f, STATE_DELETE_BUNDLE, json(f, "{\"region\":\"eu\",\"version\":2}"))
 			     ->code,
 	    ERR_REFUSED);
 	/* Any activation ends the rollout. */
@@ -285,11 +273,15 @@ static void
 begin_canary(struct fixture *f)
 {
 	for (int i = 0; i < 2; i++)
-		does(f, STATE_PUT_TARGET, json(f, "{\"key\":\"%s\",\"spec\":"
-		    "{\"min\":1,\"max\":20,\"replicas\":9}}", i == 0 ? WEB : API));
+		does(f, STATE_PUT_TARGET,
+		    json(f,
+			"{\"key\":\"%s\",\"spec\":"
+			"{\"min\":1,\"max\":20,\"replicas\":9}}",
+			i == 0 ? WEB : API));
 	begin_test_rollout(f, "{" NO_REPLAY "}");
 	assert_int_equal(record(f, STATE_RECORD_COMPARISON, "shadow",
-	    "\"comparison\":{},\"canary\":[\"" WEB "\"]"), OK);
+			     "\"comparison\":{},\"canary\":[\"" WEB "\"]"),
+	    OK);
 	assert_int_equal(leader_set_phase(f, "shadow", PASSED), OK);
 	assert_true(decision_applies(f, WEB, 2, active(f).rollout.activation));
 	assert_false(decision_applies(f, API, 2, active(f).rollout.activation));
@@ -304,8 +296,9 @@ restored_size(struct fixture *f, const char *key)
 static enum err
 overrule(struct fixture *f, enum state_command_kind kind, int version)
 {
-	return apply(f, kind, json(f, "{\"region\":\"eu\",\"version\":%d,\"note\":\"sale\"}",
-	    version))->code;
+	return apply(f, kind,
+	    json(f, "{\"region\":\"eu\",\"version\":%d,\"note\":\"sale\"}", version))
+	    ->code;
 }
 
 TEST(failed_canary_restores_only_its_targets)
@@ -386,14 +379,17 @@ TEST(large_evidence_does_not_block_a_rollback)
 	begin_test_rollout(f, "{}");
 	for (int i = ROW_STEP_REPLAY; i <= ROW_STEP_ALL; i++) {
 		const char *step = row_enum_name(ROW_ENUM_step, i);
-		struct value args = json(f, "{\"region\":\"eu\",\"activation\":%llu,"
-		    "\"step\":\"%s\"}", (unsigned long long)active(f).rollout.activation, step);
+		struct value args = json(f,
+		    "{\"region\":\"eu\",\"activation\":%llu,"
+		    "\"step\":\"%s\"}",
+		    (unsigned long long)active(f).rollout.activation, step);
 
-		does(f, STATE_RECORD_COMPARISON, value_object_with(f->arena, args,
-		    value_string_c("comparison"), ROW_WRITE(f->arena, rollout_comparison,
-			.summary = value_string_c(arena_printf(f->arena, "%23000d", i)))));
-		assert_int_equal(leader_set_phase(f, step,
-		    i == ROW_STEP_ALL ? FAILED : PASSED), OK);
+		does(f, STATE_RECORD_COMPARISON,
+		    value_object_with(f->arena, args, value_string_c("comparison"),
+			ROW_WRITE(f->arena, rollout_comparison,
+			    .summary = value_string_c(arena_printf(f->arena, "%23000d", i)))));
+		assert_int_equal(leader_set_phase(f, step, i == ROW_STEP_ALL ? FAILED : PASSED),
+		    OK);
 	}
 	expect_phase(f, 1, ROW_STEP_ALL, ROW_STOPPED);
 }
@@ -407,11 +403,13 @@ TEST(rollback_ends_the_open_period)
 	does(f, STATE_PUT_CIRCUIT, json(f, "{\"key\":\"%s\",\"spec\":{}}", key));
 	push(f, "eu", 'a', true);
 	push(f, "eu", 'b', true);
-	does(f, STATE_DECIDE, json(f, "{\"rows\":[{\"kind\":\"circuit\",\"key\":\"%s\","
-	    "\"revision\":%llu,\"activation\":%llu,\"version\":2,\"tick\":%lld,"
-	    "\"circuit\":{\"state\":\"open\",\"open_until\":%lld}}]}", key,
-	    (unsigned long long)number_of(f, STATE_TABLE_CIRCUIT, key, "revision"),
-	    (unsigned long long)active(f).activation, (long long)f->now, (long long)later));
+	does(f, STATE_DECIDE,
+	    json(f,
+		"{\"rows\":[{\"kind\":\"circuit\",\"key\":\"%s\","
+		"\"revision\":%llu,\"activation\":%llu,\"version\":2,\"tick\":%lld,"
+		"\"circuit\":{\"state\":\"open\",\"open_until\":%lld}}]}",
+		key, (unsigned long long)number_of(f, STATE_TABLE_CIRCUIT, key, "revision"),
+		(unsigned long long)active(f).activation, (long long)f->now, (long long)later));
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), later);
 	does(f, STATE_ROLLBACK_BUNDLE, json(f, "{\"region\":\"eu\"}"));
 	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, key, "open_until"), active(f).time);

@@ -14,25 +14,18 @@ TEST(key_needs_four_parts)
 	assert_true(str_eq_c(key.space, "production"));
 	assert_true(str_eq_c(key.kind, "deployment"));
 	assert_true(str_eq_c(key.name, "checkout"));
-	assert_int_equal(state_key_parse(STR("eu/a/b"), &key, &f->diag),
-	    ERR_INVAL);
-	assert_string_equal(f->diag.text, "\"eu/a/b\": a key has four parts, "
-	    "REGION/NAMESPACE/KIND/NAME");
-	assert_int_equal(state_key_parse(STR("eu/a/b/c/d"), &key, &f->diag),
-	    ERR_INVAL);
-	assert_int_equal(state_key_parse(STR("eu//b/c"), &key, &f->diag),
-	    ERR_INVAL);
+	assert_int_equal(state_key_parse(STR("eu/a/b"), &key, &f->diag), ERR_INVAL);
+	assert_string_equal(f->diag.text,
+	    "\"eu/a/b\": a key has four parts, REGION/NAMESPACE/KIND/NAME");
+	assert_int_equal(state_key_parse(STR("eu/a/b/c/d"), &key, &f->diag), ERR_INVAL);
+	assert_int_equal(state_key_parse(STR("eu//b/c"), &key, &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text, "the namespace is empty");
-	assert_int_equal(state_key_parse(STR("eu/a/b/c d"), &key, &f->diag),
-	    ERR_INVAL);
-	assert_string_equal(f->diag.text, "the name \"c d\" must contain "
-	    "only letters, "
-	    "digits, '-', '_' and '.'");
-	assert_int_equal(state_key_parse(str_from("e\0/a/b/c", 8), &key,
-	    &f->diag), ERR_INVAL);
+	assert_int_equal(state_key_parse(STR("eu/a/b/c d"), &key, &f->diag), ERR_INVAL);
+	assert_string_equal(f->diag.text,
+	    "the name \"c d\" must contain only letters, digits, '-', '_' and '.'");
+	assert_int_equal(state_key_parse(str_from("e\0/a/b/c", 8), &key, &f->diag), ERR_INVAL);
 	assert_int_equal(state_name_check(STR("*"), "region", true, NULL), OK);
-	assert_int_equal(state_name_check(STR("*"), "region", false, NULL),
-	    ERR_INVAL);
+	assert_int_equal(state_name_check(STR("*"), "region", false, NULL), ERR_INVAL);
 }
 
 static void
@@ -49,10 +42,12 @@ TEST(invalid_target_error_names_field)
 {
 	struct fixture *f = *state;
 
-	expect_target_error(f, "{\"min\":1,\"max\":10,\"replicas\":2,\"mode\":"
+	expect_target_error(f,
+	    "{\"min\":1,\"max\":10,\"replicas\":2,\"mode\":"
 	    "\"observe\",\"actuator\":{\"agent\":\"a1\"},\"labels\":"
 	    "{\"a\":\"b\"},\"depends_on\":[\"" PAYMENTS "\"],"
-	    "\"settings\":{\"x\":1}}", NULL);
+	    "\"settings\":{\"x\":1}}",
+	    NULL);
 	expect_target_error(f, "[]", "expected a map of fields, got array");
 	expect_target_error(f, "{\"min\":1}", "field \"max\" is missing");
 	expect_target_error(f, "{\"min\":5,\"max\":3}", "min (5) is above max (3)");
@@ -64,32 +59,33 @@ TEST(invalid_target_error_names_field)
 	    "unknown field \"maxReplicas\"; did you mean \"max\"?");
 	expect_target_error(f, "{\"min\":-1,\"max\":3}",
 	    "min: -1 is not between 0 and 100000 (minimum replicas, regardless of the policy)");
-	expect_target_error(f, "{\"min\":1.5,\"max\":3}",
-	    "min: expected an integer, got number");
+	expect_target_error(f, "{\"min\":1.5,\"max\":3}", "min: expected an integer, got number");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"replicas\":9}",
 	    "replicas: 9 is not between min (1) and max (3)");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"mode\":\"on\"}",
 	    "mode: expected \"enforce\" or \"observe\"");
-	expect_target_error(f,
-	    "{\"min\":1,\"max\":3,\"actuator\":{\"agnt\":\"a\"}}",
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agnt\":\"a\"}}",
 	    "actuator: unknown field \"agnt\"; did you mean \"agent\"?");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{}}",
 	    "actuator: specify either agent or labels");
-	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agent\":"
+	expect_target_error(f,
+	    "{\"min\":1,\"max\":3,\"actuator\":{\"agent\":"
 	    "\"a\",\"labels\":{\"a\":\"b\"}}}",
 	    "actuator: specify either agent or labels");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":{}}}",
 	    "actuator: labels: expected a map of 1 to 16 strings");
-	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":"
-	    "{\"a\":1}}}", "actuator: labels: names and values must be text");
-	expect_target_error(f, "{\"min\":2,\"max\":3,\"group\":{\"name\":\"db\","
+	expect_target_error(f,
+	    "{\"min\":1,\"max\":3,\"actuator\":{\"labels\":"
+	    "{\"a\":1}}}",
+	    "actuator: labels: names and values must be text");
+	expect_target_error(f,
+	    "{\"min\":2,\"max\":3,\"group\":{\"name\":\"db\","
 	    "\"max\":9,\"weight\":5}}",
 	    "group: min (2) times weight (5) is above the group's max (9)");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
 	    "depends_on[0]: expected a string, got number");
-	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT
-	    "\"]}", "depends_on[0]: the key of a circuit is "
-	    "REGION/NAMESPACE/circuit/NAME");
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT "\"]}",
+	    "depends_on[0]: the key of a circuit is REGION/NAMESPACE/circuit/NAME");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"labels\":{\"a\":1}}",
 	    "labels: names and values must be text");
 }
@@ -98,20 +94,30 @@ TEST(invalid_circuit_error_names_field)
 {
 	struct fixture *f = *state;
 
-	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{\"service\":\"p\","
-	    "\"strategy\":\"threshold\",\"error_percent\":5}"), &f->diag), OK);
-	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{}"), &f->diag),
-	    ERR_INVAL);
+	assert_int_equal(spec_check(ROW_CIRCUIT,
+			     json(f,
+				 "{\"service\":\"p\","
+				 "\"strategy\":\"threshold\",\"error_percent\":5}"),
+			     &f->diag),
+	    OK);
+	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{}"), &f->diag), ERR_INVAL);
 	assert_string_equal(f->diag.text, "field \"service\" is missing");
-	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{\"service\":\"p\","
-	    "\"error_percent\":0}"), &f->diag), ERR_INVAL);
+	assert_int_equal(spec_check(ROW_CIRCUIT,
+			     json(f,
+				 "{\"service\":\"p\","
+				 "\"error_percent\":0}"),
+			     &f->diag),
+	    ERR_INVAL);
 	assert_string_equal(f->diag.text,
 	    "error_percent: 0 is not between 1 and 99 (error rate above which the circuit trips, "
 	    "instead of the policy's rule)");
-	assert_int_equal(spec_check(ROW_CIRCUIT, json(f, "{\"service\":\"p\","
-	    "\"mode\":\"on\"}"), &f->diag), ERR_INVAL);
-	assert_string_equal(f->diag.text,
-	    "mode: expected \"enforce\" or \"observe\"");
+	assert_int_equal(spec_check(ROW_CIRCUIT,
+			     json(f,
+				 "{\"service\":\"p\","
+				 "\"mode\":\"on\"}"),
+			     &f->diag),
+	    ERR_INVAL);
+	assert_string_equal(f->diag.text, "mode: expected \"enforce\" or \"observe\"");
 }
 
 #define SPEC(fields) "{\"min\":2,\"max\":40," fields "}"
@@ -149,7 +155,7 @@ TEST(invalid_metrics_or_slo_error_names_field)
 		{ METRICS("{\"name\":\"a\",\"activation\":1}"),
 		    "metrics[0]: activation needs a goal, such as per_replica" },
 		{ SPEC("\"service\":\"s\",\"metrics\":[{\"name\":\"request_rate\","
-		    "\"scrape\":{\"port\":80,\"metric\":\"m\"}}]"),
+		       "\"scrape\":{\"port\":80,\"metric\":\"m\"}}]"),
 		    "metrics: request_rate is scraped, but service takes it from the callers' "
 		    "reports: remove one of them" },
 		{ METRICS("{\"name\":\"a\",\"pods\":{\"metrc\":\"m\"}}"),
@@ -161,8 +167,7 @@ TEST(invalid_metrics_or_slo_error_names_field)
 		{ SPEC("\"slo\":{\"p99_latency\":500}"),
 		    "slo: p99_latency: 500 needs a unit, as in 500ms" },
 		{ SPEC("\"slo\":{\"p99_latency\":\"1s\",\"budget\":\"99%\"}"),
-		    "slo: budget: expected a percentage from 0.01% to 50%, such "
-		    "as 1%" },
+		    "slo: budget: expected a percentage from 0.01% to 50%, such as 1%" },
 		{ SPEC("\"parameters\":3"), "parameters: expected a map, got number" },
 	};
 
@@ -185,9 +190,10 @@ TEST(entries_are_limited_by_kind)
 
 		for (size_t k = 0; k < ARRAY_LEN(kinds); k++)
 			for (unsigned i = 0; i < kinds[k].max + (k == over) &&
-			    (k == over || over == ARRAY_LEN(kinds)); i++)
-				list = arena_printf(f->arena, "%s,{\"name\":\"m%zu_%u\"%s}", list, k,
-				    i, kinds[k].fields);
+			     (k == over || over == ARRAY_LEN(kinds));
+			     i++)
+				list = arena_printf(f->arena, "%s,{\"name\":\"m%zu_%u\"%s}", list,
+				    k, i, kinds[k].fields);
 		assert_int_equal(spec_check(ROW_TARGET, json(f, METRICS("%s"), list + 1), NULL),
 		    over == ARRAY_LEN(kinds) ? OK : ERR_INVAL);
 	}
@@ -224,8 +230,8 @@ TEST(slo_is_parsed_into_milliseconds_and_a_fraction)
 	double latency_ms, budget;
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		row_target_spec_read(json(*state, "{\"slo\":{\"p99_latency\":%s}}",
-		    cases[i].slo), &spec);
+		row_target_spec_read(json(*state, "{\"slo\":{\"p99_latency\":%s}}", cases[i].slo),
+		    &spec);
 		assert_true(scaling_spec_slo(&spec, &latency_ms, &budget));
 		assert_true(latency_ms == cases[i].latency_ms);
 		assert_true(budget == cases[i].budget);
@@ -239,11 +245,15 @@ TEST(named_metric_without_another_source_is_a_gauge)
 	struct fixture *f = *state;
 	struct row_target_spec spec;
 
-	row_target_spec_read(json(f, METRICS(CPU "," DEPTH ","
-	    "{\"name\":\"q\",\"query\":\"y\"},{\"name\":\"g\",\"value\":1,\"aggregate\":\"last\"},"
-	    "{\"name\":\"request_rate\",\"per_replica\":1},"
-	    "{\"name\":\"jobs\",\"per_replica\":1},"
-	    "{\"name\":\"lag\",\"value\":1}")), &spec);
+	row_target_spec_read(
+	    json(f,
+		METRICS(CPU
+		    "," DEPTH ","
+		    "{\"name\":\"q\",\"query\":\"y\"},{\"name\":\"g\",\"value\":1,\"aggregate\":\"last\"},"
+		    "{\"name\":\"request_rate\",\"per_replica\":1},"
+		    "{\"name\":\"jobs\",\"per_replica\":1},"
+		    "{\"name\":\"lag\",\"value\":1}")),
+	    &spec);
 	assert_true(value_eq(scaling_spec_queries(f->arena, &spec),
 	    json(f, "{\"q\":\"y\",\"depth\":\"sum(x)\"}")));
 	assert_true(value_eq(scaling_spec_gauges(f->arena, &spec),

@@ -9,8 +9,9 @@ TEST_FIXTURE(setup, teardown);
 static const char *
 changes(struct fixture *f, const char *region, uint64_t since, size_t limit)
 {
-	struct state_change_query query = { .region = str_from_c(region),
-		.after = since, .limit = limit };
+	struct state_change_query query = {
+		.region = str_from_c(region), .after = since, .limit = limit
+	};
 	struct state_view *view = view_of(f);
 	const char *all = "";
 	uint64_t last = status_of(f).revision;
@@ -19,16 +20,16 @@ changes(struct fixture *f, const char *region, uint64_t since, size_t limit)
 	while (query.after < last) {
 		uint64_t before = query.after;
 
-		assert_int_equal(state_changes(view, &query, f->arena, &list,
-		    &query.after, &f->diag), OK);
+		assert_int_equal(state_changes(view, &query, f->arena, &list, &query.after,
+				     &f->diag),
+		    OK);
 		assert_true(query.after > before);
 		for (uint32_t i = 0; i < list.len; i++) {
 			struct value c = list.items[i];
 			struct str key = wire_str_or(c, "key", STR("?"));
 
-			all = arena_printf(f->arena, "%s%llu " STR_FMT
-			    "%s, ", all, (unsigned long long)wire_u64_or(c,
-			    "revision", 0), STR_ARG(key),
+			all = arena_printf(f->arena, "%s%llu " STR_FMT "%s, ", all,
+			    (unsigned long long)wire_u64_or(c, "revision", 0), STR_ARG(key),
 			    wire_get(c, "value").tag == VALUE_NULL ? "!" : "");
 		}
 	}
@@ -47,8 +48,7 @@ TEST(object_is_reported_once_at_latest_revision)
 	for (size_t limit = 1; limit < 5; limit++) {
 		assert_string_equal(changes(f, "", 0, limit),
 		    "2 us/p/d/b, 3 eu/p/circuit/c, 4 eu/p/d/a, ");
-		assert_string_equal(changes(f, "eu", 0, limit),
-		    "3 eu/p/circuit/c, 4 eu/p/d/a, ");
+		assert_string_equal(changes(f, "eu", 0, limit), "3 eu/p/circuit/c, 4 eu/p/d/a, ");
 	}
 	assert_string_equal(changes(f, "", 3, 9), "4 eu/p/d/a, ");
 	assert_string_equal(changes(f, "", 4, 9), "");
@@ -68,8 +68,7 @@ TEST(deletions_and_documents_are_reported_once)
 	put_target(f, "us/p/d/a", 1, 2);
 	puts_document(f, "eu", "x", "{}"); /* the upload also takes a revision */
 	puts_document(f, "eu", "x", "[]");
-	assert_string_equal(changes(f, "", 0, 99),
-	    "4 eu/p/d/a!, 5 us/p/d/a, 9 x, ");
+	assert_string_equal(changes(f, "", 0, 99), "4 eu/p/d/a!, 5 us/p/d/a, 9 x, ");
 	assert_string_equal(changes(f, "eu", 0, 99), "4 eu/p/d/a!, 9 x, ");
 }
 
@@ -110,15 +109,13 @@ TEST(compacted_revision_is_an_error)
 	view = view_of(f);
 	for (int i = 0; i < 2; i++) {
 		query.region = i == 0 ? STR("us") : STR("eu");
-		assert_int_equal(state_changes(view, &query, f->arena, &list,
-		    &revision, &f->diag), ERR_NOTFOUND);
-		assert_non_null(strstr(f->diag.text, "since revision 0 have been "
-	    "compacted"));
+		assert_int_equal(state_changes(view, &query, f->arena, &list, &revision, &f->diag),
+		    ERR_NOTFOUND);
+		assert_non_null(strstr(f->diag.text, "since revision 0 have been compacted"));
 	}
 	query.region = STR("us");
 	query.after = 1;
-	assert_int_equal(state_changes(view, &query, f->arena, &list,
-	    &revision, &f->diag), OK);
+	assert_int_equal(state_changes(view, &query, f->arena, &list, &revision, &f->diag), OK);
 	assert_int_equal(list.len, 0);
 	state_view_close(view);
 }
