@@ -1,6 +1,6 @@
 # Configuration of regent-agent. Every key is also a flag (--KEY VALUE), which
 # overrides this file. Commented-out values are the defaults, or examples for
-# keys that have no default. Durations take a unit, such as 500ms or 30s.
+# keys that have no default. Durations and sizes take a unit, such as 30s or 4GiB.
 # Relative paths start at this file's directory. SIGHUP applies reloadable keys.
 
 # Set this agent's unique name.
@@ -24,35 +24,8 @@
 # Map proxied requests that name no circuit to one, as HOST/PREFIX=CIRCUIT. An empty HOST matches any host. Reloadable.
 #authz-routes: [/pay=payments, shop.example/cart=cart]
 
-# Map Envoy clusters to circuits with a different name, as CLUSTER=CIRCUIT.
-#envoy-clusters: [payments_v2=payments]
-
-# Write circuit states to this Envoy runtime file, for Envoys that do not use gRPC.
-#envoy-runtime-file:
-
-# Authorize each proxied request with this rule, such as envoy/authz/allow, like the OPA-Envoy plugin.
-#authz-decision:
-
-# Authorize OPA REST API requests with the bundle's data.system.authz.allow, like OPA's --authorization=basic. A bearer token is input.identity. Without a bundle, every request is rejected.
-#authorization: false
-
 # Read bearer tokens for remote applications from this file, one ROLE TOKEN [NAMESPACE] per line. A viewer can read; a caller can also check circuits and report. NAMESPACE limits the token to that namespace.
 #http-tokens:
-
-# Accept these names in the Host header, in addition to the names of this host and its certificate.
-#http-hosts: [node-1.example]
-
-# Also serve the HTTP API on this Unix socket, to all local users.
-#socket:
-
-# Publish circuit states to libregent through shared memory in this directory. Empty disables it.
-#shm-dir: /run/regent-agent/circuits
-
-# Let these users report outcomes through shared memory, in addition to the agent's own user.
-#circuit-users: []
-
-# Look up targets and circuits only in this namespace, unless their name includes another.
-#default-namespace:
 
 # Set labels, as NAME=VALUE, by which targets select their actuator. The label zone sets the agent's zone. Agents with the same label failover take turns at syncing custom resources.
 #labels: [zone=a, role=scaler]
@@ -60,13 +33,10 @@
 # Run this command to set a target's replica count. Reloadable.
 #scale-command: [/usr/local/bin/scale]
 
-# Write each target's desired state to REGION/NAMESPACE/KIND/NAME.json in this directory.
-#scale-directory:
-
 # Run this command to count replicas. It prints {"replicas":N} or {"replicas":N,"ready":M}. Reloadable.
 #observe-command: [/usr/local/bin/count-replicas]
 
-# Run commands, pools and scale-directory only for the targets of these namespaces, or of all for *. If it is empty, only an author of the whole region can assign a target to this agent.
+# Run commands, pools and scale-dir only for the targets of these namespaces, or of all for *. If it is empty, only an author of the whole region can assign a target to this agent.
 #scale-namespaces: [shop, billing]
 
 # Scale processes or systemd units, as workers or behind a proxy. The subcommand setup-pools grants the packaged agent the privileges for them. See regent help process-pools.
@@ -85,44 +55,8 @@
 # Scale and observe targets through the Kubernetes scale subresource. A target is REGION/NAMESPACE/KIND/NAME, where KIND is the lowercase singular, such as deployment or rollout.
 #kubernetes: false
 
-# Watch only these namespaces, so that a Role in each suffices. An entry may be a comma-separated list. Empty watches all.
-#kubernetes-namespaces: [shop, billing]
-
-# Use this Kubernetes API server. Leave it empty in a pod.
-#kubernetes-url:
-
-# Read the bearer token from this file for every request, so that it can be rotated. Empty sends none.
-#kubernetes-token-file: /var/run/secrets/kubernetes.io/serviceaccount/token
-
-# Verify the API server against this CA. Empty uses the system's CAs.
-#kubernetes-ca-file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
-
-# Accept service account tokens for this audience as callers in their own namespace. The agent needs create on tokenreviews. Empty accepts none.
-#kubernetes-audience:
-
 # Sync ScalingTarget, Circuit and PolicyBundle resources into this region. Requires kubernetes, and this agent in the controllers' resource-agents.
 #kubernetes-resources: false
-
-# Sync at most this many resources of each kind from one namespace.
-#kubernetes-resource-limit: 2000
-
-# Observe each target at this interval. Reloadable.
-#observe-interval: 5s
-
-# Kill a scale or observe command, or a plugin that does not answer, after this long. Reloadable.
-#hook-timeout: 30s
-
-# Fail over to the next controller after this long without a tick or without a leader.
-#controller-timeout: 3s
-
-# Choose what circuits do while no controller is reachable: hold (keep the last state), closed (fail open) or local (use a local breaker).
-#on-disconnect: hold
-
-# Limit the policy evaluation for one request. After the timeout, the circuit's state decides. Reloadable.
-#policy-timeout: 1ms
-
-# Keep a circuit open for this long past its open time while no controller is reachable. Reloadable.
-#disconnect-grace-period: 10s
 
 # Collect metrics from statsd, scrape, remote_write, otlp, cgroup, process or machine sources. Reloadable.
 #sources:
@@ -161,29 +95,103 @@
 #  machine:
 #  - {target: web, cpu: usage}   # load average per CPU
 
-# Write a decision log in OPA's format to an http or https collector, to a file (one event per line), or to standard output (-).
+# Read this agent's certificate from this directory (see regent auth cert issue). Without one, controllers are not authenticated.
+#pki-dir:
+
+# Enroll with this token from regent cluster agent token at the first start. The certificate is stored in pki-dir, or in the subdirectory pki of data-dir.
+#join-token:
+
+# Read join-token from this file, which keeps it out of the command line.
+#join-token-file:
+
+# Log to standard error as text (logfmt) or json. Reloadable.
+#log-format: text
+
+# Log debug messages. Reloadable.
+#verbose: false
+
+# -- Advanced keys, which a normal installation does not need --
+
+# Map Envoy clusters to circuits with a different name, as CLUSTER=CIRCUIT.
+#envoy-clusters: [payments_v2=payments]
+
+# Write circuit states to this Envoy runtime file, for Envoys that do not use gRPC.
+#envoy-runtime-file:
+
+# Authorize each proxied request with this rule, such as envoy/authz/allow, like the OPA-Envoy plugin.
+#authz-decision:
+
+# Authorize OPA REST API requests with the bundle's data.system.authz.allow, like OPA's --authorization=basic. A bearer token is input.identity. Without a bundle, every request is rejected.
+#authorization: false
+
+# Accept these names in the Host header, in addition to the names of this host and its certificate.
+#http-hosts: [node-1.example]
+
+# Also serve the HTTP API on this Unix socket, to all local users.
+#socket:
+
+# Publish circuit states to libregent through shared memory in this directory. Empty disables it.
+#shm-dir: /run/regent-agent/circuits
+
+# Let these users report outcomes through shared memory, in addition to the agent's own user.
+#circuit-users: []
+
+# Look up targets and circuits only in this namespace, unless their name includes another.
+#default-namespace:
+
+# Write each target's desired state to REGION/NAMESPACE/KIND/NAME.json in this directory.
+#scale-dir:
+
+# Watch only these namespaces, so that a Role in each suffices. An entry may be a comma-separated list. Empty watches all.
+#kubernetes-namespaces: [shop, billing]
+
+# Use this Kubernetes API server. Leave it empty in a pod.
+#kubernetes-url:
+
+# Read the bearer token from this file for every request, so that it can be rotated. Empty sends none.
+#kubernetes-token-file: /var/run/secrets/kubernetes.io/serviceaccount/token
+
+# Verify the API server against this CA. Empty uses the system's CAs.
+#kubernetes-ca-file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
+
+# Accept service account tokens for this audience as callers in their own namespace. The agent needs create on tokenreviews. Empty accepts none.
+#kubernetes-audience:
+
+# Sync at most this many resources of each kind from one namespace.
+#kubernetes-resource-limit: 2000
+
+# Observe each target at this interval. Reloadable.
+#observe-interval: 5s
+
+# Kill a scale or observe command, or a plugin that does not answer, after this long. Reloadable.
+#hook-timeout: 30s
+
+# Fail over to the next controller after this long without a tick or without a leader.
+#controller-timeout: 3s
+
+# Choose what circuits do while no controller is reachable: hold (keep the last state), closed (fail open) or local (use a local breaker).
+#on-disconnect: hold
+
+# Limit the policy evaluation for one request. After the timeout, the circuit's state decides. Reloadable.
+#policy-timeout: 1ms
+
+# Keep a circuit open for this long past its open time while no controller is reachable. Reloadable.
+#disconnect-grace-period: 10s
+
+# Write a decision log in OPA's format to an http or https collector, to a file (one event per line), or to standard output (-). A URL without a path gets /logs.
 #decision-log:
 
-# Append this path to the collector's URL.
-#decision-log-resource: /logs
-
 # Read the collector's bearer token from this file.
-#decision-log-token:
+#decision-log-token-file:
 
 # Read the collector's CA (ca.pem) and a client certificate (cert.pem, key.pem) from this directory. Each is optional.
 #decision-log-pki:
 
-# Limit the disk space for events that are not yet uploaded. The oldest events are dropped first. (MiB)
-#decision-log-size: 256
+# Limit the disk space for events that are not yet uploaded. The oldest events are dropped first.
+#decision-log-size: 256MiB
 
-# Limit the compressed size of one upload. (bytes)
-#decision-log-upload: 32768
-
-# Wait at least this long between uploads, unless a batch is full.
-#decision-log-min-delay: 1s
-
-# Wait at most this long between uploads. Each delay is random.
-#decision-log-max-delay: 5s
+# Wait at most this long between uploads, and at least a fifth of it unless a batch is full.
+#decision-log-delay: 5s
 
 # Export this daemon's own metrics to this OTLP/HTTP URL, such as http://127.0.0.1:4318/v1/metrics. Reloadable.
 #otlp-url:
@@ -197,20 +205,5 @@
 # Read the OTLP collector's CA (ca.pem) and a client certificate (cert.pem, key.pem) from this directory. Each is optional. Reloadable.
 #otlp-pki:
 
-# Read this agent's certificate from this directory (see regent pki issue). Without one, controllers are not authenticated.
-#pki-dir:
-
-# Enroll with this token from regent agent token at the first start. The certificate is stored in pki-dir, or in the subdirectory pki of data-dir.
-#join-token:
-
-# Read join-token from this file, which keeps it out of the command line.
-#join-token-file:
-
 # Allow unencrypted traffic on non-loopback addresses.
 #insecure: false
-
-# Log to standard error as text (logfmt) or json. Reloadable.
-#log-format: text
-
-# Log debug messages. Reloadable.
-#verbose: false
