@@ -130,6 +130,15 @@ calm if input.window.short.metrics.queue_depth < 5
     assert run_regent("check", "-s", schema, policy).code != 0
 
 
+def test_input_schema_has_every_field_that_the_scaling_policies_read():
+    """Otherwise `bundle push` warns about the library's own policies."""
+    schema = os.path.join(SOURCE, "src/decision/policy/schema/scaling-input.json")
+    names = "lib", "scaling", "tracking", "queue_depth", "latency_slo", "business_hours"
+    result = run_regent("policy", "check", "--ignore", "*_test.rego", "-s", schema,
+                        *(os.path.join(SOURCE, "policies", name) for name in names))
+    assert result.code == 0, result.out + result.err
+
+
 # Unusual values for every data key. A region's data must not break a policy's own tests.
 UNUSUAL_DATA = {
     "thresholds": {"latency_ms": 5, "error_rate": 0.9, "max_replicas": 3,
