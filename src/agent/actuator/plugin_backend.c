@@ -455,7 +455,6 @@ close_shared(void *data)
 const struct actuator_backend plugin_backend = {
 	.state_size = sizeof(struct plugin_target),
 	.checks_namespace = true,
-	/* Reverting it would terminate machines without any of the guards against scale-in. */
 	.is_configured = is_configured,
 	.open = open_shared,
 	.prepare = collect_claims,

@@ -111,6 +111,11 @@ check_metric(struct value v, struct diag *diag)
 		problem = "activation needs a goal, such as per_replica";
 	else if (m.aggregate.len != 0 && metric_name_is_builtin(m.name))
 		problem = "aggregate cannot be used with a built-in metric";
+	/* These metrics are input without an entry, so the author has forgotten the goal. */
+	else if (v.len == 1 && m.resource.len != 0)
+		problem = "resource needs a goal, such as utilization: 70";
+	else if (v.len == 1 && metric_name_is_builtin(m.name))
+		problem = "a built-in metric needs a goal, such as per_replica, or a source";
 	return problem == NULL ? OK : err_set(diag, ERR_INVAL, "%s", problem);
 }
 
@@ -134,10 +139,15 @@ check_metrics(struct arena *arena, const struct row_target_spec *spec, struct di
 
 		n_tracked += metric_is_sampled(m.from) || !metric_entry_is_input_only(&m);
 		for (uint32_t k = 0; k < i && metric_entry_at(spec->metrics, k, &earlier); k++) {
-			if (str_eq(name, metric_entry_name(arena, &earlier)) &&
-			    !supplies(&m, &earlier) && !supplies(&earlier, &m))
+			bool is_same = str_eq(name, metric_entry_name(arena, &earlier));
+
+			if (is_same && !supplies(&m, &earlier) && !supplies(&earlier, &m))
 				return err_set(diag, ERR_INVAL,
 				    "metrics[%u]: metrics[%u] has the same metric", i, k);
+			if (is_same && value_defined(m.inverse) && value_defined(earlier.inverse))
+				return err_set(diag, ERR_INVAL,
+				    "metrics[%u]: metrics[%u] already has inverse for this metric",
+				    i, k);
 			if ((m.forecast && earlier.forecast) ||
 			    (value_defined(m.drain) && value_defined(earlier.drain)))
 				return err_set(diag, ERR_INVAL,

@@ -28,7 +28,7 @@ static const char common_differences[] =
     "    the same pace, set the controllers' --scaling-interval to 15s\n"
     "  the controller manager's flags are assumed to be the defaults, such as a 10% tolerance\n"
     "  Regent keeps the size for a negative metric, and for a Value target without a ready pod\n"
-    "  Regent undoes a manual change of size, except to 0; use `regent target override`\n"
+    "  Regent undoes a manual scale-in, except to 0; use `regent target override`\n"
     "  Regent does not scale in around an open circuit that it enforces\n";
 
 static void

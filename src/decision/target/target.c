@@ -384,6 +384,19 @@ metric(void *ctx, struct str name, double *ret)
 
 /* Deciding */
 
+/* An entry that only sets `inverse` for a built-in metric leaves its source open. */
+static bool
+has_metric_source(const struct row_target_spec *spec)
+{
+	struct metric_entry entry;
+
+	for (uint32_t i = 0; metric_entry_at(spec->metrics, i, &entry); i++)
+		if (entry.from != METRIC_FROM_AGENTS || !metric_name_is_builtin(entry.name) ||
+		    !metric_entry_is_input_only(&entry))
+			return true;
+	return spec->service.len != 0 || spec->histogram.len != 0;
+}
+
 void
 target_begin(struct target_ctx *d, uint32_t desired)
 {
@@ -400,8 +413,7 @@ target_begin(struct target_ctx *d, uint32_t desired)
 	in->max = MAX(clamp_replicas(spec->max), in->min);
 	in->desired = desired;
 	in->observe = spec->mode == ROW_OBSERVE;
-	in->has_metric_source = spec->metrics.len != 0 || spec->service.len != 0 ||
-	    spec->histogram.len != 0;
+	in->has_metric_source = has_metric_source(spec);
 	d->inverse = scaling_spec_inverse(object->arena, spec);
 	in->lacks_inverse_metric = d->inverse.len == 0;
 	in->rate_activation = rate_activation(spec);

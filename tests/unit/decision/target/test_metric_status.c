@@ -610,6 +610,20 @@ TEST(entry_without_a_goal_is_only_input)
 	}
 }
 
+TEST(inverse_of_a_builtin_metric_names_no_source)
+{
+	static const char *const rows[] = { ROW("8", ""),
+		ROW("8", WITH_METRICS("{\"name\": \"memory_avg\", \"inverse\": true}")) };
+
+	for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+		struct fixture w;
+
+		fixture_init(&w, SHRINK, NOW(""), rows[i]);
+		assert_int_equal(decide_sampled(&w, 8, 8, USAGE(2000, 8, "")), 7);
+		fixture_fini(&w);
+	}
+}
+
 TEST(ignored_report_does_not_block_scale_in)
 {
 	struct fixture w;

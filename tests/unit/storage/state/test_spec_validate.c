@@ -132,6 +132,13 @@ TEST(invalid_metrics_or_slo_error_names_field)
 		{ METRICS(CPU ",{\"name\":\"cpu_avg\",\"value\":1}"),
 		    "metrics[1]: metrics[0] has the same metric" },
 		{ METRICS(CPU ",{\"name\":\"cpu_avg\",\"query\":\"x\"}"), NULL },
+		{ METRICS("{\"resource\":\"cpu\",\"inverse\":true},"
+			  "{\"name\":\"cpu_avg\",\"query\":\"x\",\"inverse\":true}"),
+		    "metrics[1]: metrics[0] already has inverse for this metric" },
+		{ METRICS("{\"resource\":\"cpu\"}"),
+		    "metrics[0]: resource needs a goal, such as utilization: 70" },
+		{ METRICS("{\"name\":\"request_rate\"}"),
+		    "metrics[0]: a built-in metric needs a goal, such as per_replica, or a source" },
 		{ METRICS("{}"), "metrics[0]: specify either resource or name" },
 		{ METRICS("{\"resource\":\"gpu\",\"utilization\":70}"),
 		    "metrics[0]: resource: expected \"cpu\" or \"memory\"" },
