@@ -304,7 +304,7 @@ struct scale_history_entry { /* A past decision. */
 	int64_t tick_ns;
 	uint32_t desired, proposed;
 };
-/* A scale-out whose effect the no_help guard checks. The values of metrics are
+/* A scale-out whose effect scale_out_check judges. The values of metrics are
  * in thousandths. */
 struct scale_trial {
 	uint32_t replicas; /* The size at the start; 0 = no trial. */

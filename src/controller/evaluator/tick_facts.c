@@ -102,7 +102,7 @@ tick_facts_set_target(struct tick_facts *facts, const struct pipeline_result *re
 	facts->spec = result->spec;
 	facts->stuck = result->stuck;
 	facts->budget_unmet = result->budget_unmet;
-	set_str(facts, FACT_NO_HELP, guard_reason(result, "no_help"));
+	set_str(facts, FACT_NO_HELP, guard_reason(result, "scale_out_check"));
 	if (result->spec.self_tuning && value_eq(activity, value_string_c("no_help")))
 		set_text(facts, FACT_NO_HELP,
 		    "a trial with more did not lower the failures or latency");

@@ -186,7 +186,7 @@ find_idle_evidence(const struct guard_ctx *g, struct scale_trial *t)
 }
 
 void
-guard_no_help(struct guard_ctx *g)
+guard_scale_out_check(struct guard_ctx *g)
 {
 	const struct scale_input *in = g->input;
 	struct scale_trial *t = &g->memory->trial;

@@ -281,7 +281,7 @@ TEST(few_samples_are_not_lost_metrics)
 
 TEST(causes_are_all_listed_but_not_their_effects)
 {
-	static const char *const line = "no_help 8 (CPU is at 20%)";
+	static const char *const line = "scale_out_check 8 (CPU is at 20%)";
 
 	target.failure = PIPELINE_UNDEFINED;
 	target.text = "no result";
@@ -294,7 +294,7 @@ TEST(causes_are_all_listed_but_not_their_effects)
 	target.evidence.n_missing_metrics = 2;
 	target.failure = PIPELINE_ERROR;
 	target.stuck = true;
-	target.guard = "no_help";
+	target.guard = "scale_out_check";
 	target.trace = &line;
 	target.n_trace = 1;
 	set_metrics("\"error_rate\":0.5");

@@ -425,11 +425,11 @@ TEST(scale_out_that_does_not_help_stops)
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD, "{}");
 	assert_int_equal(trial_run(&w, 5, failing), 8);
-	assert_string_equal(line_of(&w, "no_help"),
-	    "no_help 8 (growing from 4 to 8 replicas did not improve error_rate, and CPU is at "
-	    "20%)");
+	assert_string_equal(line_of(&w, "scale_out_check"),
+	    "scale_out_check 8 (growing from 4 to 8 replicas did not improve error_rate, and CPU "
+	    "is at 20%)");
 	assert_int_equal(trial_run(&w, 70, failing), 8);
-	assert_string_equal(w.result.guard, "no_help");
+	assert_string_equal(w.result.guard, "scale_out_check");
 	fixture_fini(&w);
 
 	trial_init(&w, SCALING "desired_replicas := " ON_ERRORS HOLD,
