@@ -36,8 +36,10 @@ SETTINGS = {"timeout": "2s", "max_concurrency": 50, **RETRIES}
 def put_circuit(fleet, agent, name, settings):
     fleet.regent_json("circuit", "put", f"eu/shop/circuit/{name}", "-",
                       stdin=json.dumps({"service": name, **settings}))
-    wait_until(lambda: (seen := agent.peek(name)) and
-               (seen.get("settings") or {}).keys() == settings.keys(), 60, f"the agent has {name}")
+    # The client protocol has the unit in the name.
+    wait_until(lambda: (seen := agent.peek(name)) and settings.keys() ==
+               {key.removesuffix("_ms") for key in seen.get("settings") or ()},
+               60, f"the agent has {name}")
 
 
 def client_env(agent):

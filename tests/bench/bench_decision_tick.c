@@ -166,8 +166,7 @@ static enum err
 build_idle_row(struct bench *b, const struct pipeline_tick *tick, struct str week, int i,
     struct value *ret)
 {
-	static const char memory[] =
-	    "{\"format\": 2, \"last\": 4, \"no_evidence\": 1699999000000000000}";
+	static const char memory[] = "{\"last\": 4, \"no_evidence\": 1699999000000000000}";
 	struct pipeline_observed none = { .known = false };
 	struct pipeline_result result;
 	struct diag diag = { 0 };

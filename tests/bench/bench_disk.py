@@ -57,7 +57,7 @@ class BusyApplications(Applications):
             if status.get("allow"):
                 yield from self.calls(100 if status["state"] == "closed" else 1, 30,
                                       1 if down else 0.005, circuit=name,
-                                      timeline=status["timeline"])
+                                      generation=status["generation"])
 
     def observe(self):
         for path in glob.glob(f"{self.agent.hook_log}/eu/shop/deployment/*.json"):

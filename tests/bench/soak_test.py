@@ -144,7 +144,7 @@ class Applications:
             for ok, count in (True, n - failed), (False, failed):
                 if count:
                     yield {"circuit": name, "ok": ok, "count": count, "duration_ms": 30,
-                           "timeline": status["timeline"]}
+                           "generation": status["generation"]}
 
     def report(self, now, seconds):
         self.request("/v1/outcomes",
@@ -262,7 +262,7 @@ class SoakTest:
         self.clock = Clock(1, self.clock.now())
         for controller in self.fleet.controllers.values():
             controller.env = self.clock.env()
-            controller.argv[controller.argv.index(CONTROLLER[0]) + 1] = "1000"
+            controller.argv[controller.argv.index(CONTROLLER[0]) + 1] = "1s"
         self.fleet.start().wait_converged()
         for controller in self.fleet.controllers.values():
             summary = self.regent(controller, "policy", "replay", "--exact", "--since", "7d", "--json")

@@ -38,7 +38,7 @@ class HookRun(NamedTuple):
     begin: float
     previous: int  # The workload's size when the run began.
     desired: int
-    token: tuple = (0, 0)  # The generation and the fencing token.
+    token: tuple = (0, 0)  # The timeline and the fencing token.
     end: float = None  # None until the run has changed the size.
 
 
