@@ -94,7 +94,7 @@ def test_every_panel_query_returns_data(make_fleet, tmp_path):
     fleet.regent_json("target", "put", "b1/shop/deployment/other", "-",
                       stdin="min: 1\nmax: 5\nreplicas: 3\n")
     fleet.regent_json("circuit", "put", "b1/shop/circuit/pay", "-",
-                      stdin="service: pay\nwindow: 10s\nmin_volume: 10\n")
+                      stdin="service: pay\nsettings: {window: 10s, min_volume: 10}\n")
     # The targets have no traffic, so this rollout needs attention.
     write(str(tmp_path), "bundle/scaling.rego", POLICY.replace("9", "4"))
     fleet.regent_json("bundle", "push", str(tmp_path / "bundle"), "--region", "b1",

@@ -50,7 +50,7 @@ def test_faults_are_named_until_they_are_fixed(make_fleet, tmp_path, request):
         metrics=[{"name": "request_rate", "query": "sum("}])
     put("slow", mode="observe", slo={"p99_latency": "100ms"})
     c.regent_json("circuit", "put", "eu/shop/circuit/pay", "-",
-                  stdin="service: pay\nmode: observe\nwindow: 10s\n")
+                  stdin="service: pay\nmode: observe\nsettings: {window: 10s}\n")
     c.regent_json("circuit", "put", "eu/shop/circuit/idle", "-", stdin="service: idle\n")
     expected = {("hook", "actuator_failing"): "exit status 3: no capacity",
                 ("hookless", "actuator_missing"): "n2 has no scale hook",

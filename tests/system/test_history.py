@@ -44,7 +44,7 @@ def fleet(tmp_path_factory):
         started.regent_json("bundle", "push", bundle, "--region", "eu")
         started.regent_json("target", "put", WEB, "-", stdin=SPEC)
         started.regent_json("circuit", "put", PAY, "-",
-                            stdin="service: pay\nmin_volume: 5\n")
+                            stdin="service: pay\nsettings: {min_volume: 5}\n")
         started.reporter = started.agent("node", "eu")
         wait_until(lambda: report_calls(started) and
                    count_replayed(started.any()) >= scaled_count(6), 60,
