@@ -92,7 +92,7 @@ edit_may_harm(struct edit *edit, struct state_view *view)
 static bool
 set_baseline_of_new(struct edit *edit)
 {
-	static const char *const limits[] = { "timeout_ms", "retries", "max_concurrency" };
+	static const char *const limits[] = { "timeout", "retries", "max_concurrency" };
 	struct arena *arena = edit->request->arena;
 	struct value baseline = edit->change.spec;
 
