@@ -157,11 +157,11 @@ explain_rule(struct explain *explain, const struct rego_eval *eval, struct rego_
 	return lines;
 }
 
-/* Explains each entry point rule of the object's kind. The built-in policy is left out: it gives
- * its own reasons, and the user cannot act on a trace of its conditions. */
+/* Explains each entry point rule of the object's kind. The built-in policy lacks a result only
+ * if metrics are missing, which a trace of its failed conditions would obscure. */
 static struct value
 explain_rules(struct explain *explain, const struct rego_eval *eval,
-    const struct pipeline_policy *policy, const char *package)
+    const struct pipeline_policy *policy, const char *package, bool has_result)
 {
 	static const char *const entry_rules[2][5] = {
 		{ "desired_replicas", "proposals", "ratio", "decision", NULL },
@@ -171,7 +171,7 @@ explain_rules(struct explain *explain, const struct rego_eval *eval,
 	struct wire_field fields[ARRAY_LEN(entry_rules[0])] = { 0 };
 	size_t n = 0;
 
-	if (policy == pipeline_default_policy())
+	if (policy == pipeline_default_policy() && !has_result)
 		return VALUE_UNDEF;
 	for (const char *const *name = entry_rules[explain->kind]; *name != NULL; name++)
 		fields[n++] = (struct wire_field){ *name,
@@ -210,7 +210,8 @@ explain_stored_with(struct explain *explain, const struct pipeline_policy *polic
 	if (e == OK)
 		e = evaluate(explain, errors->arena, &eval, query, errors);
 	if (e == OK)
-		explain->reasons = explain_rules(explain, &eval, policy, package);
+		explain->reasons = explain_rules(explain, &eval, policy, package,
+		    value_is_number(explain->decision.proposed));
 	rego_query_free(query);
 	return e;
 }
@@ -355,7 +356,7 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 	if (policy != NULL && can_read_rules(explain)) {
 		eval.data = pipeline_policy_data(policy);
 		explanation = explain_rules(explain, &eval, policy,
-		    pipeline_policy_scaling(policy));
+		    pipeline_policy_scaling(policy), ok);
 	}
 	return OBJECT(arena, { "time", value_int(tick->tick_ns) },
 	    { "size", row_size_value(result->size) }, { "requested", input.requested_replicas },
