@@ -383,7 +383,8 @@ check_string(const struct spec_field *f, const char *at, struct value v, struct 
 		return name_check(NAME_ID, value_str(v), at, diag);
 	if (f->type == SPEC_CIRCUIT_KEY && !is_circuit_key(value_str(v)))
 		return err_set(diag, ERR_INVAL,
-		    "%s: the key of a circuit is REGION/NAMESPACE/circuit/NAME", at);
+		    "%s: expected a circuit's key, REGION/NAMESPACE/circuit/NAME, got " STR_FMT, at,
+		    STR_ARG(value_str(v)));
 	return f->max == 0 || (v.len != 0 && v.len <= f->max) ?
 	    OK :
 	    err_set(diag, ERR_INVAL, "%s: expected a string of 1 to %.0f bytes", at, f->max);
