@@ -59,7 +59,7 @@ def test_restore_reverts_cluster_and_agents_follow(make_fleet, tmp_path):
     assert after["revision"] > before["revision"]
     assert second.regent_json("bundle", "show", "--region", "eu")["version"] == 1
     row = second.regent_json("cluster", "audit", "list", "--limit", "1")[0]
-    assert (row["command"], row["note"]) == ("restore", "undo")
+    assert (row["command"], row["note"]) == ("restore_backup", "undo")
 
     # The whole cluster is lost. The agent is pointed at a new one and keeps its cached
     # state until the backup is restored there.

@@ -40,7 +40,7 @@ def commands():
 
 @pytest.mark.parametrize("args", [
     ["no-such-command"], ["status", "--no-such-option"],
-    ["status", "more"], ["target", "show"], ["target"],
+    ["status", "more"], ["target", "show"], ["target", "--json"],
     ["bundle", "push", "somewhere"], ["bundle", "activate", "-r", "eu"],
     ["status", "--timeout", "soon"], ["decisions", "--limit", "many"],
 ])
