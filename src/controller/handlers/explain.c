@@ -355,8 +355,8 @@ now_value(struct explain *explain, const struct pipeline_tick *tick,
 		reason = value_string_c("too few metrics to recommend a size");
 	if (policy != NULL && can_read_rules(explain)) {
 		eval.data = pipeline_policy_data(policy);
-		explanation = explain_rules(explain, &eval, policy,
-		    pipeline_policy_scaling(policy), ok);
+		explanation = explain_rules(explain, &eval, policy, pipeline_policy_scaling(policy),
+		    ok);
 	}
 	return OBJECT(arena, { "time", value_int(tick->tick_ns) },
 	    { "size", row_size_value(result->size) }, { "requested", input.requested_replicas },

@@ -85,7 +85,7 @@ TEST(invalid_target_error_names_field)
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[1]}",
 	    "depends_on[0]: expected a string, got number");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"depends_on\":[\"" CHECKOUT "\"]}",
-	    "depends_on[0]: the key of a circuit is REGION/NAMESPACE/circuit/NAME");
+	    "depends_on[0]: expected a circuit's key, REGION/NAMESPACE/circuit/NAME, got " CHECKOUT);
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"labels\":{\"a\":1}}",
 	    "labels: names and values must be text");
 }
