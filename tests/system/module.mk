@@ -66,7 +66,7 @@ system_tests = \
 	tests/system/test_admin_commands.py
 TESTS += $(system_tests)
 dist_check_SCRIPTS += tests/system/run
-EXTRA_DIST += tests/data/make tests/data/0.1.0.zip \
+EXTRA_DIST += tests/data/make \
 	tests/data/0.1.0-libraft-0.15.zip tests/data/0.1.0-libraft-0.22.zip
 EXTRA_DIST += $(system_tests) \
 	tests/system/agent_client.py \
