@@ -189,6 +189,8 @@ def test_pool_serves_throughout_the_uninstall_procedure(make_fleet, proxy):
         # A run that saw the replica down may still remove it from the proxy. This ends that run.
         agent.stop()
         agent.start()
+        wait_until(lambda: agent.log_text().count("started regent-agent") == 2, 30,
+                   "the agent has started, and handles SIGTERM")
         wait_until(lambda: proxy != "nginx" or str(site.ports[new]) in
                    (site.folder / f"{site.name}.conf").read_text(), 60, "nginx lists the replica")
         site.wait_serving(new, 1)
