@@ -201,7 +201,7 @@ def test_live_update_keeps_scroll_position_and_focus(backend, chromium):
     chromium.run("document.querySelector('.alerts').scrollIntoView()")
     chromium.click("[data-copy='regent cluster status']")
     scroll_y = chromium.run("scrollY")
-    backend.alerts = [{**n, "text": "It is new."} for n in backend.alerts]
+    backend.alerts = [{**n, "cause": "It is new."} for n in backend.alerts]
     backend.publish("overview", backend.overview())
     chromium.wait_for_text("It is new.")
     assert chromium.run("scrollY") == scroll_y

@@ -170,6 +170,7 @@ assert_committed(struct fixture *f, struct node *node)
 		struct wire_change c;
 		const struct row *row;
 		struct str id;
+		bool is_unaware;
 
 		wire_change_read(all.changes.items[i], &c);
 		id = str_from_c(arena_printf(f->arena, STR_FMT " " STR_FMT, STR_ARG(c.kind),
@@ -178,7 +179,11 @@ assert_committed(struct fixture *f, struct node *node)
 		row = map_get(&node->cache->rows, id);
 		assert_non_null(row);
 		row_target_read(c.value, &target);
-		if (str_eq_c(row_target_lease(&target).agent, node->config.id))
+		/* Unlike a leader, the random commands also elect agents that have no labels.
+		 * The summary feed does not tell those of their lease. */
+		is_unaware = value_defined(target.spec.actuator.labels) &&
+		    node->config.labels.n == 0 && state_cache_is_summary(node->cache);
+		if (str_eq_c(row_target_lease(&target).agent, node->config.id) && !is_unaware)
 			node->n_whole++;
 		else if (str_eq_c(c.kind, "target"))
 			c.value = row_target_summary(f->arena, c.value);

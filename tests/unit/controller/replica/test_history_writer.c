@@ -245,7 +245,7 @@ TEST(unreferenced_blob_is_not_served)
 	decide(WEB, 10, 2, "");
 	sha256_hex("secret", 6, digest);
 	send_command(arena_printf(m.f->arena,
-			 "{\"cmd\":\"history named\",\"args\":"
+			 "{\"cmd\":\"history blob\",\"args\":"
 			 "{\"region\":\"eu\",\"digest\":\"%s\"}}",
 			 digest),
 	    STR(""));
@@ -321,12 +321,12 @@ TEST(missing_blob_is_proxied)
 	start();
 	has_peer = true;
 	m.leader = 2;
-	send_command("{\"cmd\":\"history named\",\"args\":{\"region\":\"eu\","
+	send_command("{\"cmd\":\"history blob\",\"args\":{\"region\":\"eu\","
 		     "\"digest\":\"ab\"}}",
 	    STR(""));
 	run_jobs();
 	peer_responds("missing_only", RESPONSE(.result = value_int(0)), "");
-	peer_responds("named", RESPONSE(.result = value_int(6)), "bundle");
+	peer_responds("history blob", RESPONSE(.result = value_int(6)), "bundle");
 	expect_outcome(OK, NULL);
 	assert_int_equal(m.response.result.i, 6);
 }

@@ -216,7 +216,7 @@ TEST(outlier_is_ejected_after_ineffective_trial)
 	    "{\"key\": \"" KEY "\", \"revision\": 3,"
 	    " \"state\": \"half_open\", \"mode\": \"auto\","
 	    " \"since\": 1699999990000000000, \"generation\": 5,"
-	    " \"permits\": {\"share\": 100}, \"memory\": {\"format\": 3,"
+	    " \"permits\": {\"share\": 100}, \"memory\": {\"format\": 1,"
 	    " \"stage\": 4, \"share\": 100, \"failures_before\": 0.5, \"failure_floor\": 0.5,"
 	    " \"next_trial\": 1700000600000000000, \"stage_since\":"
 	    " 1699999990000000000}, \"spec\": {\"each\": \"instance\","

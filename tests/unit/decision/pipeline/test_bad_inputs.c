@@ -148,7 +148,7 @@ TEST(damaged_rows_are_decided_or_left_alone)
 		" \"compared\": [1, 2], \"last_ready\": -1}}",
 		"{\"key\": \"" KEY "\", \"spec\": {\"depends_on\": [7, null,"
 		" \"x\"], \"service\": 7, \"labels\": []},"
-		" \"status\": [], \"memory\": {\"format\": 2, \"scaled\":"
+		" \"status\": [], \"memory\": {\"format\": 1, \"scaled\":"
 		" 9223372036854775807, \"no_evidence\": 9223372036854775807}}",
 	};
 
