@@ -70,7 +70,7 @@ setup(void **state)
 	assert_non_null(mkdtemp(f->dir));
 	f->metrics = metrics_new();
 	assert_int_equal(http_server_new(&f->loop, &config, &f->server, &diag), OK);
-	IGNORE_RESULT(snprintf(f->url, sizeof(f->url), "http://127.0.0.1:%u/c",
+	IGNORE_RESULT(snprintf(f->url, sizeof(f->url), "http://127.0.0.1:%u/c/logs",
 	    http_server_port(f->server)));
 	*state = f;
 	return 0;
