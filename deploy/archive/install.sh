@@ -40,7 +40,7 @@ while [ $# -gt 0 ]; do
 done
 # The loader splits its search path at colons, and systemd a command at spaces.
 case $prefix in
-*[:\;\ ]* | [!/]* | '') fail "the prefix must be an absolute path without spaces or colons" ;;
+*[:\;\$\ ]* | [!/]* | '') fail 'the prefix must be an absolute path without spaces, : ; or $' ;;
 esac
 manifest=$prefix/lib/regent/MANIFEST
 
@@ -99,10 +99,13 @@ fi
 "$here/bin/regent" version >/dev/null || fail "this archive does not run on this machine"
 mkdir -p "$prefix"
 [ -w "$prefix" ] || fail "cannot write to $prefix: use sudo or --prefix"
-[ ! -e "$manifest" ] || remove_files
+# A refused upgrade must leave the installed version in place.
 while read -r file; do
-	[ ! -e "$prefix/$file" ] || fail "$prefix/$file exists: remove it, or use another --prefix"
+	[ -e "$prefix/$file" ] || [ -L "$prefix/$file" ] || continue
+	grep -qsxF "$file" "$manifest" ||
+		fail "$prefix/$file exists: remove it, or use another --prefix"
 done <"$here/lib/regent/MANIFEST"
+[ ! -e "$manifest" ] || remove_files
 copy_files
 ! $services || install_services
 echo "Installed Regent in $prefix. To try it, run: $prefix/bin/regent demo"

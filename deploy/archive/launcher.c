@@ -72,6 +72,10 @@ find_libraries(char dir[PATH_MAX + NAME_BYTES])
 	for (int slashes = 0; n > 0 && slashes < 2;)
 		slashes += dir[--n] == '/';
 	append(dir + n, "/lib/regent");
+	/* The loader would split or expand such a path, and so search other folders. */
+	for (const char *at = dir; *at != '\0'; at++)
+		if (*at == ':' || *at == ';' || *at == '$')
+			fail("move it to a path without the characters : ; and $, from ", dir);
 }
 
 /* Maps a segment into zeroed memory at `base`. Returns a negative errno on failure. */

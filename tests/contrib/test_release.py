@@ -187,6 +187,12 @@ def test_installer_upgrades_and_removes_only_its_own_files(unpacked, tmp_path):
     foreign.rename(own_hook)
     run(*install)
     run(*install)
+    # A file of the next version exists, but the installed version does not own it.
+    manifest = tmp_path / "lib/regent/MANIFEST"
+    owned = manifest.read_text()
+    manifest.write_text(owned.replace("bin/regentd\n", ""))
+    assert "exists" in run(*install, status=1)
+    manifest.write_text(owned)
     run(tmp_path / "bin/regent", "version")
     run(tmp_path / "lib/regent/install.sh", "--no-services", "--uninstall")
     assert [path for path in tmp_path.rglob("*") if not path.is_dir()] == [own_hook]
