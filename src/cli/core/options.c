@@ -39,6 +39,18 @@ find_letter(const struct option *table, char letter)
 	return letter == option_help.letter ? &option_help : NULL;
 }
 
+/* Returns the option that an argument such as --name or -n refers to, or NULL. */
+static const struct option *
+find_option(const struct option *table, const char *word)
+{
+	if (word[0] != '-' || word[1] == '\0')
+		return NULL;
+	if (word[1] != '-')
+		return find_letter(table, word[1]);
+	word += 2;
+	return find_name(table, str_from(word, strcspn(word, "=")));
+}
+
 /* -- Values --------------------------------------------------------------- */
 
 static enum err
@@ -231,7 +243,10 @@ apply_option(struct parser *r, const struct option *option, const char *text)
 	if (option->kind == OPTION_UNSUPPORTED)
 		return err_set(r->diag, ERR_INVAL, "--%s: %s", option->name, option->help);
 	if (text == NULL && option->kind != OPTION_FLAG) {
-		if (r->i >= r->n)
+		/* An empty shell variable must not turn the next option into this one's value. */
+		if (r->i >= r->n ||
+		    (str_starts_with(str_from_c(r->words[r->i]), STR("--")) &&
+			find_option(r->table, r->words[r->i]) != NULL))
 			return err_set(r->diag, ERR_INVAL, "--%s requires a value", option->name);
 		text = r->words[r->i++];
 	}
@@ -322,18 +337,6 @@ options_parse(struct arena *arena, const struct option *table, const char *const
 	if (e == OK)
 		*ret = r.line;
 	return e;
-}
-
-/* Returns the option that an argument such as --name or -n refers to, or NULL. */
-static const struct option *
-find_option(const struct option *table, const char *word)
-{
-	if (word[0] != '-' || word[1] == '\0')
-		return NULL;
-	if (word[1] != '-')
-		return find_letter(table, word[1]);
-	word += 2;
-	return find_name(table, str_from(word, strcspn(word, "=")));
 }
 
 size_t

@@ -160,6 +160,7 @@ TEST(invalid_value_error_names_the_flag)
 		    "--count must be a non-negative integer, not 18446744073709551615" },
 		{ { "--version", "0" }, "--version must be at least 1" },
 		{ { "--name" }, "--name requires a value" },
+		{ { "--name", "--name=x" }, "--name requires a value" },
 		{ { "--nam", "x" }, "unknown option --nam; did you mean --name?" },
 		{ { "-lx" }, "unknown option -x" },
 	};
