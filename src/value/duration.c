@@ -50,14 +50,15 @@ parse_text(struct str text, int64_t *ret_ns)
 }
 
 enum err
-duration_read_ns(struct value v, const char *name, int64_t usual_unit_ns, int64_t min_ns,
-    int64_t max_ns, int64_t *ret_ns, struct diag *diag)
+duration_read_ns(struct value v, const char *name, int64_t min_ns, int64_t max_ns, int64_t *ret_ns,
+    struct diag *diag)
 {
 	int64_t ns = 0;
 
+	/* The message proposes no unit, because a wrong guess would be copied. */
 	if (value_is_number(v) && value_to_double(v) != 0)
-		return err_set(diag, ERR_INVAL, "%s: %.10g needs a unit, as in %.10g%s", name,
-		    value_to_double(v), value_to_double(v), units[unit_index(usual_unit_ns)].name);
+		return err_set(diag, ERR_INVAL, "%s: %.10g needs a unit: ms, s, m, h or d", name,
+		    value_to_double(v));
 	if (!value_is_number(v) && v.tag != VALUE_STRING)
 		return err_set(diag, ERR_INVAL,
 		    "%s: expected a duration such as 500ms, 30s or 5m, got %s", name,
@@ -82,7 +83,7 @@ duration_read(struct value v, const char *name, int64_t unit_ns, int64_t min, in
 	if (v.tag == VALUE_STRING && parse_text(value_str(v), &ns) && ns % unit_ns != 0)
 		return err_set(diag, ERR_INVAL, "%s: %s is not a multiple of %s", name,
 		    DURATION_TEXT(ns), DURATION_TEXT(unit_ns));
-	e = duration_read_ns(v, name, unit_ns, min * unit_ns, max * unit_ns, &ns, diag);
+	e = duration_read_ns(v, name, min * unit_ns, max * unit_ns, &ns, diag);
 	if (e == OK)
 		*ret = ns / unit_ns;
 	return e;

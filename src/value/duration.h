@@ -26,10 +26,9 @@ duration_read_optional(struct value v, const char *name, int64_t unit_ns, int64_
 	    duration_read(v, name, unit_ns, min, max, value, diag);
 }
 
-/* Works like duration_read(), but in nanoseconds. `usual_unit_ns` is only the unit that the
- * message suggests for a bare number. */
-MUST_CHECK enum err duration_read_ns(struct value v, const char *name, int64_t usual_unit_ns,
-    int64_t min_ns, int64_t max_ns, int64_t *ret_ns, struct diag *diag);
+/* Works like duration_read(), but in nanoseconds. */
+MUST_CHECK enum err duration_read_ns(struct value v, const char *name, int64_t min_ns,
+    int64_t max_ns, int64_t *ret_ns, struct diag *diag);
 
 /* Writes the exact duration in the largest unit that divides it, such as 1500ms, 90s or 5m,
  * and returns `out`. Zero is 0s. */

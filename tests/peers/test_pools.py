@@ -342,7 +342,7 @@ def test_setup_gives_away_only_a_dedicated_directory(tmp_path):
     ({"port": 9001}, "pools[0] has the same port"),
     ({"target": "eu/shop/pool/a"}, "pools[0] has the same target"),
     ({"backend": "a; shutdown"}, "backend must be a name"),
-    ({"drain_timeout": 30}, "as in 30s"),
+    ({"drain_timeout": 30}, "needs a unit"),
     ({"stop_timeout": "0s"}, "stop_timeout: 0s is not between"),
     ({"busy_file": "/{replica}"}, "is for workers"),
     ({"port": None, "haproxy": None}, "{port} requires port"),

@@ -19,7 +19,7 @@ def push(fleet, region, folder, source):
 
 @pytest.mark.parametrize("spec, text", [
     ({"timeout_ms": 5}, '"timeout"'),
-    ({"timeout": 5}, "as in 5ms"),
+    ({"timeout": 5}, "needs a unit"),
     ({"timeout": "25h"}, "not between 1ms and 1d"),
     ({"max_concurrency": 0}, "not between"),
     ({"retries": {"backoff": "5ms"}}, "retries.max is required"),

@@ -150,12 +150,12 @@ set_duration(struct call_settings *s, const struct call_field *f, struct value v
 	enum err e;
 
 	/* A policy may have computed the text, so the message shows it. */
-	if (v.tag == VALUE_STRING && duration_read_ns(v, "", 1, 0, INT64_MAX, &ns, NULL) != OK)
+	if (v.tag == VALUE_STRING && duration_read_ns(v, "", 0, INT64_MAX, &ns, NULL) != OK)
 		return err_set(diag, ERR_INVAL,
 		    "%s: expected a duration such as 500ms or 2s, got \"" STR_FMT "\"", f->path,
 		    STR_ARG(shown(value_str(v))));
-	e = duration_read_ns(v, f->path, NS_PER_MS, (int64_t)f->min * NS_PER_MS,
-	    (int64_t)f->max * NS_PER_MS, &ns, diag);
+	e = duration_read_ns(v, f->path, (int64_t)f->min * NS_PER_MS, (int64_t)f->max * NS_PER_MS,
+	    &ns, diag);
 	if (e == OK)
 		store_scalar(s, f, round((double)ns / NS_PER_MS));
 	return e;

@@ -422,9 +422,6 @@ check_type(const struct spec_field *f, const char *at, struct value v, struct di
 			"%s: expected a percentage from %g%% to %g%%, such as 1%%", at,
 			f->min * 100, f->max * 100);
 	case SPEC_DURATION:
-		/* The error for a bare number shows a unit, and nobody means microseconds. */
-		if (f->unit_ns < NS_PER_MS && value_to_double(v) != 0)
-			return duration_read(v, at, NS_PER_MS, 0, 0, &n, diag);
 		return duration_read(v, at, f->unit_ns, (int64_t)f->min, (int64_t)f->max, &n, diag);
 	case SPEC_TEXT:
 	case SPEC_NAME:
@@ -482,19 +479,14 @@ check_list(const struct spec_field *f, struct value v, struct diag *diag)
 	return e;
 }
 
-/* Without a name that differs by a typo, it suggests one that is a prefix, as in min_replicas. */
 static enum err
 unknown_field(const struct spec_field *map, struct str name, struct diag *diag)
 {
-	const struct spec_field *f;
 	struct nearest nearest;
 
 	nearest_init(&nearest, name);
-	for (f = map->fields; f->name != NULL; f++)
-		nearest_try(&nearest, str_from_c(f->name));
-	for (f = map->fields; f->name != NULL && nearest.distance > TYPO_DISTANCE_MAX; f++)
-		if (str_starts_with(name, str_from_c(f->name)))
-			nearest.best = str_from_c(f->name);
+	for (const struct spec_field *f = map->fields; f->name != NULL; f++)
+		nearest_try_described(&nearest, str_from_c(f->name), NULL);
 	return nearest_fail(&nearest, "field", diag);
 }
 

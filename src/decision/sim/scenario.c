@@ -103,8 +103,8 @@ seconds_read(const struct reader *r, const char *at, const struct key *key, stru
 	double seconds;
 	int64_t ns;
 
-	if (duration_read_ns(v, path, NS_PER_S, llround(key->min * NS_PER_S),
-		llround(key->max * NS_PER_S), &ns, &cause) != OK)
+	if (duration_read_ns(v, path, llround(key->min * NS_PER_S), llround(key->max * NS_PER_S),
+		&ns, &cause) != OK)
 		return err_at(r->diag, ERR_INVAL, r->file, find_line(r, path), 0, "%s", cause.text);
 	seconds = (double)ns / NS_PER_S;
 	memcpy((char *)into + key->offset, &seconds, sizeof(seconds));

@@ -437,8 +437,8 @@ parse_unit(const struct rule_config *parsed, double unit_us, struct mapping_rule
 	enum err e = get_positive(parsed->scale, "scale", 1, &rule->scale, diag);
 
 	if (e == OK && value_defined(parsed->slow_call_duration))
-		e = duration_read_ns(parsed->slow_call_duration, "slow_call_duration", NS_PER_MS,
-		    NS_PER_US, SLOW_CALL_MAX_NS, &slow_ns, diag);
+		e = duration_read_ns(parsed->slow_call_duration, "slow_call_duration", NS_PER_US,
+		    SLOW_CALL_MAX_NS, &slow_ns, diag);
 	if (e != OK)
 		return e;
 	rule->slow_us = (double)slow_ns / NS_PER_US;

@@ -113,7 +113,7 @@ TEST(invalid_input_names_the_key)
 		{ "--timeout", "9ms", "is not between 10ms and 5s" },
 		{ "--timeout", "6s", "is not between 10ms and 5s" },
 		{ "--timeout", "10500us", "not a multiple of 1ms" },
-		{ "--timeout", "100", "100 needs a unit, as in 100ms" },
+		{ "--timeout", "100", "100 needs a unit: ms, s, m, h or d" },
 		{ "--timeout", "-1", "expected a duration" },
 		{ "--timeout", "12x", "expected a duration" },
 		{ "--size", "64", "64 is not a size such as 512MiB" },

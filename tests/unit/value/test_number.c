@@ -217,7 +217,7 @@ TEST(durations_need_a_unit_and_are_written_exactly)
 		{ "\"4.1s\"", "4100ms" },
 		{ "\"1m30s\"", "90s" },
 		{ "\"3600s\"", "1h" },
-		{ "2000", "t: 2000 needs a unit, as in 2000ms" },
+		{ "2000", "t: 2000 needs a unit: ms, s, m, h or d" },
 		{ "\"2\"", "t: expected a duration such as 500ms, 30s or 5m" },
 		{ "true", "t: expected a duration such as 500ms, 30s or 5m, got boolean" },
 		{ "\"1.5ms\"", "t: 1500us is not a multiple of 1ms" },

@@ -329,7 +329,7 @@ TEST(action_body_is_validated)
 	expect_post("target/override", "{\"key\":\"" WEB "\"}", 400, "`note`");
 	expect_post("target/override", "{", 400, "not valid JSON");
 	expect_post("target/override", "[[[[[[1]]]]]]", 400, "not valid JSON");
-	expect_post("target/override", "{\"note\":\"x\",\"for\":60}", 400, "as in 60s");
+	expect_post("target/override", "{\"note\":\"x\",\"for\":60}", 400, "needs a unit");
 	expect_post("target/override", "{\"note\":\"x\",\"fro\":\"1m\"}", 400, "did you mean");
 	expect_post("target/override", "{\"note\":\"x\",\"for\":0}", 400, "not between");
 	expect_post("target/override", "{\"note\":\"x\"}", 400, "key");

@@ -162,7 +162,7 @@ static const struct {
 	{ ROW_TARGET, "{\"scale_up.period\": \"1m\"}", "scale_up.period", "as a map" },
 	{ ROW_TARGET, "{\"scale_up\": 1}", "scale_up", "object" },
 	{ ROW_CIRCUIT, "{\"open_ms\": 3}", "circuit", "mean \"open_duration\"" },
-	{ ROW_TARGET, "{\"cooldown\": 300}", "cooldown", "as in 300s" },
+	{ ROW_TARGET, "{\"cooldown\": 300}", "cooldown", "needs a unit" },
 	{ ROW_TARGET, "{\"metric_delay\": -1}", "metric_delay", "auto" },
 	{ ROW_TARGET, "{\"scale_to_zero\": \"yes\"}", "scale_to_zero", "true or false" },
 	{ ROW_TARGET, "{\"emulate\": \"hpx\"}", "emulate", "\"hpa\"" },

@@ -57,6 +57,8 @@ TEST(invalid_target_error_names_field)
 	    "unknown field \"replica\"; did you mean \"replicas\"?");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"maxReplicas\":2}",
 	    "unknown field \"maxReplicas\"; did you mean \"max\"?");
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"slo\":{\"p99\":\"1s\"}}",
+	    "slo: unknown field \"p99\"; did you mean \"p99_latency\"?");
 	expect_target_error(f, "{\"min\":-1,\"max\":3}",
 	    "min: -1 is not between 0 and 100000 (minimum replicas, regardless of the policy)");
 	expect_target_error(f, "{\"min\":1.5,\"max\":3}", "min: expected an integer, got number");
@@ -172,7 +174,7 @@ TEST(invalid_metrics_or_slo_error_names_field)
 		{ SPEC("\"hook_timeout\":\"99ms\""),
 		    "hook_timeout: 99ms is not between 100ms and 10m" },
 		{ SPEC("\"slo\":{\"p99_latency\":500}"),
-		    "slo: p99_latency: 500 needs a unit, as in 500ms" },
+		    "slo: p99_latency: 500 needs a unit: ms, s, m, h or d" },
 		{ SPEC("\"slo\":{\"p99_latency\":\"1s\",\"budget\":\"99%\"}"),
 		    "slo: budget: expected a percentage from 0.01% to 50%, such as 1%" },
 		{ SPEC("\"parameters\":3"), "parameters: expected a map, got number" },
