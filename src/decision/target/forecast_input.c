@@ -134,16 +134,15 @@ read_sample(struct target_ctx *d)
 
 /* The input's value */
 
-/* Appends a load with about three significant digits. It avoids floating-point
+/* Appends a number with at most one decimal. It avoids floating-point
  * formatting, because every tick of every target builds a summary. */
 static void
-add_load(struct buf *text, const char *label, double load, enum forecast_signal signal)
+add_rounded(struct buf *text, double number, bool is_whole)
 {
-	bool cpu = signal == FORECAST_CPU;
-	uint64_t tenths = (uint64_t)(MIN(cpu ? load * 100 : load, 1e15) * 10 + 0.5);
+	uint64_t tenths = (uint64_t)(MIN(number, 1e15) * 10 + 0.5);
 	char digits[24], *p = digits + sizeof(digits);
 
-	if (tenths < 1000 && tenths % 10 != 0 && !cpu) {
+	if (tenths < 1000 && tenths % 10 != 0 && !is_whole) {
 		*--p = (char)('0' + tenths % 10);
 		*--p = '.';
 	} else {
@@ -152,8 +151,20 @@ add_load(struct buf *text, const char *label, double load, enum forecast_signal 
 	do
 		*--p = (char)('0' + (tenths /= 10) % 10);
 	while (tenths >= 10);
-	buf_add_c(text, label);
 	buf_add(text, p, (size_t)(digits + sizeof(digits) - p));
+}
+
+static void
+add_load(struct buf *text, const char *label, double load, enum forecast_signal signal)
+{
+	bool cpu = signal == FORECAST_CPU;
+
+	buf_add_c(text, label);
+	/* One decimal would show the rate of long calls as 0. %g needs no exponent from 1e-4 on. */
+	if (!cpu && load >= 1e-4 && load < 1)
+		buf_printf(text, "%.2g", load);
+	else
+		add_rounded(text, cpu ? load * 100 : load, cpu);
 	buf_add_c(text, cpu ? "% CPU" : signal == FORECAST_METRIC ? "" : "/s");
 }
 
@@ -174,14 +185,31 @@ static const struct {
 	[FORECAST_UNKNOWN_LIMIT] = { "unknown_limit", "; a replica's true limit may be higher" },
 };
 
+/* Returns the text that follows `per_replica`, or NULL to omit that term.
+ *
+ * By throughput, it is the planned rate with its headroom (capacity_estimate()), which can lie on
+ * either side of a replica's limit. Until the first trial ends, it assumes that the initial size
+ * suits the offered load, so an overload inflates it. */
+static const char *
+describe_capacity(const struct forecast *f)
+{
+	bool in_trial = f->activity == FORECAST_TESTS_LIMIT || f->activity == FORECAST_RELIEVES ||
+	    f->activity == FORECAST_OVERLOADED;
+
+	if (f->basis == FORECAST_BY_SPEC)
+		return " per replica";
+	if (f->basis == FORECAST_NO_BASIS || (f->cold_start && in_trial))
+		return NULL;
+	if (f->basis == FORECAST_BY_THROUGHPUT)
+		return " per replica (a planning value, not a measured limit)";
+	return f->signal == FORECAST_CPU ? " per replica (the default)" :
+					   " per replica (estimated from CPU)";
+}
+
 static void
 add_terms(struct buf *text, const struct forecast *f)
 {
-	static const char *const bases[] = {
-		[FORECAST_BY_CPU] = " per replica (estimated from CPU)",
-		[FORECAST_BY_THROUGHPUT] = " per replica (estimated from throughput and latency)",
-		[FORECAST_BY_SPEC] = " per replica",
-	};
+	const char *capacity = describe_capacity(f);
 
 	add_load(text, "load ", f->load, f->signal);
 	add_load(text, ", expected peak ", f->expected, f->signal);
@@ -197,9 +225,9 @@ add_terms(struct buf *text, const struct forecast *f)
 	}
 	if (f->cold_start)
 		buf_add_c(text, " while learning");
-	if (f->basis != FORECAST_NO_BASIS) {
+	if (capacity != NULL) {
 		add_load(text, " at ", f->per_replica, f->signal);
-		buf_add_c(text, bases[f->basis]);
+		buf_add_c(text, capacity);
 	}
 }
 

@@ -4,6 +4,7 @@ and the default circuit on a fixed sample of dependencies. The simulation is det
 
 import json
 import os
+import re
 import subprocess
 
 import circuit_summary
@@ -100,6 +101,29 @@ def test_only_an_overload_is_reported_as_one(name, tmp_path):
     keys, event, _ = SERVICES[name]
     decisions = simulate_hours(tmp_path, 1, keys, {"from": "15m", **event})["decisions"]
     assert any("seem to wait" in d["reason"] for d in decisions) == bool(event), decisions
+
+
+def test_first_overload_overshoots_briefly_and_reports_no_assumed_capacity(tmp_path):
+    """The example in the guide to forecasting. A replica can serve 8 calls per second."""
+    keys = {"workers": 1, "instances": 2, "call_duration": "125ms", "cpu": 0, "load": 8,
+            "timeout": "15s", "max_queue_time": "15s", "startup": "2s",
+            "target": {"min": 1, "max": 60, "slo": {"p99_latency": "500ms"}}}
+    *trial, back = simulate_hours(tmp_path, 1, keys, {"from": "10s", "load": 3.5})["decisions"][:4]
+    assert [d["after"] for d in (*trial, back)] == [3, 4, 12, 6]
+    assert back["at_s"] - trial[-1]["at_s"] <= 180
+    assert not any("per replica" in d["reason"] for d in trial), trial
+    assert "per replica (a planning value" in back["reason"]
+
+
+@pytest.mark.parametrize("keys, term", [
+    pytest.param({"workers": 1, "instances": 20, "call_duration": "100s", "load": 0.05, "cpu": 0,
+                  "timeout": "1h"}, r"at 0\.0\d+/s per replica", id="long calls"),
+    pytest.param({"workers": 4, "instances": 4, "call_duration": "200ms", "load": 75, "cpu": 1,
+                  "scrape_interval": "15s"}, r"80% CPU per replica \(the default\)", id="only CPU"),
+])
+def test_reason_gives_the_load_per_replica(keys, term, tmp_path):
+    decisions = simulate_hours(tmp_path, 1, keys)["decisions"]
+    assert any(re.search(term, d["reason"]) for d in decisions), decisions
 
 
 @pytest.mark.parametrize("event", [{"fails": 0.01}, {"fails": 0.05}, {"bottleneck": 5.4}], ids=str)
