@@ -22,8 +22,6 @@ add_option(const struct option *option, struct buf *out)
 {
 	size_t from = out->len;
 
-	if (!option_is_shown(option))
-		return;
 	if (option->letter != 0)
 		buf_printf(out, "  -%c, --%s", option->letter, option->name);
 	else
@@ -37,6 +35,26 @@ add_option(const struct option *option, struct buf *out)
 		help_add_choices(option, ", ", out);
 	}
 	buf_add_byte(out, '\n');
+}
+
+/* Compares the help too, because some commands have their own --timeout. */
+static bool
+is_global(const struct option *option)
+{
+	const struct option *global = options_find(global_options, option->name);
+
+	return global != NULL && strcmp(global->help, option->help) == 0;
+}
+
+/* Calls `add` for the command's own options, and then for the global ones. */
+static void
+add_options(const struct command *command, void (*add)(const struct option *, struct buf *),
+    struct buf *out)
+{
+	for (int global = 0; global <= 1; global++)
+		for (const struct option *o = command->options; o != NULL && o->name != NULL; o++)
+			if (option_is_shown(o) && is_global(o) == global)
+				add(o, out);
 }
 
 static void
@@ -86,16 +104,15 @@ add_overview(struct buf *out)
 	for (size_t i = 0; help_first_word(i, &first); i++)
 		buf_printf(out, "  %-10s %s\n", first.word, first.summary);
 	buf_add_c(out,
-	    "\nEmergency stop: regent target override --all (see regent help overrides)\n"
-	    "regent help COMMAND shows subcommands and options, regent help topics lists the\n"
-	    "manual, regent help WORD... searches it, and regent version prints the version.\n");
+	    "\nEmergency stop of scaling:  regent target override --all\n"
+	    "Emergency stop of circuits: regent circuit override --all closed\n"
+	    "More: regent help COMMAND, regent help topics, regent help WORD, regent version\n");
 }
 
 void
 help_command(const struct command *command, struct buf *out)
 {
 	const char *example = find_example(command);
-	const struct option *option;
 
 	if (command == NULL) {
 		add_overview(out);
@@ -111,9 +128,7 @@ help_command(const struct command *command, struct buf *out)
 	if (example != NULL)
 		buf_printf(out, "\nExample: %s\n", example);
 	buf_add_c(out, "\nOptions:\n");
-	option = command->options;
-	for (; option != NULL && option->name != NULL; option++)
-		add_option(option, out);
+	add_options(command, add_option, out);
 	buf_printf(out, "  -h, --help%*s Show this help\n", HELP_COLUMN - 12, "");
 }
 
@@ -190,8 +205,6 @@ add_roff(const char *text, struct buf *out)
 static void
 add_roff_option(const struct option *option, struct buf *out)
 {
-	if (!option_is_shown(option))
-		return;
 	buf_add_c(out, ".TP\n\\fB");
 	if (option->letter != 0)
 		buf_printf(out, "\\-%c\\fR, \\fB", option->letter);
@@ -212,7 +225,6 @@ add_roff_option(const struct option *option, struct buf *out)
 static void
 add_roff_command(const struct command *command, struct buf *out)
 {
-	const struct option *option = command->options;
 	const char *example = find_example(command);
 
 	buf_add_c(out, ".SS regent ");
@@ -233,8 +245,7 @@ add_roff_command(const struct command *command, struct buf *out)
 		add_roff(example, out);
 		buf_add_c(out, "\\fR\n");
 	}
-	for (; option != NULL && option->name != NULL; option++)
-		add_roff_option(option, out);
+	add_options(command, add_roff_option, out);
 }
 
 static void
@@ -380,9 +391,9 @@ reject_words(const struct call *call, const struct manual *manual)
 	enum exit_code code;
 
 	nearest_init(&nearest, str_from_c(join_arguments(call)));
-	nearest_try_described(&nearest, STR("topics"), NULL);
+	nearest_try(&nearest, STR("topics"));
 	for (size_t i = 0; i < manual->topics.n; i++)
-		nearest_try_described(&nearest, str_from_c(manual->topics.items[i].name), NULL);
+		nearest_try(&nearest, str_from_c(manual->topics.items[i].name));
 	if (nearest_is_related(&nearest))
 		buf_printf(&hint, "; did you mean " STR_FMT "?", STR_ARG(nearest.best));
 	else if (!help_suggest(call->args, call->n_args, 0, &hint))

@@ -3,6 +3,9 @@
 
 #include "cli/core/command.h"
 
+/* The connection flags, which may also precede the command name. Defined in main.c. */
+extern const struct option global_options[];
+
 /* A line of the first help screen. */
 struct first_word {
 	const char *word, *summary;

@@ -97,8 +97,7 @@ run_command(struct arena *arena, const struct command *command, const char *cons
 	return multi_cluster_run(&call);
 }
 
-/* The connection flags may also precede the command name. */
-static const struct option global_options[] = { CLIENT_OPTIONS, { 0 } };
+const struct option global_options[] = { CLIENT_OPTIONS, { 0 } };
 
 /* Reorders the arguments so that the command name precedes any leading global flags. */
 static const char *const *

@@ -35,6 +35,7 @@ def test_first_screen_and_each_group_fit_a_terminal():
     words = re.findall(r"^  (\S+)", first, re.M)
     groups = [word for word in words if run(word, "--help")[1].startswith("Usage:")]
     assert "init" in words and "eval" not in words and "target" in groups
+    assert "target override --all\n" in first and "circuit override --all closed\n" in first
     for screen in first, *(run(group)[1] for group in groups):
         assert len(screen.splitlines()) <= 24, screen
         assert max(map(len, screen.splitlines())) <= 80, screen
@@ -43,6 +44,11 @@ def test_first_screen_and_each_group_fit_a_terminal():
         assert run("help", group)[1].startswith(listing)
         topic = re.search(r"^Manual: regent help (\S+)$", listing, re.M)[1]
         assert re.search(r"^=+$", run("help", topic)[1], re.M), topic
+
+
+def test_own_options_precede_the_connection_options():
+    options = re.findall(r"^  (?:-\w,|   ) (--\S+)", run("target", "override", "--help")[1], re.M)
+    assert options[0] == "--replicas" and options.index("--note") < options.index("--socket")
 
 
 def test_opa_spelling_is_the_policy_command():
