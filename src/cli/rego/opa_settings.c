@@ -336,7 +336,7 @@ read_decision_logs(struct reader *r, struct opa_settings *s)
 		.stream = STDERR_FILENO };
 	s->upload = (struct decision_log_config){ .service = service,
 		.to = service != NULL ? service->url : NULL,
-		.resource = text_or(r, GET(section, "resource"), NULL),
+		.resource = text_or(r, GET(section, "resource"), "/logs"),
 		.directory = text_or(r, GET(r->config, "persistence_directory"), NULL),
 		.spool_mib = number_or(GET(reporting, "buffer_size_limit_bytes"), SPOOL_MAX) >> 20,
 		.upload_max = number_or(GET(reporting, "upload_size_limit_bytes"), UPLOAD_MAX) };

@@ -39,7 +39,7 @@ upload_url(const struct decision_log_config *config)
 	if (resource == NULL || resource[0] == '\0') {
 		const char *path = host == NULL ? NULL : strchr(host + 3, '/');
 
-		if (config->service == NULL && path != NULL && path[1] != '\0')
+		if (path != NULL && path[1] != '\0')
 			return mem_strdup(config->to);
 		resource = config->audit ? "/audit" : "/logs";
 	}
