@@ -1,5 +1,4 @@
-/* "Did you mean" suggestions for typos: picks the candidate with the smallest
- * edit distance. */
+/* "Did you mean" suggestions: ranks candidates by the kind of match, then by edit distance. */
 #include "base/typo_suggest.h"
 
 #include <ctype.h>
@@ -9,28 +8,13 @@ enum {
 	SHOWN_MAX = 40, /* bytes of the unknown name shown in the message */
 	PART_MIN = 3, /* Shorter parts occur by chance. */
 	BYTES_PER_TYPO = 4, /* One edit in 3 to 6 bytes, so "reason" is no typo of "region". */
-	MATCH_STEP = STR_DISTANCE_MAX + 1, /* Exceeds every edit distance. */
+	MATCH_STEP = 2 * STR_DISTANCE_MAX + 1, /* Exceeds every spelling_distance(). */
 };
 
 void
 nearest_init(struct nearest *nearest, struct str name)
 {
 	*nearest = (struct nearest){ .name = name, .distance = UINT32_MAX };
-}
-
-static void
-keep_closer(struct nearest *nearest, struct str known, unsigned distance)
-{
-	if (distance >= nearest->distance)
-		return;
-	nearest->distance = distance;
-	nearest->best = known;
-}
-
-void
-nearest_try(struct nearest *nearest, struct str known)
-{
-	keep_closer(nearest, known, str_distance(nearest->name, known));
 }
 
 /* Returns true if `part` occurs at the start of a word of `text`, ignoring case. */
@@ -60,12 +44,46 @@ name_match(struct str word, struct str known, const char *description)
 	    MATCH_NONE;
 }
 
+/* Returns the edit distance, with a bonus for the common prefix, so that a wrong suffix such as
+ * _ms does not make an unrelated short name the nearest. */
+static unsigned
+spelling_distance(struct str a, struct str b)
+{
+	unsigned common = 0;
+
+	while (common < STR_DISTANCE_MAX && common < MIN(a.len, b.len) &&
+	    a.p[common] == b.p[common])
+		common++;
+	return str_distance(a, b) + STR_DISTANCE_MAX - common;
+}
+
+static struct str
+without_group(struct str name)
+{
+	ptrdiff_t dot = str_find(name, STR("."), 0);
+
+	return dot < 0 ? name : str_from(name.p + dot + 1, name.len - (size_t)dot - 1);
+}
+
 void
 nearest_try_described(struct nearest *nearest, struct str known, const char *description)
 {
-	unsigned rank = (unsigned)MATCH_EXACT - name_match(nearest->name, known, description);
+	enum name_match whole = name_match(nearest->name, known, description);
+	enum name_match member = name_match(without_group(nearest->name), without_group(known),
+	    NULL);
+	unsigned rank = (unsigned)MATCH_EXACT - MAX(whole, member);
+	unsigned distance = rank * MATCH_STEP + spelling_distance(nearest->name, known);
 
-	keep_closer(nearest, known, rank * MATCH_STEP + str_distance(nearest->name, known));
+	if (distance >= nearest->distance)
+		return;
+	nearest->distance = distance;
+	nearest->best = known;
+}
+
+void
+nearest_try(struct nearest *nearest, struct str known)
+{
+	nearest_try_described(nearest, known, NULL);
 }
 
 bool

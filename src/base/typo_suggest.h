@@ -1,4 +1,4 @@
-/* "Did you mean" suggestions by edit distance. */
+/* "Did you mean" suggestions for unknown names. */
 #pragma once
 
 #include "base/base.h"
@@ -12,9 +12,13 @@ struct nearest {
 /* Starts a search for `name`, which is borrowed. */
 void nearest_init(struct nearest *nearest, struct str name);
 
-/* Considers the candidate `known`, which is borrowed. The first candidate wins
- * a tie. */
+/* Considers the candidate `known`, which is borrowed. Candidates rank by name_match(), then by
+ * spelling, and the first wins a tie. A name GROUP.MEMBER also matches without its group. */
 void nearest_try(struct nearest *nearest, struct str known);
+/* Works like nearest_try(), and also matches the candidate's `description`, which may be NULL. */
+void nearest_try_described(struct nearest *nearest, struct str known, const char *description);
+/* Returns true if the best candidate matches better than MATCH_NONE. */
+bool nearest_is_related(const struct nearest *nearest);
 /* Returns ERR_INVAL with a message that suggests the closest candidate. `kind`
  * describes the name, for example "setting". */
 enum err nearest_fail(const struct nearest *nearest, const char *kind, struct diag *diag);
@@ -30,9 +34,3 @@ enum name_match {
 
 /* Returns how `word` relates to the name `known` and its `description`, which may be NULL. */
 enum name_match name_match(struct str word, struct str known, const char *description);
-
-/* Works like nearest_try(), but ranks by name_match() before the edit distance. A search must
- * use only one of the two. */
-void nearest_try_described(struct nearest *nearest, struct str known, const char *description);
-/* Returns true if the best candidate of nearest_try_described() is more than MATCH_NONE. */
-bool nearest_is_related(const struct nearest *nearest);

@@ -39,7 +39,7 @@ unknown_key(const struct config_program *program, struct str name, const char *f
 	for (const struct config_key *key = program->keys; key->name != NULL; key++)
 		nearest_try_described(&nearest, str_from_c(key->name), key->help);
 	for (size_t i = 0; file == NULL && i < ARRAY_LEN(flags); i++)
-		nearest_try_described(&nearest, str_from_c(flags[i]), NULL);
+		nearest_try(&nearest, str_from_c(flags[i]));
 	return err_at(diag, ERR_INVAL, file, 0, 0,
 	    "unknown key " STR_FMT ": did you mean " STR_FMT "?", STR_ARG(name),
 	    STR_ARG(nearest.best));
@@ -53,7 +53,7 @@ unexpected_argument(const struct config_program *program, const char *arg, struc
 	nearest_init(&nearest, str_from_c(arg));
 	for (const char *const *word = program->subcommands; word != NULL && *word != NULL; word++)
 		if (strcmp(*word, arg) != 0)
-			nearest_try_described(&nearest, str_from_c(*word), NULL);
+			nearest_try(&nearest, str_from_c(*word));
 	if (nearest_is_related(&nearest))
 		return nearest_fail(&nearest, "subcommand", diag);
 	return err_set(diag, ERR_INVAL, "%s: unexpected argument", arg);

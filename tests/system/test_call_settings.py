@@ -38,6 +38,7 @@ def test_invalid_spec_is_refused(dev, spec, text):
     ('settings.retries.max := -1', 4, "not between"),
     ('settings := {"timeout": limit}\nlimit := 2000', 5, "needs a unit"),
     ('settings := object.union(base, input.labels)\nbase := {"retrys": 1}', 5, '"retries"'),
+    ('settings := {"retries": {"mx": 1}}', 4, '"retries.max"'),
     ('settings := 3', 4, "expected a map")])
 def test_invalid_constant_is_refused_without_a_circuit(dev, tmp_path, rules, line, text):
     pushed = push(dev, "static", tmp_path, HEAD + rules)

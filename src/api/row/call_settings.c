@@ -3,12 +3,12 @@
 
 #include <math.h>
 #include <stddef.h>
+#include <stdio.h>
 
 #include "base/typo_suggest.h"
 #include "value/duration.h"
 
 enum {
-	TYPO_DISTANCE_MAX = 3,
 	TEXT_SHOWN_MAX = 40,
 	CUSTOM_DEPTH_MAX = 8,
 	NUMBER_SCALE = 1000000, /* Six decimal places bound the length of the JSON. */
@@ -81,8 +81,8 @@ static const struct call_field *
 find_field(const char *group, struct value key, enum call_form form, struct diag *diag)
 {
 	struct str name = key.tag == VALUE_STRING ? value_str(key) : STR("");
-	const char *near = NULL;
-	unsigned best = TYPO_DISTANCE_MAX + 1;
+	char path[2 * TEXT_SHOWN_MAX]; /* The name of a group is shorter than the shown text. */
+	struct nearest nearest;
 
 	for (const struct call_field *f = call_fields; f->name != NULL; f++)
 		if (strcmp(f->group, group) == 0 && str_eq_c(name, name_in(f, form)))
@@ -92,21 +92,16 @@ find_field(const char *group, struct value key, enum call_form form, struct diag
 		    "the name of a call setting must be a string; in YAML, write \"on\" in quotes");
 		return NULL;
 	}
-	name = shown(name);
-	for (const struct call_field *f = call_fields; f->name != NULL; f++) {
-		unsigned distance = str_distance(name, str_from_c(f->name));
-
-		if (distance < best && distance * 2 < strlen(f->name)) {
-			best = distance;
-			near = f->path;
-		}
-	}
-	err_set(diag, ERR_INVAL, "unknown call setting \"%s%s" STR_FMT "\": %s%s%s", group,
-	    group[0] == '\0' ? "" : ".", STR_ARG(name), near == NULL ? "" : "did you mean \"",
-	    near == NULL ? "" : near,
-	    near != NULL	 ? "\"?" :
-		group[0] != '\0' ? "see `regent help retries`" :
-				   "application-defined values belong under \"custom\"");
+	snprintf(path, sizeof(path), "%s%s" STR_FMT, group, group[0] == '\0' ? "" : ".",
+	    STR_ARG(shown(name)));
+	nearest_init(&nearest, str_from_c(path));
+	for (const struct call_field *f = call_fields; f->name != NULL; f++)
+		if (strcmp(f->path, group) != 0)
+			nearest_try(&nearest, str_from_c(f->path));
+	err_set(diag, ERR_INVAL, "unknown call setting \"%s\"; did you mean \"" STR_FMT "\"? %s",
+	    path, STR_ARG(nearest.best),
+	    group[0] != '\0' ? "See `regent help retries`" :
+			       "Application-defined values belong under \"custom\"");
 	return NULL;
 }
 

@@ -16,7 +16,6 @@
 enum {
 	SPEC_TEXT_MAX = 1024, /* Bytes of a text such as a label selector. */
 	PARAMETERS_MAX = 2048, /* Bytes of JSON. Every recorded input has a copy. */
-	TYPO_DISTANCE_MAX = 2,
 	TOTALS = 0 /* Bit set of the sources that have one value for the whole target. */
 #define SOURCE(id, reader, shape, ...) \
 	| (METRIC_SHAPE_##shape == METRIC_SHAPE_TOTAL) << METRIC_FROM_##id
@@ -359,16 +358,23 @@ static enum err
 check_choice(const struct spec_field *f, const char *at, struct value v, struct diag *diag)
 {
 	struct buf expected = { 0 };
+	struct nearest nearest;
 
 	for (const char *const *choice = f->choices; *choice != NULL; choice++)
 		if (value_eq(v, value_string_c(*choice)))
 			return OK;
-	for (const char *const *choice = f->choices; *choice != NULL; choice++)
+	nearest_init(&nearest, v.tag == VALUE_STRING ? value_str(v) : STR(""));
+	for (const char *const *choice = f->choices; *choice != NULL; choice++) {
 		buf_printf(&expected, "%s\"%s\"",
 		    choice == f->choices  ? "" :
 			choice[1] == NULL ? " or " :
 					    ", ",
 		    *choice);
+		nearest_try(&nearest, str_from_c(*choice));
+	}
+	/* A guess could turn `mode: off` into "enforce". */
+	if (nearest_is_related(&nearest))
+		buf_printf(&expected, "; did you mean \"" STR_FMT "\"?", STR_ARG(nearest.best));
 	err_set(diag, ERR_INVAL, "%s: expected %s", at, buf_cstr(&expected));
 	buf_fini(&expected);
 	return ERR_INVAL;
@@ -486,7 +492,7 @@ unknown_field(const struct spec_field *map, struct str name, struct diag *diag)
 
 	nearest_init(&nearest, name);
 	for (const struct spec_field *f = map->fields; f->name != NULL; f++)
-		nearest_try_described(&nearest, str_from_c(f->name), NULL);
+		nearest_try(&nearest, str_from_c(f->name));
 	return nearest_fail(&nearest, "field", diag);
 }
 

@@ -111,7 +111,7 @@ wire_fields(const char *const names[], const void *values,
 		assert(n < WIRE_FIELDS_MAX);
 		ret[n] = (struct wire_field){ names[n], v[n] };
 	}
-	ret[n] = (struct wire_field){ NULL, VALUE_UNDEF };
+	ret[n] = (struct wire_field){ 0 };
 	return ret;
 }
 

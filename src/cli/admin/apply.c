@@ -137,8 +137,7 @@ spec_is_unchanged(struct apply_ctx *a, struct object_change *change)
 	struct client_response response;
 	struct row_circuit circuit;
 	struct row_target target;
-	const struct wire_field args[] = { { "key", value_string(change->key) },
-		{ NULL, VALUE_UNDEF } };
+	const struct wire_field args[] = { { "key", value_string(change->key) }, { 0 } };
 	struct value spec;
 
 	if (send_request(a, change, "show", wire_object(a->call->arena, args), &response) !=
@@ -168,7 +167,7 @@ apply_change(struct apply_ctx *a, struct object_change *change)
 			{ "create_region",
 			    a->options->new_region ? value_bool(true) : VALUE_UNDEF },
 			{ "if_revision", wire_u64(a->call->arena, change->revision) },
-			{ NULL, VALUE_UNDEF },
+			{ 0 },
 		};
 		enum exit_code code = send_request(a, change,
 		    value_defined(change->after) ? "put" : "delete",

@@ -69,7 +69,7 @@ resource_args(const struct call *call, const struct wire_field extra[])
 		fields[n++] = (struct wire_field){ "create_region", value_bool(true) };
 	for (; extra->name != NULL && n + 1 < ARRAY_LEN(fields); extra++)
 		fields[n++] = *extra;
-	fields[n] = (struct wire_field){ NULL, VALUE_UNDEF };
+	fields[n] = (struct wire_field){ 0 };
 	return wire_object(call->arena, fields);
 }
 

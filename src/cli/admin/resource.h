@@ -63,7 +63,7 @@ struct resource_options {
 	OPTIONS_RELEASE
 /* clang-format on */
 
-#define NO_FIELDS ((const struct wire_field[]){ { NULL, VALUE_UNDEF } })
+#define NO_FIELDS ((const struct wire_field[]){ { 0 } })
 
 extern const struct resource_options resource_defaults;
 

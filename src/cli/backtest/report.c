@@ -21,7 +21,7 @@ figures_value(struct arena *arena, const struct backtest_stats *figures)
 #define X(name, help) { #name, metric_round(arena, figures->name) },
 		BACKTEST_STATS(X)
 #undef X
-		    { NULL, VALUE_UNDEF } });
+		    { 0 } });
 }
 
 static struct value
@@ -38,7 +38,7 @@ totals_value(struct arena *arena, const struct replay_totals *totals)
 #define X(name, help) { #name, total_value(arena, totals->name) },
 		REPLAY_TOTALS(X)
 #undef X
-		    { NULL, VALUE_UNDEF } });
+		    { 0 } });
 }
 
 static struct value
@@ -187,8 +187,7 @@ write_totals(struct arena *arena, const struct replay_report *report, struct buf
 	    (struct wire_field[]){ { "name", value_string_c(#name) }, \
 		{ "actual", total_value(arena, report->actual.name) }, \
 		{ "baseline", total_value(arena, report->baseline.name) }, \
-		{ "candidate", total_value(arena, report->candidate.name) }, \
-		{ NULL, VALUE_UNDEF } }),
+		{ "candidate", total_value(arena, report->candidate.name) }, { 0 } }),
 		REPLAY_TOTALS(X)
 #undef X
 	};

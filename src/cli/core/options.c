@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/typo_suggest.h"
+#include "value/duration.h"
 
 static const struct option option_help = { .name = "help", .letter = 'h', .kind = OPTION_FLAG };
 
@@ -66,7 +67,7 @@ reject_choice(const struct option *table, const struct option *option, const cha
 	buf_printf(&message, "--%s must be one of ", option->name);
 	for (const char *const *choice = option->choices; *choice != NULL; choice++) {
 		buf_printf(&message, "%s, ", *choice);
-		nearest_try_described(&nearest, str_from_c(*choice), NULL);
+		nearest_try(&nearest, str_from_c(*choice));
 	}
 	buf_printf(&message, "not %s", text);
 	if (nearest_is_related(&nearest))
@@ -118,15 +119,6 @@ read_number(const struct option *option, const char *text, uint64_t *ret, struct
 		return err_set(diag, ERR_INVAL, "--%s must be at least 1", option->name);
 	*ret = number;
 	return OK;
-}
-
-static enum err
-read_duration(const struct option *option, const char *text, int64_t *ret, struct diag *diag)
-{
-	if (clock_parse_duration(strcmp(text, "0") == 0 ? "0s" : text, ret))
-		return OK;
-	return err_set(diag, ERR_INVAL,
-	    "--%s must be a duration such as 500ms, 90s, 2h or 1d, not %s", option->name, text);
 }
 
 /* Parses an RFC 3339 time or HH:MM, which means its next occurrence in UTC, and
@@ -206,7 +198,8 @@ read_value(struct arena *arena, const struct option *table, const struct option 
 	case OPTION_ORDINAL:
 		return read_number(option, text, field, diag);
 	case OPTION_DURATION:
-		return read_duration(option, text, field, diag);
+		return duration_read_ns(value_string_c(text),
+		    arena_printf(arena, "--%s", option->name), 0, INT64_MAX, field, diag);
 	case OPTION_UNTIL:
 		return read_until(option, text, field, diag);
 	case OPTION_CHOICE:
@@ -259,7 +252,7 @@ reject_name(const struct parser *r, struct str name)
 	struct nearest nearest;
 
 	nearest_init(&nearest, name);
-	nearest_try_described(&nearest, str_from_c(option_help.name), NULL);
+	nearest_try(&nearest, str_from_c(option_help.name));
 	for (const struct option *o = r->table; o != NULL && o->name != NULL; o++)
 		if (option_is_shown(o))
 			nearest_try_described(&nearest, str_from_c(o->name), o->help);

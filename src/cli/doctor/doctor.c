@@ -6,7 +6,7 @@
 #include "cli/doctor/internal.h"
 #include "net/pki/pki.h"
 
-#define NO_ARGS ((const struct wire_field[]){ { NULL, VALUE_UNDEF } })
+#define NO_ARGS ((const struct wire_field[]){ { 0 } })
 
 #define HEALTH_REPORT(FIELD) \
 	FIELD(health, STR, REQUIRED, "healthy, degraded, critical or unknown") \

@@ -196,7 +196,7 @@ policies_read(const struct direction *d, struct source_field policies, bool sele
 		bool pods = strcmp(type, "Pods") == 0;
 		int64_t *amount = pods ? &limit.replicas : &limit.percent;
 		int64_t value = source_integer(source_get(policy, "value"), SOURCE_REQUIRED,
-		    pods ? TRANSLATION_REPLICAS_MAX : d->percent_max);
+		    pods ? SCALE_REPLICAS_MAX : d->percent_max);
 		int64_t period_s = source_integer(source_get(policy, "periodSeconds"),
 		    SOURCE_REQUIRED, PERIOD_MAX_S);
 
@@ -364,7 +364,7 @@ hpa_translate(struct translation *t, struct source_field object)
 {
 	struct source_field spec = source_get(object, "spec");
 	struct source_field cpu = source_get(spec, "targetCPUUtilizationPercentage");
-	int64_t min = source_integer(source_get(spec, "minReplicas"), 1, TRANSLATION_REPLICAS_MAX);
+	int64_t min = source_integer(source_get(spec, "minReplicas"), 1, SCALE_REPLICAS_MAX);
 
 	if (is_owned_by_keda(source_get(object, "metadata"))) {
 		t->skipped = "KEDA generates it from a ScaledObject, which is the one to import";
@@ -372,8 +372,7 @@ hpa_translate(struct translation *t, struct source_field object)
 	}
 	translation_set_workload(t, source_get(spec, "scaleTargetRef"));
 	translation_set_bounds(t, min,
-	    source_integer(source_get(spec, "maxReplicas"), SOURCE_REQUIRED,
-		TRANSLATION_REPLICAS_MAX));
+	    source_integer(source_get(spec, "maxReplicas"), SOURCE_REQUIRED, SCALE_REPLICAS_MAX));
 	versioned_translate(t, object, "metrics", "*/v1", metrics_translate);
 	if (source_has(cpu) || t->metrics.n == 0)
 		cpu_translate(t, cpu);

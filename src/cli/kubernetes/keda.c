@@ -354,8 +354,8 @@ bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
 {
 	struct source_field minimum = source_get(spec, "minReplicaCount");
 	struct source_field idle = source_get(spec, "idleReplicaCount");
-	int64_t min = source_integer(minimum, 0, TRANSLATION_REPLICAS_MAX);
-	int64_t idle_replicas = source_integer(idle, min, TRANSLATION_REPLICAS_MAX);
+	int64_t min = source_integer(minimum, 0, SCALE_REPLICAS_MAX);
+	int64_t idle_replicas = source_integer(idle, min, SCALE_REPLICAS_MAX);
 
 	if (min == 1 && idle_replicas == 0)
 		min = 0;
@@ -373,7 +373,7 @@ bounds_translate(struct translation *t, struct source_field spec, bool can_wake)
 		activations_complete(t, minimum);
 	translation_set_bounds(t, min,
 	    source_integer(source_get(spec, "maxReplicaCount"), DEFAULT_MAX_REPLICAS,
-		TRANSLATION_REPLICAS_MAX));
+		SCALE_REPLICAS_MAX));
 	cooldown_translate(t, source_get(spec, "cooldownPeriod"), min);
 }
 
@@ -384,8 +384,7 @@ fallback_translate(struct translation *t, struct source_field fallback, struct s
 	struct source_field behavior = source_get(fallback, "behavior");
 	struct source_field threshold = source_get(fallback, "failureThreshold");
 	const char *choice = source_text(behavior, "static");
-	int64_t replicas = source_integer(source_get(fallback, "replicas"), 0,
-	    TRANSLATION_REPLICAS_MAX);
+	int64_t replicas = source_integer(source_get(fallback, "replicas"), 0, SCALE_REPLICAS_MAX);
 	int64_t wanted_s = source_integer(threshold, SOURCE_REQUIRED, INT32_MAX), after_s;
 
 	if (!keda_serves && !source_matches("currentReplicas|currentReplicasIfHigher", choice))
@@ -417,7 +416,7 @@ pauses_translate(struct translation *t, struct source_field annotations)
 
 	if (source_has(replicas))
 		translation_set(t, "paused/replicas",
-		    value_int(source_integer(replicas, SOURCE_REQUIRED, TRANSLATION_REPLICAS_MAX)));
+		    value_int(source_integer(replicas, SOURCE_REQUIRED, SCALE_REPLICAS_MAX)));
 	else if (paused)
 		translation_set(t, "paused", value_bool(true));
 }

@@ -201,7 +201,7 @@ keda_cron_translate(struct translation *t, struct source_field metadata)
 	struct cron end = cron_read(source_get(metadata, "end"));
 	const char *zone = source_text(source_get(metadata, "timezone"), NULL);
 	int64_t min = source_integer(source_get(metadata, "desiredReplicas"), SOURCE_REQUIRED,
-	    TRANSLATION_REPLICAS_MAX);
+	    SCALE_REPLICAS_MAX);
 	struct periods periods = { 0 };
 
 	if (translation_failed_since(t, first_note))

@@ -116,7 +116,7 @@ fallback_check(const struct keda_served *served, const struct metric_draft *draf
 
 	if (!source_has(fallback) || !served->reaches_zero)
 		return;
-	replicas = source_integer(source_get(fallback, "replicas"), 0, TRANSLATION_REPLICAS_MAX);
+	replicas = source_integer(source_get(fallback, "replicas"), 0, SCALE_REPLICAS_MAX);
 	if (source_matches("currentReplicas|currentReplicasIfLower",
 		source_peek(source_get(fallback, "behavior"))))
 		replicas = 1;

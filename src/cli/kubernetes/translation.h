@@ -2,11 +2,10 @@
  * Problems become notes of the reader. The object is imported unless one is an error. */
 #pragma once
 
+#include "api/row/row.h"
 #include "api/wire/wire.h"
 #include "cli/kubernetes/source_field.h"
 #include "value/duration.h"
-
-enum { TRANSLATION_REPLICAS_MAX = 100000 }; /* as in api/row/scaling_spec.h */
 
 struct translation {
 	struct arena *arena;

@@ -74,7 +74,7 @@ static enum exit_code
 fetch_region_metrics(struct arena *arena, const struct client_options *options, const char *region,
     struct value *schema)
 {
-	struct wire_field args[] = { { "region", value_string_c(region) }, { NULL, VALUE_UNDEF } };
+	struct wire_field args[] = { { "region", value_string_c(region) }, { 0 } };
 	struct client_rows rows;
 	enum exit_code code = client_list(options, arena, "target list", wire_object(arena, args),
 	    0, &rows);

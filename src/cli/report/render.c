@@ -122,7 +122,7 @@ add_text_table(const struct page *p, struct value rows, const struct column colu
 	for (size_t c = 0; c < COLUMNS_MAX; c++)
 		shown[c] = (struct show_column){ columns[c].head, names[c], false };
 	for (uint32_t i = 0; i < rows.len; i++) {
-		struct wire_field fields[COLUMNS_MAX] = { { NULL, VALUE_UNDEF } };
+		struct wire_field fields[COLUMNS_MAX] = { { 0 } };
 
 		for (size_t c = 0; columns[c].head != NULL; c++)
 			fields[c] = (struct wire_field){ names[c],

@@ -104,7 +104,7 @@ add_replay(struct arena *arena, struct value statistics, struct buf *out)
 		const struct wire_field fields[] = { { "name", pair.key },
 			{ "current", value_string_c(format_figure(arena, pair.val, &current)) },
 			{ "candidate", value_string_c(format_figure(arena, pair.val, &candidate)) },
-			{ NULL, VALUE_UNDEF } };
+			{ 0 } };
 
 		avec_push(arena, &rows, wire_object(arena, fields));
 	}

@@ -21,18 +21,16 @@ rollout_flags_add_args(const struct rollout_flags *flags, struct arena *arena, s
 
 	for (size_t i = 0; i < ARRAY_LEN(durations); i++) {
 		const char *name = durations[i].name, *text = durations[i].text;
-		int64_t ns = 0;
+		struct diag diag = { 0 };
+		int64_t seconds;
 
 		if (text == NULL)
 			continue;
-		if (strcmp(text, "0") != 0 &&
-		    (!clock_parse_duration(text, &ns) || ns < 0 || ns % NS_PER_S != 0))
-			return client_error(EXIT_USAGE,
-			    "--%s must be a duration in whole seconds, such as 90s, 5m or 1d, not "
-			    "%s",
-			    name, text);
+		if (duration_read(value_string_c(text), name, NS_PER_S, 0, INT64_MAX / NS_PER_S,
+			&seconds, &diag) != OK)
+			return client_error(EXIT_USAGE, "--%s", diag.text);
 		rules = value_object_with(arena, rules, value_string_c(name),
-		    duration_value(arena, ns));
+		    duration_value(arena, seconds * NS_PER_S));
 	}
 	if (flags->approve != NULL && flags->approve[0] == '\0')
 		return client_error(EXIT_USAGE, "--approve requires a reason");

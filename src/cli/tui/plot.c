@@ -238,7 +238,7 @@ plot_key(const struct call *call, const char *key)
 		.n = svg ? PLOT_SVG_POINTS : terminal_width() * CHART_COLUMN };
 	const struct wire_field args[] = { { "key", value_string_c(key) },
 		{ "begin", value_int((clock_wall_ns() - options->since_ns) / NS_PER_S) },
-		{ "points", value_int((int64_t)plot.n - 1) }, { NULL, VALUE_UNDEF } };
+		{ "points", value_int((int64_t)plot.n - 1) }, { 0 } };
 	struct buf out = { 0 };
 	struct value result;
 	enum exit_code code = client_call(&options->client, call->arena, "dashboard history",

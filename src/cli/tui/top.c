@@ -282,9 +282,9 @@ WIRE_STRUCT(page, PAGE)
 static void
 reload(struct top *top)
 {
-	const struct wire_field none[] = { { NULL, VALUE_UNDEF } };
+	const struct wire_field none[] = { { 0 } };
 	const struct wire_field list_args[] = { { "limit", value_int(TOP_OBJECTS) },
-		{ "filter", value_string_c(top->filter) }, { NULL, VALUE_UNDEF } };
+		{ "filter", value_string_c(top->filter) }, { 0 } };
 	struct arena *arena = arena_new();
 	struct value now, objects;
 	struct page page;
@@ -390,8 +390,7 @@ show_pager(struct str text)
 static void
 explain(struct top *top, const struct screen_object *object)
 {
-	const struct wire_field args[] = { { "key", value_string(object->key) },
-		{ NULL, VALUE_UNDEF } };
+	const struct wire_field args[] = { { "key", value_string(object->key) }, { 0 } };
 	struct buf text = { 0 };
 	struct value result;
 

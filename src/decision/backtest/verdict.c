@@ -52,7 +52,7 @@ add_totals(const struct backtest *c, struct arena *arena, struct row_rollout_com
 		    { "circuits_opened",
 			pair_value(arena, (double)c->coverage.baseline_opens,
 			    (double)c->coverage.would_open) },
-		{ NULL, VALUE_UNDEF } });
+		{ 0 } });
 	compared->summary = value_string_c(summary_text(c, baseline.replica_hours,
 	    candidate.replica_hours, arena));
 }

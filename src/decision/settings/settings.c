@@ -77,44 +77,21 @@ leaf_name(const struct setting_info *s)
 	return str_from_c(s->name + group_len + (group_len != 0));
 }
 
-/* Returns the edit distance less the common prefix, so that a wrong suffix such as _ms does not
- * make an unrelated short name the nearest. */
-static int
-name_distance(struct str a, struct str b)
-{
-	size_t common = 0;
-
-	while (common < MIN(a.len, b.len) && a.p[common] == b.p[common])
-		common++;
-	return (int)str_distance(a, b) - (int)common;
-}
-
-/* Suggests the nearest setting or group for `key` in `group`, which is "" at the top level. The
- * key may be misspelled or in the wrong group, so names are compared with and without groups. */
+/* Suggests the nearest setting or group for `key` in `group`, which is "" at the top level. */
 static enum err
 unknown(const struct setting_table *table, struct arena *arena, struct str group, struct str key,
     struct diag *diag)
 {
 	struct nearest nearest;
-	int best = INT32_MAX, best_dotted = INT32_MAX;
 
 	nearest_init(&nearest,
 	    group.len == 0 ?
 		key :
 		str_from_c(arena_printf(arena, STR_FMT "." STR_FMT, STR_ARG(group), STR_ARG(key))));
-	for (size_t i = 0; i < 2 * table->n; i++) {
-		const struct setting_info *s = &table->rows[i / 2];
-		bool is_group = i % 2 != 0;
-		struct str name = is_group ? setting_group(s) : str_from_c(s->name);
-		int dotted = name_distance(nearest.name, name);
-		int leaf = is_group ? dotted : name_distance(key, leaf_name(s));
-		int distance = group.len != 0 ? leaf : MIN(leaf, dotted);
-
-		if (name.len == 0 || distance > best || (distance == best && dotted >= best_dotted))
-			continue;
-		best = distance;
-		best_dotted = dotted;
-		nearest.best = name;
+	for (const struct setting_info *s = table->rows; s < table->rows + table->n; s++) {
+		nearest_try(&nearest, str_from_c(s->name));
+		if (group.len == 0 && setting_group(s).len != 0)
+			nearest_try(&nearest, setting_group(s));
 	}
 	if (str_eq(nearest.name, nearest.best))
 		return err_set(diag, ERR_INVAL,

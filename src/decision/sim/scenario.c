@@ -4,6 +4,7 @@
 
 #include <math.h>
 
+#include "base/typo_suggest.h"
 #include "rego/tool.h"
 #include "value/duration.h"
 
@@ -79,19 +80,14 @@ initial(void *into, const struct key *keys, size_t n)
 static enum err
 unknown(const struct reader *r, const char *at, struct str name, const struct key *keys, size_t n)
 {
-	const struct key *nearest = &keys[0];
-	unsigned minimum = UINT_MAX;
+	struct nearest nearest;
 
-	for (size_t i = 0; i < n; i++) {
-		unsigned distance = str_distance(name, str_from_c(keys[i].name));
-
-		if (distance < minimum) {
-			minimum = distance;
-			nearest = &keys[i];
-		}
-	}
+	nearest_init(&nearest, name);
+	for (size_t i = 0; i < n; i++)
+		nearest_try(&nearest, str_from_c(keys[i].name));
 	return invalid(r, child_path(r, at, name),
-	    arena_printf(r->arena, "unknown key; did you mean %s?", nearest->name));
+	    arena_printf(r->arena, "unknown key; did you mean " STR_FMT "?",
+		STR_ARG(nearest.best)));
 }
 
 static enum err

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/typo_suggest.h"
 #include "opa/bundle/files.h"
 #include "opa/bundle/roots.h"
 
@@ -322,18 +323,17 @@ nearest_path(const struct rego_policy *policy, const char *path)
 static enum err
 check_key(struct value key, struct diag *diag)
 {
-	size_t nearest = 0;
+	struct nearest nearest;
 
+	nearest_init(&nearest, value_str(key));
 	for (size_t i = 0; i < ARRAY_LEN(entries); i++) {
 		if (str_eq_c(value_str(key), entries[i].key))
 			return OK;
-		if (str_distance(value_str(key), str_from_c(entries[i].key)) <
-		    str_distance(value_str(key), str_from_c(entries[nearest].key)))
-			nearest = i;
+		nearest_try(&nearest, str_from_c(entries[i].key));
 	}
 	return err_at(diag, ERR_REFUSED, MANIFEST, 0, 0,
-	    "metadata.regent has an unknown key \"" STR_FMT "\": did you mean \"%s\"?",
-	    STR_ARG(value_str(key)), entries[nearest].key);
+	    "metadata.regent has an unknown key \"" STR_FMT "\": did you mean \"" STR_FMT "\"?",
+	    STR_ARG(nearest.name), STR_ARG(nearest.best));
 }
 
 static bool

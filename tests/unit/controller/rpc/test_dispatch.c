@@ -71,7 +71,7 @@ leader_responds(const char *code, const char *text, uint64_t revision)
 		{ "text", text == NULL ? VALUE_UNDEF : value_string_c(text) },
 		{ "result", value_int(6) },
 		{ "revision", wire_u64(m.f->arena, revision) },
-		{ NULL, VALUE_UNDEF },
+		{ 0 },
 	};
 
 	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, STR(""), &bytes, &m.f->diag),
@@ -417,7 +417,7 @@ peer_sends_as(const char *command, const char *role)
 		{ "args", json(m.f, "{\"x\":5}") },
 		{ "principal", value_string_c("1000@2") },
 		{ "role", value_string_c(role) },
-		{ NULL, VALUE_UNDEF },
+		{ 0 },
 	};
 
 	assert_int_equal(wire_encode_fields(WIRE_FORWARD, fields, STR(""), &bytes, &m.f->diag), OK);
@@ -473,8 +473,7 @@ TEST(peer_cannot_run_client_commands)
 TEST(unexpected_peer_message_is_an_error)
 {
 	struct buf answer = { 0 };
-	const struct wire_field fields[] = { { "code", value_string_c("OK") },
-		{ NULL, VALUE_UNDEF } };
+	const struct wire_field fields[] = { { "code", value_string_c("OK") }, { 0 } };
 
 	assert_text(peer_sends_bytes("?", 1), "code", "VERSION");
 	assert_int_equal(wire_encode_fields(WIRE_FORWARDED, fields, STR(""), &answer, &m.f->diag),

@@ -158,6 +158,8 @@ static const struct {
 	{ ROW_TARGET, "{\"scale_down\": {\"percnt\": 3}}", "\"scale_down.percnt\"",
 	    "mean \"scale_down.percent\"" },
 	{ ROW_TARGET, "{\"scale_up\": {\"cooldown\": 0}}", "unknown", "mean \"cooldown\"" },
+	{ ROW_TARGET, "{\"scale_up\": {\"prcent\": 3}}", "unknown", "mean \"scale_up.percent\"" },
+	{ ROW_TARGET, "{\"tolerence\": 3}", "unknown", "mean \"scale_up.tolerance\"" },
 	{ ROW_TARGET, "{\"scale_dwon\": {}}", "unknown", "mean \"scale_down\"" },
 	{ ROW_TARGET, "{\"scale_up.period\": \"1m\"}", "scale_up.period", "as a map" },
 	{ ROW_TARGET, "{\"scale_up\": 1}", "scale_up", "object" },

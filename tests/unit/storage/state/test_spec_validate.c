@@ -66,6 +66,8 @@ TEST(invalid_target_error_names_field)
 	    "replicas: 9 is not between min (1) and max (3)");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"mode\":\"on\"}",
 	    "mode: expected \"enforce\" or \"observe\"");
+	expect_target_error(f, "{\"min\":1,\"max\":3,\"mode\":\"enforc\"}",
+	    "mode: expected \"enforce\" or \"observe\"; did you mean \"enforce\"?");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{\"agnt\":\"a\"}}",
 	    "actuator: unknown field \"agnt\"; did you mean \"agent\"?");
 	expect_target_error(f, "{\"min\":1,\"max\":3,\"actuator\":{}}",
@@ -143,7 +145,7 @@ TEST(invalid_metrics_or_slo_error_names_field)
 		    "metrics[0]: a built-in metric needs a goal, such as per_replica, or a source" },
 		{ METRICS("{}"), "metrics[0]: specify either resource or name" },
 		{ METRICS("{\"resource\":\"gpu\",\"utilization\":70}"),
-		    "metrics[0]: resource: expected \"cpu\" or \"memory\"" },
+		    "metrics[0]: resource: expected \"cpu\" or \"memory\"; did you mean \"cpu\"?" },
 		{ METRICS("{\"resource\":\"cpu\",\"utilization\":0.7}"),
 		    "metrics[0]: utilization: 0.7 is not between 1 and 10000 (goal for the "
 		    "utilization of the resource in percent, such as 70)" },
