@@ -28,8 +28,8 @@ void help_group(const char *const *words, size_t depth, struct buf *out);
 void help_add_list(const struct command *const *list, size_t n, size_t skip, struct buf *out);
 
 /* Appends "; did you mean" and the commands that best match the `n` words, without a final
- * line break. The first `n_known` words name a group. Returns false, and appends nothing, if no
- * command matches the word after those. */
+ * line break. The first `n_known` words name a group. Returns false, and appends nothing, if the
+ * word after those neither matches a command nor can be the argument of each in the group. */
 bool help_suggest(const char *const *words, size_t n, size_t n_known, struct buf *out);
 
 /* Appends the allowed values of an option that has choices, joined by `separator`. */

@@ -74,6 +74,20 @@ print_help(const struct command *command)
 	return EXIT_OK;
 }
 
+/* A command without arguments may take its subject as the value of an option. */
+static enum exit_code
+reject_argument(const struct command *command, const char *argument)
+{
+	static const char *const subjects[] = { "file", "target" };
+
+	for (size_t i = 0; command->args_max == 0 && i < ARRAY_LEN(subjects); i++)
+		if (options_find(command->options, subjects[i]) != NULL)
+			return command_usage(command,
+			    "too many arguments: %s; did you mean regent %s --%s %s?", argument,
+			    command->name, subjects[i], argument);
+	return command_usage(command, "too many arguments: %s", argument);
+}
+
 static enum exit_code
 run_command(struct arena *arena, const struct command *command, const char *const *words, size_t n)
 {
@@ -91,8 +105,7 @@ run_command(struct arena *arena, const struct command *command, const char *cons
 	if (line.n_args < command->args_min)
 		return command_usage(command, "missing arguments: expected %s", command->arguments);
 	if (line.n_args > command->args_max)
-		return command_usage(command, "too many arguments: %s",
-		    line.args[command->args_max]);
+		return reject_argument(command, line.args[command->args_max]);
 	call = (struct call){ command, arena, values, line.args, line.n_args };
 	return multi_cluster_run(&call);
 }

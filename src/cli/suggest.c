@@ -56,6 +56,31 @@ score_command(const struct terms *typed, const struct command *command)
 	return score;
 }
 
+/* If each command of the group needs an argument, the word after the group's `n_known` words is
+ * presumably that. Appends those commands with it, or returns false. */
+static bool
+suggest_subcommands(const char *const *words, size_t n_known, struct buf *out)
+{
+	struct buf group = { 0 };
+	size_t start = out->len;
+	bool needs_argument = n_known != 0 && words[n_known][0] != '-';
+
+	for (size_t i = 0; i < n_known; i++)
+		buf_printf(&group, "%s ", words[i]);
+	for (size_t i = 0; needs_argument && commands[i] != NULL; i++) {
+		if (!str_starts_with(str_from_c(commands[i]->name), buf_str(&group)))
+			continue;
+		needs_argument = commands[i]->args_min != 0;
+		buf_printf(out, "%s regent %s %s", out->len == start ? "; did you mean" : " or",
+		    commands[i]->name, words[n_known]);
+	}
+	buf_fini(&group);
+	buf_add_byte(out, '?');
+	if (!needs_argument)
+		out->len = start;
+	return needs_argument;
+}
+
 bool
 help_suggest(const char *const *words, size_t n, size_t n_known, struct buf *out)
 {
@@ -69,7 +94,7 @@ help_suggest(const char *const *words, size_t n, size_t n_known, struct buf *out
 		best = MAX(best, score);
 	}
 	if (best / SCORE_PER_TERM <= split_terms(words, n_known).n)
-		return false;
+		return n_known < n && suggest_subcommands(words, n_known, out);
 	/* Show the commands that match as many terms as the best one, the closest first. */
 	for (size_t score = best; score % SCORE_PER_TERM != 0; score--)
 		for (size_t i = 0; commands[i] != NULL && n_shown < SHOWN_MAX; i++)

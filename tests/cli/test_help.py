@@ -70,6 +70,8 @@ def test_opa_spelling_is_the_policy_command():
     ("target override --replica 5", "--replicas"), ("rollout approve --reason x", "--note"),
     ("status --pki x", "--pki-dir"), ("report -o htlm", "html"), ("report -o json", "--json"),
     ("help autoscalng", "autoscaling"), ("help evl", "policy eval"),
+    ("apply shop", "regent apply --file shop"), ("decisions web", "regent decisions --target web"),
+    ("explain checkout", "regent explain target checkout or regent explain circuit checkout"),
 ])
 def test_unknown_name_suggests_the_right_one(line, suggestion):
     code, shown = run(*line.split())
