@@ -212,6 +212,16 @@ def test_unchanged_size_is_recorded_once_per_reason(fleet, tmp_path):
     assert len({r["reason"] for r in after[-2:]}) == len(after[-2:]), after
 
 
+def test_metric_without_a_goal_is_noted_unless_the_policy_reads_it(fleet, tmp_path):
+    write(str(tmp_path), "scaling.rego",
+          "package scaling\n\ndesired_replicas := input.metrics.jobs\n")
+    fleet.regent_json("bundle", "push", str(tmp_path), "--region", "goals", "--create-region")
+    result = fleet.regent("target", "put", "goals/shop/deployment/web", "-",
+                          stdin="{min: 1, max: 9, metrics: [{name: jobs}, {name: mails}]}")
+    notes = result.out + result.err
+    assert result.code == OK and "mails has no goal" in notes and "jobs" not in notes, result
+
+
 def test_override_is_audited_with_user_and_note(fleet):
     key = put_target(fleet, "p10/shop/deployment/web")
     assert fleet.regent("target", "override", key, "--replicas", "3", "--for", "1h", "--note",

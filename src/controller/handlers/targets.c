@@ -1,6 +1,8 @@
 /* Admin commands for scaling targets: put, list, show, find, delete and
  * overrides. */
+#include "api/row/scaling_spec.h"
 #include "controller/handlers/internal.h"
+#include "opa/bundle/bundle.h"
 
 /* A missing server is only noted, because it may be configured afterwards. */
 static void
@@ -24,12 +26,138 @@ note_unknown_server(struct request *request)
 	}
 }
 
+/* Metrics without a goal. Such a metric is valid as input for a policy, but the built-in one
+ * never scales on it. Policies may compute the names that they read, so a metric counts as read
+ * if its name occurs in the region's bundle, or in the target's labels or settings. */
+
+struct goal_check {
+	struct request *request;
+	void (*next)(struct request *request);
+	struct row_target_spec spec;
+	struct row_active active;
+	VEC(struct str) unread; /* names of the custom metrics without a goal */
+};
+
+static void
+remove_named(struct goal_check *check, struct str text)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < check->unread.n; i++)
+		if (str_find(text, check->unread.items[i], 0) < 0)
+			check->unread.items[n++] = check->unread.items[i];
+	check->unread.n = n;
+}
+
+static void
+remove_named_in_value(struct goal_check *check, struct value value)
+{
+	struct buf json = { 0 };
+
+	if (value_defined(value))
+		value_to_json(value, JSON_COMPACT, &json);
+	remove_named(check, buf_str(&json));
+	buf_fini(&json);
+}
+
+/* Runs on a worker, because a bundle can be large. */
+static void
+search_bundle(void *data)
+{
+	struct goal_check *check = data;
+	struct arena *arena = arena_new();
+	struct buf archive = { 0 };
+	struct diag diag = { 0 };
+	struct state_view *view;
+	struct bundle bundle;
+	uint64_t size;
+	enum err e = replica_open_view(check->request->replica, &view, &diag);
+
+	if (e == OK) {
+		e = state_bundle_read(view, check->active.sha256, 0, STATE_BUNDLE_MAX, &archive,
+		    &size, &diag);
+		state_view_close(view);
+	}
+	if (e == OK && bundle_read_archive(arena, buf_str(&archive), &bundle, &diag) == OK) {
+		for (size_t i = 0; i < bundle.n_policies; i++)
+			remove_named(check, bundle.sources[i].text);
+		remove_named_in_value(check, bundle.data);
+		remove_named_in_value(check, check->spec.labels);
+		remove_named_in_value(check, check->spec.settings);
+	} else {
+		check->unread.n = 0;
+	}
+	buf_fini(&archive);
+	arena_free(arena);
+}
+
+static void
+note_unread(void *data)
+{
+	struct goal_check *check = data;
+
+	for (size_t i = 0; i < check->unread.n; i++)
+		request_add_note(check->request,
+		    "metric " STR_FMT " has no goal and the %s policy does not name it, so the "
+		    "target does not scale on it: add a goal, such as per_replica",
+		    STR_ARG(check->unread.items[i]), check->active.known ? "active" : "built-in");
+	check->next(check->request);
+}
+
+/* Notes the metrics whose goal was probably forgotten, and then calls `next`. */
+static void
+check_goals(struct request *request, void (*next)(struct request *request))
+{
+	struct goal_check *check = arena_alloc(request->arena, sizeof(*check));
+	struct str region = state_path_scope(request->routing.key).region;
+	struct value active = VALUE_UNDEF;
+	struct metric_entry entry;
+	struct state_view *view;
+
+	*check = (struct goal_check){ .request = request, .next = next };
+	row_target_spec_read(get_create_args(request).spec, &check->spec);
+	for (uint32_t i = 0; metric_entry_at(check->spec.metrics, i, &entry); i++) {
+		struct str name = metric_entry_name(request->arena, &entry);
+
+		if (metric_entry_is_input_only(&entry) && !metric_name_is_builtin(name))
+			avec_push(request->arena, &check->unread, name);
+	}
+	if (check->unread.n != 0) {
+		view = request_view(request);
+		if (view == NULL)
+			return;
+		IGNORE_RESULT(state_active(view, region, request->arena, &active, NULL));
+		state_view_close(view);
+	}
+	row_active_read(active, &check->active);
+	if (!check->active.known) {
+		note_unread(check);
+	} else if (state_access_can_read(request->access, region)) {
+		request_submit_read(request, get_handlers(request)->rt->background_pool,
+		    search_bundle, note_unread, check);
+	} else { /* A search would reveal the bundle's text to the author of one namespace. */
+		if (!value_defined(scaling_spec_tracked(request->arena, &check->spec)))
+			request_add_note(request,
+			    "no metric has a goal, such as per_replica, so the target scales on "
+			    "them only if the region's policy reads them");
+		next(request);
+	}
+}
+
+/* Commands */
+
+static void
+propose_target(struct request *request)
+{
+	propose_spec(request, STATE_PUT_TARGET);
+}
+
 static void
 run_target_put(struct request *request)
 {
 	note_unknown_server(request);
 	if (check_object(request, STATE_PUT_TARGET))
-		propose_spec(request, STATE_PUT_TARGET);
+		check_goals(request, propose_target);
 }
 
 static void
@@ -40,14 +168,20 @@ on_queries_tried(void *arg, struct value results)
 	request_done(request, value_copy(request->arena, results), 0);
 }
 
+static void
+try_queries(struct request *request)
+{
+	if (prometheus_try(get_handlers(request)->prometheus, request->routing.key,
+		get_create_args(request).spec, on_queries_tried, request) != OK)
+		request_fail(request, ERR_BUSY, "too many targets are being checked: try again");
+}
+
 /* Checks a target as "target put" does, and responds with the results of its queries. */
 static void
 run_target_check(struct request *request)
 {
-	if (check_object(request, STATE_PUT_TARGET) &&
-	    prometheus_try(get_handlers(request)->prometheus, request->routing.key,
-		get_create_args(request).spec, on_queries_tried, request) != OK)
-		request_fail(request, ERR_BUSY, "too many targets are being checked: try again");
+	if (check_object(request, STATE_PUT_TARGET))
+		check_goals(request, try_queries);
 }
 
 static void

@@ -145,6 +145,9 @@ TEST(unknown_references_produce_notes)
 		{ "\"actuator\":{\"labels\":{\"role\":\"db\"}}", "has the actuator's labels yet" },
 		{ "\"depends_on\":[\"eu/a/circuit/pay\"]", "" },
 		{ "\"depends_on\":[\"eu/a/circuit/pya\"]", "did you mean eu/a/circuit/pay?" },
+		{ "\"metrics\":[{\"name\":\"jobs\",\"per_replica\":5}]", "" },
+		{ "\"metrics\":[{\"name\":\"request_rate\",\"inverse\":false}]", "" },
+		{ "\"metrics\":[{\"name\":\"jobs\"}]", "metric jobs has no goal" },
 	};
 
 	run_command("target put",
