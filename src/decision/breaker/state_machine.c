@@ -239,16 +239,17 @@ observe_tick(struct breaker_ctx *m)
 		breaker_close(m, m->input->cause(m->input->ctx, ""));
 }
 
-/* Handles the end of a forced-closed override. The earlier state is not
- * restored, because the calls admitted since then are better evidence. */
+/* Handles the end of a forced-closed period. Neither the earlier state nor the earlier calls
+ * count, because the service may have recovered. A release has set `since_ns` to its own
+ * time, which is later than the tick's. */
 static void
 on_override_end(struct breaker_ctx *m)
 {
 	struct breaker *b = m->breaker;
+	int64_t since_ns = MAX(b->since_ns, m->input->tick_ns);
 
-	breaker_close(m,
-	    "the override ended; evaluating the calls admitted while it was forced closed");
-	b->since_ns = b->forced_closed_ns;
+	breaker_close(m, "the circuit is no longer forced closed, and only new calls count");
+	b->since_ns = since_ns;
 	b->forced_closed_ns = 0;
 }
 
@@ -260,9 +261,7 @@ state_tick(struct breaker_ctx *m)
 
 	if (!adaptive)
 		b->failure_floor = 0;
-	if (b->forced_closed_ns != 0)
-		on_override_end(m);
-	else if (outage_begin(m))
+	if (outage_begin(m))
 		return;
 	else if (b->state == ROW_CLOSED)
 		closed_tick(m);
@@ -293,11 +292,13 @@ breaker_decide(struct arena *arena, const struct breaker_input *input, struct br
 		breaker->forced_closed_ns = 0;
 	}
 	if (breaker->mode == BREAKER_FORCED_CLOSED && breaker->forced_closed_ns == 0 &&
-	    breaker->state != ROW_CLOSED)
+	    (breaker->state != ROW_CLOSED || input->bad != 0))
 		breaker->forced_closed_ns = input->tick_ns;
 	if (breaker->mode == BREAKER_FORCED_OPEN || breaker->mode == BREAKER_FORCED_CLOSED)
 		return;
-	if (input->is_event) {
+	if (breaker->forced_closed_ns != 0) {
+		on_override_end(&m);
+	} else if (input->is_event) {
 		if (!input->local && breaker->state == ROW_CLOSED)
 			IGNORE_RESULT(outage_begin(&m));
 	} else if (!input->local) {

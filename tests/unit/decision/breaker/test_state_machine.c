@@ -356,11 +356,10 @@ TEST(forced_circuit_does_not_change)
 	bench_free(b);
 }
 
-/* The calls admitted during the override decide the state. */
+/* The calls after the override decide the state. */
 TEST(state_before_override_is_not_restored)
 {
 	struct bench *b = half_open(4);
-	int64_t forced_ns = b->input.tick_ns + S(1);
 
 	b->breaker.mode = BREAKER_FORCED_CLOSED;
 	for (unsigned i = 0; i < 10; i++)
@@ -369,7 +368,7 @@ TEST(state_before_override_is_not_restored)
 	b->breaker.mode = BREAKER_AUTO;
 	assert_int_equal(tick(b), ROW_CLOSED);
 	assert_true(b->decision.changed);
-	assert_true(b->breaker.since_ns == forced_ns);
+	assert_true(b->breaker.since_ns == b->input.tick_ns);
 	for (unsigned i = 0; i < 100; i++)
 		assert_int_equal(tick(b), ROW_CLOSED);
 	b->open = true;

@@ -788,10 +788,45 @@ TEST(override_expires_at_first_tick_after_its_end)
 		assert_false(value_defined(fixture_get(w.result.row, "override_expired")));
 	}
 	assert_string_equal(state_of(&w), "closed");
-	second(&w, 3, 10, 10); /* The policy takes over immediately. */
+	second(&w, 3, 10, 10);
 	assert_int_equal(fixture_get(w.result.row, "override_expired").tag, VALUE_TRUE);
+	w.row = value_object_without(w.arena, w.row, value_string_c("override"));
+	w.row = value_object_with(w.arena, w.row, value_string_c("mode"), value_string_c("auto"));
+	for (i = 0; i < 5 && strcmp(state_of(&w), "open") != 0; i++)
+		second(&w, 3, 10, 10); /* New failures open it. */
 	assert_string_equal(state_of(&w), "open");
 	fixture_fini(&w);
+}
+
+TEST(failures_while_forced_closed_do_not_count_afterwards)
+{
+	static const struct {
+		const char *field, *during, *after;
+		bool was_open;
+	} cases[] = {
+		{ "mode", "\"forced_closed\"", "\"auto\"", false },
+		{ "mode", "\"forced_closed\"", "\"auto\"", true },
+		{ "stop", "{\"key\": \"*/*/circuit/*\"}", "null", true },
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		struct value field = value_string_c(cases[i].field);
+		struct fixture w;
+
+		circuit_fixture(&w, BY_ERRORS, ROW);
+		if (cases[i].was_open)
+			open_it(&w, 3);
+		w.row = value_object_with(w.arena, w.row, field, fixture_json(&w, cases[i].during));
+		for (int s = 0; s < 40; s++)
+			second(&w, 3, 10, s < 38 ? 10 : 0);
+		w.row = value_object_with(w.arena, w.row, field, fixture_json(&w, cases[i].after));
+		for (int s = 0; s < 40; s++) {
+			second(&w, 3, 10, 0);
+			assert_string_equal(state_of(&w), "closed");
+		}
+		open_it(&w, 3);
+		fixture_fini(&w);
+	}
 }
 
 /* Otherwise listings would show the circuit as forced forever. */
