@@ -67,6 +67,7 @@ def test_sizes_freeze_and_continue_from_the_live_size(fleet):
         text = fleet.regent(*command).out
         assert "incident 42" in text and "regent target release --all" in text, text
     assert re.search("Held by: +Emergency stop", text), text
+    assert "-> 6" not in text and "6 replicas" not in text, text
     wait_until(lambda: "Emergency stop of all targets" in fleet.regent("status", "--json").out, 30,
                "the stop is among the problems, which the dashboard and notifications show")
     assert "*/*/*/*" in fleet.regent("cluster", "audit", "list").out
@@ -90,6 +91,28 @@ def test_sizes_freeze_and_continue_from_the_live_size(fleet):
     wait_until(lambda: agent.hook_calls() != calls, 30, "scaling continues")
     assert {call["desired"] for call in agent.hook_calls()[len(calls):]} == {9}
     assert_replays_exactly(fleet)
+
+
+def test_resize_to_a_new_minimum_is_reported_after_the_stop(fleet):
+    agent, key = start_workload(fleet, "minimum")
+    wait_delivered(agent, fleet.regent_json("target", "override", "--region", "minimum"))
+    put(fleet, "target", key, min=6, max=20, actuator={"agent": "minimum"})
+    wait_until(lambda: "emergency stop" in show(fleet, key).get("reason", ""), 30, "a decision")
+    assert "-> 6" not in fleet.regent("explain", "target", key).out
+    fleet.regent_json("target", "release", "--region", "minimum")
+    wait_until(lambda: "4 -> 6  found 4 running" in fleet.regent("decisions", "--target", key).out,
+               30, "the resize is listed")
+
+
+def test_explain_shows_a_manual_size_during_an_override(fleet):
+    agent, key = start_workload(fleet, "manual")
+    write(fleet.home, "manual.observed", '{"replicas": 4, "requested": 4}')
+    wait_delivered(agent, fleet.regent_json("target", "override", key))
+    write(fleet.home, "manual.observed", '{"replicas": 9, "requested": 9}')
+    text = wait_until(lambda: "leaves the running size" in (
+        text := fleet.regent("explain", "target", key).out) and text, 30, "the size is left alone")
+    assert f"{key}: 9 replicas (9 running" in text and "no size" not in text, text
+    assert not re.search(r" 4(:| replicas)", text.partition("Last change")[0]), text
 
 
 def test_stop_between_two_ticks_keeps_a_smaller_size(make_fleet):

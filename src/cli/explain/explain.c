@@ -1,6 +1,7 @@
 /* Formats `regent explain` output: overrides, the current evaluation, the last
  * decision with its rule results and guard trace, and the actuator status. */
 #include "api/row/call_settings.h"
+#include "api/row/scaling_spec.h"
 #include "api/row/stop.h"
 #include "cli/explain/internal.h"
 #include "decision/pipeline/pipeline.h"
@@ -65,11 +66,14 @@ override_line(struct value row, struct buf *out)
 	object_state_read(row, &object);
 	override_read(object.override, &override);
 	show_text(object.key, out);
-	buf_add_byte(out, ' ');
-	if (!value_defined(object.mode)) {
+	if (str_eq_c(override.kind, "pause")) {
+		buf_add_c(out, ": paused by "); /* Others may have changed the size since. */
+	} else if (!value_defined(object.mode)) {
+		buf_add_byte(out, ' ');
 		show_text(object.desired, out);
-		buf_add_c(out, str_eq_c(override.kind, "pause") ? ": paused by " : ": set by ");
+		buf_add_c(out, ": set by ");
 	} else {
+		buf_add_byte(out, ' ');
 		show_text(object.mode, out);
 		if (value_defined(object.computed_state)) {
 			buf_add_c(out, " (computed: ");
@@ -454,12 +458,49 @@ explain_lease(const struct row_target *target, struct buf *out)
 	buf_add_byte(out, '\n');
 }
 
+/* Returns the basis of the count. The evaluation knows of a takeover before the row does. */
+static enum row_size
+current_size(const struct row_target *target, const struct evaluation *now)
+{
+	int size;
+
+	return row_enum_parse(ROW_ENUM_size, now->size, &size) &&
+		!row_size_is_usable((enum row_size)size) ?
+	    (enum row_size)size :
+	    row_target_size(target);
+}
+
+bool
+explain_count_applies(const struct row_target *target, const struct evaluation *now)
+{
+	return !target->stop.known && !scaling_spec_is_suspended(&target->spec) &&
+	    row_size_is_usable(current_size(target, now));
+}
+
+const char *
+explain_unusable_count(const struct row_target *target, const struct evaluation *now)
+{
+	enum row_size size = current_size(target, now);
+
+	if (row_size_is_usable(size) || target->stop.known)
+		return NULL;
+	if (!value_defined(now->observed))
+		return pipeline_size_text(size);
+	return target->override.known ?
+	    "Regent leaves the running size as it is until the override ends" :
+	    "scaling continues from the running size at the next tick";
+}
+
 void
 explain_actuation(const struct explanation *result, const struct row_target *target,
     struct buf *out)
 {
+	struct evaluation now;
+
+	evaluation_read(result->now, &now);
 	explain_missing(result->missing, out);
-	explain_hook(result->hook, target->spec.mode != ROW_OBSERVE, out);
+	explain_hook(result->hook,
+	    target->spec.mode != ROW_OBSERVE && explain_count_applies(target, &now), out);
 	explain_lease(target, out);
 }
 
@@ -519,10 +560,10 @@ explain_metric_status(struct value input, struct buf *out)
 
 /* Appends the result of evaluating a target now, since its last decision may be old. */
 static void
-explain_target_now(const struct evaluation *now, struct buf *out)
+explain_target_now(struct value object, const struct evaluation *now, struct buf *out)
 {
+	struct row_target target;
 	struct row_input input;
-	int size;
 
 	if (!value_defined(now->desired))
 		return;
@@ -544,9 +585,9 @@ explain_target_now(const struct evaluation *now, struct buf *out)
 		show_text(now->ready, out);
 		buf_add_c(out, " ready");
 	}
-	if (row_enum_parse(ROW_ENUM_size, now->size, &size) &&
-	    !row_size_is_usable((enum row_size)size))
-		buf_printf(out, "; %s", pipeline_size_text((enum row_size)size));
+	row_target_read(object, &target);
+	if (!explain_count_applies(&target, now))
+		buf_add_c(out, "; the desired count is not applied");
 	buf_add_byte(out, '\n');
 	trace_lines(now->trace, out);
 	buf_add_c(out, "  metrics: ");
@@ -671,7 +712,7 @@ explain_write(struct value response, struct buf *out)
 	buf_add_byte(out, '\n');
 	explain_circuit_now(&now, out);
 	explain_object(&result, out);
-	explain_target_now(&now, out);
+	explain_target_now(result.object, &now, out);
 	if (value_defined(result.decision))
 		explain_decisions(&result, &now, out);
 	else if (value_defined(now.desired))

@@ -4,7 +4,7 @@
 #include "cli/client/client.h"
 
 /* Appends a line that describes the override of a target or circuit row, such
- * as "KEY 5: paused by ann since ... until ...: incident 42". */
+ * as "KEY 5: set by ann since ... until ...: incident 42". */
 void override_line(struct value row, struct buf *out);
 
 /* Appends a line that describes an emergency stop, and one with `indent` and the command

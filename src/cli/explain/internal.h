@@ -52,6 +52,10 @@ WIRE_STRUCT(evaluation, EVALUATION)
 	FIELD(measured, ANY, OPTIONAL, "value before the correction for its delay")
 WIRE_STRUCT(metric_status, METRIC_STATUS)
 
+/* Returns false while others set the size, so that the desired count does not describe it. */
+bool explain_count_applies(const struct row_target *target, const struct evaluation *now);
+/* Returns why the basis of the count keeps it from being applied, or NULL. */
+const char *explain_unusable_count(const struct row_target *target, const struct evaluation *now);
 /* Appends a target's anomaly and candidate divergence, if any. */
 void explain_anomalies(const struct row_target *target, struct buf *out);
 /* Appends the agents whose local breaker is open, and the cause. */

@@ -2,7 +2,6 @@
  * never has more than eight. */
 #include "api/row/scaling_spec.h"
 #include "cli/explain/internal.h"
-#include "decision/pipeline/pipeline.h"
 
 enum { LINE_BYTES_MAX = 500 };
 
@@ -155,8 +154,9 @@ add_last_change(struct summary *s)
 
 	row_target_read(s->result->object, &target);
 	row_decision_read(s->result->last_change, &change);
-	if (value_is_number(decided) && value_to_double(decided) != (double)target.desired) {
-		/* New bounds or an override took effect without a decision. */
+	if (value_is_number(decided) && value_to_double(decided) != (double)target.desired &&
+	    explain_count_applies(&target, &s->now)) {
+		/* New bounds or an override took effect, and the next tick has yet to log it. */
 		add_duration(&s->line, "", s->now_ns - target.changed.time, " ago: ");
 		add_field(&s->line, "", decided, " -> ");
 		buf_printf(&s->line, "%llu  the target was changed",
@@ -177,23 +177,27 @@ add_last_change(struct summary *s)
 static void
 add_size(struct summary *s, const struct row_target *target)
 {
-	enum row_size size = row_target_size(target);
+	bool applies = explain_count_applies(target, &s->now);
+	bool would_run = target->spec.mode == ROW_OBSERVE &&
+	    row_target_size(target) != ROW_SIZE_UNKNOWN;
+	uint64_t size = target->desired;
 	struct buf *out = s->out;
 
 	buf_printf(out, STR_FMT ": ", STR_ARG(target->key));
-	if (size == ROW_SIZE_UNKNOWN)
-		buf_add_c(out, "size unknown (");
-	else
+	if (applies || would_run || value_to_u64(s->now.requested, &size) ||
+	    value_to_u64(s->now.observed, &size))
 		buf_printf(out, "%s%llu replica%s (",
-		    target->spec.mode == ROW_OBSERVE ? "in observe mode, would run " : "",
-		    (unsigned long long)target->desired, target->desired == 1 ? "" : "s");
+		    would_run ? "in observe mode, would run " : "", (unsigned long long)size,
+		    size == 1 ? "" : "s");
+	else
+		buf_add_c(out, "size unknown (");
 	add_field(out, "", s->now.observed,
 	    value_defined(s->now.ready) ? " running, " : " running; ");
 	add_field(out, "", s->now.ready, " ready; ");
 	buf_printf(out, "min %llu, max %llu).", (unsigned long long)target->spec.min,
 	    (unsigned long long)target->spec.max);
 	add_field(out, " The policy recommends ", s->now.proposed, ".");
-	if (value_is_number(s->now.desired) && row_size_is_usable(size) &&
+	if (value_is_number(s->now.desired) && applies &&
 	    value_to_double(s->now.desired) != (double)target->desired)
 		add_field(out, " Next: ", s->now.desired, ".");
 	buf_add_byte(out, '\n');
@@ -202,16 +206,15 @@ add_size(struct summary *s, const struct row_target *target)
 static void
 add_limit(struct summary *s, const struct row_target *target)
 {
-	enum row_size size = row_target_size(target);
+	const char *unusable = explain_unusable_count(target, &s->now);
 
-	if (target->stop.known) {
+	if (target->stop.known)
 		stop_lines(target->stop.raw, "to end it: ", &s->line);
-	} else if (!row_size_is_usable(size)) {
-		buf_printf(&s->line, "%s%s\n", pipeline_size_text(size),
-		    size == ROW_SIZE_UNKNOWN ?
+	if (unusable != NULL)
+		buf_printf(&s->line, "%s%s\n", unusable,
+		    row_target_size(target) == ROW_SIZE_UNKNOWN && !value_defined(s->now.observed) ?
 			" (its agent must count the replicas; see regent doctor)" :
 			"");
-	}
 	if (target->override.known) {
 		buf_add_c(&s->line, "override: ");
 		override_line(s->result->object, &s->line);

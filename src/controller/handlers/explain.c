@@ -510,26 +510,20 @@ explain_run(void *data)
 
 /* On the event loop */
 
-/* Returns the latest decision that changed the size or the state, apart from probes. New
- * bounds and overrides change the size at once, so the next decision stands for them. */
+/* Returns the latest decision that changed the size or the state, apart from probes. */
 static struct value
 last_change(const struct explain *explain)
 {
 	for (uint32_t i = 0; i < explain->recent.len; i++) {
-		struct row_decision decision, older;
+		struct row_decision decision;
 		struct row_status status;
 
 		row_decision_read(explain->recent.items[i], &decision);
-		row_decision_read(explain->recent.items[MIN(i + 1, explain->recent.len - 1)],
-		    &older);
 		row_status_read(decision.status, &status);
 		if (explain->kind == ROW_CIRCUIT ?
 			!status.probing :
 			!value_eq(decision.before, value_int((int64_t)decision.desired)))
 			return decision.raw;
-		if (explain->kind == ROW_TARGET && older.desired != decision.desired)
-			return ROW_REWRITE(explain->request->arena, decision.raw, decision,
-			    .before = value_int((int64_t)older.desired));
 	}
 	return VALUE_UNDEF;
 }

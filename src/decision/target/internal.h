@@ -29,6 +29,7 @@ struct target_ctx { /* The context of one target at one tick. */
 	struct scale_input in; /* The guards' input. */
 	enum row_size size; /* The basis of the desired count. */
 	bool adopted; /* The observed size replaced the stored count. */
+	bool found_out_of_bounds; /* The guards start from min or max instead of that size. */
 	uint64_t takeover; /* These are from the last valid pipeline_observed. */
 	bool yielded, rolling;
 	struct row_status before; /* Status at the previous tick. */

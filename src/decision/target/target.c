@@ -527,17 +527,6 @@ optional_text(const char *mark)
 	return mark == NULL ? VALUE_UNDEF : value_string_c(mark);
 }
 
-/* Returns the start of the override that the count belongs to, or 0. A target's own
- * override keeps its count during an emergency stop. */
-static int64_t
-override_time(const struct object *object)
-{
-	if (object->override == NULL)
-		return 0;
-	return target_has_own_override(object) ? object->target->override.time :
-						 object->override->time;
-}
-
 static struct value
 status_value(const struct target_ctx *d, const struct scale_decision *decision)
 {
@@ -547,7 +536,7 @@ status_value(const struct target_ctx *d, const struct scale_decision *decision)
 	    .takeover = d->takeover != 0 ? value_int((int64_t)d->takeover) : VALUE_UNDEF,
 	    .query_error = d->has_query_error ? value_bool(true) : VALUE_UNDEF,
 	    .yielded = d->yielded ? value_bool(true) : VALUE_UNDEF,
-	    .override_time = d->object.override != NULL ? value_int(override_time(&d->object)) :
+	    .override_time = d->object.override != NULL ? value_int(d->object.override->time) :
 							  VALUE_UNDEF,
 	    .requested = d->in.requested_known ? value_int(d->in.requested) : VALUE_UNDEF,
 	    .observed = d->in.observed_known ? value_int(d->in.existing) : VALUE_UNDEF,
@@ -571,6 +560,15 @@ guard_line(const struct scale_decision *decision)
 	return NULL;
 }
 
+/* Returns true if an edit or an override has changed the count since the last decision. The
+ * state machine then removes that decision's reason. */
+static bool
+was_resized_by_command(const struct object *object)
+{
+	return object->decided->known && object->changed->revision > object->decided->revision &&
+	    object->target->reason.len == 0;
+}
+
 static const char *
 build_reason(struct target_ctx *d, const struct scale_decision *decision)
 {
@@ -580,7 +578,10 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 
 	if (d->in.is_surge)
 		buf_add_c(&text, "surge in the last 2 s: ");
-	if (d->adopted)
+	if (was_resized_by_command(object) && object->override == NULL)
+		buf_printf(&text, "the target was changed by " STR_FMT "; ",
+		    STR_ARG(object->changed->user));
+	if (d->adopted || d->found_out_of_bounds)
 		buf_printf(&text, "found %u running, starting from %u; ", d->in.existing,
 		    d->in.desired);
 	if (d->in.proposal.outcome != POLICY_DEFINED) {
@@ -599,7 +600,10 @@ build_reason(struct target_ctx *d, const struct scale_decision *decision)
 	if (object->override_ended != NULL)
 		buf_printf(&text, "; %s", object->override_ended);
 	if (!row_size_is_usable(d->size) && !object->stop->known)
-		buf_printf(&text, "; %s", pipeline_size_text(d->size));
+		buf_printf(&text, "; %s",
+		    object->override != NULL && d->in.observed_known ?
+			"the running size is left as it is" :
+			pipeline_size_text(d->size));
 	if (decision->stuck)
 		buf_printf(&text, "; stuck at %u of %u", d->in.observed, d->in.desired);
 	if (d->anomaly != NULL)
@@ -630,7 +634,8 @@ size_changed(const struct target_ctx *d, const struct scale_decision *decision)
 	    (object->decided->known && d->size != d->before.size) ||
 	    d->takeover != d->before.takeover ||
 	    object->decided->revision < object->target->fence ||
-	    d->before.override_time != override_time(object);
+	    d->before.override_time != (object->override == NULL ? 0 : object->override->time) ||
+	    was_resized_by_command(object);
 }
 
 /* Builds the row. A decision is recorded if the count, the limiting guard, the

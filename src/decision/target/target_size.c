@@ -124,7 +124,10 @@ target_size_begin(struct target_ctx *d, int64_t reported_ns)
 	 * from before the target was deleted, or its agent stopped. */
 	if (d->size != ROW_SIZE_CONFIRMED && in->observed_known &&
 	    reported_ns >= in->tick_ns - NS_PER_S) {
-		start_from(d, in->requested_known ? in->requested : in->observed);
+		uint32_t live = in->requested_known ? in->requested : in->observed;
+
+		start_from(d, live);
+		d->found_out_of_bounds = in->desired != live;
 		d->adopted = in->desired != stored;
 		d->size = ROW_SIZE_CONFIRMED;
 	} else if (d->size == ROW_SIZE_UNKNOWN && object->target->spec.replicas != UINT64_MAX) {

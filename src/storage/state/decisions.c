@@ -176,31 +176,130 @@ object_after(struct apply *a, const struct decision_ctx *d)
 
 /* Decision log */
 
-/* Returns the previous value: a target's desired count or a circuit's effective
- * state. */
-static struct value
-previous_value(struct apply *a, const struct decision_ctx *d)
+/* A stop or an override records a few decisions. A longer search would delay the applier. */
+enum { UNAPPLIED_DECISIONS_MAX = 16 };
+
+/* Returns true if agents may apply the count of a decision with this stop and status. */
+static bool
+is_applied(int64_t stop, struct value status)
+{
+	struct row_status parsed;
+
+	row_status_read(status, &parsed);
+	return stop == 0 && row_size_is_usable(parsed.size);
+}
+
+/* Returns the size that the actuator reported, or UINT64_MAX. */
+static uint64_t
+live_size(struct value status)
+{
+	return wire_u64_or(status, "requested", wire_u64_or(status, "observed", UINT64_MAX));
+}
+
+/* Returns true if the decision starts from the live size rather than from the stored count. */
+static bool
+starts_from_live_size(const struct decision_ctx *d)
+{
+	uint64_t takeover = wire_u64_or(d->row.status, "takeover", 0);
+
+	return row_target_size(&d->target) != ROW_SIZE_CONFIRMED || d->override_expired ||
+	    (takeover != 0 && takeover != wire_u64_or(d->target.status, "takeover", 0));
+}
+
+struct applied_count {
+	uint64_t count; /* the stored one, if no applied decision is found */
+	bool is_interrupted; /* Later decisions were not applied. */
+};
+
+/* Finds the count of the target's latest applied decision. */
+static enum err
+find_applied(struct apply *a, const struct decision_ctx *d, struct applied_count *ret)
+{
+	struct state_decision_query query = { .key = d->row.key, .limit = 1 };
+	struct applied_count found = { .count = d->target.desired };
+	struct state_view view = { .txn = a->txn };
+	struct arena *arena = arena_new(); /* because inputs are large */
+	enum err e = OK;
+
+	for (int i = 0; d->target.decided.known && i < UNAPPLIED_DECISIONS_MAX; i++) {
+		struct row_decision decision;
+		struct value rows;
+
+		e = state_decisions(&view, &query, arena, &rows, a->diag);
+		if (e != OK || rows.len == 0)
+			break;
+		row_decision_read(rows.items[0], &decision);
+		if (is_applied(decision.stop, decision.status)) {
+			if (decision.desired != UINT64_MAX)
+				found.count = decision.desired;
+			break;
+		}
+		found.is_interrupted = true;
+		query.before = decision.revision;
+	}
+	arena_free(arena);
+	*ret = found;
+	return e;
+}
+
+/* Gets the size from which a decision changes the workload. That is not the stored count if
+ * a command has changed the count since the last decision, or if Regent has not been setting
+ * the size. A decision that only adopts the live size shows how that differs from the count. */
+static enum err
+previous_size(struct apply *a, const struct decision_ctx *d, uint64_t *ret)
+{
+	const struct row_target *target = &d->target;
+	bool is_set = target->override.kind == ROW_OVERRIDE_SET && !d->override_expired;
+	uint64_t live = UINT64_MAX;
+	struct applied_count applied;
+	enum err e;
+
+	*ret = target->desired;
+	if (!is_applied(d->row.stop, d->row.status) ||
+	    (!is_set && !starts_from_live_size(d) &&
+		target->changed.revision < target->decided.revision))
+		return OK;
+	e = find_applied(a, d, &applied);
+	/* Agents apply an override's count before the next tick, so only the last one saw the
+	 * earlier size. */
+	if (is_set ? applied.is_interrupted : starts_from_live_size(d))
+		live = live_size(is_set ? target->status : d->row.status);
+	if (live != UINT64_MAX && live != d->row.desired)
+		*ret = live;
+	else if (applied.count != d->row.desired || applied.is_interrupted)
+		*ret = applied.count;
+	return e;
+}
+
+/* Gets a target's previous size, or a circuit's previous effective state. */
+static enum err
+previous_value(struct apply *a, const struct decision_ctx *d, struct value *ret)
 {
 	struct row_status status;
+	uint64_t size;
+	enum err e;
 
-	if (d->kind == ROW_TARGET)
-		return wire_u64(a->arena, d->target.desired);
+	if (d->kind == ROW_TARGET) {
+		e = previous_size(a, d, &size);
+		*ret = wire_u64(a->arena, size);
+		return e;
+	}
 	row_status_read(d->circuit.status, &status);
-	return status.state.len != 0 ?
+	*ret = status.state.len != 0 ?
 	    value_string(status.state) :
 	    value_string_c(row_enum_name(ROW_ENUM_state, (int)d->circuit.state));
+	return OK;
 }
 
 static struct value
-decision_row(struct apply *a, const struct decision_ctx *d)
+decision_row(struct apply *a, const struct decision_ctx *d, struct value before)
 {
 	struct str sha256 = is_canary(d) ? d->active.rollout.sha256 : d->active.sha256;
 
 	return ROW_REWRITE(a->arena, d->raw, decision, .memory_only = VALUE_NIL,
 	    .memory = VALUE_NIL, .baseline = VALUE_NIL, .revision = wire_u64(a->arena, a->revision),
 	    .from = wire_u64(a->arena, d->row.revision), .time = value_int(a->time),
-	    .sha256 = d->active.known ? value_string(sha256) : VALUE_UNDEF,
-	    .before = previous_value(a, d));
+	    .sha256 = d->active.known ? value_string(sha256) : VALUE_UNDEF, .before = before);
 }
 
 static struct store_key
@@ -331,13 +430,15 @@ decision_apply(struct apply *a, const struct decision_ctx *d, const char **ret_r
 		.recorded_inputs = d->recorded_inputs,
 		.key = d->row.key,
 		.position = a->n_decisions };
-	struct value after = object_after(a, d);
-	enum err e = OK;
+	struct value after = object_after(a, d), before = VALUE_UNDEF;
+	enum err e = d->memory_only ? OK : previous_value(a, d, &before);
 
 	*ret_reason = NULL;
+	if (e != OK)
+		return e;
 	row_encode(after, &object);
 	if (!d->memory_only) {
-		committed.decision = decision_row(a, d);
+		committed.decision = decision_row(a, d, before);
 		row_encode(committed.decision, &decision);
 	}
 	if (object.len > STATE_OBJECT_MAX || decision.len > STATE_ROW_MAX) {

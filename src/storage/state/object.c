@@ -98,7 +98,10 @@ object_put(struct apply *a, struct object *o, enum row_object kind, struct value
 
 	row = ROW_REWRITE(a->arena, row, object_common, .key = value_string(o->text),
 	    .qualified = o->qualified ? value_bool(true) : VALUE_UNDEF,
-	    .revision = wire_u64(a->arena, a->revision));
+	    .revision = wire_u64(a->arena, a->revision),
+	    /* The reason explained another count. Without one, the next tick logs the change. */
+	    .reason = wire_u64_or(row, "desired", 0) != o->target.desired ? VALUE_NIL :
+									    VALUE_UNDEF);
 	e = row_put(a->txn, object_table(kind), &o->key, row, a->diag);
 	if (e == OK)
 		e = override_index_update(a, &o->key, has_override(row, kind));
@@ -563,12 +566,22 @@ apply_override_circuit(struct apply *a, const struct state_command *c, struct va
 	return e == OK ? override_result(a, o.text, ret) : e;
 }
 
+/* Returns the circuit's row for the end of its override. One that was forced closed stays
+ * closed, and counts only later calls: its state and its failures may be outdated. */
+static struct value
+end_forced_closed(struct apply *a, const struct object *o)
+{
+	return o->circuit.mode != ROW_FORCED_CLOSED ?
+	    o->row :
+	    ROW_REWRITE(a->arena, o->row, circuit, .state = value_string(STR("closed")),
+		.since = value_int(a->time));
+}
+
 enum err
 apply_release_circuit(struct apply *a, const struct state_command *c, struct value *ret)
 {
 	struct args_release_circuit args;
 	struct object o;
-	bool closed;
 	enum err e;
 
 	args_release_circuit_read(c->args, &args);
@@ -582,13 +595,8 @@ apply_release_circuit(struct apply *a, const struct state_command *c, struct val
 	if (o.circuit.mode == ROW_AUTO)
 		return override_refuse(a, o.text,
 		    arena_printf(a->arena, STR_FMT " is not forced", STR_ARG(o.text)));
-	/* Calls succeeded while the circuit was forced closed. Keep it closed
-	 * until the breaker has evaluated them, rather than returning to an
-	 * outdated open state. */
-	closed = o.circuit.mode == ROW_FORCED_CLOSED;
 	e = object_put(a, &o, ROW_CIRCUIT,
-	    ROW_REWRITE(a->arena, o.row, circuit,
-		.state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
+	    ROW_REWRITE(a->arena, end_forced_closed(a, &o), circuit,
 		.mode = value_string(STR("auto")), .override = VALUE_NIL,
 		.changed = changed_by(a)));
 	return e == OK ? override_result(a, o.text, ret) : e;
@@ -650,7 +658,6 @@ static enum err
 circuit_restore(struct apply *a, struct object *o, struct value previous)
 {
 	struct row_circuit saved;
-	bool closed = o->circuit.mode == ROW_FORCED_CLOSED;
 
 	row_circuit_read(previous, &saved);
 	/* A recreated circuit starts closed. Using the revision as its permit
@@ -658,12 +665,11 @@ circuit_restore(struct apply *a, struct object *o, struct value previous)
 	if (!value_defined(o->row))
 		o->row = new_circuit(a, a->revision);
 	return object_put(a, o, ROW_CIRCUIT,
-	    ROW_REWRITE(a->arena, o->row, circuit,
+	    ROW_REWRITE(a->arena, end_forced_closed(a, o), circuit,
 		.managed_by = manager_or_none(saved.managed_by.raw), .spec = saved.spec.raw,
 		.qualified = saved.qualified ? value_bool(true) : VALUE_NIL,
 		.instances = saved.spec.each.len != 0 ? VALUE_UNDEF : VALUE_NIL,
 		.zones = saved.spec.scope == ROW_ZONE ? VALUE_UNDEF : VALUE_NIL,
-		.state = closed ? value_string(STR("closed")) : VALUE_UNDEF,
 		.mode = row_enum_value(ROW_ENUM_mode, (int)saved.mode),
 		.override = saved.override.known ? saved.override.raw : VALUE_NIL,
 		.changed = saved.changed.raw));

@@ -349,3 +349,38 @@ TEST(woken_target_stays_up_until_the_metrics_arrive)
 	assert_int_equal(run(&w, 1, 0), 0);
 	fixture_fini(&w);
 }
+
+TEST(resize_by_a_command_is_recorded_once)
+{
+	struct fixture w;
+
+	fixture_init(&w, NO_OPINION, "{}", ROW("5", "\"min\": 5", DECIDED));
+	fixture_target(&w);
+	w.row = value_object_with(w.arena, w.row, value_string_c("changed"),
+	    fixture_json(&w, "{\"revision\": 8, \"user\": \"ann\"}"));
+	fixture_target(&w);
+	assert_true(w.result.memory_only || !value_defined(w.result.row));
+	w.row = value_object_without(w.arena, w.row, value_string_c("reason"));
+	assert_non_null(strstr(fixture_text(&w, fixture_target(&w), "reason"),
+	    "the target was changed by ann; "));
+	fixture_target(&w);
+	assert_true(w.result.memory_only || !value_defined(w.result.row));
+	fixture_fini(&w);
+}
+
+TEST(stop_above_an_override_is_recorded)
+{
+	struct fixture w;
+
+	fixture_init(&w, NO_OPINION, "{}",
+	    ROW("5", "\"min\": 1",
+		", \"override\": {\"kind\": \"set\", \"replicas\": 5, \"time\": 1}, "
+		"\"stop\": {\"key\": \"*/*/*/*\", \"time\": 2}"));
+	fixture_target(&w);
+	w.row = value_object_with(w.arena, w.row, value_string_c("decided"),
+	    fixture_json(&w, "{\"revision\": 7}"));
+	w.row = value_object_without(w.arena, w.row, value_string_c("stop"));
+	assert_int_equal(fixture_int(fixture_target(&w), "desired"), 5);
+	assert_false(w.result.memory_only);
+	fixture_fini(&w);
+}

@@ -305,6 +305,83 @@ TEST(decision_applies_only_under_its_stop)
 	assert_string_equal(decide(f, target(f), 2, ",\"desired\":5"), "");
 }
 
+/* Applies a decision for `size` with this status, and returns the size that it started from. */
+static uint64_t
+logged_before(struct fixture *f, uint64_t size, const char *status)
+{
+	const char *more = arena_printf(f->arena, ",\"desired\":%llu,\"status\":{%s}",
+	    (unsigned long long)size, status);
+
+	assert_string_equal(decide(f, target(f), wire_i64_or(target(f), "tick", 0) + 1,
+				value_defined(stop_of(f, CHECKOUT)) ? under_stop(f, more) : more),
+	    "");
+	return wire_u64_or(f->results->decided[0].decision, "before", 99);
+}
+
+TEST(decision_after_a_command_shows_its_resize)
+{
+	struct fixture *f = *state;
+
+	put_target(f, CHECKOUT, 1, 10);
+	assert_int_equal(logged_before(f, 2, ""), 1);
+	put_target(f, CHECKOUT, 2, 10);
+	assert_text(target(f), "reason", "r");
+	put_target(f, CHECKOUT, 5, 10);
+	assert_false(value_defined(wire_get(target(f), "reason")));
+	assert_int_equal(logged_before(f, 5, ""), 2);
+	assert_int_equal(logged_before(f, 5, ""), 5);
+	pin(f, ",\"replicas\":7");
+	assert_int_equal(logged_before(f, 7, ""), 5);
+}
+
+TEST(decision_after_a_stop_starts_from_the_real_size)
+{
+	static const struct {
+		const char *override, *status;
+		uint64_t before;
+	} cases[] = {
+		{ NULL, "\"observed\":1", 1 },
+		{ NULL, "\"observed\":4,\"requested\":3", 3 },
+		{ NULL, "", 2 }, /* Nothing counts the replicas. */
+		{ ",\"replicas\":5", "\"observed\":5", 9 },
+	};
+	struct fixture *f = *state;
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		put_target(f, CHECKOUT, 2, 10);
+		assert_int_equal(logged_before(f, 2, ""), 2);
+		does(f, STATE_OVERRIDE_TARGET, key_args(f, ALL_TARGETS, ""));
+		put_target(f, CHECKOUT, 5, 10);
+		if (cases[i].override != NULL)
+			pin(f, cases[i].override);
+		assert_int_equal(logged_before(f, 5, "\"observed\":9,\"override_time\":1"), 5);
+		does(f, STATE_RELEASE_TARGET, key_args(f, ALL_TARGETS, ""));
+		assert_int_equal(logged_before(f, 5, cases[i].status), cases[i].before);
+		does(f, STATE_DELETE_TARGET, key_args(f, CHECKOUT, ""));
+	}
+}
+
+TEST(first_enforced_decision_starts_from_the_real_size)
+{
+	struct fixture *f = *state;
+
+	put_target(f, CHECKOUT, 3, 10);
+	assert_int_equal(logged_before(f, 10, "\"observed\":14,\"agrees\":false"), 14);
+	assert_int_equal(logged_before(f, 10, "\"observed\":14"), 14);
+	/* Replicas that are still stopping are not another resize. */
+	assert_int_equal(logged_before(f, 10, "\"observed\":12"), 10);
+}
+
+TEST(released_circuit_counts_only_later_calls)
+{
+	struct fixture *f = *state;
+
+	put_circuit(f, PAYMENTS);
+	does(f, STATE_OVERRIDE_CIRCUIT, key_args(f, PAYMENTS, ",\"state\":\"closed\""));
+	does(f, STATE_RELEASE_CIRCUIT, key_args(f, PAYMENTS, ""));
+	assert_int_equal(number_of(f, STATE_TABLE_CIRCUIT, PAYMENTS, "since"), f->results->time);
+}
+
 TEST(invalid_stop_is_rejected)
 {
 	static const struct {
