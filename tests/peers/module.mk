@@ -9,6 +9,7 @@ peers_tests = \
 	tests/peers/test_pools.py \
 	tests/peers/test_workers.py \
 	tests/peers/test_proxies.py \
+	tests/peers/test_readme_haproxy.py \
 	tests/peers/test_hooks.py \
 	tests/peers/test_plugin_conformance.py \
 	tests/peers/test_aws.py \

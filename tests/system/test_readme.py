@@ -1,5 +1,5 @@
 """Runs the commands and policies in README.md and the tutorial, and checks the claims of
-policies/README.md."""
+policies/README.md. tests/peers/test_readme_haproxy.py runs the sections that need HAProxy."""
 import json
 import os
 import re
@@ -29,11 +29,13 @@ regent explain target checkout --verbose
 """
 
 
-def code_blocks(path, language, start=""):
-    """Returns the fenced blocks of a language that follow the text `start`."""
+def code_blocks(path, language, section=None):
+    """Returns the fenced blocks of a language, in the whole file or under one heading."""
     with open(os.path.join(SOURCE, path), encoding="utf-8") as file:
         text = file.read()
-    return re.findall(rf"^```{language}\n(.*?)^```", text[text.index(start):], re.M | re.S)
+    if section:
+        text = text.split(f"\n## {section}\n")[1].split("\n## ")[0]
+    return re.findall(rf"^```{language}\n(.*?)^```", text, re.M | re.S)
 
 
 def run_script(script, folder):
@@ -50,7 +52,7 @@ def run_script(script, folder):
 
 
 def test_quick_start_scales_without_a_bundle(tmp_path):
-    script = "".join(code_blocks("README.md", "sh", "## Quick start"))
+    script = "".join(code_blocks("README.md", "sh", "Quick start"))
     output = run_script(script + CHECK_DEFAULT_POLICY, tmp_path)
     assert "queue_depth is 450 with a target of 100 per replica" in output
     assert "data.regent.scaling.desired_replicas" in output
