@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import time
@@ -125,6 +126,16 @@ def test_programs_start_through_a_link(host):
     for name in "regent", "regentd", "regent-agent":
         (host.root / "tmp" / name).symlink_to(f"/opt/bin/{name}")
         assert name in run(*host.enter, f"/tmp/{name}", "--version")
+
+
+@pytest.mark.parametrize("name", ["a:b", "a;b", "$LIB"])
+def test_launcher_refuses_a_path_that_the_loader_would_split_or_expand(unpacked, tmp_path, name):
+    """From a:b, the loader would take the libraries in b/lib/regent of the working directory."""
+    (tmp_path / name / "bin").mkdir(parents=True)
+    (tmp_path / name / "lib").symlink_to(unpacked / "lib")
+    shutil.copy(unpacked / "bin/regent", tmp_path / name / "bin")
+    assert "move it to a path" in run(tmp_path / name / "bin/regent", "version", status=127)
+    run((tmp_path / name).rename(tmp_path / "plain") / "bin/regent", "version")
 
 
 def test_names_resolve_without_nss_modules(host):
