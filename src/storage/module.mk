@@ -98,6 +98,7 @@ src_storage_libstorage_la_SOURCES += \
 	src/storage/state/lease.c \
 	src/storage/state/breaker_args.def \
 	src/storage/state/object.c \
+	src/storage/state/object.h \
 	src/storage/state/override/stop.c \
 	src/storage/state/precondition.c \
 	src/storage/state/query.c \

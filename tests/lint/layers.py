@@ -88,7 +88,7 @@ PUBLIC_HEADERS = {
                  "decision/breaker/limiter.h",
                  "decision/breaker/trip.h", "decision/rollout/outage_risk.h", "decision/rollout/stress.h"],
     "storage": ["storage/raft/node.h", "storage/raft/membership_rules.h", "storage/state/state.h",
-                "storage/state/args.h", "storage/state/data_history.h",
+                "storage/state/args.h", "storage/state/data_history.h", "storage/state/object.h",
                 "storage/state/region_quota.h", "storage/state/notify/receivers.h",
                 "storage/history/compress.h", "storage/history/history.h"],
 }

@@ -117,8 +117,9 @@ def test_collapse_by_a_spec_is_held_but_edits_and_overrides_are_not(fleet, tmp_p
     assert_held(put(max=1), "12 -> 1")
     assert_held(put(parameters={"n": 2}), "12 -> 2")
     assert_held(put(parameters={"n": 2}, settings={"cooldown": "7s"}), "cooldown 0s -> 7s")
+    assert_held(put(paused={"replicas": 0}), "12 -> 0")
     for edits in ({"max": 20}, {"min": 4}, {}, {"labels": {"team": "shop"}},
-                  {"settings": {"scale_down": {"stabilization": "1m"}}}, {"paused": {"replicas": 0}}):
+                  {"settings": {"scale_down": {"stabilization": "1m"}}}, {"paused": {"replicas": 9}}):
         result = put(**edits)
         assert result.code == OK, result
     assert put("--approve", "the shop is closed", max=1).code == OK

@@ -218,6 +218,7 @@ def test_all_calls_pass_and_forced_circuit_returns(fleet):
 
 def test_restore_keeps_stops_and_adds_those_of_the_backup(fleet, tmp_path):
     put(fleet, "target", "e5/shop/deployment/web", min=1, max=2)
+    put(fleet, "circuit", "e5/shop/circuit/pay", service="pay")
     fleet.regent_json("target", "override", "--region", "e5")
     assert fleet.regent("cluster", "backup", str(tmp_path / "backup")).code == OK
     fleet.regent_json("target", "release", "--region", "e5")
@@ -233,4 +234,10 @@ def test_mistaken_scope_is_reported(fleet):
         assert fleet.regent("target", "override", *args).code == USAGE
     assert fleet.regent("target", "override", "--region", "typo").code == NOTFOUND
     assert fleet.regent("circuit", "override", "--all", "open").code == REFUSED
-    assert "no object" in fleet.regent("target", "override", "--namespace", "typo").out
+    for command in ("target", "override"), ("circuit", "override", "closed"):
+        assert fleet.regent(*command, "--namespace", "typo").code == NOTFOUND
+    assert "--namespace shop?" in fleet.regent("target", "override", "--namespace", "shpo").err
+    assert fleet.regent("target", "override", key, "--for", "1h", "--until", "18:00").code == USAGE
+    out = fleet.regent("target", "override", "--region", "e6", "--for", "1h").out
+    assert re.search(r"until \d.* 1 target,.*regent target release --region e6", out, re.S), out
+    assert "1 target again" in fleet.regent("target", "release", "--region", "e6").out

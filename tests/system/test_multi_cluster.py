@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from conftest import running_fleet
-from fleet import (FAILED, OK, REFUSED, SLOW, UNREACHABLE, USAGE, http_get, program,
+from fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, UNREACHABLE, USAGE, http_get, program,
                    run_regent, wait_until, write)
 
 EU, UK, US = (f"{region}/shop/deployment/web" for region in ("eu", "uk", "us"))
@@ -181,6 +181,13 @@ def test_change_of_all_regions_passes_a_cluster_that_is_down(regent, start, end,
         regent.set_first_down(False)
         regent.ok(*command)
         assert [bool(read(c)) for c in (regent.a, regent.b)] == [fully, fully]
+
+
+def test_stop_of_a_namespace_fails_only_if_no_cluster_has_it(regent):
+    assert regent.apply([US]).code == OK
+    assert regent("target", "override", "--namespace", "typo").code == NOTFOUND
+    for command in "override", "release":
+        regent.ok("target", command, "--namespace", "shop")
 
 
 def test_stop_of_one_cluster_fails_unless_a_flag_selects_it(regent):

@@ -265,7 +265,8 @@ def grant(fleet, user, role, region=None):
 
 
 def test_operator_stops_only_its_namespace(fleet):
-    fleet.regent_json("target", "put", "halt/a/deployment/web", "-", stdin=SPEC)
+    for name in "ab":
+        fleet.regent_json("target", "put", f"halt/{name}/deployment/web", "-", stdin=SPEC)
     fleet.regent_json("auth", "role", "grant", "nia", "operator", "--region", "halt", "--namespace", "a")
     own, other = (("--region", "halt", "--namespace", name) for name in "ab")
     for scope in other, own[:2]:

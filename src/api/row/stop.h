@@ -8,8 +8,18 @@
 #pragma once
 
 #include "api/row/row.h"
+#include "api/wire/wire.h"
 
 enum { STOP_SCOPES = 4 }; /* the region or all, times the namespace or all */
+
+/* The result of a command that starts or ends a stop. */
+#define STOP_RESULT(FIELD) \
+	FIELD(key, STR, REQUIRED, "key of the stop") \
+	FIELD(revision, U64, REQUIRED, "revision that the command created") \
+	FIELD(objects, U64, REQUIRED, "targets or circuits in its scope") \
+	FIELD(stop, ANY, OPTIONAL, "its row, without the note; absent if it has ended") \
+	FIELD(warnings, LIST, OPTIONAL, "texts about the stops that remain")
+WIRE_STRUCT(stop_result, STOP_RESULT)
 
 /* Returns true if `key` names a stop rather than one object. It does not validate it. */
 bool stop_is_key(struct str key);

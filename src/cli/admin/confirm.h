@@ -34,7 +34,7 @@ struct confirm_options {
 /* Ends the help of the commands that put specs, after the edits that are held. */
 #define HELD_SPEC_ABOUT \
 	"A held spec has no effect unless you pass --approve. Undoing the latest edit within " \
-	"a day is held only for a max far below the current size. See regent help admission."
+	"a day is held only for the size that it sets at once. See regent help admission."
 
 /* Description of the dry run for the commands' help. */
 #define CONFIRM_ABOUT \

@@ -21,8 +21,7 @@
 enum kind {
 	READ,
 	GRADUAL, /* a change that stops at the first rejection */
-	SET, /* a change that is tried in every cluster */
-	UNSET, /* as SET, and a cluster may have nothing to remove */
+	SET, /* a change that is tried in every cluster; some may have nothing to change */
 };
 
 /* Commands that can run in several clusters. The writes use struct resource_options. */
@@ -46,11 +45,11 @@ static const struct {
 	{ &command_bundle_push, GRADUAL },
 	{ &command_bundle_rollback, GRADUAL },
 	{ &command_target_override, SET },
-	{ &command_target_release, UNSET },
+	{ &command_target_release, SET },
 	{ &command_circuit_override, SET },
-	{ &command_circuit_release, UNSET },
+	{ &command_circuit_release, SET },
 	{ &command_auth_role_grant, SET },
-	{ &command_auth_role_revoke, UNSET },
+	{ &command_auth_role_revoke, SET },
 };
 
 enum state { DONE, PARTIAL, UNKNOWN, ABSENT, PENDING, SKIPPED };
@@ -449,7 +448,7 @@ run_in(const struct fanout *fanout, struct cluster *cluster, const struct call *
 	/* The connection may have failed after the request was sent. */
 	else if (code == EXIT_UNKNOWN || code == EXIT_UNREACHABLE)
 		cluster->state = UNKNOWN;
-	else if (code == EXIT_NOTFOUND && fanout->kind == UNSET)
+	else if (code == EXIT_NOTFOUND && fanout->kind == SET)
 		cluster->state = ABSENT;
 	return cluster->state == ABSENT ? EXIT_OK : code;
 }
@@ -554,7 +553,7 @@ run_each(struct fanout *fanout)
 	if (count(fanout, SKIPPED) == fanout->n)
 		return client_error(EXIT_USAGE,
 		    "no context lists the command's region; see regent auth context list");
-	if ((fanout->kind == SET || fanout->kind == UNSET) && count(fanout, PENDING) > 1)
+	if (fanout->kind == SET && count(fanout, PENDING) > 1)
 		run_in_prompt(fanout);
 	for (struct cluster *c = fanout->clusters; c < fanout->clusters + fanout->n; c++) {
 		if (c->state != PENDING || c->is_down || c->is_prompt)
@@ -568,7 +567,7 @@ run_each(struct fanout *fanout)
 	code = fanout->code;
 	if (code != EXIT_OK && fanout->kind != READ)
 		code = print_outcome(fanout);
-	else if (fanout->kind == UNSET && count(fanout, DONE) == 0)
+	else if (fanout->kind == SET && count(fanout, DONE) == 0)
 		code = EXIT_NOTFOUND;
 	if (options->json)
 		show_value(options, value_array(fanout->results.items, fanout->results.n));
@@ -677,7 +676,7 @@ run_in_several(const struct call *call, enum kind kind)
 	if (fanout->n == 0) {
 		code = call->command->run(call);
 		/* Only the commands of emergency stops have both this kind and --all. */
-		if ((kind == SET || kind == UNSET) && code != EXIT_USAGE &&
+		if (kind == SET && code != EXIT_USAGE &&
 		    options_find(call->command->options, "all") != NULL &&
 		    !report_uncovered(call, &fanout->contexts) && code == EXIT_OK)
 			code = EXIT_FAILED;

@@ -1,6 +1,9 @@
 /* Request building and output shared by the resource commands: common flags,
  * key suffix resolution, paged lists and spec files. */
 #include "cli/admin/resource.h"
+
+#include <inttypes.h>
+
 #include "api/row/stop.h"
 #include "cli/explain/explain.h"
 #include "cli/client/key_match.h"
@@ -161,33 +164,80 @@ resource_call_for_key(const struct call *call, const char *cmd)
 	return EXIT_OK;
 }
 
+/* Prints what is in force after the start or the end of an emergency stop. */
+static void
+print_stop(struct arena *arena, struct value response)
+{
+	struct stop_result result;
+	struct row_override stop;
+	struct buf out = { 0 };
+	bool is_circuit;
+
+	stop_result_read(response, &result);
+	row_override_read(result.stop, &stop);
+	is_circuit = stop_kind(result.key) == ROW_CIRCUIT;
+	buf_printf(&out, "Emergency stop of %s: ", stop_scope_text(arena, result.key));
+	if (!stop.known)
+		buf_add_c(&out,
+		    "ended.\nUnless another stop or an override applies, Regent controls");
+	else
+		buf_printf(&out, "in force until %s.\nRegent %s",
+		    stop.until == INT64_MAX ? "you end it" : show_time_string(arena, stop.until),
+		    is_circuit ? "allows all calls of" : "keeps the size of");
+	buf_printf(&out, " %" PRIu64 " %s%s", result.objects, is_circuit ? "circuit" : "target",
+	    result.objects == 1 ? "" : "s");
+	if (stop.known)
+		buf_printf(&out, ", and of new ones. To end the stop: %s\n",
+		    stop_end_command(arena, result.key));
+	else
+		buf_add_c(&out, " again.\n");
+	for (uint32_t i = 0; i < result.warnings.len; i++) {
+		buf_add_c(&out, "Warning: ");
+		show_text(result.warnings.items[i], &out);
+		buf_add_byte(&out, '\n');
+	}
+	command_print(&out);
+	buf_fini(&out);
+}
+
 enum exit_code
 resource_override(const struct call *call, enum row_object kind, struct value value)
 {
 	const struct resource_options *options = call->options;
 	bool scoped = options->region != NULL || options->space != NULL;
+	bool is_stop = !resource_has_key(call);
 	struct resource_options unscoped = *options;
 	struct call request = *call;
-	struct buf key = { 0 };
+	struct buf text = { 0 };
+	struct value result;
 	enum exit_code code;
+	struct str key;
 
 	if (resource_has_key(call) + options->all + scoped != 1)
 		return command_usage(call->command,
 		    "name one object with KEY, or the scope of an emergency stop with either "
 		    "--all, or --region and --namespace");
-	if (resource_has_key(call))
-		buf_add_c(&key, call->args[0]);
-	else
+	if (is_stop)
 		stop_write_key(kind, str_from_c(options->region != NULL ? options->region : "*"),
-		    str_from_c(options->space != NULL ? options->space : "*"), &key);
+		    str_from_c(options->space != NULL ? options->space : "*"), &text);
+	else
+		buf_add_c(&text, call->args[0]);
+	key = buf_move(call->arena, &text);
 	unscoped.region = unscoped.space = NULL; /* The key carries them. */
 	request.options = &unscoped;
-	code = resource_call_and_print(&request, call->command->name,
-	    FIELDS({ "key", value_string(buf_str(&key)) },
+	code = resource_call(&request, call->command->name,
+	    FIELDS({ "key", value_string(key) },
 		{ kind == ROW_TARGET ? "replicas" : "state", value },
 		{ "for_ns",
-		    options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns) }));
-	buf_fini(&key);
+		    options->override_ns < 0 ? VALUE_UNDEF : value_int(options->override_ns) }),
+	    &result);
+	if (code == EXIT_NOTFOUND && scoped)
+		key_print_nearest_scope(&options->client, call->arena, key,
+		    key_list_request(call->command));
+	else if (code == EXIT_OK && is_stop && !options->client.json)
+		print_stop(call->arena, result);
+	else if (code == EXIT_OK)
+		show_value(&options->client, result);
 	return code;
 }
 

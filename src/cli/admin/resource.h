@@ -86,14 +86,18 @@ extern const struct option resource_release_table[];
 #define RESOURCE_COMMAND_ABOUT(ident, words, arguments_, n, summary_, table, about_) \
 	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n, n, summary_, table, about_)
 
-/* The same for an override command, whose KEY is absent for an emergency stop. */
+/* The same for an override or release command, whose KEY is absent for an emergency stop. */
 #define RESOURCE_STOP_COMMAND(ident, words, arguments_, n, summary_, table, about_) \
 	RESOURCE_COMMAND_RANGE(ident, words, arguments_, n - 1, n, summary_, table, \
-	    about_ \
-	    "With --all, --region or --namespace instead of KEY, it starts or ends an " \
-	    "emergency stop. Meanwhile Regent changes no size (target override) or rejects no " \
-	    "call (circuit override closed) in that scope, also of new objects. Their own " \
-	    "overrides apply again afterwards. See regent help overrides.")
+	    about_ " See regent help overrides.")
+
+/* The help of those commands. A start continues with what Regent does during the stop. */
+#define STOP_START_ABOUT \
+	"With --all, --region or --namespace instead of KEY, it starts an emergency stop of that " \
+	"scope, which must have objects and also covers new ones. Until its release or end time, "
+#define STOP_END_ABOUT \
+	"With --all, --region or --namespace instead of KEY, it ends the emergency stop of that " \
+	"scope. Other stops remain, and the objects' own overrides apply again."
 
 #define RESOURCE_COMMAND_RANGE(ident, words, arguments_, min, max, summary_, table, about_) \
 	const struct command command_##ident = { \

@@ -101,16 +101,17 @@ run_target_release(const struct call *call)
 RESOURCE_COMMAND_ABOUT(target_put, "target put", "KEY FILE", 2,
     "Create or replace a target from YAML or JSON", resource_put_table,
     "KEY is REGION/NAMESPACE/KIND/NAME. An edit is held if it would shrink the target too far, now "
-    "or under simulated load, or make its policy fail. Creating or pausing a target is not "
-    "held. " HELD_SPEC_ABOUT);
+    "or under simulated load, take it above max, or make its policy fail. " HELD_SPEC_ABOUT);
 RESOURCE_COMMAND(target_list, "target list", "", 0, "List targets", resource_list_table);
 RESOURCE_COMMAND(target_show, "target show", "KEY", 1, "Show a target", resource_read_table);
 RESOURCE_COMMAND(target_delete, "target delete", "KEY", 1, "Delete a target",
     resource_delete_table);
 RESOURCE_STOP_COMMAND(target_override, "target override", "[KEY]", 1,
     "Pause scaling or set a size by hand; --all is the emergency stop", override_table,
-    "The target keeps its replica count, or runs --replicas. ");
+    "The target keeps its replica count, or runs --replicas. " STOP_START_ABOUT
+    "Regent changes no size.");
 RESOURCE_STOP_COMMAND(target_release, "target release", "[KEY]", 1,
-    "End an override or an emergency stop, and resume scaling", resource_release_table, "");
+    "End an override or an emergency stop, and resume scaling", resource_release_table,
+    STOP_END_ABOUT);
 RESOURCE_COMMAND(explain_target, "explain target", "KEY", 1,
     "Explain a target's replica count, and what limits it", resource_explain_table);

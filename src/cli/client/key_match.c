@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "api/row/row.h"
+#include "base/region_key.h"
+#include "base/typo_suggest.h"
 
 enum {
 	SUGGESTIONS_MAX = 5,
@@ -90,6 +92,42 @@ key_print_suggestions(const struct client_options *options, struct arena *arena,
 		buf_printf(&out, "Did you mean " STR_FMT "?\n", STR_ARG(keys[i]));
 	if (n == 0 && !key_is_complete(text))
 		buf_printf(&out, "Nothing has that name; see regent %s.\n", list);
+	command_print_error(&out);
+	buf_fini(&out);
+}
+
+/* Suggests a value for `flag`, which selects the `part` of the keys in `rows`. */
+static void
+suggest_part(struct value rows, struct str key, struct str (*part)(struct str), const char *flag,
+    struct buf *out)
+{
+	struct nearest nearest;
+
+	if (rows.len == 0 || str_eq_c(part(key), "*"))
+		return;
+	nearest_init(&nearest, part(key));
+	for (uint32_t i = 0; i < rows.len; i++) {
+		struct row_object_ref row;
+
+		row_object_ref_read(rows.items[i], &row);
+		if (str_eq(part(row.key), part(key)))
+			return;
+		nearest_try(&nearest, part(row.key));
+	}
+	buf_printf(out, "Did you mean %s " STR_FMT "?\n", flag, STR_ARG(nearest.best));
+}
+
+void
+key_print_nearest_scope(const struct client_options *options, struct arena *arena, struct str key,
+    const char *list)
+{
+	struct client_rows rows;
+	struct buf out = { 0 };
+
+	if (client_list(options, arena, list, value_object_from(NULL, 0), 0, &rows) != EXIT_OK)
+		return;
+	suggest_part(rows.all, key, region_key_region, "--region", &out);
+	suggest_part(rows.all, key, region_key_namespace, "--namespace", &out);
 	command_print_error(&out);
 	buf_fini(&out);
 }

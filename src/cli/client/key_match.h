@@ -16,3 +16,7 @@ MUST_CHECK enum exit_code key_expand(const struct client_options *options, struc
 /* Prints keys from the request `list` that resemble `text` to standard error. */
 void key_print_suggestions(const struct client_options *options, struct arena *arena,
     const char *text, const char *list);
+/* Prints to standard error the region or namespace from the request `list` that is nearest to
+ * that of the emergency stop `key`, unless an object has that name. */
+void key_print_nearest_scope(const struct client_options *options, struct arena *arena,
+    struct str key, const char *list);

@@ -92,18 +92,12 @@ compare_target(const struct run *run, struct finding *f)
 	struct pipeline_result result = evaluate_target(run, f, f->object->rows[BEFORE], &shadow);
 
 	if (run->options->spec != NULL) {
-		struct pipeline_version_result *next = &shadow.candidate_result;
-		struct row_target_spec spec;
-
 		evaluate_target(run, f, f->object->rows[AFTER], &edited);
-		/* A spec has no results until the metrics that it names are collected, but its
-		 * `max` applies at once. */
-		*next = shadow.active_result.failure == PIPELINE_UNDEFINED ||
+		/* A spec has no results until the metrics that it names are collected. */
+		shadow.candidate_result = shadow.active_result.failure == PIPELINE_UNDEFINED ||
 			edited.active_result.failure == PIPELINE_UNDEFINED ?
 		    shadow.active_result :
 		    edited.active_result;
-		row_target_spec_read(after.spec, &spec);
-		next->settled = (uint32_t)MIN(next->settled, spec.max);
 	}
 	difference_of_target(&shadow.active_result, &shadow.candidate_result, NULL,
 	    shadow.active_result.settled, &f->difference);
@@ -255,7 +249,8 @@ require_metrics(const struct run *run, struct finding *f)
 static struct value
 stress_baseline(const struct run *run, const struct dry_run_object *object)
 {
-	static const char *const fields[] = { "settings", "parameters", "labels" };
+	static const char *const fields[] = { SPEC_FIELD(target, settings),
+		SPEC_FIELD(target, parameters), SPEC_FIELD(target, labels) };
 	struct value spec = wire_get(object->rows[AFTER], "spec");
 
 	if (object->kind == ROW_CIRCUIT || run->options->spec == NULL)

@@ -1,28 +1,128 @@
-/* Admission of target and circuit specs. An edit gets the dry run of bundles and documents,
- * for its own object only. A held spec is not stored: its author repeats it with an approval. */
+/* Admission of target and circuit specs. A held spec is not stored: its author repeats it with
+ * an approval. An edit passes two checks:
+ *
+ * 1. The size that it gives a target at once, past the policy and the guards. This check asks the
+ *    state machine for the count, so it covers every field and override that can set one.
+ * 2. The dry run of bundles and documents, for the edited object only. */
+#include <inttypes.h>
+
+#include "api/row/call_settings.h"
 #include "api/row/scaling_spec.h"
 #include "controller/bundles/dry_run.h"
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
 #include "decision/rollout/difference.h"
+#include "storage/state/object.h"
 
 struct edit {
 	struct request *request;
 	enum state_command_kind command;
 	struct value args; /* of the command */
-	struct value row; /* as it is stored */
+	struct value row; /* as it is stored; undefined for a new object */
 	struct spec_change change;
+	bool needs_dry_run;
 	struct dry_run_options options;
 	struct dry_run_result result;
 };
 
-/* These fields say who acts and on which metrics, or leave a decision to the policy. Both
- * sides of the dry run get their new values. */
-static const char *const neutral_fields[] = { "min", "replicas", "paused", "mode", "service",
-	"actuator", "group", "hook_timeout", "agents", "zone" };
+/* The size of a target */
 
 static bool
-is_scaled(struct value spec)
+is_enforced(const struct row_target_spec *spec)
+{
+	return spec->mode != ROW_OBSERVE && !scaling_spec_is_suspended(spec);
+}
+
+/* Returns what fixes the target's size under `spec`, or NULL if nothing does. */
+static const char *
+fixed_by(const struct row_target *target, const struct row_target_spec *spec, struct arena *arena)
+{
+	if (scaling_spec_paused_replicas(spec) != UINT64_MAX)
+		return "`paused` in the spec";
+	if (target->override.kind != ROW_OVERRIDE_SET || target->override.from_spec)
+		return NULL;
+	return arena_printf(arena,
+	    "the override of " STR_FMT " (to end it, run `regent target release " STR_FMT "`)",
+	    STR_ARG(target->override.user), STR_ARG(target->key));
+}
+
+/* Returns the most replicas that the target can keep with `spec` and the count `desired`. */
+static uint64_t
+size_limit(const struct row_target *target, const struct row_target_spec *spec, uint64_t desired,
+    struct arena *arena)
+{
+	uint64_t limit = desired < target->desired ? desired : spec->max;
+
+	if (!is_enforced(spec))
+		return UINT64_MAX;
+	if (fixed_by(target, spec, arena) != NULL)
+		return desired;
+	return spec->group.known ? MIN(limit, spec->group.max / MAX(spec->group.weight, 1U)) :
+				   limit;
+}
+
+/* Returns the harm that the edit would do at once to a workload of the size `observed`, or NULL.
+ * That is a collapse or a rise above `max`. */
+static const char *
+find_size_harm(const struct edit *edit, const struct pipeline_observed *observed)
+{
+	struct arena *arena = edit->request->arena;
+	struct row_rollout_rules rules;
+	struct row_target_spec spec;
+	struct row_target target;
+	uint64_t before, after;
+	const char *cause;
+	bool is_applied;
+
+	row_target_read(edit->row, &target);
+	row_target_spec_read(edit->change.spec, &spec);
+	if (edit->change.kind != ROW_TARGET || !is_enforced(&spec))
+		return NULL;
+	cause = fixed_by(&target, &spec, arena);
+	after = size_limit(&target, &spec, state_desired_for_spec(&target, &spec), arena);
+	if (!observed->known && !is_enforced(&target.spec) && cause != NULL)
+		return arena_printf(arena, "an unknown size -> %" PRIu64 " replicas, set by %s",
+		    after, cause);
+	is_applied = is_enforced(&target.spec) && row_size_is_usable(row_target_size(&target));
+	before = observed->requested_known ? observed->requested : observed->replicas;
+	/* A count that is not applied is only a guess at the size. */
+	if (is_applied || !observed->known)
+		before = MAX(before, target.desired);
+	/* What the old spec removes anyway is no harm, unless the edit is the first to apply it. */
+	if (is_applied || cause == NULL)
+		before = MIN(before, size_limit(&target, &target.spec, target.desired, arena));
+	if (after > MAX(before, spec.max))
+		return arena_printf(arena,
+		    "%" PRIu64 " replicas, set by %s, exceed max (%" PRIu64 ")", after, cause,
+		    spec.max);
+	row_rollout_rules_read(VALUE_UNDEF, &rules);
+	if (!target.known || !difference_is_collapse(&rules, before, after))
+		return NULL;
+	return arena_printf(arena, "%" PRIu64 " -> %" PRIu64 " replicas at once%s%s", before, after,
+	    cause != NULL ? ", set by " : "", cause != NULL ? cause : "");
+}
+
+/* Returns false if the edit is harmless at any size, so that the windows are not needed. */
+static bool
+may_harm_size(const struct edit *edit)
+{
+	const struct pipeline_observed smallest = { .known = true };
+	const struct pipeline_observed largest = { .known = true, .replicas = UINT32_MAX };
+
+	return find_size_harm(edit, &smallest) != NULL || find_size_harm(edit, &largest) != NULL;
+}
+
+/* The dry run */
+
+/* These fields say who acts and on which metrics, or set the size past the policy. Both sides of
+ * the dry run get their new values. */
+static const char *const neutral_fields[] = { SPEC_FIELD(target, min), SPEC_FIELD(target, max),
+	SPEC_FIELD(target, replicas), SPEC_FIELD(target, paused), SPEC_FIELD(target, mode),
+	SPEC_FIELD(target, service), SPEC_FIELD(target, actuator), SPEC_FIELD(target, group),
+	SPEC_FIELD(target, hook_timeout), SPEC_FIELD(target, agents), SPEC_FIELD(circuit, zone) };
+
+static bool
+follows_policy(struct value spec)
 {
 	struct row_target_spec target;
 
@@ -30,109 +130,80 @@ is_scaled(struct value spec)
 	return target.mode != ROW_OBSERVE && !scaling_spec_is_paused(&target);
 }
 
-/* The `max` of a paused or observed target takes effect only when it is resumed. */
+/* Sets the row with which the dry run compares the new spec. Returns false if there is nothing
+ * to compare, or if the edit is a rollback. */
 static bool
-resumes(const struct edit *edit)
-{
-	return edit->change.kind == ROW_TARGET && !is_scaled(wire_get(edit->row, "spec")) &&
-	    is_scaled(edit->change.spec);
-}
-
-/* Sets the row with which the dry run compares the new spec, for a target with at least
- * `running` replicas. Returns false if the edit cannot do harm, as when it pauses a target,
- * which is an override. Of a rollback, only `max` is judged, because the load may have
- * outgrown it. */
-static bool
-set_baseline(struct edit *edit, uint64_t running)
+set_baseline(struct edit *edit)
 {
 	struct arena *arena = edit->request->arena;
-	struct value spec = edit->change.spec, row = edit->row, baseline = wire_get(row, "spec");
+	struct value spec = edit->change.spec, baseline = wire_get(edit->row, "spec");
 
-	if (state_spec_is_rollback(row, spec, clock_wall_ns()))
-		baseline = spec;
+	if (state_spec_is_rollback(edit->row, spec, clock_wall_ns()) ||
+	    (edit->change.kind == ROW_TARGET && !follows_policy(spec)))
+		return false;
 	for (size_t i = 0; i < ARRAY_LEN(neutral_fields); i++)
 		baseline = spec_with_field_of(arena, baseline, neutral_fields[i], spec);
-	if (edit->change.kind == ROW_TARGET) {
-		struct row_rollout_rules rules;
-		struct row_target_spec next;
-		struct row_target target;
-		uint64_t size;
-
-		if (!is_scaled(spec))
-			return false;
-		row_target_read(row, &target);
-		row_target_spec_read(spec, &next);
-		row_rollout_rules_read(VALUE_UNDEF, &rules);
-		size = MAX(target.desired, running);
-		if (difference_is_collapse(&rules, size, next.max)) {
-			row = ROW_REWRITE(arena, row, target, .desired = wire_u64(arena, size));
-			baseline = ROW_REWRITE(arena, baseline, target_spec,
-			    .max = wire_u64(arena,
-				resumes(edit) ? MAX(target.spec.max, size) : target.spec.max));
-		} else {
-			baseline = spec_with_field_of(arena, baseline, "max", spec);
-		}
-	}
-	edit->change.row = value_object_with(arena, row, value_string_c("spec"), baseline);
+	edit->change.row = value_object_with(arena, edit->row, value_string_c("spec"), baseline);
 	return !value_eq(baseline, spec);
 }
 
-static bool
-edit_may_harm(struct edit *edit, struct state_view *view)
-{
-	struct str region = state_path_scope(edit->request->routing.key).region;
-
-	return resumes(edit) ||
-	    (set_baseline(edit, 0) &&
-		!dry_run_is_needless(view, region, &edit->change, edit->request->arena));
-}
-
-/* A new circuit is compared with one that does not limit calls. Returns false if that is the
- * same, or if the object is a target. */
+/* A new circuit is compared with one that has none of the call settings that Regent enforces.
+ * Returns false if that is the same, or if the object is a target. */
 static bool
 set_baseline_of_new(struct edit *edit)
 {
-	static const char *const limits[] = { "timeout", "retries", "max_concurrency" };
 	struct arena *arena = edit->request->arena;
 	struct value baseline = edit->change.spec;
 
-	for (size_t i = 0; i < ARRAY_LEN(limits); i++)
-		baseline = value_object_without(arena, baseline, value_string_c(limits[i]));
+	for (const struct call_field *field = call_fields; field->name != NULL; field++)
+		if (field->group[0] == '\0' && field->type != CALL_FIELD_MAP)
+			baseline = value_object_without(arena, baseline,
+			    value_string_c(field->name));
 	edit->change.is_new = true;
 	edit->change.row = ROW_WRITE(arena, circuit, .spec = baseline,
 	    .key = value_string(edit->request->routing.key));
 	return edit->change.kind == ROW_CIRCUIT && !value_eq(baseline, edit->change.spec);
 }
 
-/* Returns false if the windows show that the change cannot do harm, which saves a sandbox. */
+/* Returns false if the dry run is known to pass. */
 static bool
-needs_dry_run(struct edit *edit)
+prepare_dry_run(struct edit *edit, struct state_view *view)
 {
-	struct windows *windows = edit->options.service->windows;
-	const struct str key = edit->request->routing.key;
-	struct pipeline_observed observed;
-	struct window_stats stats;
+	struct str region = state_path_scope(edit->request->routing.key).region;
 
-	if (!edit->change.is_new && !resumes(edit))
-		return true;
-	windows_lock(windows);
-	observed = windows_get_observed(windows, key);
-	window_store_read(windows_store(windows), key, WINDOW_KEEP_MIN_S,
-	    latest_tick_ns(0) / NS_PER_S, &stats);
-	windows_unlock(windows);
-	return edit->change.is_new ? stats.latency.total != 0 :
-				     set_baseline(edit, observed.known ? observed.replicas : 0);
+	if (!value_defined(edit->row))
+		return set_baseline_of_new(edit);
+	return set_baseline(edit) &&
+	    !dry_run_is_needless(view, region, &edit->change, edit->request->arena);
 }
+
+/* Both checks */
 
 static void
 dry_run_job(void *data)
 {
 	struct edit *edit = data;
+	struct windows *windows = edit->options.service->windows;
+	struct arena *arena = edit->request->arena;
+	const struct str key = edit->request->routing.key;
+	struct pipeline_observed observed;
+	struct window_stats stats;
+	const char *harm;
 
-	if (needs_dry_run(edit))
-		edit->result = dry_run(&edit->options, edit->request->arena);
-	else
-		edit->result.verdict = ROW_VERDICT_PASSED;
+	windows_lock(windows);
+	observed = windows_get_observed(windows, key);
+	window_store_read(windows_store(windows), key, WINDOW_KEEP_MIN_S,
+	    latest_tick_ns(0) / NS_PER_S, &stats);
+	windows_unlock(windows);
+	/* A new circuit without calls needs no sandbox. */
+	if (edit->needs_dry_run && (!edit->change.is_new || stats.latency.total != 0))
+		edit->result = dry_run(&edit->options, arena);
+	harm = find_size_harm(edit, &observed);
+	if (harm == NULL)
+		return;
+	edit->result.verdict = ROW_VERDICT_FAILED;
+	edit->result.reason = str_from_c(arena_printf(arena, STR_FMT ": %s%s" STR_FMT, STR_ARG(key),
+	    harm, edit->result.reason.len == 0 ? "" : "; ", STR_ARG(edit->result.reason)));
 }
 
 static void
@@ -174,7 +245,7 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 {
 	struct arena *arena = request->arena;
 	struct edit *edit = arena_alloc(arena, sizeof(*edit));
-	bool is_target = kind == STATE_PUT_TARGET, is_duplicate, exists, may_harm;
+	bool is_target = kind == STATE_PUT_TARGET, is_duplicate;
 	struct state_view *view;
 
 	if (dry_run_take_approval(arena, &args)) {
@@ -184,6 +255,7 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 	*edit = (struct edit){ .request = request,
 		.command = kind,
 		.args = args,
+		.result = { .verdict = ROW_VERDICT_PASSED },
 		.change = { .kind = is_target ? ROW_TARGET : ROW_CIRCUIT,
 		    .spec = wire_get(args, "spec") } };
 	view = request_view(request);
@@ -191,12 +263,12 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 		return;
 	state_view_ignore_stops(view);
 	is_duplicate = state_is_duplicate(view, request->client, request->seq);
-	exists = state_get(view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
-		     request->routing.key, arena, &edit->row, NULL) == OK;
-	may_harm = !is_duplicate &&
-	    (exists ? edit_may_harm(edit, view) : set_baseline_of_new(edit));
+	if (state_get(view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
+		request->routing.key, arena, &edit->row, NULL) != OK)
+		edit->row = VALUE_UNDEF;
+	edit->needs_dry_run = !is_duplicate && prepare_dry_run(edit, view);
 	state_view_close(view);
-	if (may_harm)
+	if (edit->needs_dry_run || (!is_duplicate && may_harm_size(edit)))
 		start_dry_run(service, edit);
 	else
 		request_propose(request, kind, args);

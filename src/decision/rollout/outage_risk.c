@@ -15,21 +15,23 @@ enum {
 
 /* Call settings */
 
+#define AT(member) offsetof(struct call_settings, member)
+
 static const struct risk {
-	const char *path;
+	size_t offset; /* As in struct call_field. */
 	enum { MORE, LOOSER, SHORTER, ENABLED, NEW_ITEM } harm;
 	double harmless; /* A limit may always grow to this. */
 } risks[] = {
-	{ "timeout", LOOSER, SLOW_CALL_MS },
-	{ "retries.max", MORE },
-	{ "retries.backoff", SHORTER },
-	{ "retries.max_backoff", SHORTER },
-	{ "retries.per_try_timeout", LOOSER, SLOW_CALL_MS },
-	{ "retries.on", NEW_ITEM },
-	{ "retries.non_idempotent", ENABLED },
-	{ "retry_budget.ratio", MORE },
-	{ "retry_budget.min_per_second", MORE },
-	{ "max_concurrency", LOOSER },
+	{ AT(timeout_ms), LOOSER, SLOW_CALL_MS },
+	{ AT(retries.max), MORE },
+	{ AT(retries.backoff_ms), SHORTER },
+	{ AT(retries.max_backoff_ms), SHORTER },
+	{ AT(retries.per_try_timeout_ms), LOOSER, SLOW_CALL_MS },
+	{ AT(retries.on), NEW_ITEM },
+	{ AT(retries.non_idempotent), ENABLED },
+	{ AT(retry_budget.ratio), MORE },
+	{ AT(retry_budget.min_per_second), MORE },
+	{ AT(max_concurrency), LOOSER },
 };
 
 static double
@@ -84,7 +86,7 @@ outage_risk_of_call_settings(struct value before, struct value after, struct are
 		if (field->group[0] != '\0' && !retries)
 			continue;
 		for (const struct risk *risk = risks; risk < risks + ARRAY_LEN(risks); risk++)
-			if (strcmp(risk->path, field->path) == 0 &&
+			if (risk->offset == field->offset &&
 			    is_harmful(risk, call_field_value(before, field),
 				call_field_value(after, field)))
 				setting_changes_add_call_field(field, before, after, &list);

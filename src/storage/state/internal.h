@@ -314,9 +314,11 @@ MUST_CHECK enum err stops_ensure_streams(struct apply *a);
 MUST_CHECK enum err override_result(struct apply *a, struct str key, struct value *ret);
 /* Returns ERR_REFUSED with `reason`, and names the stop that covers `key`, if any. */
 MUST_CHECK enum err override_refuse(struct apply *a, struct str key, const char *reason);
-/* Determines whether a region and a namespace, which may be "*", have an object. */
-MUST_CHECK enum err scope_has_object(struct apply *a, enum row_object kind,
-    const struct state_key *scope, bool *ret);
+/* Returns `result` with one more warning, unless that is "". */
+struct value result_with_warning(struct apply *a, struct value result, const char *warning);
+/* Counts the objects in a region and a namespace, which may be "*". */
+MUST_CHECK enum err scope_count_objects(struct apply *a, enum row_object kind,
+    const struct state_key *scope, uint64_t *ret);
 
 /* Gets a region's active row, falling back to "*", or returns ERR_NOTFOUND. */
 MUST_CHECK enum err active_get(struct store_txn *txn, struct str region, struct arena *arena,

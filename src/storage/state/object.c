@@ -7,6 +7,7 @@
 #include "base/sha256.h"
 #include "storage/state/args.h"
 #include "storage/state/internal.h"
+#include "storage/state/object.h"
 
 /* The target or circuit that a command operates on. */
 struct object {
@@ -323,17 +324,18 @@ initial_replicas(const struct row_target_spec *spec)
 	    spec);
 }
 
-/* Decisions are also made without a bundle, but those keep the initial count. */
+/* Decisions are also made without a bundle, but those keep the initial count. An observed size
+ * takes precedence even if it equals that count. */
 bool
 state_is_decided(const struct row_target *target)
 {
-	return target->override.known ||
+	return target->override.known || value_defined(wire_get(target->status, "observed")) ||
 	    (target->decided.known &&
 		(target->version != 0 || target->desired != initial_replicas(&target->spec)));
 }
 
-static uint64_t
-desired_for_spec(const struct row_target *target, const struct row_target_spec *spec)
+uint64_t
+state_desired_for_spec(const struct row_target *target, const struct row_target_spec *spec)
 {
 	bool is_initial = !target->known ||
 	    (spec->replicas != UINT64_MAX && !state_is_decided(target));
@@ -341,10 +343,12 @@ desired_for_spec(const struct row_target *target, const struct row_target_spec *
 
 	if (held != UINT64_MAX)
 		return held;
-	if (target->known &&
-	    (scaling_spec_is_suspended(spec) ||
-		(target->override.unbounded && !scaling_spec_is_paused(&target->spec))))
+	if (target->known && scaling_spec_is_suspended(spec))
 		return target->desired;
+	/* The override's count returns as soon as the bounds allow it. */
+	if (target->override.known && !target->override.from_spec)
+		return target->override.unbounded ? target->override.replicas :
+						    clamp(target->override.replicas, spec);
 	return is_initial ? initial_replicas(spec) : clamp(target->desired, spec);
 }
 
@@ -399,7 +403,7 @@ apply_put_target(struct apply *a, const struct state_command *c, struct value *r
 	/* A new actuator fences off the old one and discards its lease and last
 	 * action. */
 	reassigned = actuator_changed(&o.target, &spec);
-	desired = wire_u64(a->arena, desired_for_spec(&o.target, &spec));
+	desired = wire_u64(a->arena, state_desired_for_spec(&o.target, &spec));
 	o.row = with_replaced_spec(a, o.row, args.spec);
 	e = object_put(a, &o, ROW_TARGET,
 	    ROW_REWRITE(a->arena, o.row, target, .managed_by = manager_or_none(args.managed_by),
@@ -464,7 +468,12 @@ apply_override_target(struct apply *a, const struct state_command *c, struct val
 	e = object_put(a, &o, ROW_TARGET,
 	    ROW_REWRITE(a->arena, o.row, target, .override = hold,
 		.desired = wire_u64(a->arena, replicas), .changed = changed_by(a)));
-	return e == OK ? override_result(a, o.text, ret) : e;
+	if (e == OK)
+		e = override_result(a, o.text, ret);
+	if (e == OK && set && spec->mode == ROW_OBSERVE)
+		*ret = result_with_warning(a, *ret,
+		    "the target only observes, so the size changes only if you set mode: enforce");
+	return e;
 }
 
 enum err

@@ -616,9 +616,11 @@ part_matches(struct str part, struct str pattern)
 }
 
 enum err
-scope_has_object(struct apply *a, enum row_object kind, const struct state_key *scope, bool *ret)
+scope_count_objects(struct apply *a, enum row_object kind, const struct state_key *scope,
+    uint64_t *ret)
 {
 	struct state_view view = { .txn = a->txn };
+	uint64_t n = 0;
 	struct find find;
 	enum err e = find_open(&find, &view,
 	    kind == ROW_CIRCUIT ? STATE_TABLE_CIRCUIT : STATE_TABLE_TARGET, scope->region,
@@ -626,11 +628,10 @@ scope_has_object(struct apply *a, enum row_object kind, const struct state_key *
 
 	if (e != OK)
 		return e;
-	do
-		e = find_step(&find, a->diag);
-	while (e == OK && !part_matches(find.at.space, scope->space));
+	while ((e = find_step(&find, a->diag)) == OK)
+		n += part_matches(find.at.space, scope->space);
 	store_cursor_close(find.cursor);
-	*ret = e == OK;
+	*ret = n;
 	return e == ERR_NOTFOUND ? OK : e;
 }
 

@@ -8,6 +8,7 @@ controller_tests = \
 	tests/unit/controller/bundles/test_documents \
 	tests/unit/controller/bundles/test_poller \
 	tests/unit/controller/bundles/test_push \
+	tests/unit/controller/bundles/test_specs \
 	tests/unit/controller/bundles/test_validate \
 	tests/unit/controller/dashboard/test_overview \
 	tests/unit/controller/dashboard/test_routes \
@@ -56,6 +57,7 @@ tests_unit_controller_bundles_test_documents_LDADD = $(CONTROLLER_LIBS) $(TEST_L
 tests_unit_controller_bundles_test_poller_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_bundles_test_poller_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_wall_ns
 tests_unit_controller_bundles_test_push_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
+tests_unit_controller_bundles_test_specs_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_bundles_test_validate_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_dashboard_test_overview_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)
 tests_unit_controller_dashboard_test_routes_LDADD = $(CONTROLLER_LIBS) $(TEST_LIBS)

@@ -130,16 +130,19 @@ describe_covering(struct apply *a, struct str key, const char **ret)
 	return e;
 }
 
-static struct value
-result_with_warning(struct apply *a, struct str key, const char *warning)
+struct value
+result_with_warning(struct apply *a, struct value result, const char *warning)
 {
-	const struct value text = value_string_c(warning);
+	VEC(struct value) all = { 0 };
+	struct row_result old;
 
-	return ROW_WRITE(a->arena, result, .key = value_string(key),
-	    .revision = wire_u64(a->arena, a->revision),
-	    .warnings = warning[0] == '\0' ?
-		VALUE_UNDEF :
-		value_array(arena_memdup(a->arena, &text, sizeof(text)), 1));
+	if (warning[0] == '\0')
+		return result;
+	row_result_read(result, &old);
+	for (uint32_t i = 0; old.warnings.tag == VALUE_ARRAY && i < old.warnings.len; i++)
+		avec_push(a->arena, &all, old.warnings.items[i]);
+	avec_push(a->arena, &all, value_string_c(warning));
+	return ROW_REWRITE(a->arena, result, result, .warnings = value_array(all.items, all.n));
 }
 
 enum err
@@ -148,7 +151,10 @@ override_result(struct apply *a, struct str key, struct value *ret)
 	const char *covering;
 	enum err e = describe_covering(a, key, &covering);
 
-	*ret = result_with_warning(a, key, covering);
+	*ret = result_with_warning(a,
+	    ROW_WRITE(a->arena, result, .key = value_string(key),
+		.revision = wire_u64(a->arena, a->revision)),
+	    covering);
 	return e;
 }
 
@@ -221,46 +227,56 @@ stops_ensure_streams(struct apply *a)
 	return e;
 }
 
-/* Checks that a new stop names a region that exists, and that there is room. */
+/* Checks that there is room for a new stop, and that it would stop something. Otherwise an
+ * operator who has mistyped a name would rely on it. */
 static enum err
-admit(struct apply *a, const struct state_key *scope)
+admit(struct apply *a, struct str key, uint64_t n_objects)
 {
-	const struct store_key stream = key_from_text(scope->region);
-	struct str bytes;
-	enum err e = str_eq_c(scope->space, "*") ? OK : check_share(a, scope->region);
+	const struct state_key scope = state_path_scope(key);
+	bool all_spaces = str_eq_c(scope.space, "*"), all_regions = str_eq_c(scope.region, "*");
+	enum err e;
 
-	if (e != OK)
-		return e;
-	if (str_eq_c(scope->region, "*")) /* That stream serves regions that have none yet. */
-		return ensure_stream(a, scope->region);
-	e = store_get(a->txn, STORE_STREAM, &stream, &bytes, a->diag);
-	return e != ERR_NOTFOUND ?
-	    e :
-	    err_set(a->diag, e, "there is no region " STR_FMT ": see `regent cluster region list`",
-		STR_ARG(scope->region));
+	if (n_objects == 0 && !(all_spaces && all_regions))
+		return err_set(a->diag, ERR_NOTFOUND,
+		    "cannot stop %s: there are none; see `regent %s list`",
+		    stop_scope_text(a->arena, key),
+		    row_enum_name(ROW_ENUM_object, (int)stop_kind(key)));
+	e = all_spaces ? OK : check_share(a, scope.region);
+	/* The stream "*" serves regions that have none yet. */
+	return e == OK && all_regions ? ensure_stream(a, scope.region) : e;
+}
+
+/* Returns a struct stop_result without warnings. `stop` is undefined if it has ended. */
+static struct value
+build_result(struct apply *a, struct str key, uint64_t n_objects, struct value stop)
+{
+	return OBJECT(a->arena, { "key", value_string(key) },
+	    { "revision", wire_u64(a->arena, a->revision) },
+	    { "objects", wire_u64(a->arena, n_objects) }, { "stop", stop });
 }
 
 enum err
 stop_put(struct apply *a, struct str key, struct value override, struct value *ret)
 {
+	const struct value stop = ROW_REWRITE(a->arena, override, override,
+	    .key = value_string(key));
 	const struct state_key scope = state_path_scope(key);
 	const struct store_key stored = key_from_stop(key);
 	struct value previous;
-	bool covers = false;
-	enum err e = stop_get(a->txn, key, a->arena, &previous, a->diag);
+	uint64_t n = 0;
+	enum err e = scope_count_objects(a, stop_kind(key), &scope, &n);
 
+	if (e == OK)
+		e = stop_get(a->txn, key, a->arena, &previous, a->diag);
 	if (e == ERR_NOTFOUND)
-		e = admit(a, &scope);
+		e = admit(a, key, n);
 	if (e == OK)
-		e = scope_has_object(a, stop_kind(key), &scope, &covers);
-	if (e == OK)
-		e = row_put(a->txn, STORE_STOP, &stored,
-		    ROW_REWRITE(a->arena, override, override, .key = value_string(key)), a->diag);
+		e = row_put(a->txn, STORE_STOP, &stored, stop, a->diag);
 	if (e != OK)
 		return e;
 	publish(a, key);
-	*ret = result_with_warning(a, key,
-	    covers ? "" : "no object is in this scope yet: check the names");
+	/* Results are cached for retries, so they omit the note. */
+	*ret = build_result(a, key, n, ROW_REWRITE(a->arena, stop, override, .note = VALUE_NIL));
 	return OK;
 }
 
@@ -275,16 +291,61 @@ stop_remove(struct apply *a, struct str key)
 	return e;
 }
 
+static bool
+parts_overlap(struct str a, struct str b)
+{
+	return str_eq(a, b) || str_eq_c(a, "*") || str_eq_c(b, "*");
+}
+
+/* Gets a sentence about the stops that cover a part of the scope of `key`, or "". */
+static enum err
+describe_overlapping(struct apply *a, struct str key, const char **ret)
+{
+	const struct state_key scope = state_path_scope(key);
+	struct str first = STR("");
+	struct value rows;
+	unsigned n = 0;
+	enum err e = stop_list(a->txn, STR(""), a->arena, &rows, a->diag);
+
+	for (uint32_t i = 0; e == OK && i < rows.len; i++) {
+		struct row_override stop;
+		struct state_key other;
+
+		row_override_read(rows.items[i], &stop);
+		other = state_path_scope(stop.key);
+		if (stop_kind(stop.key) == stop_kind(key) &&
+		    parts_overlap(other.region, scope.region) &&
+		    parts_overlap(other.space, scope.space) && n++ == 0)
+			first = stop.key;
+	}
+	*ret = n == 0 ? "" :
+			arena_printf(a->arena, "the emergency stop of %s remains (`%s`)%s",
+			    stop_scope_text(a->arena, first), stop_end_command(a->arena, first),
+			    n == 1 ? "" : ", and so do others: see `regent status`");
+	return e;
+}
+
 enum err
 stop_end(struct apply *a, struct str key, struct value *ret)
 {
+	const struct state_key scope = state_path_scope(key);
+	const char *remaining = "";
+	uint64_t n = 0;
 	enum err e = stop_remove(a, key);
 
 	if (e == ERR_NOTFOUND)
 		return refuse_as(a, e, key,
 		    arena_printf(a->arena, "there is no emergency stop of %s (see `regent status`)",
 			stop_scope_text(a->arena, key)));
-	return e == OK ? override_result(a, key, ret) : e;
+	if (e == OK)
+		e = describe_covering(a, key, &remaining);
+	if (e == OK && remaining[0] == '\0')
+		e = describe_overlapping(a, key, &remaining);
+	if (e == OK)
+		e = scope_count_objects(a, stop_kind(key), &scope, &n);
+	if (e == OK)
+		*ret = result_with_warning(a, build_result(a, key, n, VALUE_UNDEF), remaining);
+	return e;
 }
 
 enum err

@@ -249,6 +249,8 @@ TEST(stop_of_a_later_region_keeps_its_stream)
 {
 	struct fixture *f = *state;
 	struct state_backup made;
+	struct state_view *view;
+	struct value regions;
 	struct str file;
 
 	fill(f);
@@ -256,8 +258,11 @@ TEST(stop_of_a_later_region_keeps_its_stream)
 	put_target(f, "asia/a/b/later", 1, 2);
 	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"asia/*/*/*\"}"));
 	must_restore(f, file);
-	/* A stop is accepted only for a region that has a stream. */
-	does(f, STATE_OVERRIDE_TARGET, json(f, "{\"key\":\"asia/a/*/*\"}"));
+	/* The regions are the names of the streams, in order. */
+	view = view_of(f);
+	assert_int_equal(state_regions(view, f->arena, &regions, NULL), OK);
+	state_view_close(view);
+	assert_true(value_eq(regions.items[0], value_string_c("asia")));
 }
 
 static struct state_feed

@@ -1,4 +1,5 @@
 /* Tests that operator overrides take precedence over decisions and expire. */
+#include "api/row/stop.h"
 #include "base/fair_share.h"
 #include "common.h"
 
@@ -99,6 +100,8 @@ TEST(override_outside_bounds_is_refused)
 	put_target(f, CHECKOUT, 2, 5);
 	assert_int_equal(desired(f), 5);
 	assert_true(value_defined(wire_get(target(f), "override")));
+	put_target(f, CHECKOUT, 2, 10);
+	assert_int_equal(desired(f), 9);
 }
 
 TEST(decision_cannot_contradict_override)
@@ -409,8 +412,44 @@ TEST(invalid_stop_is_rejected)
 		    ERR_INVAL);
 		buf_fini(&bytes);
 	}
-	assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, key_args(f, "typo/*/*/*", ""))->code,
+}
+
+TEST(stop_of_an_empty_scope_is_refused)
+{
+	static const char *const keys[] = { "typo/*/*/*", "*/typo/*/*", "eu/typo/*/*",
+		"us/production/*/*" };
+	struct fixture *f = *state;
+
+	put_target(f, CHECKOUT, 1, 10);
+	put_circuit(f, "us/production/circuit/pay");
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+		assert_int_equal(apply(f, STATE_OVERRIDE_TARGET, key_args(f, keys[i], ""))->code,
+		    ERR_NOTFOUND);
+	assert_int_equal(apply(f, STATE_OVERRIDE_CIRCUIT,
+			     key_args(f, "eu/*/circuit/*", ",\"state\":\"closed\""))
+			     ->code,
 	    ERR_NOTFOUND);
+}
+
+TEST(result_of_a_stop_says_what_is_in_force)
+{
+	struct fixture *f = *state;
+	struct stop_result result;
+
+	put_target(f, CHECKOUT, 1, 10);
+	put_target(f, "us/production/job/a", 1, 10);
+	put_target(f, "us/staging/job/a", 1, 10);
+	stop_result_read(apply(f, STATE_OVERRIDE_TARGET, key_args(f, "*/production/*/*", ""))
+			     ->value,
+	    &result);
+	assert_int_equal(result.objects, 2);
+	assert_true(value_eq(result.stop, stop_of(f, CHECKOUT)));
+	does(f, STATE_OVERRIDE_TARGET, key_args(f, ALL_TARGETS, ""));
+	stop_result_read(apply(f, STATE_RELEASE_TARGET, key_args(f, ALL_TARGETS, ""))->value,
+	    &result);
+	assert_int_equal(result.objects, 3);
+	assert_false(value_defined(result.stop));
+	assert_int_equal(result.warnings.len, 1);
 }
 
 TEST(stops_of_namespaces_cannot_prevent_a_wider_one)
@@ -420,11 +459,13 @@ TEST(stops_of_namespaces_cannot_prevent_a_wider_one)
 
 	put_target(f, CHECKOUT, 1, 10);
 	put_target(f, "us/shop/deployment/web", 1, 10);
-	for (int i = 0; i <= share; i++)
+	for (int i = 0; i <= share; i++) {
+		put_target(f, arena_printf(f->arena, "eu/n%d/job/a", i), 1, 10);
 		assert_int_equal(apply(f, STATE_OVERRIDE_TARGET,
 				     key_args(f, arena_printf(f->arena, "eu/n%d/*/*", i), ""))
 				     ->code,
 		    i < share ? OK : ERR_LIMIT);
+	}
 	does(f, STATE_OVERRIDE_TARGET, key_args(f, "us/shop/*/*", ""));
 	does(f, STATE_OVERRIDE_TARGET, key_args(f, "eu/*/*/*", ""));
 }

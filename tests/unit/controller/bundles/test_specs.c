@@ -1,0 +1,291 @@
+/* Tests which edits of a target's spec are held, against a model of its workload. Admission,
+ * the state machine and the decisions are real. There are no metrics, so only the commands
+ * change the size. */
+#include "unit/controller/fixture.h"
+
+#include "api/row/scaling_spec.h"
+#include "base/rng.h"
+#include "decision/pipeline/pipeline.h"
+
+TEST_FIXTURE(member_open_with_commands, member_close);
+
+enum { SEEDS = 100, STEPS = 25, PERIOD_S = 10 };
+
+struct workload {
+	struct rng rng;
+	const char *key;
+	const char *history; /* for the message of a failure */
+	uint64_t size;
+	uint64_t lowest; /* size since the latest command */
+	bool is_observed;
+};
+
+/* The model */
+
+static struct row_target
+stored_target(const struct workload *w)
+{
+	struct row_target target;
+
+	row_target_read(row_of(m.f, STATE_TABLE_TARGET, w->key), &target);
+	return target;
+}
+
+static bool
+agent_applies(const struct row_target *target)
+{
+	return target->spec.mode == ROW_ENFORCE && !scaling_spec_is_suspended(&target->spec) &&
+	    row_target_size(target) == ROW_SIZE_CONFIRMED;
+}
+
+static bool
+any_agent(void *arg, struct str key, struct str agent, uint64_t token)
+{
+	UNUSED(arg);
+	UNUSED(key);
+	UNUSED(agent);
+	UNUSED(token);
+	return true;
+}
+
+/* Applies the stored count as an agent does, and reports the size. */
+static void
+actuate(struct workload *w)
+{
+	const struct row_target target = stored_target(w);
+
+	if (agent_applies(&target))
+		w->size = target.desired;
+	w->lowest = MIN(w->lowest, w->size);
+	if (w->is_observed)
+		windows_update_observed(m.windows, STR("a"),
+		    json(m.f, "[{\"key\":\"%s\",\"replicas\":%u}]", w->key, (unsigned)w->size),
+		    m.f->now, any_agent, NULL);
+}
+
+/* Lets the agent act before and after the next tick. */
+static void
+run_tick(struct workload *w)
+{
+	const struct pipeline_tick tick = pipeline_tick_init(windows_store(m.windows),
+	    m.f->now += PERIOD_S * NS_PER_S, PERIOD_S * NS_PER_S, NULL);
+	struct pipeline_observed observed;
+	struct pipeline_result result;
+
+	actuate(w);
+	observed = windows_get_observed(m.windows, str_from_c(w->key));
+	pipeline_target(&tick, row_of(m.f, STATE_TABLE_TARGET, w->key), &observed, m.f->arena,
+	    &result);
+	if (value_defined(result.row)) {
+		does(m.f, STATE_DECIDE,
+		    OBJECT(m.f->arena, { "rows", value_array(&result.row, 1) }));
+		assert_int_equal(wire_u64_or(m.f->results->items[0].value, "applied", 0), 1);
+	}
+	actuate(w);
+}
+
+/* Runs a command and a tick, and returns the command's result. */
+static enum err
+run(struct workload *w, const char *verb, const char *args)
+{
+	send_command(arena_printf(m.f->arena, "{\"cmd\":\"target %s\",\"args\":{\"key\":\"%s\"%s}}",
+			 verb, w->key, args),
+	    STR(""));
+	run_jobs();
+	log_apply_all();
+	m.n_log = m.n_done = 0;
+	assert_int_equal(m.response.n, 1);
+	w->history = arena_printf(m.f->arena, "%s\nat %u: %s%s: %s", w->history, (unsigned)w->size,
+	    verb, args, err_name(m.response.code));
+	w->lowest = w->size;
+	if (stored_target(w).known)
+		run_tick(w);
+	return m.response.code;
+}
+
+static enum err
+put(struct workload *w, const char *fields, bool approves)
+{
+	return run(w, "put",
+	    arena_printf(m.f->arena, ",\"spec\":{%s}%s", fields,
+		approves ? ",\"approve\":\"intended\"" : ""));
+}
+
+static struct workload
+new_workload(const char *name, uint64_t size, bool is_observed)
+{
+	/* Admission compares the time of the previous edit with the wall clock. */
+	m.f->now = clock_wall_ns();
+	return (struct workload){ .key = arena_printf(m.f->arena, "eu/shop/deployment/%s", name),
+		.history = name,
+		.size = size,
+		.is_observed = is_observed };
+}
+
+/* Random commands */
+
+static unsigned
+random_size(struct workload *w)
+{
+	static const unsigned sizes[] = { 0, 1, 2, 4, 10, 12, 40, 400 };
+
+	return sizes[rng_below(&w->rng, ARRAY_LEN(sizes))];
+}
+
+static bool
+one_in(struct workload *w, unsigned n)
+{
+	return rng_below(&w->rng, n) == 0;
+}
+
+static const char *
+random_spec(struct workload *w)
+{
+	unsigned a = random_size(w), b = random_size(w), n = random_size(w);
+	unsigned max = MAX(a, b), min = one_in(w, 2) ? MIN(a, b) : MIN(max, 1U);
+	const char *fields = arena_printf(m.f->arena, "\"min\":%u,\"max\":%u,\"mode\":\"%s\"", min,
+	    max, one_in(w, 3) ? "observe" : "enforce");
+
+	if (one_in(w, 3))
+		return arena_printf(m.f->arena, "%s,\"replicas\":%u", fields,
+		    MAX(MIN(n, max), min));
+	if (one_in(w, 4))
+		return arena_printf(m.f->arena, "%s,\"paused\":{\"replicas\":%u}", fields, n);
+	return arena_printf(m.f->arena, "%s%s", fields, one_in(w, 5) ? ",\"paused\":true" : "");
+}
+
+/* Returns true if the size has fallen below 60%, by more than one replica or to none, or has
+ * risen above `max`. */
+static bool
+is_harmed(const struct workload *w, uint64_t before)
+{
+	return w->size > MAX(before, stored_target(w).spec.max) ||
+	    (w->lowest * 100 < before * 60 && (before - w->lowest > 1 || w->lowest == 0));
+}
+
+static void
+fail_with_history(const struct workload *w, const char *what)
+{
+	/* cmocka truncates long messages. */
+	IGNORE_RESULT(fprintf(stderr, "%s\n", w->history));
+	fail_msg("%s: the size is %u", what, (unsigned)w->size);
+}
+
+/* An edit passes if it does no harm, and is held only if it does. */
+static void
+edit_at_random(struct workload *w)
+{
+	const char *fields = random_spec(w);
+	const uint64_t before = w->size;
+	const enum err e = put(w, fields, false);
+	struct row_target target;
+
+	if (is_harmed(w, before))
+		fail_with_history(w, "a harmful edit passed");
+	if (e == OK)
+		return;
+	assert_int_equal(e, ERR_HELD);
+	if (one_in(w, 2))
+		return;
+	assert_int_equal(put(w, fields, true), OK);
+	target = stored_target(w);
+	/* A size that Regent has not taken over yet is harmed only after the release. */
+	if (!is_harmed(w, before) && (agent_applies(&target) || !target.override.known))
+		fail_with_history(w, "a harmless edit was held");
+}
+
+static void
+act_at_random(struct workload *w)
+{
+	const struct row_target target = stored_target(w);
+
+	switch (rng_below(&w->rng, 8)) {
+	case 0:
+		run(w, "override", arena_printf(m.f->arena, ",\"replicas\":%u", random_size(w)));
+		break;
+	case 1:
+		run(w, one_in(w, 2) ? "override" : "release", "");
+		break;
+	case 2:
+	case 3: /* A person or another autoscaler sets the size. */
+		if (target.spec.mode == ROW_OBSERVE || scaling_spec_is_suspended(&target.spec))
+			w->size = random_size(w);
+		run_tick(w);
+		break;
+	default:
+		edit_at_random(w);
+	}
+}
+
+TEST(edit_is_held_exactly_if_it_would_collapse_the_size_or_exceed_max)
+{
+	UNUSED(state);
+	for (unsigned seed = 1; seed <= SEEDS; seed++) {
+		struct workload w = new_workload(arena_printf(m.f->arena, "seed-%u", seed), 10,
+		    true);
+
+		rng_seed(&w.rng, seed);
+		assert_int_equal(put(&w, "\"min\":1,\"max\":40", false), OK);
+		for (unsigned i = 0; i < STEPS; i++)
+			act_at_random(&w);
+	}
+}
+
+/* Single cases */
+
+#define BOUNDS "\"min\":1,\"max\":40"
+#define OBSERVE ",\"mode\":\"observe\""
+
+TEST(override_of_an_unobserved_workload_is_held_on_enforcing)
+{
+	struct workload w = new_workload("web", 10, false);
+
+	UNUSED(state);
+	assert_int_equal(put(&w, BOUNDS OBSERVE, false), OK);
+	assert_int_equal(run(&w, "override", ",\"replicas\":2"), OK);
+	assert_int_equal(wire_get(m.response.result, "warnings").len, 1);
+	put(&w, BOUNDS, false);
+	expect_outcome(ERR_HELD, "regent target release eu/shop/deployment/web");
+	assert_int_equal(run(&w, "release", ""), OK);
+	assert_int_equal(put(&w, BOUNDS, false), OK);
+	assert_int_equal(w.size, 10);
+}
+
+TEST(new_target_is_held_only_if_it_would_exceed_max)
+{
+	struct workload w = new_workload("web", 400, true);
+
+	UNUSED(state);
+	put(&w, BOUNDS ",\"paused\":{\"replicas\":400}", false);
+	expect_outcome(ERR_HELD, "400 replicas");
+	/* An import of KEDA's paused-replicas observes first, and then changes nothing. */
+	assert_int_equal(put(&w, BOUNDS OBSERVE ",\"paused\":{\"replicas\":400}", false), OK);
+	assert_int_equal(put(&w, BOUNDS ",\"paused\":{\"replicas\":400}", false), OK);
+	w = new_workload("parked", 0, true);
+	assert_int_equal(put(&w, BOUNDS ",\"paused\":{\"replicas\":0}", false), OK);
+}
+
+TEST(replicas_in_the_spec_yield_to_an_observed_size)
+{
+	struct workload w = new_workload("web", 10, true);
+
+	UNUSED(state);
+	assert_int_equal(put(&w, BOUNDS ",\"replicas\":10", false), OK);
+	assert_int_equal(put(&w, BOUNDS ",\"replicas\":2", false), OK);
+	assert_int_equal(w.lowest, 10);
+	w = new_workload("unobserved", 10, false);
+	assert_int_equal(put(&w, BOUNDS ",\"replicas\":10", false), OK);
+	put(&w, BOUNDS ",\"replicas\":2", false);
+	expect_outcome(ERR_HELD, "10 -> 2");
+}
+
+TEST(group_that_cannot_hold_the_target_is_held)
+{
+	struct workload w = new_workload("web", 10, true);
+
+	UNUSED(state);
+	assert_int_equal(put(&w, BOUNDS, false), OK);
+	put(&w, BOUNDS ",\"group\":{\"name\":\"g\",\"max\":20,\"weight\":10}", false);
+	expect_outcome(ERR_HELD, "10 -> 2");
+	assert_int_equal(put(&w, BOUNDS ",\"group\":{\"name\":\"g\",\"max\":20}", false), OK);
+}
