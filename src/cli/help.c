@@ -411,6 +411,8 @@ help_run(const struct call *call)
 	const struct manual *manual;
 	struct buf out = { 0 };
 
+	if (options->man + options->html + options->schema > 1)
+		return command_usage(call->command, "use only one of --man, --html and --schema");
 	if (options->schema)
 		return print_schema(call);
 	manual = load_manual(call->arena);

@@ -82,3 +82,11 @@ def test_unknown_name_suggests_the_right_one(line, suggestion):
 def test_emergency_stop_takes_no_replica_count():
     code, shown = run("target", "override", "--all", "--replicas", "5", "--socket", "/no/such")
     assert code == 64 and "--replicas needs the KEY" in shown, shown
+
+
+def test_help_prints_one_format():
+    assert run("help", "--man", "--html")[0] == 64
+
+
+def test_ignored_opa_options_can_be_combined():
+    assert run("policy", "exec", "--log-level", "error", "--log-format", "json", "--help")[0] == 0

@@ -214,6 +214,11 @@ read_value(struct arena *arena, const struct option *table, const struct option 
 
 /* -- Arguments ------------------------------------------------------------ */
 
+struct given_value {
+	const struct option *option;
+	const char *text;
+};
+
 /* Parser state. */
 struct parser {
 	struct arena *arena;
@@ -222,8 +227,40 @@ struct parser {
 	size_t n, i;
 	void *values;
 	struct parsed_args line;
+	VEC(struct given_value) given;
 	struct diag *diag;
 };
+
+/* These options select what a command acts on, so no value may be dropped. */
+static bool
+selects_scope(const struct option *option)
+{
+	return option->kind == OPTION_TEXT &&
+	    (strcmp(option->name, "region") == 0 || strcmp(option->name, "namespace") == 0);
+}
+
+/* Rejects a value that would silently replace an earlier one. Two options that store their values
+ * in one field are alternatives. One option may be repeated to replace its value, as in OPA. */
+static enum err
+check_conflicts(struct parser *r, const struct option *option, const char *text)
+{
+	for (size_t i = 0; i < r->given.n; i++) {
+		const struct given_value *g = &r->given.items[i];
+
+		if (g->option->at != option->at)
+			continue;
+		if (g->option != option)
+			return err_set(r->diag, ERR_INVAL, "--%s cannot be combined with --%s",
+			    option->name, g->option->name);
+		if (selects_scope(option) && strcmp(g->text, text) != 0)
+			return err_set(r->diag, ERR_INVAL,
+			    "--%s takes one value: run the command once for %s and once for %s",
+			    option->name, g->text, text);
+		return OK;
+	}
+	avec_push(r->arena, &r->given, ((struct given_value){ option, text }));
+	return OK;
+}
 
 /* Applies one flag. `text` is the value attached to the same argument, or NULL. */
 static enum err
@@ -243,6 +280,10 @@ apply_option(struct parser *r, const struct option *option, const char *text)
 			return err_set(r->diag, ERR_INVAL, "--%s requires a value", option->name);
 		text = r->words[r->i++];
 	}
+	/* The OPA options that regent ignores are hidden, and share one field. */
+	if (option->kind != OPTION_FLAG && option_is_shown(option) &&
+	    check_conflicts(r, option, text) != OK)
+		return ERR_INVAL;
 	return read_value(r->arena, r->table, option, text, r->values, r->diag);
 }
 

@@ -4,7 +4,7 @@
 
 struct values {
 	bool loud, quick;
-	const char *name;
+	const char *name, *region;
 	struct option_list paths;
 	uint64_t count, version;
 	int64_t wait;
@@ -18,6 +18,7 @@ static const struct option table[] = {
 	{ "loud", 'l', OPTION_FLAG, AT(loud), NULL, "", NULL },
 	{ "quick", 'q', OPTION_FLAG, AT(quick), NULL, "", NULL },
 	{ "name", 'n', OPTION_TEXT, AT(name), "NAME", "", NULL },
+	{ "region", 0, OPTION_TEXT, AT(region), "REGION", "", NULL },
 	{ "path", 'p', OPTION_LIST, AT(paths), "PATH", "", NULL },
 	{ "count", 0, OPTION_NUMBER, AT(count), "N", "", NULL },
 	{ "version", 0, OPTION_ORDINAL, AT(version), "N", "", NULL },
@@ -145,6 +146,18 @@ TEST(time_of_day_means_next_occurrence)
 	assert_int_equal(READ(f, "--until", "24:00"), ERR_INVAL);
 	assert_int_equal(READ(f, "--until", "18:00h"), ERR_INVAL);
 	assert_int_equal(READ(f, "--until", "2h"), ERR_INVAL);
+}
+
+TEST(alternatives_and_scopes_do_not_replace_each_other)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(READ(f, "--wait", "1h", "--loud", "--until", "18:00"), ERR_INVAL);
+	assert_int_equal(READ(f, "--until", "18:00", "--wait", "1h"), ERR_INVAL);
+	assert_int_equal(READ(f, "--region", "eu", "--region", "us"), ERR_INVAL);
+	assert_int_equal(READ(f, "--region", "eu", "--region", "eu"), OK);
+	assert_int_equal(READ(f, "--wait", "1h", "--wait", "2s"), OK);
+	assert_int_equal(f->values.wait, 2 * NS_PER_S);
 }
 
 TEST(invalid_value_error_names_the_flag)
