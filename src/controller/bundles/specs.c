@@ -1,8 +1,9 @@
 /* Admission of target and circuit specs. A held spec is not stored: its author repeats it with
  * an approval. An edit passes two checks:
  *
- * 1. The size that it gives a target at once, past the policy and the guards. This check asks the
- *    state machine for the count, so it covers every field and override that can set one.
+ * 1. The size that it gives a target at once, past the policy and the guards, and what that leaves
+ *    to the rest of its group. This check asks the state machine for the count, so it covers every
+ *    field and override that can set one.
  * 2. The dry run of bundles and documents, for the edited object only. */
 #include <inttypes.h>
 
@@ -12,6 +13,7 @@
 #include "controller/bundles/internal.h"
 #include "controller/replica/eval_inputs.h"
 #include "decision/rollout/difference.h"
+#include "decision/target/group_budget.h"
 #include "storage/state/object.h"
 
 struct edit {
@@ -80,7 +82,7 @@ find_size_harm(const struct edit *edit, const struct pipeline_observed *observed
 		return NULL;
 	cause = fixed_by(&target, &spec, arena);
 	after = size_limit(&target, &spec, state_desired_for_spec(&target, &spec), arena);
-	if (!observed->known && !is_enforced(&target.spec) && cause != NULL)
+	if (!observed->known && !is_enforced(&target.spec) && cause != NULL && after != spec.max)
 		return arena_printf(arena, "an unknown size -> %" PRIu64 " replicas, set by %s",
 		    after, cause);
 	is_applied = is_enforced(&target.spec) && row_size_is_usable(row_target_size(&target));
@@ -102,6 +104,118 @@ find_size_harm(const struct edit *edit, const struct pipeline_observed *observed
 	    cause != NULL ? ", set by " : "", cause != NULL ? cause : "");
 }
 
+/* The other members of its group */
+
+struct group_check {
+	struct group_budgets budgets; /* The index of a member is its size. */
+	struct state_key scope;
+	struct str name;
+	struct arena *arena;
+};
+
+/* Returns the edited target's row if the edit may take capacity from its group, or undefined. */
+static struct value
+row_for_group(const struct edit *edit)
+{
+	struct arena *arena = edit->request->arena;
+	struct row_target_spec spec;
+	struct row_target target;
+	uint64_t desired;
+
+	row_target_read(edit->row, &target);
+	row_target_spec_read(edit->change.spec, &spec);
+	desired = state_desired_for_spec(&target, &spec);
+	if (edit->change.kind != ROW_TARGET || !spec.group.known ||
+	    (target.spec.group.known && value_eq(spec.group.raw, target.spec.group.raw) &&
+		spec.mode == target.spec.mode && desired <= target.desired))
+		return VALUE_UNDEF;
+	return ROW_WRITE(arena, target, .key = value_string(edit->request->routing.key),
+	    .spec = edit->change.spec, .desired = wire_u64(arena, desired), .status = target.status,
+	    .override = target.override.raw);
+}
+
+/* Adds the target `row` if it is in the group, as if it wanted to keep its size. */
+static void
+add_member(struct group_check *check, struct value row)
+{
+	struct pipeline_result result = { .grouped = true };
+	struct row_target target;
+	uint32_t size;
+
+	row_target_read(row, &target);
+	if (!target.spec.group.known || !str_eq(target.spec.group.name, check->name) ||
+	    !str_eq(state_path_scope(target.key).space, check->scope.space))
+		return;
+	size = (uint32_t)MIN(target.desired, (uint64_t)UINT32_MAX);
+	result.claim = (struct group_claim){
+		.known = is_enforced(&target.spec) && !target.override.known &&
+		    row_size_is_usable(row_target_size(&target)),
+		.floor = (uint32_t)MIN(MAX(target.spec.min, UINT64_C(1)), (uint64_t)size),
+		.wanted = size,
+		.held = size,
+	};
+	group_budgets_add(&check->budgets, check->arena, row, &result, size);
+}
+
+static enum err
+add_other_members(struct group_check *check, struct request *request, struct diag *diag)
+{
+	struct state_list_query query = { .region = check->scope.region, .limit = PAGE_ROWS };
+	struct state_view *view;
+	enum err e = replica_open_view(request->replica, &view, diag);
+
+	if (e != OK)
+		return e;
+	do {
+		struct arena *arena = arena_new();
+		struct state_page page = { .next = STR("") };
+
+		e = state_list_page(view, STATE_TABLE_TARGET, &query, arena, &page, diag);
+		for (uint32_t i = 0; e == OK && i < page.rows.len; i++)
+			if (!str_eq(wire_str_or(page.rows.items[i], "key", STR("")),
+				request->routing.key))
+				add_member(check, page.rows.items[i]);
+		query.cursor = str_from(arena_memdup(check->arena, page.next.p, page.next.len),
+		    page.next.len);
+		arena_free(arena);
+	} while (e == OK && query.cursor.len != 0);
+	state_view_close(view);
+	return e;
+}
+
+/* Returns the collapse that the edit would cause in the target's group, or NULL. */
+static const char *
+find_group_harm(const struct edit *edit)
+{
+	struct group_check check = { .scope = state_path_scope(edit->request->routing.key),
+		.arena = edit->request->arena };
+	const struct value row = row_for_group(edit);
+	struct row_rollout_rules rules;
+	struct row_target_spec spec;
+	struct diag diag = { 0 };
+
+	if (!value_defined(row))
+		return NULL;
+	row_target_spec_read(edit->change.spec, &spec);
+	check.name = spec.group.name;
+	add_member(&check, row);
+	if (add_other_members(&check, edit->request, &diag) != OK)
+		return arena_printf(check.arena, "its group cannot be read: %s", diag.text);
+	group_budgets_divide(&check.budgets);
+	row_rollout_rules_read(VALUE_UNDEF, &rules);
+	for (size_t i = 0; i < check.budgets.members.n; i++) {
+		const struct group_member *m = &check.budgets.members.items[i];
+
+		if (m->allowance.known &&
+		    difference_is_collapse(&rules, m->index, m->allowance.replicas))
+			return arena_printf(check.arena,
+			    "group " STR_FMT " would take " STR_FMT " from %zu to %" PRIu64
+			    " replicas at once",
+			    STR_ARG(check.name), STR_ARG(m->key), m->index, m->allowance.replicas);
+	}
+	return NULL;
+}
+
 /* Returns false if the edit is harmless at any size, so that the windows are not needed. */
 static bool
 may_harm_size(const struct edit *edit)
@@ -109,7 +223,8 @@ may_harm_size(const struct edit *edit)
 	const struct pipeline_observed smallest = { .known = true };
 	const struct pipeline_observed largest = { .known = true, .replicas = UINT32_MAX };
 
-	return find_size_harm(edit, &smallest) != NULL || find_size_harm(edit, &largest) != NULL;
+	return find_size_harm(edit, &smallest) != NULL || find_size_harm(edit, &largest) != NULL ||
+	    value_defined(row_for_group(edit));
 }
 
 /* The dry run */
@@ -199,6 +314,8 @@ dry_run_job(void *data)
 	if (edit->needs_dry_run && (!edit->change.is_new || stats.latency.total != 0))
 		edit->result = dry_run(&edit->options, arena);
 	harm = find_size_harm(edit, &observed);
+	if (harm == NULL)
+		harm = find_group_harm(edit);
 	if (harm == NULL)
 		return;
 	edit->result.verdict = ROW_VERDICT_FAILED;

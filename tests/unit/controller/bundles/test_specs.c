@@ -289,3 +289,32 @@ TEST(group_that_cannot_hold_the_target_is_held)
 	expect_outcome(ERR_HELD, "10 -> 2");
 	assert_int_equal(put(&w, BOUNDS ",\"group\":{\"name\":\"g\",\"max\":20}", false), OK);
 }
+
+TEST(edit_that_collapses_another_member_of_the_group_is_held)
+{
+#define GROUP(fields) ",\"group\":{\"name\":\"g\"," fields "}"
+	struct workload large = new_workload("large", 20, true);
+	struct workload small = new_workload("small", 2, true);
+
+	UNUSED(state);
+	assert_int_equal(put(&large, BOUNDS GROUP("\"max\":40"), false), OK);
+	put(&small, BOUNDS GROUP("\"max\":4"), false);
+	expect_outcome(ERR_HELD, "large from 20 to 3");
+	assert_int_equal(put(&small, BOUNDS GROUP("\"max\":40"), false), OK);
+	put(&small, BOUNDS GROUP("\"max\":4"), false);
+	expect_outcome(ERR_HELD, "large from 20 to 2");
+	put(&small, BOUNDS GROUP("\"max\":40,\"weight\":18,\"priority\":1"), false);
+	expect_outcome(ERR_HELD, "large from 20 to 4");
+	put(&small, "\"min\":35,\"max\":40" GROUP("\"max\":40"), false);
+	expect_outcome(ERR_HELD, "large from 20 to 5");
+	assert_int_equal(put(&small, BOUNDS GROUP("\"max\":20"), false), OK);
+}
+
+TEST(pause_of_an_unobserved_workload_at_max_is_not_held)
+{
+	struct workload w = new_workload("web", 10, false);
+
+	UNUSED(state);
+	assert_int_equal(put(&w, BOUNDS ",\"paused\":true", false), OK);
+	assert_int_equal(put(&w, BOUNDS ",\"paused\":{\"replicas\":40}", false), OK);
+}
