@@ -104,11 +104,12 @@ def test_resize_to_a_new_minimum_is_reported_after_the_stop(fleet):
                30, "the resize is listed")
 
 
-def test_explain_shows_a_manual_size_during_an_override(fleet):
-    agent, key = start_workload(fleet, "manual")
-    write(fleet.home, "manual.observed", '{"replicas": 4, "requested": 4}')
+@pytest.mark.parametrize("fields", [["replicas"], ["replicas", "requested"]])
+def test_manual_size_during_an_override_is_kept_and_explained(fleet, fields):
+    agent, key = start_workload(fleet, fields[-1])
+    write(fleet.home, f"{fields[-1]}.observed", json.dumps(dict.fromkeys(fields, 4)))
     wait_delivered(agent, fleet.regent_json("target", "override", key))
-    write(fleet.home, "manual.observed", '{"replicas": 9, "requested": 9}')
+    write(fleet.home, f"{fields[-1]}.observed", json.dumps(dict.fromkeys(fields, 9)))
     text = wait_until(lambda: "leaves the running size" in (
         text := fleet.regent("explain", "target", key).out) and text, 30, "the size is left alone")
     assert f"{key}: 9 replicas (9 running" in text and "no size" not in text, text

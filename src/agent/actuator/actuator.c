@@ -330,6 +330,7 @@ actuator_refresh(struct actuator *actuator)
 		target->in_scope = row_agent_actuates(base, key, row->namespace_assigned);
 		target->size = row->size;
 		target->override_revision = override_revision(row);
+		target->paused = row->override.known && row->override.kind == ROW_OVERRIDE_PAUSE;
 		target->latest = (struct replica_decision){
 			.timeline = state_cache_timeline(actuator->cache),
 			.revision = row->revision,

@@ -69,6 +69,7 @@ struct managed_target {
 	bool assigned; /* The row names this agent. */
 	bool in_scope; /* Not only because of a plugin's namespaces. */
 	bool enforce; /* The target is not in observe mode. */
+	bool paused; /* It has an override without a replica count. */
 	bool stopped; /* An emergency stop covers it. */
 	enum row_size size; /* The basis of `latest`. */
 	uint64_t override_revision; /* Revision of the last `target override --replicas`, or 0. */

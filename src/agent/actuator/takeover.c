@@ -87,12 +87,14 @@ is_foreign_size(const struct managed_target *target)
 
 /* Returns true if someone has asked the platform for more replicas than were decided. To revert
  * that as drift would bypass the scale-in guards. An autoscaler that applies the decisions may
- * only lag behind them. */
+ * only lag behind them. Without `requested`, extra replicas may still be draining, so they count
+ * only during a pause, in which people are expected to set the size. */
 static bool
 was_raised(const struct managed_target *target)
 {
-	return !target->status.delegated && target->requested != ACTUATOR_READY_UNKNOWN &&
-	    target->requested > target->latest.desired && is_foreign_size(target);
+	return !target->status.delegated &&
+	    (target->requested != ACTUATOR_READY_UNKNOWN || target->paused) &&
+	    target_size(target) > target->latest.desired && is_foreign_size(target);
 }
 
 static bool

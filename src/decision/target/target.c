@@ -561,7 +561,7 @@ guard_line(const struct scale_decision *decision)
 }
 
 /* Returns true if an edit or an override has changed the count since the last decision. The
- * state machine then removes that decision's reason. */
+ * state machine then clears that decision's reason. */
 static bool
 was_resized_by_command(const struct object *object)
 {

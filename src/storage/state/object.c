@@ -100,9 +100,11 @@ object_put(struct apply *a, struct object *o, enum row_object kind, struct value
 	row = ROW_REWRITE(a->arena, row, object_common, .key = value_string(o->text),
 	    .qualified = o->qualified ? value_bool(true) : VALUE_UNDEF,
 	    .revision = wire_u64(a->arena, a->revision),
-	    /* The reason explained another count. Without one, the next tick logs the change. */
-	    .reason = wire_u64_or(row, "desired", 0) != o->target.desired ? VALUE_NIL :
-									    VALUE_UNDEF);
+	    /* The reason explained another count. An empty one makes the next tick log the change. */
+	    .reason = o->target.reason.len != 0 &&
+		    wire_u64_or(row, "desired", 0) != o->target.desired ?
+		value_string_c("") :
+		VALUE_UNDEF);
 	e = row_put(a->txn, object_table(kind), &o->key, row, a->diag);
 	if (e == OK)
 		e = override_index_update(a, &o->key, has_override(row, kind));
@@ -360,6 +362,10 @@ override_for_spec(struct apply *a, const struct row_target *target,
 {
 	bool was_paused = scaling_spec_is_paused(&target->spec);
 
+	/* A pause keeps the size that new bounds have set, even after they are relaxed. */
+	if (!was_paused && !scaling_spec_is_paused(spec) && target->override.known &&
+	    target->override.kind == ROW_OVERRIDE_PAUSE)
+		return ROW_REWRITE(a->arena, target->override.raw, override, .replicas = desired);
 	if (!scaling_spec_is_paused(spec))
 		return was_paused ? VALUE_NIL : VALUE_UNDEF;
 	if (was_paused && value_eq(spec->paused, target->spec.paused))

@@ -104,6 +104,17 @@ TEST(override_outside_bounds_is_refused)
 	assert_int_equal(desired(f), 9);
 }
 
+TEST(pause_keeps_the_size_when_the_minimum_falls_again)
+{
+	struct fixture *f = *state;
+
+	put_target(f, CHECKOUT, 2, 10);
+	pin(f, "");
+	put_target(f, CHECKOUT, 8, 10);
+	put_target(f, CHECKOUT, 2, 10);
+	assert_int_equal(desired(f), 8);
+}
+
 TEST(decision_cannot_contradict_override)
 {
 	struct fixture *f = *state;
@@ -330,7 +341,7 @@ TEST(decision_after_a_command_shows_its_resize)
 	put_target(f, CHECKOUT, 2, 10);
 	assert_text(target(f), "reason", "r");
 	put_target(f, CHECKOUT, 5, 10);
-	assert_false(value_defined(wire_get(target(f), "reason")));
+	assert_text(target(f), "reason", "");
 	assert_int_equal(logged_before(f, 5, ""), 2);
 	assert_int_equal(logged_before(f, 5, ""), 5);
 	pin(f, ",\"replicas\":7");
