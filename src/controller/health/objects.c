@@ -174,7 +174,7 @@ check_maximum(const struct object_check *s)
 		    arena_printf(s->arena, "The p99 latency is %.0f ms, and the SLO is %.0f ms.",
 			facts->p99_ms, facts->spec.slo_ms) :
 		    arena_printf(s->arena, "The policy recommends %u replicas.", step->proposed),
-		.remedy = "Raise max, or reduce the load or the cost of a request." });
+		.remedy = "If this lasts, raise max, or reduce the load or its cost." });
 }
 
 static void
