@@ -95,16 +95,15 @@ has_override(struct value row, enum row_object kind)
 static enum err
 object_put(struct apply *a, struct object *o, enum row_object kind, struct value row)
 {
+	/* The reason explained another count. An empty one makes the next tick log the change. */
+	bool is_reason_outdated = o->target.reason.len != 0 &&
+	    wire_u64_or(row, "desired", 0) != o->target.desired;
 	enum err e;
 
 	row = ROW_REWRITE(a->arena, row, object_common, .key = value_string(o->text),
 	    .qualified = o->qualified ? value_bool(true) : VALUE_UNDEF,
 	    .revision = wire_u64(a->arena, a->revision),
-	    /* The reason explained another count. An empty one makes the next tick log the change. */
-	    .reason = o->target.reason.len != 0 &&
-		    wire_u64_or(row, "desired", 0) != o->target.desired ?
-		value_string_c("") :
-		VALUE_UNDEF);
+	    .reason = is_reason_outdated ? value_string_c("") : VALUE_UNDEF);
 	e = row_put(a->txn, object_table(kind), &o->key, row, a->diag);
 	if (e == OK)
 		e = override_index_update(a, &o->key, has_override(row, kind));
