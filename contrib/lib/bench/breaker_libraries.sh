@@ -24,7 +24,7 @@ group_peers() {
 		sed -n 's|.*circuitbreaker-\(.*\)\.jar|\1|p' < <(ls java/lib))"
 	tests/bench/bench_breaker_sequences "$top/policies" "$file" >sequences.regent ||
 		fail "Regent's sequences failed"
-	SEQUENCES=$file ./peer_sequences >sequences.gobreaker ||
+	SEQUENCES=$file ./peer_sequences -test.run Sequences >sequences.gobreaker ||
 		fail "gobreaker's sequences failed"
 	java -cp 'java:java/lib/*' Sequences "$file" >sequences.resilience4j ||
 		fail "resilience4j's sequences failed"

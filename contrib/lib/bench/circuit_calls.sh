@@ -31,7 +31,7 @@ calls_rows() {
 		tests/bench/bench_circuit_check
 	prepare_go gobreaker
 	start_regent
-	echo '{"service": "payments"}' | ./regent circuit put \
+	echo '{"service": "payments"}' | ./regent circuit put --create-region \
 		eu/shop/circuit/payments - --socket "$(leader_socket)" >/dev/null ||
 		fail "cannot create the circuit"
 	start_agent 1
@@ -84,7 +84,7 @@ policy_check_rows() {
 	push_policy "$top/tests/bench/request_policy.rego"
 	for name in quick endless; do
 		echo "{\"service\": \"$name\", \"settings\": {\"window\": \"10s\", \"open_duration\": \"5m\"}}" |
-			./regent circuit put "eu/shop/circuit/$name" - \
+			./regent circuit put "eu/shop/circuit/$name" - --create-region \
 				--socket "$(leader_socket)" >/dev/null || fail "cannot create the circuit"
 	done
 	# The agent connects to all members, because reports must reach the leader.
