@@ -31,8 +31,10 @@ calls_rows() {
 		tests/bench/bench_circuit_check
 	prepare_go gobreaker
 	start_regent
-	echo '{"service": "payments"}' | ./regent circuit put --create-region \
-		eu/shop/circuit/payments - --socket "$(leader_socket)" >/dev/null ||
+	# A check without a report is a call that hangs, and must not open the circuit.
+	echo '{"service": "payments", "settings": {"slow_call_duration": "100s"}}' |
+		./regent circuit put eu/shop/circuit/payments - --create-region \
+			--socket "$(leader_socket)" >/dev/null ||
 		fail "cannot create the circuit"
 	start_agent 1
 	until_ok 15 "the agent's circuits" agent_circuits
