@@ -289,7 +289,9 @@ def reconnect():
             c.kill()
         started = time.monotonic()
         cluster.start()
-        writer = Writer(cluster, 0.1)
+        # Every write goes to every agent. Ten per second saturate two cores that the agents
+        # share with the controllers, even without a restart.
+        writer = Writer(cluster, 0.5)
         writer.start()
         agents.wait_for_revision(write_revision(cluster))
         report("reconnect.all", time.monotonic() - started)
