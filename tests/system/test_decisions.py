@@ -1,6 +1,7 @@
 """Tests scaling and circuit breaker decisions from reported metrics to agents, including races
 between operator commands and in-flight decisions.
 """
+import itertools
 import json
 import os
 import random
@@ -10,6 +11,7 @@ import threading
 import time
 
 import pytest
+import wire
 from conftest import running_fleet
 from fleet import OK, POLICIES, FAST_ELECTION, HttpServer, make_bundle, wait_until, write
 
@@ -217,6 +219,32 @@ def test_forced_closed_circuit_ignores_policy(fleet, tmp_path):
         for agent in circuit.agents:
             wait_until(lambda a=agent: a.circuit("pay")["reason"] ==
                        "forced closed", 30, "the agents see the override")
+
+
+def test_decisions_never_share_a_revision_with_commands(make_fleet):
+    """Only the revisions tell whether an override came after the last decision, and is still to
+    be logged. Pipelined writes keep the leader's queue full, so that it batches them.
+    """
+    leader, commands, decided = make_fleet(1).leader(), set(), set()
+    keys = [f"order/shop/circuit/c{i}" for i in range(40)]
+
+    def write_all(admin, command, **args):
+        for key in keys:
+            admin.send_write(command, key=key, **args)
+        commands.update(admin.receive()["result"]["revision"] for _ in keys)
+
+    def has_decided_often():
+        for _ in range(5):
+            write_all(admin, "circuit override", state=next(states))
+        decided.update(row["revision"] for key in keys[::8]
+                       for row in admin.request("decisions", target=key)["result"])
+        return len(decided) >= 6
+
+    states = itertools.cycle(["open", "closed"])
+    with wire.Admin(leader.socket, seconds=60) as admin:
+        write_all(admin, "circuit put", spec={"service": "shop"})
+        wait_until(has_decided_often, 120, "six entries have decisions")
+    assert not commands & decided
 
 
 def test_queue_depth_from_two_agents_scales_target(fleet, tmp_path):
