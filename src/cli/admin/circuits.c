@@ -70,8 +70,8 @@ RESOURCE_COMMAND(circuit_delete, "circuit delete", "KEY", 1, "Delete a circuit",
     resource_delete_table);
 RESOURCE_STOP_COMMAND(circuit_override, "circuit override", "[KEY] open|closed", 2,
     "Force a circuit open or closed; --all closed is the emergency stop", override_table,
-    "An open circuit rejects all calls, and a closed one allows them. " STOP_START_ABOUT
-    "Regent rejects no call.");
+    "An open circuit rejects all calls, and a closed one allows them. To end the override, run "
+    "regent circuit release. " STOP_START_ABOUT "Regent rejects no call.");
 RESOURCE_STOP_COMMAND(circuit_release, "circuit release", "[KEY]", 1,
     "End an override or an emergency stop", resource_release_table, STOP_END_ABOUT);
 RESOURCE_COMMAND(explain_circuit, "explain circuit", "KEY", 1,
