@@ -233,7 +233,7 @@ void
 health_check_actuator(struct object_check *s)
 {
 	const struct agent_registry *registry = s->scan->sources->registry;
-	const char *agent = s->facts->texts[FACT_AGENT], *workload = NULL;
+	const char *agent = s->facts->texts[FACT_AGENT], *workload = NULL, *remedy = NULL;
 	struct str key = str_from_c(s->object->key);
 	struct wire_hook hook;
 	bool explained;
@@ -251,6 +251,11 @@ health_check_actuator(struct object_check *s)
 		    STR_ARG(hook.message));
 	else if (explained)
 		return;
+	/* The hook of a pool reports its own failure as the workload's problem. */
+	if (hook.observe_error.len != 0 && hook.plugin.len == 0)
+		remedy =
+		    "Run regent-agent --check on the agent's host, and fix the pool hook or what "
+		    "it needs. The agent retries.";
 	if (s->facts->stuck)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_TARGET_STUCK,
@@ -262,13 +267,15 @@ health_check_actuator(struct object_check *s)
 			.cause = workload != NULL ?
 			    workload :
 			    "The actuator reports no error, but the replicas are not coming up.",
-			.remedy = "Check the replicas, and the platform's capacity and quotas." });
+			.remedy = remedy != NULL ?
+			    remedy :
+			    "Check the replicas, and the platform's capacity and quotas." });
 	else if (workload != NULL)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,
 			.summary = arena_printf(s->arena, "The workload %s has a problem", s->name),
 			.cause = workload,
-			.remedy = "Fix the workload on its platform." });
+			.remedy = remedy != NULL ? remedy : "Fix the workload on its platform." });
 	else if (s->step->size_unknown && s->facts->spec.enforcing)
 		object_problem_add(s,
 		    (struct problem){ .type = PROBLEM_WORKLOAD_PROBLEM,

@@ -357,6 +357,35 @@ TEST(other_region_of_an_agent_needs_a_role_there)
 	assert_true(report_has("No agent n1") && !report_has("region us"));
 }
 
+static void
+report_pool_problem(const char *fields)
+{
+	struct wire_report report;
+
+	wire_report_read(json(m.f,
+			     "{\"region\":\"eu\",\"agent\":\"n1\",\"hooks\":[{\"key\":\"" WEB
+			     "\",\"reason\":\"PoolDegraded\",\"message\":\"no such file\"%s}]}",
+			     fields),
+	    &report);
+	liveness_touch(m.registry, STR("eu/n1"), clock_mono_ns());
+	actuation_status_update(m.registry, &report, 0, clock_mono_ns());
+}
+
+TEST(remedy_for_a_failing_pool_hook_is_on_the_agent)
+{
+	does(m.f, STATE_REGISTER_AGENT, json(m.f, "{\"agent\":\"n1\",\"region\":\"eu\"}"));
+	target.actuator = value_string_c("n1");
+	report_pool_problem("");
+	assert_string_equal(after(2), "workload_problem");
+	assert_true(report_has("Fix the workload"));
+	report_pool_problem(",\"observe_error\":\"no such file\"");
+	after(2);
+	assert_true(report_has("regent-agent --check") && !report_has("platform"));
+	target.stuck = true;
+	assert_non_null(strstr(after(2), "target_stuck"));
+	assert_true(report_has("regent-agent --check") && !report_has("platform"));
+}
+
 TEST(reached_quota_is_listed_until_a_row_is_deleted)
 {
 	const int share = STATE_GRANTS_MAX * 3 / 4;
