@@ -133,18 +133,13 @@ load_bundle(struct dry_run_ctx *ctx, struct state_view *view, struct str sha256,
     const struct bundle **ret, struct diag *diag)
 {
 	struct bundle *bundle = map_get(&ctx->bundles, sha256);
-	struct buf archive = { 0 };
-	uint64_t size;
 	enum err e = OK;
 
 	if (bundle == NULL) {
 		bundle = arena_zalloc(ctx->arena, sizeof(*bundle));
 		IGNORE_RESULT(map_put(&ctx->bundles, sha256, bundle));
-		e = state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
-		if (e == OK)
-			e = bundle_read_archive(ctx->arena, buf_str(&archive), bundle, diag);
+		e = stored_bundle_read(view, sha256, ctx->arena, bundle, diag);
 	}
-	buf_fini(&archive);
 	*ret = bundle;
 	return e;
 }

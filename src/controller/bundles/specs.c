@@ -22,6 +22,10 @@ struct edit {
 	struct value args; /* of the command */
 	struct value row; /* as it is stored; undefined for a new object */
 	struct spec_change change;
+	/* The stored target, and its spec and count after the edit. All zero for a circuit. */
+	struct row_target target;
+	struct row_target_spec spec;
+	uint64_t desired;
 	bool needs_dry_run;
 	struct dry_run_options options;
 	struct dry_run_result result;
@@ -35,29 +39,54 @@ is_enforced(const struct row_target_spec *spec)
 	return spec->mode != ROW_OBSERVE && !scaling_spec_is_suspended(spec);
 }
 
-/* Returns what fixes the target's size under `spec`, or NULL if nothing does. */
-static const char *
-fixed_by(const struct row_target *target, const struct row_target_spec *spec, struct arena *arena)
+/* Returns true if the target's agent applies its stored count. */
+static bool
+is_applied(const struct row_target *target)
 {
-	if (scaling_spec_paused_replicas(spec) != UINT64_MAX)
-		return "`paused` in the spec";
-	if (target->override.kind != ROW_OVERRIDE_SET || target->override.from_spec)
-		return NULL;
-	return arena_printf(arena,
-	    "the override of " STR_FMT " (to end it, run `regent target release " STR_FMT "`)",
-	    STR_ARG(target->override.user), STR_ARG(target->key));
+	return is_enforced(&target->spec) && row_size_is_usable(row_target_size(target));
 }
 
-/* Returns the most replicas that the target can keep with `spec` and the count `desired`. */
+static bool
+is_collapse(uint64_t before, uint64_t after)
+{
+	struct row_rollout_rules defaults;
+
+	row_rollout_rules_read(VALUE_UNDEF, &defaults);
+	return difference_is_collapse(&defaults, before, after);
+}
+
+/* Returns true if `paused` or an override fixes the target's size under `spec`. */
+static bool
+is_fixed(const struct row_target *target, const struct row_target_spec *spec)
+{
+	return scaling_spec_paused_replicas(spec) != UINT64_MAX ||
+	    (target->override.kind == ROW_OVERRIDE_SET && !target->override.from_spec);
+}
+
+/* Returns ", set by " and what fixes the size after the edit, or "" if nothing does. */
+static const char *
+describe_fixed(const struct edit *edit)
+{
+	if (!is_fixed(&edit->target, &edit->spec))
+		return "";
+	if (scaling_spec_paused_replicas(&edit->spec) != UINT64_MAX)
+		return ", set by `paused` in the spec";
+	return arena_printf(edit->request->arena,
+	    ", set by the override of " STR_FMT " (to end it, run `regent target release " STR_FMT
+	    "`)",
+	    STR_ARG(edit->target.override.user), STR_ARG(edit->target.key));
+}
+
+/* Returns the most replicas that the target can keep with `spec` and the count `desired`. Its group
+ * counts here too, because find_group_harm() compares stored counts, not the observed size. */
 static uint64_t
-size_limit(const struct row_target *target, const struct row_target_spec *spec, uint64_t desired,
-    struct arena *arena)
+size_limit(const struct row_target *target, const struct row_target_spec *spec, uint64_t desired)
 {
 	uint64_t limit = desired < target->desired ? desired : spec->max;
 
 	if (!is_enforced(spec))
 		return UINT64_MAX;
-	if (fixed_by(target, spec, arena) != NULL)
+	if (is_fixed(target, spec))
 		return desired;
 	return spec->group.known ? MIN(limit, spec->group.max / MAX(spec->group.weight, 1U)) :
 				   limit;
@@ -68,150 +97,110 @@ size_limit(const struct row_target *target, const struct row_target_spec *spec, 
 static const char *
 find_size_harm(const struct edit *edit, const struct pipeline_observed *observed)
 {
+	const struct row_target *target = &edit->target;
+	const struct row_target_spec *spec = &edit->spec;
 	struct arena *arena = edit->request->arena;
-	struct row_rollout_rules rules;
-	struct row_target_spec spec;
-	struct row_target target;
-	uint64_t before, after;
-	const char *cause;
-	bool is_applied;
+	uint64_t before = observed->requested_known ? observed->requested : observed->replicas;
+	uint64_t after = size_limit(target, spec, edit->desired);
 
-	row_target_read(edit->row, &target);
-	row_target_spec_read(edit->change.spec, &spec);
-	if (edit->change.kind != ROW_TARGET || !is_enforced(&spec))
+	if (edit->change.kind != ROW_TARGET || !is_enforced(spec))
 		return NULL;
-	cause = fixed_by(&target, &spec, arena);
-	after = size_limit(&target, &spec, state_desired_for_spec(&target, &spec), arena);
-	if (!observed->known && !is_enforced(&target.spec) && cause != NULL && after != spec.max)
-		return arena_printf(arena, "an unknown size -> %" PRIu64 " replicas, set by %s",
-		    after, cause);
-	is_applied = is_enforced(&target.spec) && row_size_is_usable(row_target_size(&target));
-	before = observed->requested_known ? observed->requested : observed->replicas;
+	if (!observed->known && !is_enforced(&target->spec) && is_fixed(target, spec) &&
+	    after != spec->max)
+		return arena_printf(arena, "an unknown size -> %" PRIu64 " replicas%s", after,
+		    describe_fixed(edit));
 	/* A count that is not applied is only a guess at the size. */
-	if (is_applied || !observed->known)
-		before = MAX(before, target.desired);
+	if (is_applied(target) || !observed->known)
+		before = MAX(before, target->desired);
 	/* What the old spec removes anyway is no harm, unless the edit is the first to apply it. */
-	if (is_applied || cause == NULL)
-		before = MIN(before, size_limit(&target, &target.spec, target.desired, arena));
-	if (after > MAX(before, spec.max))
-		return arena_printf(arena,
-		    "%" PRIu64 " replicas, set by %s, exceed max (%" PRIu64 ")", after, cause,
-		    spec.max);
-	row_rollout_rules_read(VALUE_UNDEF, &rules);
-	if (!target.known || !difference_is_collapse(&rules, before, after))
+	if (is_applied(target) || !is_fixed(target, spec))
+		before = MIN(before, size_limit(target, &target->spec, target->desired));
+	if (after > MAX(before, spec->max))
+		return arena_printf(arena, "%" PRIu64 " replicas%s, exceed max (%" PRIu64 ")",
+		    after, describe_fixed(edit), spec->max);
+	if (!target->known || !is_collapse(before, after))
 		return NULL;
-	return arena_printf(arena, "%" PRIu64 " -> %" PRIu64 " replicas at once%s%s", before, after,
-	    cause != NULL ? ", set by " : "", cause != NULL ? cause : "");
+	return arena_printf(arena, "%" PRIu64 " -> %" PRIu64 " replicas at once%s", before, after,
+	    describe_fixed(edit));
 }
 
-/* The other members of its group */
+/* The members of its group */
 
 struct group_check {
-	struct group_budgets budgets; /* The index of a member is its size. */
-	struct state_key scope;
-	struct str name;
+	struct row_target edited; /* as it would be stored */
+	struct group_budgets budgets;
 	struct arena *arena;
 };
 
-/* Returns the edited target's row if the edit may take capacity from its group, or undefined. */
-static struct value
-row_for_group(const struct edit *edit)
+static bool
+may_take_from_group(const struct edit *edit)
 {
-	struct arena *arena = edit->request->arena;
-	struct row_target_spec spec;
-	struct row_target target;
-	uint64_t desired;
+	const struct row_target_spec *old = &edit->target.spec, *spec = &edit->spec;
 
-	row_target_read(edit->row, &target);
-	row_target_spec_read(edit->change.spec, &spec);
-	desired = state_desired_for_spec(&target, &spec);
-	if (edit->change.kind != ROW_TARGET || !spec.group.known ||
-	    (target.spec.group.known && value_eq(spec.group.raw, target.spec.group.raw) &&
-		spec.mode == target.spec.mode && desired <= target.desired))
-		return VALUE_UNDEF;
-	return ROW_WRITE(arena, target, .key = value_string(edit->request->routing.key),
-	    .spec = edit->change.spec, .desired = wire_u64(arena, desired), .status = target.status,
-	    .override = target.override.raw);
+	return spec->group.known &&
+	    (!old->group.known || !value_eq(spec->group.raw, old->group.raw) ||
+		spec->mode != old->mode || edit->desired > edit->target.desired);
 }
 
-/* Adds the target `row` if it is in the group, as if it wanted to keep its size. */
 static void
-add_member(struct group_check *check, struct value row)
+add_member(struct group_check *check, const struct row_target *target)
 {
-	struct pipeline_result result = { .grouped = true };
-	struct row_target target;
-	uint32_t size;
-
-	row_target_read(row, &target);
-	if (!target.spec.group.known || !str_eq(target.spec.group.name, check->name) ||
-	    !str_eq(state_path_scope(target.key).space, check->scope.space))
-		return;
-	size = (uint32_t)MIN(target.desired, (uint64_t)UINT32_MAX);
-	result.claim = (struct group_claim){
-		.known = is_enforced(&target.spec) && !target.override.known &&
-		    row_size_is_usable(row_target_size(&target)),
-		.floor = (uint32_t)MIN(MAX(target.spec.min, UINT64_C(1)), (uint64_t)size),
-		.wanted = size,
-		.held = size,
-	};
-	group_budgets_add(&check->budgets, check->arena, row, &result, size);
+	group_budgets_add_steady(&check->budgets, check->arena, target,
+	    is_applied(target) && !target->override.known);
 }
 
-static enum err
-add_other_members(struct group_check *check, struct request *request, struct diag *diag)
+static void
+add_if_other_member(void *data, struct value row, struct arena *arena)
 {
-	struct state_list_query query = { .region = check->scope.region, .limit = PAGE_ROWS };
-	struct state_view *view;
-	enum err e = replica_open_view(request->replica, &view, diag);
+	struct group_check *check = data;
+	const struct row_target *edited = &check->edited;
+	struct row_target target;
 
-	if (e != OK)
-		return e;
-	do {
-		struct arena *arena = arena_new();
-		struct state_page page = { .next = STR("") };
-
-		e = state_list_page(view, STATE_TABLE_TARGET, &query, arena, &page, diag);
-		for (uint32_t i = 0; e == OK && i < page.rows.len; i++)
-			if (!str_eq(wire_str_or(page.rows.items[i], "key", STR("")),
-				request->routing.key))
-				add_member(check, page.rows.items[i]);
-		query.cursor = str_from(arena_memdup(check->arena, page.next.p, page.next.len),
-		    page.next.len);
-		arena_free(arena);
-	} while (e == OK && query.cursor.len != 0);
-	state_view_close(view);
-	return e;
+	UNUSED(arena);
+	row_target_read(row, &target);
+	if (target.spec.group.known && str_eq(target.spec.group.name, edited->spec.group.name) &&
+	    str_eq(state_path_scope(target.key).space, state_path_scope(edited->key).space) &&
+	    !str_eq(target.key, edited->key))
+		add_member(check, &target);
 }
 
 /* Returns the collapse that the edit would cause in the target's group, or NULL. */
 static const char *
 find_group_harm(const struct edit *edit)
 {
-	struct group_check check = { .scope = state_path_scope(edit->request->routing.key),
-		.arena = edit->request->arena };
-	const struct value row = row_for_group(edit);
-	struct row_rollout_rules rules;
-	struct row_target_spec spec;
+	const struct str key = edit->request->routing.key;
+	const struct state_list_query region = { .region = state_path_scope(key).region };
+	struct group_check check = { .arena = edit->request->arena,
+		.edited = { .key = key,
+		    .spec = edit->spec,
+		    .desired = edit->desired,
+		    .status = edit->target.status,
+		    .override = edit->target.override } };
 	struct diag diag = { 0 };
+	struct state_view *view;
+	enum err e;
 
-	if (!value_defined(row))
+	if (!may_take_from_group(edit))
 		return NULL;
-	row_target_spec_read(edit->change.spec, &spec);
-	check.name = spec.group.name;
-	add_member(&check, row);
-	if (add_other_members(&check, edit->request, &diag) != OK)
+	e = replica_open_view(edit->request->replica, &view, &diag);
+	if (e == OK) {
+		e = table_scan_part(view, STATE_TABLE_TARGET, region, NULL, add_if_other_member,
+		    &check, &diag);
+		state_view_close(view);
+	}
+	if (e != OK)
 		return arena_printf(check.arena, "its group cannot be read: %s", diag.text);
+	add_member(&check, &check.edited);
 	group_budgets_divide(&check.budgets);
-	row_rollout_rules_read(VALUE_UNDEF, &rules);
 	for (size_t i = 0; i < check.budgets.members.n; i++) {
 		const struct group_member *m = &check.budgets.members.items[i];
 
-		if (m->allowance.known &&
-		    difference_is_collapse(&rules, m->index, m->allowance.replicas))
+		if (m->allowance.known && is_collapse(m->claim.wanted, m->allowance.replicas))
 			return arena_printf(check.arena,
-			    "group " STR_FMT " would take " STR_FMT " from %zu to %" PRIu64
+			    "group " STR_FMT " would take " STR_FMT " from %" PRIu32 " to %" PRIu64
 			    " replicas at once",
-			    STR_ARG(check.name), STR_ARG(m->key), m->index, m->allowance.replicas);
+			    STR_ARG(edit->spec.group.name), STR_ARG(m->key), m->claim.wanted,
+			    m->allowance.replicas);
 	}
 	return NULL;
 }
@@ -224,7 +213,7 @@ may_harm_size(const struct edit *edit)
 	const struct pipeline_observed largest = { .known = true, .replicas = UINT32_MAX };
 
 	return find_size_harm(edit, &smallest) != NULL || find_size_harm(edit, &largest) != NULL ||
-	    value_defined(row_for_group(edit));
+	    may_take_from_group(edit);
 }
 
 /* The dry run */
@@ -236,17 +225,8 @@ static const char *const neutral_fields[] = { SPEC_FIELD(target, min), SPEC_FIEL
 	SPEC_FIELD(target, service), SPEC_FIELD(target, actuator), SPEC_FIELD(target, group),
 	SPEC_FIELD(target, hook_timeout), SPEC_FIELD(target, agents), SPEC_FIELD(circuit, zone) };
 
-static bool
-follows_policy(struct value spec)
-{
-	struct row_target_spec target;
-
-	row_target_spec_read(spec, &target);
-	return target.mode != ROW_OBSERVE && !scaling_spec_is_paused(&target);
-}
-
 /* Sets the row with which the dry run compares the new spec. Returns false if there is nothing
- * to compare, or if the edit is a rollback. */
+ * to compare, if the edit is a rollback, or if the policy will not set the size. */
 static bool
 set_baseline(struct edit *edit)
 {
@@ -254,7 +234,7 @@ set_baseline(struct edit *edit)
 	struct value spec = edit->change.spec, baseline = wire_get(edit->row, "spec");
 
 	if (state_spec_is_rollback(edit->row, spec, clock_wall_ns()) ||
-	    (edit->change.kind == ROW_TARGET && !follows_policy(spec)))
+	    edit->spec.mode == ROW_OBSERVE || scaling_spec_is_paused(&edit->spec))
 		return false;
 	for (size_t i = 0; i < ARRAY_LEN(neutral_fields); i++)
 		baseline = spec_with_field_of(arena, baseline, neutral_fields[i], spec);
@@ -383,6 +363,11 @@ spec_admit(struct bundle_service *service, struct request *request, enum state_c
 	if (state_get(view, is_target ? STATE_TABLE_TARGET : STATE_TABLE_CIRCUIT,
 		request->routing.key, arena, &edit->row, NULL) != OK)
 		edit->row = VALUE_UNDEF;
+	if (is_target) {
+		row_target_read(edit->row, &edit->target);
+		row_target_spec_read(edit->change.spec, &edit->spec);
+		edit->desired = state_desired_for_spec(&edit->target, &edit->spec);
+	}
 	edit->needs_dry_run = !is_duplicate && prepare_dry_run(edit, view);
 	state_view_close(view);
 	if (edit->needs_dry_run || (!is_duplicate && may_harm_size(edit)))

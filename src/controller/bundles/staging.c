@@ -2,6 +2,7 @@
  * bundle and the request. */
 #include "controller/bundles/staging.h"
 
+#include "controller/replica/eval_inputs.h"
 #include "controller/rpc/typo_check.h"
 #include "decision/pipeline/pipeline.h"
 #include "value/duration.h"
@@ -131,9 +132,7 @@ static enum err
 staging_read(struct state_view *view, struct str region, struct arena *arena, struct staging *s,
     struct diag *diag)
 {
-	struct buf archive = { 0 };
 	struct bundle bundle;
-	uint64_t size;
 	enum err e = staging_setting(view, region, arena, &s->setting, diag);
 
 	if (e == OK)
@@ -143,12 +142,9 @@ staging_read(struct state_view *view, struct str region, struct arena *arena, st
 	s->rules = s->setting.tag == VALUE_OBJECT ? s->setting : VALUE_UNDEF;
 	if (value_defined(s->setting) || !s->active.known)
 		return OK;
-	e = state_bundle_read(view, s->active.sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
-	if (e == OK)
-		e = bundle_read_archive(arena, buf_str(&archive), &bundle, diag);
+	e = stored_bundle_read(view, s->active.sha256, arena, &bundle, diag);
 	if (e == OK)
 		s->rules = rules_inherit(arena, s->active.staging, bundle_rules(arena, &bundle));
-	buf_fini(&archive);
 	return e;
 }
 

@@ -1,7 +1,7 @@
 /* The dashboard's inventory views: bundle versions, bundle source files and agents. */
 #include "api/rollout_state.h"
 #include "controller/dashboard/internal.h"
-#include "opa/bundle/bundle.h"
+#include "controller/replica/eval_inputs.h"
 
 enum {
 	BUNDLE_TEXT_BYTES_MAX = 4 << 20,
@@ -134,22 +134,11 @@ files_read(void *data)
 {
 	struct files_job *files = data;
 	struct request *request = files->request;
-	struct buf archive = { 0 };
-	struct state_view *view;
 	struct bundle bundle;
 	size_t all = 0;
-	uint64_t size;
 
-	files->e = replica_open_view(request->replica, &view, &files->diag);
-	if (files->e != OK)
-		return;
-	files->e = state_bundle_read(view, files->version.sha256, 0, STATE_BUNDLE_MAX, &archive,
-	    &size, &files->diag);
-	state_view_close(view);
-	if (files->e == OK)
-		files->e = bundle_read_archive(request->arena, buf_str(&archive), &bundle,
-		    &files->diag);
-	buf_fini(&archive);
+	files->e = stored_bundle_fetch(request->replica, files->version.sha256, request->arena,
+	    &bundle, &files->diag);
 	if (files->e != OK)
 		return;
 	for (size_t i = 0; i < bundle.n_sources; i++)

@@ -778,14 +778,14 @@ static enum err
 decide_objects(struct walk *walk, struct diag *diag)
 {
 	struct tick_job *job = walk->job;
-	struct str after = job->resume_after;
+	const struct state_list_query rest = { .after = job->resume_after };
 
 	job->resume_after = STR("");
 	if (job->woken.n != 0)
 		return decide_woken(walk, diag);
 	if (job->kind == TICK_CIRCUITS)
 		return decide_circuits(walk, diag);
-	return table_scan_after(walk->view, STATE_TABLE_TARGET, after, &walk->stop, decide_target,
+	return table_scan_part(walk->view, STATE_TABLE_TARGET, rest, &walk->stop, decide_target,
 	    walk, diag);
 }
 

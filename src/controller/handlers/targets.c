@@ -2,7 +2,7 @@
  * overrides. */
 #include "api/row/scaling_spec.h"
 #include "controller/handlers/internal.h"
-#include "opa/bundle/bundle.h"
+#include "controller/replica/eval_inputs.h"
 
 /* A missing server is only noted, because it may be configured afterwards. */
 static void
@@ -66,19 +66,10 @@ search_bundle(void *data)
 {
 	struct goal_check *check = data;
 	struct arena *arena = arena_new();
-	struct buf archive = { 0 };
-	struct diag diag = { 0 };
-	struct state_view *view;
 	struct bundle bundle;
-	uint64_t size;
-	enum err e = replica_open_view(check->request->replica, &view, &diag);
 
-	if (e == OK) {
-		e = state_bundle_read(view, check->active.sha256, 0, STATE_BUNDLE_MAX, &archive,
-		    &size, &diag);
-		state_view_close(view);
-	}
-	if (e == OK && bundle_read_archive(arena, buf_str(&archive), &bundle, &diag) == OK) {
+	if (stored_bundle_fetch(check->request->replica, check->active.sha256, arena, &bundle,
+		NULL) == OK) {
 		for (size_t i = 0; i < bundle.n_policies; i++)
 			remove_named(check, bundle.sources[i].text);
 		remove_named_in_value(check, bundle.data);
@@ -87,7 +78,6 @@ search_bundle(void *data)
 	} else {
 		check->unread.n = 0;
 	}
-	buf_fini(&archive);
 	arena_free(arena);
 }
 

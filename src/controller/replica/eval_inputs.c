@@ -1,5 +1,7 @@
-/* Paged table scans, bundle compilation and tick times for policy evaluation. */
+/* Paged table scans, stored bundles and tick times for policy evaluation. */
 #include "controller/replica/eval_inputs.h"
+
+#include "controller/replica/replica.h"
 
 enum { SCAN_PAGE_BYTES = 128 << 10 }; /* of rows per page of a scan */
 
@@ -13,21 +15,21 @@ enum err
 table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn, void *data,
     struct diag *diag)
 {
-	return table_scan_after(view, table, STR(""), &(const bool){ false }, fn, data, diag);
+	return table_scan_part(view, table, (struct state_list_query){ 0 }, NULL, fn, data, diag);
 }
 
 /* The rows of 12,000 targets take about 50 MB, and a tick allocates as much
  * again. The scan therefore reads one page at a time and reuses its arena. */
 enum err
-table_scan_after(struct state_view *view, enum state_table table, struct str after,
+table_scan_part(struct state_view *view, enum state_table table, struct state_list_query query,
     const bool *stop, table_scan_fn *fn, void *data, struct diag *diag)
 {
-	struct state_list_query query = { .after = after, .bytes = SCAN_PAGE_BYTES };
 	struct arena *arena = arena_new();
 	struct state_page page;
 	struct buf next = { 0 };
 	enum err e;
 
+	query.bytes = SCAN_PAGE_BYTES;
 	do {
 		arena_reset(arena);
 		e = state_list_page(view, table, &query, arena, &page, diag);
@@ -38,7 +40,7 @@ table_scan_after(struct state_view *view, enum state_table table, struct str aft
 		buf_clear(&next);
 		buf_add_str(&next, page.next);
 		query.cursor = buf_str(&next);
-	} while (next.len != 0 && !*stop);
+	} while (next.len != 0 && (stop == NULL || !*stop));
 	buf_fini(&next);
 	arena_free(arena);
 	return e;
@@ -69,6 +71,40 @@ table_read_all(struct state_view *view, enum state_table table, struct str regio
 	}
 	*ret = value_array(rows.items, rows.n);
 	return OK;
+}
+
+enum err
+stored_bundle_read(struct state_view *view, struct str sha256, struct arena *arena,
+    struct bundle *ret, struct diag *diag)
+{
+	struct buf archive = { 0 };
+	uint64_t size;
+	enum err e = state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
+
+	if (e == OK)
+		e = bundle_read_archive(arena, buf_str(&archive), ret, diag);
+	buf_fini(&archive);
+	return e;
+}
+
+enum err
+stored_bundle_fetch(const struct replica *replica, struct str sha256, struct arena *arena,
+    struct bundle *ret, struct diag *diag)
+{
+	struct buf archive = { 0 };
+	struct state_view *view;
+	uint64_t size;
+	enum err e = replica_open_view(replica, &view, diag);
+
+	if (e != OK)
+		return e;
+	e = state_bundle_read(view, sha256, 0, STATE_BUNDLE_MAX, &archive, &size, diag);
+	/* An open view can block the writes of all regions, and unpacking takes long. */
+	state_view_close(view);
+	if (e == OK)
+		e = bundle_read_archive(arena, buf_str(&archive), ret, diag);
+	buf_fini(&archive);
+	return e;
 }
 
 enum err

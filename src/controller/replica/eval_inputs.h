@@ -6,6 +6,8 @@
 #include "decision/pipeline/pipeline.h"
 #include "storage/state/state.h"
 
+struct replica;
+
 /* Receives one row. The row and the scratch `arena` are valid only during the
  * call. */
 typedef void table_scan_fn(void *data, struct value row, struct arena *arena);
@@ -14,14 +16,24 @@ typedef void table_scan_fn(void *data, struct value row, struct arena *arena);
 MUST_CHECK enum err table_scan(struct state_view *view, enum state_table table, table_scan_fn *fn,
     void *data, struct diag *diag);
 
-/* Scans like table_scan(), but starts after the key `after` unless that is "", and reads no
- * further page once `fn` has set `*stop`. */
-MUST_CHECK enum err table_scan_after(struct state_view *view, enum state_table table,
-    struct str after, const bool *stop, table_scan_fn *fn, void *data, struct diag *diag);
+/* Scans like table_scan(), but only the rows that `query` selects. Reads no further page once `fn`
+ * has set `*stop`, which may be NULL. */
+MUST_CHECK enum err table_scan_part(struct state_view *view, enum state_table table,
+    struct state_list_query query, const bool *stop, table_scan_fn *fn, void *data,
+    struct diag *diag);
 
 /* Reads all rows of `region` ("" for all regions) into an array in `arena`. */
 MUST_CHECK enum err table_read_all(struct state_view *view, enum state_table table,
     struct str region, struct arena *arena, struct value *ret, struct diag *diag);
+
+/* Reads and unpacks the stored bundle with the digest `sha256` into `arena`. Returns ERR_NOTFOUND
+ * if it is not stored. */
+MUST_CHECK enum err stored_bundle_read(struct state_view *view, struct str sha256,
+    struct arena *arena, struct bundle *ret, struct diag *diag);
+
+/* Reads like stored_bundle_read(), with a view of its own that it closes before unpacking. */
+MUST_CHECK enum err stored_bundle_fetch(const struct replica *replica, struct str sha256,
+    struct arena *arena, struct bundle *ret, struct diag *diag);
 
 /* Compiles the bundle of an active row with `external` as data.external. The
  * caller frees the policy. Compile errors go to `errors`. */

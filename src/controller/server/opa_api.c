@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "base/resource_limits.h"
+#include "controller/replica/eval_inputs.h"
 #include "controller/rpc/rbac.h"
 #include "controller/server/opa_api_write.h"
 #include "decision/pipeline/pipeline.h"
@@ -65,16 +66,12 @@ region_load(struct region *served, struct state_view *view, const struct row_act
 	struct rego_errors errors = { .arena = arena_new() };
 	struct str name = str_from_c(served->name);
 	char digest[SHA256_HEX_SIZE] = "";
-	struct buf archive = { 0 }, error = { 0 };
+	struct buf error = { 0 };
 	struct value external = VALUE_UNDEF;
 	struct bundle bundle;
 	struct opa_parts parts;
-	uint64_t size;
-	enum err e;
+	enum err e = stored_bundle_read(view, active->sha256, arena, &bundle, diag);
 
-	e = state_bundle_read(view, active->sha256, 0, active->size, &archive, &size, diag);
-	if (e == OK)
-		e = bundle_read_archive(arena, buf_str(&archive), &bundle, diag);
 	if (e == OK)
 		e = state_external(view, name, arena, &external, digest, diag);
 	if (e == OK) {
@@ -95,7 +92,6 @@ region_load(struct region *served, struct state_view *view, const struct row_act
 		memcpy(served->external, digest, sizeof(digest));
 	}
 	buf_fini(&error);
-	buf_fini(&archive);
 	arena_free(errors.arena);
 	arena_free(arena);
 	return e;

@@ -8,6 +8,13 @@
 
 /* Claims */
 
+/* A target keeps its minimum and its last replica, unless it wants fewer. */
+static uint32_t
+claim_floor(uint32_t min, uint32_t desired, uint32_t wanted)
+{
+	return MIN(MAX(min, MIN(desired, 1U)), wanted);
+}
+
 struct group_claim
 target_group_claim(const struct target_ctx *d, uint32_t wanted)
 {
@@ -15,12 +22,11 @@ target_group_claim(const struct target_ctx *d, uint32_t wanted)
 	uint32_t observed = !in->observed_known ?
 	    0 :
 	    MAX(in->existing, in->requested_known ? in->requested : 0);
-	uint32_t floor = MIN(in->desired, 1U);
+	uint32_t floor = claim_floor(in->min, in->desired, wanted);
 
 	/* Regent does not scale this target, so only its real size counts. */
 	if (in->observe)
 		return (struct group_claim){ true, observed, observed, observed };
-	floor = MIN(MAX(floor, in->min), wanted);
 	/* A reduction would publish a size that no observation supports. */
 	if (in->override != NULL || !row_size_is_usable(d->size))
 		floor = wanted;
@@ -39,32 +45,49 @@ stored_claim(const struct row_target *target)
 	return (struct group_claim){ true, size, size, size };
 }
 
-void
-group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct value row,
-    const struct pipeline_result *result, size_t index)
+static void
+add_member(struct group_budgets *budgets, struct arena *arena, const struct row_target *target,
+    struct group_claim claim, size_t index)
 {
-	bool evaluated = result != NULL && result->claim.known;
-	const struct row_group *group;
-	struct group_member member;
-	struct row_target target;
-	struct str key;
-
-	if (evaluated && !result->grouped)
-		return;
-	row_target_read(row, &target);
-	group = &target.spec.group;
-	if (!group->known)
-		return;
-	key = str_from(arena_strndup(arena, target.key.p, target.key.len), target.key.len);
-	member = (struct group_member){ .key = key,
+	const struct row_group *group = &target->spec.group;
+	struct str key = str_from(arena_strndup(arena, target->key.p, target->key.len),
+	    target->key.len);
+	struct group_member member = { .key = key,
 		.index = index,
 		/* This qualifies the name with the region and the namespace. */
 		.name = pipeline_metric_key(arena, key, group->name),
 		.max = MIN(group->max, (uint64_t)UINT32_MAX),
 		.weight = MIN(MAX(group->weight, UINT64_C(1)), (uint64_t)SPEC_WEIGHT_MAX),
 		.priority = group->priority,
-		.claim = evaluated ? result->claim : stored_claim(&target) };
+		.claim = claim };
+
 	avec_push(arena, &budgets->members, member);
+}
+
+void
+group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct value row,
+    const struct pipeline_result *result, size_t index)
+{
+	bool evaluated = result != NULL && result->claim.known;
+	struct row_target target;
+
+	if (evaluated && !result->grouped)
+		return;
+	row_target_read(row, &target);
+	if (target.spec.group.known)
+		add_member(budgets, arena, &target,
+		    evaluated ? result->claim : stored_claim(&target), index);
+}
+
+void
+group_budgets_add_steady(struct group_budgets *budgets, struct arena *arena,
+    const struct row_target *target, bool is_scaled)
+{
+	uint32_t size = clamp_replicas(target->desired);
+	struct group_claim claim = { true,
+		claim_floor(clamp_replicas(target->spec.min), size, size), size, size };
+
+	add_member(budgets, arena, target, is_scaled ? claim : stored_claim(target), 0);
 }
 
 /* Progressive filling */

@@ -20,12 +20,12 @@
 struct group_member {
 	struct str key;
 	size_t index; /* The caller's number for the target. */
+	struct group_claim claim;
 	struct row_allowance allowance; /* Known if the group limits the target. */
 	/* The remaining fields are private. */
 	struct str name;
 	uint64_t max, weight;
 	int64_t priority;
-	struct group_claim claim;
 	uint32_t entitled; /* The share once all preemptions are complete. */
 	uint32_t share, limit; /* The state and the upper bound of a division. */
 };
@@ -39,6 +39,11 @@ struct group_budgets { /* The grouped targets of one tick; zero-initialize. */
  * tick, in which case it keeps its size. */
 void group_budgets_add(struct group_budgets *budgets, struct arena *arena, struct value row,
     const struct pipeline_result *result, size_t index);
+
+/* Adds a target that is in a group, as if it wanted to keep its size. The group can reduce it
+ * only if `is_scaled` is set. */
+void group_budgets_add_steady(struct group_budgets *budgets, struct arena *arena,
+    const struct row_target *target, bool is_scaled);
 
 /* Sorts the members and sets their allowances, in O(n log n) time. If the
  * members of a group disagree on its maximum, the lowest applies. */

@@ -6,10 +6,11 @@
 #include "api/row/scaling_spec.h"
 #include "base/rng.h"
 #include "decision/pipeline/pipeline.h"
+#include "decision/target/group_budget.h"
 
 TEST_FIXTURE(member_open_with_commands, member_close);
 
-enum { SEEDS = 100, STEPS = 25, PERIOD_S = 10 };
+enum { SEEDS = 100, STEPS = 25, GROUP_SEEDS = 60, GROUP_STEPS = 6, PERIOD_S = 10 };
 
 struct workload {
 	struct rng rng;
@@ -18,6 +19,7 @@ struct workload {
 	uint64_t size;
 	uint64_t lowest; /* size since the latest command */
 	bool is_observed;
+	struct workload *peer; /* the other member of its group, or NULL */
 };
 
 /* The model */
@@ -63,25 +65,51 @@ actuate(struct workload *w)
 		    m.f->now, any_agent, NULL);
 }
 
-/* Lets the agent act before and after the next tick. */
+static struct pipeline_result
+evaluate(const struct pipeline_tick *tick, const struct workload *w)
+{
+	const struct pipeline_observed observed = windows_get_observed(m.windows,
+	    str_from_c(w->key));
+	struct pipeline_result result;
+
+	pipeline_target(tick, row_of(m.f, STATE_TABLE_TARGET, w->key), &observed, m.f->arena,
+	    &result);
+	return result;
+}
+
+/* Lets the agents act before and after the next tick, which divides the group as the evaluator does. */
 static void
 run_tick(struct workload *w)
 {
-	const struct pipeline_tick tick = pipeline_tick_init(windows_store(m.windows),
+	struct pipeline_tick tick = pipeline_tick_init(windows_store(m.windows),
 	    m.f->now += PERIOD_S * NS_PER_S, PERIOD_S * NS_PER_S, NULL);
-	struct pipeline_observed observed;
-	struct pipeline_result result;
+	struct workload *workloads[] = { w, w->peer };
+	const size_t n = w->peer == NULL ? 1 : 2;
+	struct group_budgets budgets = { 0 };
+	struct pipeline_result results[2];
 
-	actuate(w);
-	observed = windows_get_observed(m.windows, str_from_c(w->key));
-	pipeline_target(&tick, row_of(m.f, STATE_TABLE_TARGET, w->key), &observed, m.f->arena,
-	    &result);
-	if (value_defined(result.row)) {
-		does(m.f, STATE_DECIDE,
-		    OBJECT(m.f->arena, { "rows", value_array(&result.row, 1) }));
-		assert_int_equal(wire_u64_or(m.f->results->items[0].value, "applied", 0), 1);
+	for (size_t i = 0; i < n; i++) {
+		actuate(workloads[i]);
+		results[i] = evaluate(&tick, workloads[i]);
+		group_budgets_add(&budgets, m.f->arena,
+		    row_of(m.f, STATE_TABLE_TARGET, workloads[i]->key), &results[i], i);
 	}
-	actuate(w);
+	group_budgets_divide(&budgets);
+	for (size_t i = 0; i < budgets.members.n; i++) {
+		const struct group_member *member = &budgets.members.items[i];
+
+		tick.allowance = member->allowance;
+		results[member->index] = evaluate(&tick, workloads[member->index]);
+	}
+	for (size_t i = 0; i < n; i++) {
+		if (value_defined(results[i].row)) {
+			does(m.f, STATE_DECIDE,
+			    OBJECT(m.f->arena, { "rows", value_array(&results[i].row, 1) }));
+			assert_int_equal(wire_u64_or(m.f->results->items[0].value, "applied", 0),
+			    1);
+		}
+		actuate(workloads[i]);
+	}
 }
 
 /* Runs a command and a tick, and returns the command's result. */
@@ -228,6 +256,62 @@ TEST(edit_is_held_exactly_if_it_would_collapse_the_size_or_exceed_max)
 		assert_int_equal(put(&w, "\"min\":1,\"max\":40", false), OK);
 		for (unsigned i = 0; i < STEPS; i++)
 			act_at_random(&w);
+	}
+}
+
+/* Groups */
+
+/* The minimum never falls, because admission does not check the group for that edit. */
+static const char *
+random_member_spec(struct workload *w, const char *group)
+{
+	static const unsigned maxima[] = { 4, 10, 20, 40, 400 }, weights[] = { 1, 1, 2, 10 };
+	const unsigned max = maxima[rng_below(&w->rng, ARRAY_LEN(maxima))];
+	const unsigned weight = weights[rng_below(&w->rng, ARRAY_LEN(weights))];
+	const unsigned priority = one_in(w, 3), size = one_in(w, 5) ? random_size(w) : 1;
+	const unsigned min = MAX(MIN(size, 40U), (unsigned)stored_target(w).spec.min);
+
+	return arena_printf(m.f->arena,
+	    "\"min\":%u,\"max\":40,"
+	    "\"group\":{\"name\":\"%s\",\"max\":%u,\"weight\":%u,\"priority\":%u}",
+	    min, group, MAX(max, min * weight), weight, priority);
+}
+
+static void
+edit_member_at_random(struct workload *w, const char *group)
+{
+	const char *fields = random_member_spec(w, group);
+	const uint64_t before = w->size, peer_before = w->peer->size;
+	bool is_held;
+
+	w->peer->lowest = peer_before;
+	is_held = put(w, fields, false) != OK;
+	if (is_held) {
+		expect_outcome(ERR_HELD, NULL);
+		assert_int_equal(put(w, fields, true), OK);
+	}
+	if (is_held == (is_harmed(w, before) || is_harmed(w->peer, peer_before)))
+		return;
+	IGNORE_RESULT(fprintf(stderr, "%s\n", w->peer->history));
+	fail_with_history(w, is_held ? "a harmless edit was held" : "a harmful edit passed");
+}
+
+TEST(edit_is_held_exactly_if_it_would_collapse_a_member_of_the_group)
+{
+	UNUSED(state);
+	for (unsigned seed = 1; seed <= GROUP_SEEDS; seed++) {
+		const char *group = arena_printf(m.f->arena, "group-%u", seed);
+		struct workload a = new_workload(arena_printf(m.f->arena, "%s-a", group), 10, true);
+		struct workload b = new_workload(arena_printf(m.f->arena, "%s-b", group), 20, true);
+
+		rng_seed(&a.rng, 2 * seed);
+		rng_seed(&b.rng, 2 * seed + 1);
+		assert_int_equal(put(&a, "\"min\":1,\"max\":40", false), OK);
+		assert_int_equal(put(&b, "\"min\":1,\"max\":40", false), OK);
+		a.peer = &b;
+		b.peer = &a;
+		for (unsigned i = 0; i < GROUP_STEPS; i++)
+			edit_member_at_random(one_in(&a, 2) ? &a : &b, group);
 	}
 }
 
