@@ -139,7 +139,8 @@ may_take_from_group(const struct edit *edit)
 
 	return spec->group.known &&
 	    (!old->group.known || !value_eq(spec->group.raw, old->group.raw) ||
-		spec->mode != old->mode || edit->desired > edit->target.desired);
+		spec->mode != old->mode || spec->min < old->min ||
+		edit->desired > edit->target.desired);
 }
 
 static void

@@ -261,7 +261,6 @@ TEST(edit_is_held_exactly_if_it_would_collapse_the_size_or_exceed_max)
 
 /* Groups */
 
-/* The minimum never falls, because admission does not check the group for that edit. */
 static const char *
 random_member_spec(struct workload *w, const char *group)
 {
@@ -269,7 +268,7 @@ random_member_spec(struct workload *w, const char *group)
 	const unsigned max = maxima[rng_below(&w->rng, ARRAY_LEN(maxima))];
 	const unsigned weight = weights[rng_below(&w->rng, ARRAY_LEN(weights))];
 	const unsigned priority = one_in(w, 3), size = one_in(w, 5) ? random_size(w) : 1;
-	const unsigned min = MAX(MIN(size, 40U), (unsigned)stored_target(w).spec.min);
+	const unsigned min = MAX(MIN(size, 40U), 1U);
 
 	return arena_printf(m.f->arena,
 	    "\"min\":%u,\"max\":40,"
