@@ -21,7 +21,7 @@ static const struct option replay_table[] = {
 	    "Re-evaluate each recorded decision and verify that the result is identical", NULL },
 	{ "fail-if", 0, OPTION_TEXT, AT(fail_if), "CONDITION",
 	    "Exit with status 3 if the condition is true, such as 'reversals > 5 or replica_hours "
-	    "> 1.2 * now'",
+	    "> 1.2 * baseline'",
 	    NULL },
 	{ "output", 'o', OPTION_CHOICE, AT(output), "FORMAT", "Set the output format",
 	    replay_outputs },
