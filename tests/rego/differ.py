@@ -156,13 +156,17 @@ def only_indexed(options, request, i):
 
 
 NUMBER = re.compile(r"-?\d+(\.\d+)?([eE][-+]?\d+)?")
+NUMBER_KEY = re.compile(NUMBER.pattern + "(?=: )")
 
 
 def only_spelling(a, b, uses):
     """Returns True if the results differ only in the spelling of equal numbers. Of several
-    equal function results OPA returns the first, but the last on a repeated call.
+    equal function results OPA returns the first, but the last on a repeated call. Of equal
+    keys, its object.union_n keeps the last.
     """
-    value = lambda found: repr(float(found.group()))
+    value = lambda found: repr(float(found.group()) + 0.0)  # The sum turns -0.0 into 0.0.
+    if "object.union_n" in uses and NUMBER_KEY.sub(value, a) == NUMBER_KEY.sub(value, b):
+        return True
     return {"conflict", "function"} <= uses and \
         NUMBER.sub(value, a) == NUMBER.sub(value, b)
 

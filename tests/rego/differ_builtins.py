@@ -213,6 +213,12 @@ def is_array_element(path):
         isinstance(last, str) and last.isdigit()
 
 
+def moves_below_element(path, source):
+    """Returns True if a move takes an array element into itself or one of its siblings."""
+    return is_array_element(source) and len(path) > len(source) and \
+        path[:len(source) - 1] == source[:-1]
+
+
 def patch(rng):
     of = rng.choice([plain, plain_object, anything])(rng)
     ops = []
@@ -225,7 +231,10 @@ def patch(rng):
                          "test", "nothing"])
         pairs = [("op", op), ("path", spell(path))]
         if op in ("move", "copy"):
-            pairs.append(("from", spell(random_path(rng, of))))
+            source = random_path(rng, of)
+            pairs.append(("from", spell(source)))
+            if moves_below_element(path, source):
+                pairs[0] = ("op", "copy")
         if op in ("add", "replace", "test") and rng.random() < 0.95:
             pairs.append(("value", anything(rng, 1)))
         ops.append(Obj(pairs))

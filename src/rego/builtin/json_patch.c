@@ -408,6 +408,26 @@ test(struct builtin_ctx *ctx, struct value doc, struct value path, struct value 
 	return BUILTIN_ERROR;
 }
 
+/* Returns true if `path` lies below `from`, which must exist in `v`. */
+static bool
+is_below(struct value v, struct value path, struct value from)
+{
+	size_t i, at, from_at;
+
+	if (path.len <= from.len)
+		return false;
+	for (i = 0; i < from.len; v = child(v, from.items[i++])) {
+		if (v.tag != VALUE_ARRAY) {
+			if (!value_eq(path.items[i], from.items[i]))
+				return false;
+		} else if (!array_index(path.items[i], v.len, v.len, &at) ||
+		    !array_index(from.items[i], v.len, v.len, &from_at) || at != from_at) {
+			return false;
+		}
+	}
+	return true;
+}
+
 /* Implements the "move" and "copy" operations. */
 static enum builtin_status
 transfer(struct builtin_ctx *ctx, struct value op, bool move, struct value path, struct value *doc)
@@ -420,6 +440,10 @@ transfer(struct builtin_ctx *ctx, struct value op, bool move, struct value path,
 	status = path_attribute(ctx, op, "from", &from);
 	if (status == BUILTIN_OK)
 		status = at_path(ctx, *doc, from, &source);
+	/* RFC 6902, section 4.4. In an array, the next element would receive the value. For the
+	 * root, the insertion fails with OPA's message. */
+	if (status == BUILTIN_OK && move && from.len > 0 && is_below(*doc, path, from))
+		return builtin_fail(ctx, "cannot move a value into one of its children");
 	if (status == BUILTIN_OK && move)
 		status = edit_at(ctx, *doc, EDIT_REMOVE, from, 0, VALUE_UNDEF, doc);
 	if (status != BUILTIN_OK)
