@@ -81,10 +81,12 @@ struct comparison {
 	struct rollout_timeline timeline;
 };
 
+/* clang-format off */
 #define SUMS(X) \
 	X(ticks) \
 	X(targets) X(differing) X(halved) X(current) X(candidate) X(circuits) X(opened) \
 	    X(kept_closed) X(failed)
+/* clang-format on */
 
 static void
 copy_sums(struct row_rollout_comparison *to, const struct row_rollout_comparison *from)
@@ -585,15 +587,16 @@ judge_region(const struct row_rollout_comparison *sums, const struct row_rollout
 		*ret_reason = "no decision differs";
 		return ROW_VERDICT_PASSED;
 	}
+	text = strrchr(arena_printf(arena, "/" STR_FMT, STR_ARG(worst->key)), '/') + 1;
+	text = arena_printf(arena, "%s: %s", text, worst->shown->summary);
 	if (n_failed == 0 && sums->ticks >= ROLLOUT_TICKS_MIN &&
 	    sums->halved * 100 > sums->targets * rules->max_halved_targets_percent &&
 	    sums->current >= sums->candidate + HALVED_REPLICAS_MIN * sums->ticks) {
-		*ret_reason = arena_printf(arena, "the candidate would halve %.3g%% of the targets",
-		    100.0 * (double)sums->halved / (double)sums->targets);
+		*ret_reason = arena_printf(arena,
+		    "the candidate would halve %.3g%% of the targets; %s",
+		    100.0 * (double)sums->halved / (double)sums->targets, text);
 		return ROW_VERDICT_FAILED;
 	}
-	text = strrchr(arena_printf(arena, "/" STR_FMT, STR_ARG(worst->key)), '/') + 1;
-	text = arena_printf(arena, "%s: %s", text, worst->shown->summary);
 	if (worst->verdict == ROW_VERDICT_PENDING)
 		text = arena_printf(arena, "a large difference to end (%s)", text);
 	else if (n_failed > 1)
