@@ -1,15 +1,14 @@
 /* Scale-in experiments, which find out whether a replica can serve more than it ever has.
  *
  * An experiment cannot be undone faster than a replica starts, so each step must be harmless
- * even if the limit lies just beyond the known one. It therefore keeps the mean load within
- * what one of these bounds allows, and lets the peaks of the load prove more:
+ * even if the limit lies just beyond the known one. It therefore keeps the mean load below the
+ * known limit, and lets the peaks of the load prove more.
  *
- * - A latency that includes the queue would have risen if fewer than about sqrt(L) workers were
- *   idle, where L calls are in service (square-root staffing; Halfin and Whitt 1981).
- * - A latency that omits the queue gives no warning. But a replica has a whole number of
- *   workers, so one that has served 2.1 calls at a time can serve 3.
- *
- * Both bounds apply unless the latency is known to include the queue. */
+ * A step goes further only if the latency is known to include the queue. That latency would have
+ * risen if fewer than about sqrt(L) workers were idle, where L calls are in service (square-root
+ * staffing; Halfin and Whitt 1981). Any other latency gives no warning: saturated replicas then
+ * complete fewer calls after each step, which looks like a falling load. Nor do 1.3 calls in
+ * service prove a second worker, because part of the latency may hold none. */
 #include "decision/forecast/internal.h"
 
 enum {
@@ -44,15 +43,12 @@ safety_margin(const struct capacity *c, const struct observation *o,
 static double
 next_rate(const struct capacity *c, const struct observation *o, const struct forecast_sample *s)
 {
-	double limit = capacity_limit(c), rate = o->demand / s->ready;
-	double workers = MAX(ceil(c->workers * (1 - MARGIN_MIN / 2)), 1);
+	double proven = capacity_limit(c) * (1 - safety_margin(c, o, s));
 	double idle = MIN(IDLE_WORKERS / sqrt(o->demand * c->latency_s), 0.5);
-	double by_workers = workers / c->latency_s;
 
-	if (c->sees_queue != 0 || s->has_proxy_latency)
-		return MAX(limit * (1 - safety_margin(c, o, s)),
-		    rate * (1 + MAX(idle, QUEUE_GROWTH_MAX)));
-	return MAX(limit, MIN(by_workers, rate * (1 + idle))) * (1 - safety_margin(c, o, s));
+	if (c->sees_queue == 0 && !s->has_proxy_latency)
+		return proven;
+	return MAX(proven, o->demand / s->ready * (1 + MAX(idle, QUEUE_GROWTH_MAX)));
 }
 
 /* Returns true if the peaks of the load at this rate would exceed the known limit. The peak of

@@ -324,7 +324,7 @@ TEST(concurrent_service_without_cpu_is_probed)
 		uint32_t replicas, min, max;
 		double rate;
 		bool has_proxy;
-	} cases[] = { { 40, 7, 22, 300, true }, { 40, 30, 46, 300, false }, { 1, 2, 2, 35, false },
+	} cases[] = { { 40, 7, 22, 300, true }, { 40, 30, 50, 300, false }, { 1, 2, 2, 35, false },
 		{ 1, 1, 1, 1, false } };
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -337,6 +337,30 @@ TEST(concurrent_service_without_cpu_is_probed)
 		run(&s, cases[i].rate, 2 * HOUR);
 		assert_in_range(s.desired, cases[i].min, cases[i].max);
 		assert_true(s.dropped < 0.002 * s.offered);
+		mem_free(s.forecaster);
+	}
+}
+
+/* The replicas report only the calls that they serve, and a latency of which a quarter holds no
+ * worker. One case starts with enough replicas, and the other overloaded. */
+TEST(probe_does_not_scale_into_a_hidden_queue)
+{
+	static const double utilizations[] = { 0.85, 2 };
+
+	for (size_t i = 0; i < ARRAY_LEN(utilizations); i++) {
+		struct service s = service_new(100);
+		double needed = 100 * utilizations[i];
+
+		s.cpu_factor = -1;
+		s.has_slo = false;
+		for (int k = 0; k < 3 * HOUR; k++) {
+			serve(&s, needed * CAPACITY * (0.98 + 0.04 * rng_double(&s.rng)));
+			s.sample.rejected = 0;
+			s.sample.latency_s = 1.35 / CAPACITY;
+			decide(&s);
+			assert_true(s.desired >= MIN(needed, 100));
+		}
+		assert_true(s.desired >= needed);
 		mem_free(s.forecaster);
 	}
 }
