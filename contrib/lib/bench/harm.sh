@@ -1,5 +1,5 @@
 # Benchmark group `harm`: searches random services for one that the default autoscaling harms
-# (tests/bench/harm). SERVICES is their number (default: 2000). Seeds 1 and 2 were used for tuning.
+# (tests/bench/harm). SERVICES is their number (default: 2000). Seeds 1 to 3 were used for tuning.
 # It then does the same for the default circuit, with DEPENDENCIES (default: 2000).
 group_harm() {
 	harm_services
@@ -26,7 +26,7 @@ harm_services() {
 	prepare tests/bench/bench_harm
 	rm -rf harm
 	python3 "$top/tests/bench/harm/summary.py" tests/bench/bench_harm "$build/harm" \
-		--seed "${SEED:-3}" --services "${SERVICES:-2000}" >harm.out ||
+		--seed "${SEED:-4}" --services "${SERVICES:-2000}" >harm.out ||
 		fail "the simulation failed"
 	while read -r name unit operator threshold; do
 		row harm "$name" "$(median harm.out "$name")" "$unit" \

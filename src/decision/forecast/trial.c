@@ -31,6 +31,7 @@ enum {
 };
 #define SMALL_STEP 1.25 /* The least growth that stands out from the noise of a load. */
 #define LIMIT_STEP 1.4 /* Restores a utilization of 70%. */
+#define DRAIN_STEP 1.5 /* Replicas that just keep up then have a third left for the backlog. */
 #define OVERLOAD_STEP 2.0 /* As in the HPA's default rate limit. */
 /* Two steps must fit into the recovery time however slowly replicas start, and cover a fivefold
  * rise and the backlog that it leaves. */
@@ -437,9 +438,10 @@ next_factor(const struct trial *t, const struct capacity *c, const struct observ
 		return SMALL_STEP;
 	if (e.follows &&
 	    (e.is_faster || e.is_ending || (symptom <= AT_LIMIT && t->symptom > AT_LIMIT)))
-		return 1.5;
+		return DRAIN_STEP;
+	/* A late average shows only the replicas that it covers to be saturated. */
 	if (e.follows)
-		return t->rounds == 0 && symptom <= AT_LIMIT ? large : MAX(large, 3);
+		return MAX(large * MIN(o->mean_size / s->ready, 1), DRAIN_STEP);
 	if (t->arrived_steps <= delay_steps(o) || symptom == HEALTHY)
 		return 0;
 	if (e.is_blind)

@@ -109,10 +109,21 @@ def test_first_overload_overshoots_briefly_and_reports_no_assumed_capacity(tmp_p
             "timeout": "15s", "max_queue_time": "15s", "startup": "2s",
             "target": {"min": 1, "max": 60, "slo": {"p99_latency": "500ms"}}}
     *trial, back = simulate_hours(tmp_path, 1, keys, {"from": "10s", "load": 3.5})["decisions"][:4]
-    assert [d["after"] for d in (*trial, back)] == [3, 4, 12, 6]
+    assert [d["after"] for d in (*trial, back)] == [3, 4, 9, 6]
     assert back["at_s"] - trial[-1]["at_s"] <= 180
     assert not any("per replica" in d["reason"] for d in trial), trial
     assert "per replica (a planning value" in back["reason"]
+
+
+def test_late_average_does_not_multiply_replicas_that_it_has_not_measured(tmp_path):
+    """The new load needs 8 replicas at 70%, and the range still covers the smaller sizes."""
+    keys = {"workers": 8, "instances": 3, "call_duration": "50ms", "cpu": 0, "load": 266,
+            "timeout": "30s", "max_queue_time": "15s", "startup": "2s", "scrape_interval": "15s",
+            "target": {"min": 1, "max": 100,
+                       "histogram": "traefik_service_request_duration_seconds[60s]"}}
+    result = simulate_hours(tmp_path, 1, keys, {"from": "15m", "load": 3.4})
+    assert max(d["after"] for d in result["decisions"]) <= 26, result["decisions"]
+    assert result["good"] > 0.999
 
 
 @pytest.mark.parametrize("keys, term", [
