@@ -205,7 +205,10 @@ def block_event_loop(daemon):
 @pytest.mark.parametrize("signals, status, message", [
     ([signal.SIGTERM], 0, "forced exit after the shutdown timeout"),
     ([signal.SIGINT, signal.SIGTERM], None, "forced exit on a second signal")])
-def test_daemons_with_a_blocked_event_loop_exit_and_log_it(make_fleet, signals, status, message):
+def test_daemons_with_a_blocked_event_loop_exit_and_log_it(make_fleet, monkeypatch, signals, status,
+                                                           message):
+    # A blocked loop cannot join its finished threads.
+    monkeypatch.setenv("TSAN_OPTIONS", "report_thread_leaks=0 " + os.getenv("TSAN_OPTIONS", ""))
     fleet = make_fleet(1, *FAST_ELECTION)
     daemons = fleet.agent("n1", "eu"), fleet.any()
     daemons[0].wait_log("started regent-agent")
