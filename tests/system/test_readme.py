@@ -169,5 +169,5 @@ def test_library_policy_passes_its_tests_with_any_data(
     data = write(str(tmp_path), "data.json", json.dumps(UNUSUAL_DATA))
     paths = [os.path.join(SOURCE, "policies", name)
              for name in ["lib", *modules.split()]]
-    result = run_regent("test", *paths, data)
+    result = run_regent("test", "--timeout", f"{60 * SLOW:.0f}s", *paths, data)
     assert result.code == 0, result.out
