@@ -82,18 +82,16 @@ include src/daemon/module.mk
 include src/controller/module.mk
 include src/agent/module.mk
 
-# The system tests start first, because they take the longest and mostly wait.
 include tests/system/module.mk
-include tests/clients/module.mk
-include tests/attack/module.mk
-include tests/peers/module.mk
-include tests/kubernetes/module.mk
+include tests/integration/clients/module.mk
+include tests/integration/peers/module.mk
+include tests/integration/kubernetes/module.mk
 include tests/chaos/module.mk
 include tests/unit/storage/module.mk
 include tests/unit/daemon/module.mk
 include tests/unit/controller/module.mk
 include tests/unit/agent/module.mk
-include tests/sim/module.mk
+include tests/chaos/raft_sim/module.mk
 include tests/bench/module.mk
 include deploy/module.mk
 else
@@ -111,12 +109,12 @@ include tests/unit/metrics/module.mk
 include tests/unit/decision/module.mk
 include tests/unit/libregent/module.mk
 include tests/unit/cli/module.mk
-include tests/cli/module.mk
-include tests/opa/module.mk
-include tests/rego/module.mk
+include tests/system/cli/module.mk
+include tests/conformance/module.mk
 include tests/fuzz/module.mk
 include tests/lint/module.mk
-include tests/contrib/module.mk
+include tests/integration/contrib/module.mk
+include tests/lib/module.mk
 include policies/module.mk
 include contrib/module.mk
 
@@ -131,9 +129,9 @@ LIBFUZZER_FLAG =
 endif
 
 AM_TESTS_ENVIRONMENT = srcdir='$(abs_srcdir)'; builddir='$(abs_builddir)'; \
-	LSAN_OPTIONS="suppressions=$(abs_srcdir)/tests/lsan.supp:print_suppressions=0"; \
-	TSAN_OPTIONS="suppressions=$(abs_srcdir)/tests/tsan.supp"; \
-	PATH="$(abs_srcdir)/tests/bin:$$PATH"; \
+	LSAN_OPTIONS="suppressions=$(abs_srcdir)/tests/lib/lsan.supp:print_suppressions=0"; \
+	TSAN_OPTIONS="suppressions=$(abs_srcdir)/tests/lib/tsan.supp"; \
+	PATH="$(abs_srcdir)/tests/lib/bin:$$PATH"; \
 	export srcdir builddir PATH LSAN_OPTIONS TSAN_OPTIONS;
 
 EXTRA_DIST += .ci/run .clang-format .editorconfig .git-blame-ignore-revs ARCHITECTURE.md CHANGELOG.md \
@@ -144,9 +142,8 @@ LOG_COMPILER = timeout
 AM_LOG_FLAGS = 600
 TEST_EXTENSIONS = .py
 PY_LOG_COMPILER = timeout
-AM_PY_LOG_FLAGS = 900 $(srcdir)/tests/py
-EXTRA_DIST += tests/bin/python3 tests/py tests/lsan.supp tests/tsan.supp
+AM_PY_LOG_FLAGS = 900 $(srcdir)/tests/lib/py
 
-# pytest's cache of failed tests, which tests/system/run uses for retries.
+# pytest's cache of failed tests, which tests/lib/py uses for retries.
 clean-local:
 	rm -rf tests/cache

@@ -11,6 +11,6 @@ EXTRA_DIST += deploy/regent-agent.service deploy/regentd.service \
 	deploy/debian/regentd.install deploy/debian/regentd.postrm \
 	deploy/debian/regentd.yaml deploy/debian/rules deploy/debian/sbom \
 	deploy/debian/version-bounds
-EXTRA_DIST += deploy/argocd deploy/helm deploy/istio # tested by tests/kubernetes
+EXTRA_DIST += deploy/argocd deploy/helm deploy/istio # tested by tests/integration/kubernetes
 dist_check_SCRIPTS += deploy/check-units
 TESTS += deploy/check-units

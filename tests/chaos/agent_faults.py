@@ -2,7 +2,7 @@
 import signal
 
 from faults import RECOVERY_TIMEOUT_S, Fault
-from tcp_proxy import DOWNSTREAM, UPSTREAM
+from harness.tcp_proxy import DOWNSTREAM, UPSTREAM
 
 
 def killed(run):

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Jepsen-style chaos test: clients read and write while members, links and disks fail.
 
 The members are real processes with certificates. The clients' history must be linearizable,
@@ -20,16 +19,14 @@ import sys
 import threading
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [HERE, os.path.join(HERE, "..", "system")]
 
-import linearizability  # noqa: E402
-import wire  # noqa: E402
-from cluster_run import REQUEST_TIMEOUT_S, Run, Violation  # noqa: E402
-from end_to_end import ALL_FAULTS, EndToEndRun  # noqa: E402
-from faults import FAULTS, RECOVERY_TIMEOUT_S  # noqa: E402
-from fleet import OK, FAST_ELECTION, SLOW, release_ports, wait_until  # noqa: E402
-from linearizability import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op  # noqa: E402
+import linearizability
+from harness import wire
+from cluster_run import REQUEST_TIMEOUT_S, Run, Violation
+from end_to_end import ALL_FAULTS, EndToEndRun
+from faults import FAULTS, RECOVERY_TIMEOUT_S
+from harness.fleet import OK, FAST_ELECTION, SLOW, release_ports, wait_until
+from linearizability import CONFLICT, DONE, READ, SWAP, UNKNOWN, WRITE, Op
 
 CLIENTS, KEYS = 7, 4
 READERS = 2  # Read-only clients, which never wait for a missing leader.

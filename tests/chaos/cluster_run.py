@@ -8,7 +8,7 @@ import threading
 import time
 
 from faults import RECOVERY_TIMEOUT_S
-from fleet import OK, SLOW, Fleet, is_sanitized, program, wait_until
+from harness.fleet import OK, SLOW, Fleet, is_sanitized, program, wait_until
 
 REQUEST_TIMEOUT_S = 2  # Per request; the client then tries another member.
 FAULT_DURATION_S = 0.3, 4  # The minimum and the maximum.

@@ -16,7 +16,7 @@ import time
 from agent_faults import AGENT_FAULTS
 from cluster_run import Run, Violation
 from faults import FAULTS, RECOVERY_TIMEOUT_S
-from fleet import NOTFOUND, OK, SLOW, USAGE, HttpServer, run_regent, write
+from harness.fleet import NOTFOUND, OK, SLOW, USAGE, HttpServer, run_regent, write
 from invariants import CONVERGENCE_S
 from monitor import SAMPLE_INTERVAL_S, Monitor, is_live
 from operator_actions import OPERATOR_ACTIONS, restart_damaged

@@ -11,8 +11,8 @@ import subprocess
 import time
 from typing import Callable, NamedTuple
 
-from fleet import OK, Controller, wait_until
-from tcp_proxy import DOWNSTREAM, UPSTREAM
+from harness.fleet import OK, Controller, wait_until
+from harness.tcp_proxy import DOWNSTREAM, UPSTREAM
 
 RECOVERY_TIMEOUT_S = 120  # Generous for busy machines; only a failing run waits this long.
 

@@ -13,7 +13,7 @@ A check reports only what the observations prove. Nothing here does I/O; see mon
 import itertools
 from typing import NamedTuple
 
-from fleet import SLOW
+from harness.fleet import SLOW
 from workloads import BOUNDS
 
 CONVERGENCE_S = 30 * SLOW  # The limit of invariants 3 and 4.

@@ -9,6 +9,7 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/agent_faults.py \
 	tests/chaos/chaos.py \
 	tests/chaos/cluster_run.py \
+	tests/chaos/compare_with_porcupine.py \
 	tests/chaos/end_to_end.py \
 	tests/chaos/faults.py \
 	tests/chaos/invariants.py \
@@ -19,7 +20,6 @@ EXTRA_DIST += $(chaos_tests) $(ci_tests) \
 	tests/chaos/porcupine/go.mod \
 	tests/chaos/porcupine/go.sum \
 	tests/chaos/porcupine/main.go \
-	tests/chaos/porcupine/run \
 	tests/chaos/scale_hook \
 	tests/chaos/workloads.py
 

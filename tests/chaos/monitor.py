@@ -8,9 +8,9 @@ import contextlib
 import threading
 
 import invariants
-import wire
+from harness import wire
 from cluster_run import REQUEST_TIMEOUT_S
-from fleet import SLOW
+from harness.fleet import SLOW
 from invariants import CHECK_LATENCY_S, CONVERGENCE_S, Read, Sample, World, covering
 from workloads import CLOCK, now
 

@@ -14,7 +14,7 @@ import faults
 import pool
 from cluster_run import Violation
 from faults import RECOVERY_TIMEOUT_S, Fault
-from fleet import program
+from harness.fleet import program
 from invariants import AUTHORITY_S, CONVERGENCE_S
 from workloads import BOUNDS, FORCED, circuit_key, now, target_key
 

@@ -7,7 +7,7 @@ import os
 import socket
 import sys
 
-from fleet import Agent, free_ports, write
+from harness.fleet import Agent, free_ports, write
 from workloads import target_key
 
 REPLICAS_MAX = 3

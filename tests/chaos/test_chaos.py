@@ -5,7 +5,7 @@ import os
 
 import chaos
 from faults import FAULTS
-from fleet import SLOW
+from harness.fleet import SLOW
 
 SECONDS = 18  # The duration of fault injection, divided by SLOW.
 

@@ -6,11 +6,11 @@ import os
 # The machine is busy with other tests. The harness computes its limits when it is imported.
 os.environ.setdefault("SYSTEM_TEST_SLOW", "2")
 
-import chaos  # noqa: E402
-from cluster_run import Run  # noqa: E402
-from end_to_end import ALL_FAULTS, EndToEndRun  # noqa: E402
-from fleet import wait_until  # noqa: E402
-from operator_actions import move_from_isolated_agent  # noqa: E402
+import chaos
+from cluster_run import Run
+from end_to_end import ALL_FAULTS, EndToEndRun
+from harness.fleet import wait_until
+from operator_actions import move_from_isolated_agent
 
 # The seconds for which each fault lasts. An agent that lacks authority would undo a change as
 # drift after about 17 s.

@@ -1,15 +1,12 @@
 """Tests that the checks of the chaos test with agents accept and reject the right histories."""
-import os
 import subprocess
-import sys
 
 import pytest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "system"))
 
-import invariants  # noqa: E402
-from invariants import AUTHORITY_S, CONVERGENCE_S, Read, Sample, World  # noqa: E402
-from workloads import HOOK, HookRun, Workload  # noqa: E402
+import invariants
+from invariants import AUTHORITY_S, CONVERGENCE_S, Read, Sample, World
+from workloads import HOOK, HookRun, Workload
 
 AGENTS = "n1", "n2", "n3"
 HEALTHY = World(True, frozenset({1, 2, 3}), frozenset({1, 2, 3, *AGENTS}))

@@ -4,7 +4,7 @@ import os
 import time
 from typing import NamedTuple
 
-from fleet import SLOW, http_get
+from harness.fleet import SLOW, http_get
 
 HOOK = os.path.join(os.path.dirname(os.path.abspath(__file__)), "scale_hook")
 OPERATOR = "operator"  # The author of a change by hand in a workload's log.

@@ -10,10 +10,10 @@ last line is `N passed, M failed, K skipped`; the exit status is 1 on failure.
 import sys
 
 sys.dont_write_bytecode = True  # The source tree may be read-only.
-import layers  # noqa: E402
-import repository  # noqa: E402
-import style  # noqa: E402
-from sources import Skip  # noqa: E402
+import layers
+import repository
+import style
+from sources import Skip
 
 
 def main(word=""):

@@ -12,8 +12,8 @@ import threading
 import time
 
 import pytest
-import wire
-from fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, USAGE, http_get, make_bundle,
+from harness import wire
+from harness.fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, USAGE, http_get, make_bundle,
                    program, run_regent, wait_until, write)
 
 

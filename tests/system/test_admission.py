@@ -1,12 +1,12 @@
 """Property test of admission: a change gets the same verdict as a spec, through `regent apply`,
-as a bundle and as a document. tests/kubernetes/test_custom_resources.py has the last path.
+as a bundle and as a document. tests/integration/kubernetes/test_custom_resources.py has the last path.
 """
 import json
 import random
 
 import pytest
-from conftest import running_fleet
-from fleet import FAST_ELECTION, HERE, OK, REFUSED, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import FAST_ELECTION, OK, POLICIES, REFUSED, wait_until, write
 
 SEED = 1
 PATHS = ("put", "apply", "bundle", "document")
@@ -140,7 +140,7 @@ def test_labels_are_evaluated_only_for_a_policy_that_can_read_them(
         with open(f"/proc/{fleet.any().process.pid}/stat") as stat:
             return stat.read().rpartition(")")[2].split()[8]
     if replicas is None:  # The controller relies on this.
-        with open(f"{HERE}/../../policies/scaling/scaling.rego") as policy:
+        with open(f"{POLICIES}/scaling/scaling.rego") as policy:
             assert "labels" not in policy.read()
     else:
         assert push(fleet, tmp_path, region, f"desired_replicas := {replicas}", "--create-region",

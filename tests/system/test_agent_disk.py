@@ -6,7 +6,7 @@ import re
 import shutil
 
 import pytest
-from fleet import Agent, HttpServer, make_bundle, wait_until, write
+from harness.fleet import Agent, HttpServer, make_bundle, wait_until, write
 
 PAY, WEB = "eu/shop/circuit/pay", "eu/shop/deployment/web"
 

@@ -1,4 +1,4 @@
-"""Tests mutual TLS between agents and controllers. tests/attack/test_impersonation.py tests
+"""Tests mutual TLS between agents and controllers. tests/system/attack/test_impersonation.py tests
 what a wrong certificate cannot do.
 """
 import json
@@ -6,8 +6,8 @@ import subprocess
 import time
 
 import pytest
-from conftest import running_fleet
-from fleet import OK, FAST_ELECTION, SLOW, Agent, make_bundle, program, wait_until
+from harness.fixtures import running_fleet
+from harness.fleet import OK, FAST_ELECTION, SLOW, Agent, make_bundle, program, wait_until
 
 PAY, WEB = "eu/shop/circuit/payments", "eu/shop/deployment/web"
 

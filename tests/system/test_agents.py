@@ -6,9 +6,9 @@ import os
 import signal
 
 import pytest
-import wire
-from conftest import running_fleet
-from fleet import NOLEADER, OK, FAST_ELECTION, SLOW, make_bundle, wait_until
+from harness import wire
+from harness.fixtures import running_fleet
+from harness.fleet import NOLEADER, OK, FAST_ELECTION, SLOW, make_bundle, wait_until
 
 FAST_OPTIONS = (*FAST_ELECTION, "--scaling-interval", "1s")
 

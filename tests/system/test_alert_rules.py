@@ -9,7 +9,7 @@ import subprocess
 import urllib.parse
 
 import pytest
-from fleet import OK, SOURCE, Process, free_port, http_get, wait_until, write
+from harness.fleet import OK, SOURCE, Process, free_port, http_get, wait_until, write
 
 RULES = os.path.join(SOURCE, "contrib", "integrations", "prometheus")
 needs_promtool = pytest.mark.skipif(shutil.which("promtool") is None,

@@ -6,9 +6,9 @@ import socket
 import ssl
 
 import pytest
-import wire
-from conftest import running_fleet
-from fleet import FAILED, OK, SLOW, HttpServer, run_regent, wait_until, write
+from harness import wire
+from harness.fixtures import running_fleet
+from harness.fleet import FAILED, OK, SLOW, HttpServer, run_regent, wait_until, write
 
 KEY = "eu/shop/deployment/web"
 

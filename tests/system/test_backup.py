@@ -4,8 +4,8 @@ import os
 import stat
 import threading
 
-from fleet import OK, REFUSED, SLOW, make_bundle, wait_until, write
-from wire import Admin
+from harness.fleet import OK, REFUSED, SLOW, make_bundle, wait_until, write
+from harness.wire import Admin
 
 CIRCUIT, TARGET = "eu/shop/circuit/pay", "eu/shop/deployment/web"
 

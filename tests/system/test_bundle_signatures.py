@@ -6,9 +6,9 @@ import tempfile
 import time
 
 import pytest
-import wire
-from conftest import running_fleet
-from fleet import OK, REFUSED, SLOW, HttpServer, http_get, run_regent, wait_until, write
+from harness import wire
+from harness.fixtures import running_fleet
+from harness.fleet import OK, REFUSED, SLOW, HttpServer, http_get, run_regent, wait_until, write
 
 
 @pytest.fixture(scope="module")

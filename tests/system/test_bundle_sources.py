@@ -8,8 +8,8 @@ import subprocess
 import tarfile
 
 import pytest
-from conftest import running_fleet
-from fleet import (NOTFOUND, OK, FAST_ELECTION, REFUSED, USAGE, HttpServer, make_bundle,
+from harness.fixtures import running_fleet
+from harness.fleet import (NOTFOUND, OK, FAST_ELECTION, REFUSED, USAGE, HttpServer, make_bundle,
                    run_regent, wait_until, write)
 
 POLICY = "package scaling\n\ndesired_replicas := %s\n"

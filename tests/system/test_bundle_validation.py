@@ -6,7 +6,7 @@ import io
 import tarfile
 
 import pytest
-from fleet import OK, REFUSED, SLOW, USAGE, make_bundle
+from harness.fleet import OK, REFUSED, SLOW, USAGE, make_bundle
 
 REGION = "eu"
 

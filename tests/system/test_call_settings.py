@@ -2,7 +2,7 @@
 import json
 
 import pytest
-from fleet import OK, REFUSED, run_regent, wait_until, write
+from harness.fleet import OK, REFUSED, run_regent, wait_until, write
 
 HEAD = "package circuit_breaker\n\nopen := false\n"
 

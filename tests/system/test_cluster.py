@@ -12,8 +12,8 @@ import threading
 import time
 
 import pytest
-import wire
-from fleet import (BUSY, NOLEADER, NOTFOUND, OK, FAST_ELECTION, SLOW, UNKNOWN,
+from harness import wire
+from harness.fleet import (BUSY, NOLEADER, NOTFOUND, OK, FAST_ELECTION, SLOW, UNKNOWN,
                    UNREACHABLE, scaled_count, http_get, make_bundle, wait_until)
 
 SPEC = "min: 1\nmax: 9\n"

@@ -10,7 +10,7 @@ import socket
 import subprocess
 
 import pytest
-from fleet import (FAST_ELECTION, OK, SLOW, SOURCE, HttpServer, free_port, http_get, program,
+from harness.fleet import (FAST_ELECTION, OK, SLOW, SOURCE, HttpServer, free_port, http_get, program,
                    wait_until, write)
 
 MINIMAL = {

@@ -13,8 +13,8 @@ import termios
 from xml.etree import ElementTree
 
 import pytest
-from conftest import running_fleet
-from fleet import SLOW, http_get, make_bundle, program, wait_until
+from harness.fixtures import running_fleet
+from harness.fleet import SLOW, http_get, make_bundle, program, wait_until
 
 BASE = "/v1/regent/"
 WEB, PAY, FAR = ("eu/shop/deployment/web", "eu/shop/circuit/pay",

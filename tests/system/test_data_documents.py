@@ -4,8 +4,8 @@ polling, and distribution to agents.
 import json
 
 import pytest
-from conftest import running_fleet
-from fleet import (NOTFOUND, OK, FAST_ELECTION, REFUSED, USAGE, HttpServer, free_port,
+from harness.fixtures import running_fleet
+from harness.fleet import (NOTFOUND, OK, FAST_ELECTION, REFUSED, USAGE, HttpServer, free_port,
                    http_get, wait_until, write)
 
 POLICY = """package scaling

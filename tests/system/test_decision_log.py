@@ -11,8 +11,8 @@ import subprocess
 import threading
 
 import pytest
-from conftest import running_fleet
-from fleet import (OK, USAGE, free_port, http_get, make_bundle, program,
+from harness.fixtures import running_fleet
+from harness.fleet import (OK, USAGE, free_port, http_get, make_bundle, program,
                    run_regent, wait_until, write)
 
 RULES = """package a

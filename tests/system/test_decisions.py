@@ -11,9 +11,9 @@ import threading
 import time
 
 import pytest
-import wire
-from conftest import running_fleet
-from fleet import OK, POLICIES, FAST_ELECTION, HttpServer, make_bundle, wait_until, write
+from harness import wire
+from harness.fixtures import running_fleet
+from harness.fleet import OK, POLICIES, FAST_ELECTION, HttpServer, make_bundle, wait_until, write
 
 SETTINGS = {"window": "10s", "short_window": "5s", "scale_down": {"stabilization": 0},
             "scale_up": {"replicas": 1, "period": "1s"}}

@@ -12,7 +12,7 @@ import tempfile
 import urllib.request
 
 import pytest
-from fleet import CRASHED, SLOW, free_port, program, wait_until
+from harness.fleet import CRASHED, SLOW, free_port, program, wait_until
 
 
 def install(prefix, *paths):

@@ -9,10 +9,9 @@ import shutil
 import signal
 import subprocess
 
-import pytest
-from fleet import (NOLEADER, NOTFOUND, OK, SLOW, http_get, skewed_clock,
+from harness.fleet import (NOLEADER, NOTFOUND, OK, SLOW, http_get, skewed_clock,
                    wait_until, write)
-from wire import Admin
+from harness.wire import Admin
 
 KEY = "eu/a/deployment/precious"
 SPEC = "min: 7\nmax: 9\n"

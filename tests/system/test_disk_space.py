@@ -10,8 +10,8 @@ import subprocess
 import time
 
 import pytest
-import wire
-from fleet import FAST_ELECTION, OK, SLOW, wait_until
+from harness import wire
+from harness.fleet import FAST_ELECTION, OK, SLOW, wait_until
 
 MIB, DAY = 1 << 20, 86400
 WEB = "eu/shop/deployment/web"

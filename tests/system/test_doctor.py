@@ -15,10 +15,10 @@ import subprocess
 import time
 
 import pytest
-from conftest import running_fleet
-from fleet import (FAILED, NOTFOUND, OK, Agent, HttpServer, Process, free_port, run_regent,
+from harness.fixtures import running_fleet
+from harness.fleet import (FAILED, NOTFOUND, OK, Agent, HttpServer, Process, free_port, run_regent,
                    skewed_clock, wait_until, write)
-from wire import Admin
+from harness.wire import Admin
 
 SCENARIOS = {}  # Maps each name to (function, whether it breaks a controller).
 

@@ -6,8 +6,8 @@ import os
 import re
 
 import pytest
-from conftest import running_fleet
-from fleet import (NOTFOUND, OK, REFUSED, SLOW, USAGE, assert_always, http_get, wait_until,
+from harness.fixtures import running_fleet
+from harness.fleet import (NOTFOUND, OK, REFUSED, SLOW, USAGE, assert_always, http_get, wait_until,
                    write)
 
 DELIVERY_S = 2 * SLOW

@@ -11,8 +11,8 @@ import subprocess
 import time
 
 import pytest
-from conftest import running_fleet
-from fleet import OK, SLOW, Agent, free_port, run_regent, wait_until
+from harness.fixtures import running_fleet
+from harness.fleet import OK, SLOW, Agent, free_port, run_regent, wait_until
 
 
 def install_issuer(fleet, validity, *options):

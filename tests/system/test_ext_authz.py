@@ -8,8 +8,8 @@ import socket
 import struct
 
 import pytest
-from conftest import running_fleet
-from fleet import SLOW, free_port, http_get, make_bundle, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import SLOW, free_port, http_get, make_bundle, wait_until, write
 
 POLICY = """package proxy
 

@@ -7,7 +7,7 @@ import re
 import time
 
 import pytest
-from fleet import OK, SLOW, SOURCE, is_sanitized, program, wait_until, write
+from harness.fleet import OK, SLOW, SOURCE, is_sanitized, program, wait_until, write
 
 WEB, PAY = "eu/shop/deployment/web", "eu/shop/circuit/pay"
 

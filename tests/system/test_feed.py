@@ -6,8 +6,8 @@ import re
 import subprocess
 
 import pytest
-from agent_client import Client
-from fleet import SLOW, program, run_regent, wait_until, write
+from harness.agent_client import Client
+from harness.fleet import SLOW, program, run_regent, wait_until, write
 
 
 def put(fleet, key, replicas=2):

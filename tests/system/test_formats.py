@@ -1,6 +1,6 @@
 """Tests on-disk compatibility: the current version starts from the data directory of each
-release, whichever version of libraft wrote it. tests/data/make creates the archives in
-tests/data.
+release, whichever version of libraft wrote it. tests/lib/data/make_archive.py creates the archives in
+tests/lib/data.
 """
 import glob
 import os
@@ -8,9 +8,9 @@ import shutil
 import zipfile
 
 import pytest
-from fleet import OK, SOURCE, wait_until, write
+from harness.fleet import OK, SOURCE, wait_until, write
 
-STORED = sorted(glob.glob(os.path.join(SOURCE, "tests", "data", "*.zip")))
+STORED = sorted(glob.glob(os.path.join(SOURCE, "tests", "lib", "data", "*.zip")))
 
 
 def start_from(fleet, stored, skipped=()):
@@ -43,7 +43,7 @@ def test_the_data_of_a_released_version_is_started_from(make_fleet, stored):
 @pytest.mark.parametrize("libraft", ["0.15", "0.22"])
 def test_state_is_rebuilt_from_the_snapshot_and_log_of_either_libraft(make_fleet, libraft):
     fleet = make_fleet(1)
-    start_from(fleet, os.path.join(SOURCE, "tests", "data", f"0.1.0-libraft-{libraft}.zip"),
+    start_from(fleet, os.path.join(SOURCE, "tests", "lib", "data", f"0.1.0-libraft-{libraft}.zip"),
                skipped="state/")
     fleet.any().wait_log("installed snapshot")
     # The documents are in the snapshot, a closed segment and an open segment.

@@ -13,7 +13,7 @@ import time
 
 import pytest
 import yaml
-from fleet import (OK, HttpServer, Process, free_port, http_get, program, run_regent, wait_until,
+from harness.fleet import (OK, HttpServer, Process, free_port, http_get, program, run_regent, wait_until,
                    write)
 
 needs_prometheus = pytest.mark.skipif(shutil.which("prometheus") is None,

@@ -8,7 +8,7 @@ import shutil
 import urllib.parse
 
 import pytest
-from fleet import OK, SOURCE, Process, free_port, http_get, wait_until, write
+from harness.fleet import OK, SOURCE, Process, free_port, http_get, wait_until, write
 
 PANELS = {"row", "stat", "timeseries", "state-timeline"}
 UNITS = {"short", "none", "ops", "reqps", "percentunit", "bytes", "s"}

@@ -7,10 +7,9 @@ import re
 import subprocess
 
 import pytest
-from fleet import (OK, HttpServer, http_get, is_sanitized, make_bundle, program, run_regent,
+from harness.fleet import (SOURCE, OK, HttpServer, http_get, is_sanitized, make_bundle, program, run_regent,
                    wait_until)
 
-TOP = os.path.join(os.path.dirname(__file__), "..", "..")
 CONTROLS = "\x1b\r\x7f\x9b\u061c\u200f\u202e\u2066"
 
 
@@ -25,7 +24,7 @@ def test_programs_have_exploit_mitigations(name):
 
 def test_sbom_lists_direct_and_indirect_libraries():
     sbom = json.loads(subprocess.check_output(
-        [f"{TOP}/deploy/debian/sbom", "regentd", "1.0", program("regentd")]))
+        [f"{SOURCE}/deploy/debian/sbom", "regentd", "1.0", program("regentd")]))
     sources = {row["purl"].split("upstream=")[1] for row in sbom["components"]}
     assert {"raft", "lmdb", "nng", "openssl", "glibc", "nettle"} <= sources
 

@@ -6,7 +6,7 @@ import json
 import os
 import subprocess
 
-from fleet import FAILED, OK, HttpServer, free_port, http_get, wait_until
+from harness.fleet import FAILED, OK, HttpServer, free_port, http_get, wait_until
 
 
 def causes(controller):

@@ -3,8 +3,8 @@ import json
 import shlex
 
 import pytest
-from conftest import running_fleet
-from fleet import FAST_ELECTION, NOTFOUND, OK, REFUSED, HttpServer, run_regent, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import FAST_ELECTION, NOTFOUND, OK, REFUSED, HttpServer, run_regent, wait_until, write
 
 SIZE = "desired_replicas := data.external.sizes.web"
 BY_CPU = ("desired_replicas := ceil(input.current_replicas * input.metrics.cpu_avg * 24 / "

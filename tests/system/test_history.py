@@ -12,9 +12,9 @@ import time
 from xml.etree import ElementTree
 
 import pytest
-import wire
-from conftest import running_fleet
-from fleet import OK, SOURCE, scaled_count, http_get, make_bundle, wait_until, write
+from harness import wire
+from harness.fixtures import running_fleet
+from harness.fleet import OK, SOURCE, scaled_count, http_get, make_bundle, wait_until, write
 
 WEB, PAY = "eu/shop/deployment/web", "eu/shop/circuit/pay"
 # The result changes every two seconds, regardless of the metrics.

@@ -13,9 +13,9 @@ import urllib.error
 import urllib.request
 
 import pytest
-from conftest import running_fleet
-from fleet import SLOW, free_port, http_get, make_bundle, program, wait_until, write
-from tls_flood import HandshakeFlood, client_hello
+from harness.fixtures import running_fleet
+from harness.fleet import SLOW, free_port, http_get, make_bundle, program, wait_until, write
+from harness.tls_flood import HandshakeFlood, client_hello
 
 VIEWER, CALLER = "looks-" + "x" * 20, "calls-" + "y" * 20
 

@@ -9,8 +9,8 @@ import subprocess
 import time
 
 import pytest
-from conftest import running_fleet
-from fleet import OK, FAST_ELECTION, assert_always, skewed_clock, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import OK, FAST_ELECTION, assert_always, skewed_clock, wait_until, write
 
 # The hook timeout is short, so that a successor does not wait long for a hung hook, but
 # long enough that a busy machine does not kill and restart a hook.

@@ -12,8 +12,8 @@ import stat
 import subprocess
 
 import pytest
-from conftest import running_fleet
-from fleet import (BUILD, OK, FAST_ELECTION, SLOW, SOURCE, make_bundle, program,
+from harness.fixtures import running_fleet
+from harness.fleet import (BUILD, OK, FAST_ELECTION, SLOW, SOURCE, make_bundle, program,
                    wait_until)
 
 EXIT_DENIED = 75  # The exit code of circuit_exec when the circuit denies the call.

@@ -8,9 +8,9 @@ import socket
 import struct
 
 import pytest
-import wire
-from agent_client import Client
-from fleet import OK, SLOW, free_port, http_get, wait_until
+from harness import wire
+from harness.agent_client import Client
+from harness.fleet import OK, SLOW, free_port, http_get, wait_until
 
 GIB = 1 << 30
 

@@ -8,9 +8,9 @@ import subprocess
 import time
 
 import pytest
-import wire
-from conftest import running_fleet
-from fleet import OK, SLOW, program, wait_until
+from harness import wire
+from harness.fixtures import running_fleet
+from harness.fleet import OK, SLOW, program, wait_until
 
 SPEC = "min: 1\nmax: 9\n"
 

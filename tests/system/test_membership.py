@@ -1,7 +1,7 @@
 """Tests Raft membership changes on one cluster: leadership transfer, add, remove, recover."""
 import subprocess
 
-from fleet import OK, Agent, Controller, wait_until
+from harness.fleet import OK, Agent, Controller, wait_until
 
 KEY = "eu/a/deployment/precious"
 SPEC = "min: 7\nmax: 9\n"

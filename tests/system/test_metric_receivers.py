@@ -8,7 +8,7 @@ import subprocess
 import threading
 
 import pytest
-from fleet import (OK, SLOW, HttpServer, Process, free_port, http_get,
+from harness.fleet import (OK, SLOW, HttpServer, Process, free_port, http_get,
                    manual_example, wait_until, write)
 
 KEY = "eu/shop/deployment/web"

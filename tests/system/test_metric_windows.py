@@ -8,9 +8,9 @@ import socket
 import threading
 import time
 
-import wire
-from agent_client import Client
-from fleet import OK, HttpServer, run_regent, wait_until, write
+from harness import wire
+from harness.agent_client import Client
+from harness.fleet import OK, HttpServer, run_regent, wait_until, write
 
 FAST_OPTIONS = ("--scaling-interval", "1s", "--election-timeout", "500ms")
 KEY = "eu/shop/deployment/web"

@@ -5,8 +5,8 @@ import signal
 import subprocess
 
 import pytest
-from conftest import running_fleet
-from fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, UNREACHABLE, USAGE, http_get, program,
+from harness.fixtures import running_fleet
+from harness.fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, UNREACHABLE, USAGE, http_get, program,
                    run_regent, wait_until, write)
 
 EU, UK, US = (f"{region}/shop/deployment/web" for region in ("eu", "uk", "us"))

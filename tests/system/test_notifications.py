@@ -10,8 +10,8 @@ import subprocess
 import time
 
 import pytest
-from conftest import running_fleet
-from fleet import (FAST_ELECTION, NOTFOUND, OK, REFUSED, USAGE, HttpServer, Process, free_port,
+from harness.fixtures import running_fleet
+from harness.fleet import (FAST_ELECTION, NOTFOUND, OK, REFUSED, USAGE, HttpServer, Process, free_port,
                    http_get, run_regent, wait_until, write)
 
 SECRET = "T0ps3cret"

@@ -2,14 +2,14 @@
 `explain` and the audit log show them.
 """
 import pytest
-from fleet import (NOTFOUND, OK, REFUSED, SLOW, USAGE, assert_always, scaled_count, wait_until,
+from harness.fleet import (NOTFOUND, OK, REFUSED, SLOW, USAGE, assert_always, scaled_count, wait_until,
                    write)
 
 
 @pytest.fixture(scope="module")
 def fleet(request):
     """Starts three controllers that evaluate targets every second."""
-    from conftest import running_fleet
+    from harness.fixtures import running_fleet
     with running_fleet(3, "--scaling-interval", "1s") as fleet:
         yield fleet
 

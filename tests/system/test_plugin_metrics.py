@@ -5,8 +5,8 @@ import sys
 import time
 
 import pytest
-from conftest import running_fleet
-from fleet import wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import wait_until, write
 
 # Answers each query with the content of the file that it selects, and logs the requests.
 PLUGIN = """import json, pathlib, sys

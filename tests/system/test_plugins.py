@@ -9,8 +9,8 @@ import sys
 import time
 
 import pytest
-from conftest import running_fleet
-from fleet import HERE, OK, SLOW, scaled_count, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import OK, SCRIPTED_PLUGIN, SLOW, scaled_count, wait_until, write
 
 SEED = int(os.environ.get("PLUGIN_SEED", "1"))
 
@@ -26,7 +26,7 @@ class Platform:
 
     def __init__(self, fleet, region, folder):
         self.fleet, self.region, self.folder = fleet, region, str(folder)
-        self.command = [sys.executable, "-S", f"{HERE}/scripted_plugin.py", self.folder]
+        self.command = [sys.executable, "-S", SCRIPTED_PLUGIN, self.folder]
         self.config, self.agent = self.configure(), None
         write(self.folder, "log", "")
 

@@ -11,7 +11,7 @@ import tempfile
 import time
 
 import pytest
-from fleet import (BUILD, NOTFOUND, NOLEADER, OK, REFUSED, SLOW, SOURCE,
+from harness.fleet import (BUILD, NOTFOUND, NOLEADER, OK, REFUSED, SLOW, SOURCE,
                    UNKNOWN, UNREACHABLE, USAGE, free_port, http_get,
                    make_bundle, program, run_regent, wait_until, write)
 

@@ -8,7 +8,7 @@ import subprocess
 import urllib.parse
 
 import pytest
-from fleet import (OK, REFUSED, HttpServer, Process, free_port, http_get,
+from harness.fleet import (OK, REFUSED, HttpServer, Process, free_port, http_get,
                    program, wait_until, write, write_volume)
 
 pytestmark = pytest.mark.skipif(shutil.which("prometheus") is None,
@@ -53,7 +53,7 @@ def prometheus(exporter, tmp_path_factory):
 @pytest.fixture(scope="module")
 def fleet(prometheus, tmp_path_factory):
     """Starts three controllers that query Prometheus and evaluate every second."""
-    from conftest import running_fleet
+    from harness.fixtures import running_fleet
     with running_fleet(3, "--scaling-interval", "1s", "--prometheus-url",
                        f"http://127.0.0.1:{prometheus}") as fleet:
         folder = str(tmp_path_factory.mktemp("bundle"))

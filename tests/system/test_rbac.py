@@ -13,9 +13,9 @@ import threading
 import time
 
 import pytest
-import wire
-from conftest import running_fleet
-from fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, UNREACHABLE, USAGE,
+from harness import wire
+from harness.fixtures import running_fleet
+from harness.fleet import (FAILED, NOTFOUND, OK, REFUSED, SLOW, UNREACHABLE, USAGE,
                    CommandResult, HttpServer, free_port, make_bundle, program,
                    run_regent, wait_until, write)
 

@@ -1,5 +1,5 @@
 """Runs the commands and policies in README.md and the tutorial, and checks the claims of
-policies/README.md. tests/peers/test_readme_haproxy.py runs the sections that need HAProxy."""
+policies/README.md. tests/integration/peers/test_readme_haproxy.py runs the sections that need HAProxy."""
 import json
 import os
 import re
@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import pytest
-from fleet import BUILD, SLOW, SOURCE, free_port, run_regent, write
+from harness.fleet import BUILD, SLOW, SOURCE, code_blocks, free_port, run_regent, write
 
 # The documents use the default ports. These wrappers name them, so that they can be replaced.
 PRELUDE = """\
@@ -27,15 +27,6 @@ until grep '"desired":5' /tmp/checkout.json; do sleep 0.2; done
 regent policy replay --exact --region eu
 regent explain target checkout --verbose
 """
-
-
-def code_blocks(path, language, section=None):
-    """Returns the fenced blocks of a language, in the whole file or under one heading."""
-    with open(os.path.join(SOURCE, path), encoding="utf-8") as file:
-        text = file.read()
-    if section:
-        text = text.split(f"\n## {section}\n")[1].split("\n## ")[0]
-    return re.findall(rf"^```{language}\n(.*?)^```", text, re.M | re.S)
 
 
 def run_script(script, folder):

@@ -11,7 +11,7 @@ import shlex
 import subprocess
 
 import pytest
-from fleet import BUILD, OK, REFUSED, SLOW, SOURCE, USAGE, free_port, run_regent
+from harness.fleet import BUILD, OK, REFUSED, SLOW, SOURCE, USAGE, free_port, run_regent
 
 DOCS = os.path.join(SOURCE, "src/docs")
 PAGES = {os.path.basename(path)[:-3]: path
@@ -177,7 +177,7 @@ def test_relative_links_point_to_existing_files_and_headings():
 def test_repository_paths_in_code_spans_exist():
     paths = {name for path in MARKDOWN_FILES for name in re.findall(
         r"`((?:src|tests|contrib|deploy|include)/[\w./-]+)", without_code(read(path)))}
-    build_products = {"tests/sim/sim", "tests/fuzz/fuzz_NAME"}
+    build_products = {"tests/chaos/raft_sim/sim", "tests/fuzz/fuzz_NAME"}
     assert [name for name in paths - build_products
             if not os.path.exists(os.path.join(SOURCE, name))] == []
 

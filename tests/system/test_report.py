@@ -4,8 +4,8 @@ import threading
 
 import pytest
 
-from conftest import running_fleet
-from fleet import FAST_ELECTION, NOTFOUND, OK, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import FAST_ELECTION, NOTFOUND, OK, wait_until, write
 
 # The namespace, the replicas that run, and the queue depth. One replica serves 10.
 WORKLOADS = {"wasteful": ("shop", 10, 40), "same": ("shop", 4, 40), "short": ("mail", 2, 60),

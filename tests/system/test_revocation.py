@@ -7,9 +7,9 @@ import ssl
 import subprocess
 
 import pytest
-from conftest import running_fleet
-from fleet import FAST_ELECTION, OK, SLOW, Agent, free_port, run_regent, wait_until
-from wire import PROTOCOL, Admin, frame, message
+from harness.fixtures import running_fleet
+from harness.fleet import FAST_ELECTION, OK, SLOW, Agent, free_port, run_regent, wait_until
+from harness.wire import PROTOCOL, Admin, frame, message
 
 HELLO = message("hello", protocol=PROTOCOL, program="test")
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"

@@ -6,8 +6,8 @@ import os
 import re
 
 import pytest
-from conftest import running_fleet
-from fleet import OK, REFUSED, http_get, make_bundle, wait_until
+from harness.fixtures import running_fleet
+from harness.fleet import OK, REFUSED, http_get, make_bundle, wait_until
 
 KEYS = [f"eu/shop/deployment/t{i}" for i in range(6)]
 RULES = {"shadow": "4s", "canary": "6s", "canary_objects": ["shop/deployment/t0"]}

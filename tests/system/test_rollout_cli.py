@@ -10,8 +10,8 @@ import subprocess
 import termios
 
 import pytest
-from conftest import running_fleet
-from fleet import NOTFOUND, OK, REFUSED, SLOW, USAGE, program, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import NOTFOUND, OK, REFUSED, SLOW, USAGE, program, wait_until, write
 
 ROLLOUT_FAILED, INCONCLUSIVE, ABORTED = 3, 4, 5
 SHORT = ("--replay", "0", "--shadow", "1s", "--canary", "1s")

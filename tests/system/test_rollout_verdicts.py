@@ -7,8 +7,8 @@ import json
 import threading
 
 import pytest
-from conftest import running_fleet
-from fleet import OK, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import OK, wait_until, write
 
 CONSTANT = "desired_replicas := 10"
 SMALLER = "desired_replicas := 7"

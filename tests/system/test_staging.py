@@ -4,8 +4,8 @@ rollback restores. Each test has its own region.
 import json
 
 import pytest
-from conftest import running_fleet
-from fleet import OK, REFUSED, wait_until, write
+from harness.fixtures import running_fleet
+from harness.fleet import OK, REFUSED, wait_until, write
 
 RULES = {"replay": 0, "shadow": "1h"}
 

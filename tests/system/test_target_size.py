@@ -4,7 +4,7 @@ target at zero replicas.
 import fcntl
 import json
 
-from fleet import OK, REFUSED, http_get, wait_until, write
+from harness.fleet import OK, REFUSED, http_get, wait_until, write
 
 KEY = "eu/shop/deployment/web"
 

@@ -9,8 +9,8 @@ import os
 import shutil
 
 import pytest
-import wire
-from fleet import OK, FAST_ELECTION, REFUSED, SLOW, make_bundle, program, wait_until
+from harness import wire
+from harness.fleet import OK, FAST_ELECTION, REFUSED, SLOW, make_bundle, program, wait_until
 
 NEXT = os.path.join("tests", "system", "regentd-next")
 OTHER = os.environ.get("OTHER_REGENTD")

@@ -4,7 +4,7 @@ import json
 import pathlib
 import ssl
 
-from fleet import OK, run_regent, wait_until, write_volume
+from harness.fleet import OK, run_regent, wait_until, write_volume
 
 
 def test_bundle_is_loaded_once_by_every_command(dev, tmp_path):

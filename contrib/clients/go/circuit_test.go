@@ -94,7 +94,7 @@ func TestOnlyDeclaredFailuresAreRetried(t *testing.T) {
 }
 
 func TestLocalBreakerVectors(t *testing.T) {
-	text, err := os.ReadFile("../../../tests/clients/local_breaker.txt")
+	text, err := os.ReadFile("../../../tests/integration/clients/local_breaker.txt")
 	if err != nil {
 		t.Skip(err) // The module was copied out of the source tree.
 	}

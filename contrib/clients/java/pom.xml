@@ -20,7 +20,7 @@
 
   <properties>
     <maven.compiler.release>11</maven.compiler.release>
-    <vectors>${project.basedir}/../../../tests/clients/local_breaker.txt</vectors>
+    <vectors>${project.basedir}/../../../tests/integration/clients/local_breaker.txt</vectors>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
 

@@ -4,7 +4,8 @@
 group_aws() {
 	prepare regent regentd regent-agent
 	"$top/contrib/peers" aws || fail "cannot install moto"
-	python3 "$top/tests/bench/bench_aws.py" --build "$build" >aws.out ||
+	PYTHONPATH=$top/contrib/plugins python3 "$top/tests/bench/integrations/bench_aws.py" \
+		--build "$build" >aws.out ||
 		fail "bench_aws.py failed"
 	row aws calls "$(median aws.out calls)" /min '<=' 12
 	row aws cores "$(median aws.out cores)" cores '<=' 0.02

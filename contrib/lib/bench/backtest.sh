@@ -1,12 +1,12 @@
 # Benchmark groups `past`, `day` and `disk`, which exercise the decision history.
 #
 # `past` backtests a policy over one day of history for 1,000 targets
-# (tests/bench/bench_backtest.py). DAYS=7 covers a controller's full retention. The thresholds
+# (tests/bench/cluster/bench_backtest.py). DAYS=7 covers a controller's full retention. The thresholds
 # for seven days are 5 minutes, prorated per day, and 1 GiB.
 group_past() {
 	local days=${DAYS:-1}
-	prepare regent regentd tests/bench/generate_history
-	builddir=$build python3 "$top/tests/bench/bench_backtest.py" "$days" >past.out ||
+	prepare regent regentd tests/bench/cluster/generate_history
+	builddir=$build python3 "$top/tests/bench/cluster/bench_backtest.py" "$days" >past.out ||
 		fail "a replay failed"
 	row past replay.seconds "$(median past.out seconds)" s '<=' \
 		"$(awk -v days="$days" 'BEGIN { printf "%.0f", 300 * days / 7 }')"
@@ -15,13 +15,13 @@ group_past() {
 }
 
 # `day` is a soak test: it checks that 24 hours of decisions replay exactly although
-# leaders were killed (tests/bench/soak_test.py). The processes' clocks run SPEED times as
+# leaders were killed (tests/bench/cluster/soak_test.py). The processes' clocks run SPEED times as
 # fast (default: 72), so it takes 20 minutes. Their data is on tmpfs, because a disk
 # would appear slower by the same factor.
 group_day() {
 	local speed=${SPEED:-72}
-	prepare regent regentd regent-agent tests/bench/clock_speedup.la
-	TMPDIR=/dev/shm builddir=$build python3 "$top/tests/bench/soak_test.py" 24.5 "$speed" \
+	prepare regent regentd regent-agent tests/bench/cluster/clock_speedup.la
+	TMPDIR=/dev/shm builddir=$build python3 "$top/tests/bench/cluster/soak_test.py" 24.5 "$speed" \
 		>day.out || fail "the soak test failed"
 	row day clock.accelerated "$speed" x
 	row day hours "$(median day.out hours)" h '>=' 24
@@ -33,12 +33,12 @@ group_day() {
 }
 
 # `disk` measures a controller's writes and the growth of its files for MINUTES (default:
-# 50; tests/bench/bench_disk.py), and then those of OTHER_REGENTD if that is set.
+# 50; tests/bench/cluster/bench_disk.py), and then those of OTHER_REGENTD if that is set.
 group_disk() {
 	local other name value
-	prepare regent regentd regent-agent tests/bench/clock_speedup.la
+	prepare regent regentd regent-agent tests/bench/cluster/clock_speedup.la
 	for other in "" ${OTHER_REGENTD:+"$OTHER_REGENTD"}; do
-		TMPDIR=/var/tmp builddir=$build python3 "$top/tests/bench/bench_disk.py" \
+		TMPDIR=/var/tmp builddir=$build python3 "$top/tests/bench/cluster/bench_disk.py" \
 			"${MINUTES:-50}" "$other" >disk.out || fail "bench_disk.py failed"
 		while read -r name value; do
 			row disk "${other:+other.}$name" "$value" MiB/day

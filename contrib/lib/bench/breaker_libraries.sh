@@ -4,16 +4,16 @@
 prepare_java() {
 	command -v mvn >/dev/null && command -v javac >/dev/null ||
 		install maven default-jdk-headless
-	mkdir -p java && cp "$top/tests/bench/java/pom.xml" java/ || fail "cannot create java/"
+	mkdir -p java && cp "$top/tests/bench/circuits/java/pom.xml" java/ || fail "cannot create java/"
 	(cd java && mvn -q -B dependency:copy-dependencies -DoutputDirectory=lib) \
 		>&2 || fail "Maven cannot fetch resilience4j"
-	javac -cp 'java/lib/*' -d java "$top/tests/bench/java/Sequences.java" ||
+	javac -cp 'java/lib/*' -d java "$top/tests/bench/circuits/java/Sequences.java" ||
 		fail "javac failed"
 }
 
 group_peers() {
-	local file=$top/tests/bench/breaker_sequences.txt peer name key value
-	prepare tests/bench/bench_breaker_sequences
+	local file=$top/tests/bench/circuits/breaker_sequences.txt peer name key value
+	prepare tests/bench/circuits/bench_breaker_sequences
 	prepare_java
 	find_go
 	(cd "$top/tests/bench/go" && "${GO[@]}" test -c \
@@ -22,7 +22,7 @@ group_peers() {
 	log "gobreaker $(awk '$1 ~ /gobreaker/ { print $2 }' \
 		"$top/tests/bench/go/go.mod"), resilience4j $(
 		sed -n 's|.*circuitbreaker-\(.*\)\.jar|\1|p' < <(ls java/lib))"
-	tests/bench/bench_breaker_sequences "$top/policies" "$file" >sequences.regent ||
+	tests/bench/circuits/bench_breaker_sequences "$top/policies" "$file" >sequences.regent ||
 		fail "Regent's sequences failed"
 	SEQUENCES=$file ./peer_sequences -test.run Sequences >sequences.gobreaker ||
 		fail "gobreaker's sequences failed"

@@ -3,8 +3,8 @@
 #
 # Runs 1,000 seeded scenarios and measures false opens and the time to open.
 decisions_circuits() {
-	prepare tests/bench/bench_breaker_accuracy
-	tests/bench/bench_breaker_accuracy "$top/policies" >circuits.out ||
+	prepare tests/bench/circuits/bench_breaker_accuracy
+	tests/bench/circuits/bench_breaker_accuracy "$top/policies" >circuits.out ||
 		fail "the scenarios failed"
 	log "$(head -n 1 circuits.out)"
 	row decisions circuits.opened "$(median circuits.out opened_percent)" % \
@@ -53,7 +53,7 @@ decisions_histories() {
 }
 
 # Measures a tick without its policy, and an idle fleet, in time and in calibration
-# loops (tests/bench/calibration_loop.h). On a busy machine, target_guards stayed between
+# loops (tests/bench/common/calibration_loop.h). On a busy machine, target_guards stayed between
 # 0.7 and 1.1 loops while its time varied from 6 to 15 us; idle_10000 took 2,700 to
 # 4,200 loops.
 decisions_ticks() {

@@ -2,14 +2,14 @@
 # agent that ingests the outcomes) against sony/gobreaker's two-step breaker, and the
 # latency of a per-request policy check while the circuit is open.
 #
-# Thresholds are relative to the calibration loop (tests/bench/calibration_loop.h), or to a
+# Thresholds are relative to the calibration loop (tests/bench/common/calibration_loop.h), or to a
 # round trip to a thread that runs one loop, so that they hold on a busy machine. On
 # two cores shared with 20 programs, a check took 2.0 to 2.5 thousandths of a loop,
 # the p99 of a policy check was twice that of a round trip, and a non-terminating
 # policy overran the client's timeout by 0.8 to 1.4 times that p99.
 
 agent_circuits() {
-	tests/bench/bench_circuit_check "$data/agent-1/circuits" payments 0.1
+	tests/bench/circuits/bench_circuit_check "$data/agent-1/circuits" payments 0.1
 }
 
 # agent_outcomes SAMPLE: waits for ingestion, then prints one of the agent's
@@ -27,8 +27,8 @@ print(int(sum(float(line.split()[1]) for line in text.splitlines()
 calls_rows() {
 	local threads ours peer accepted lost
 	local accepted_sample='regent_agent_outcomes_total{result="accepted"}'
-	prepare regent regentd regent-agent tests/bench/bench_commits \
-		tests/bench/bench_circuit_check
+	prepare regent regentd regent-agent tests/bench/cluster/bench_commits \
+		tests/bench/circuits/bench_circuit_check
 	prepare_go gobreaker
 	start_regent
 	# A check without a report is a call that hangs, and must not open the circuit.
@@ -43,7 +43,7 @@ calls_rows() {
 	: >calls.regent
 	: >calls.gobreaker
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_circuit_check "$data/agent-1/circuits" payments \
+		tests/bench/circuits/bench_circuit_check "$data/agent-1/circuits" payments \
 			"$seconds" >>calls.regent || fail "bench_circuit_check failed"
 		for threads in 1 2; do
 			./peer_gobreaker $threads "$seconds" |
@@ -80,10 +80,10 @@ calls_rows() {
 # policy_check_rows GROUP: measures a fast policy and one that never terminates.
 policy_check_rows() {
 	local name id flags=(--socket)
-	prepare regent regentd regent-agent tests/bench/bench_commits \
-		tests/bench/bench_request_policy
+	prepare regent regentd regent-agent tests/bench/cluster/bench_commits \
+		tests/bench/circuits/bench_request_policy
 	start_regent
-	push_policy "$top/tests/bench/request_policy.rego"
+	push_policy "$top/tests/bench/circuits/request_policy.rego"
 	for name in quick endless; do
 		echo "{\"service\": \"$name\", \"settings\": {\"window\": \"10s\", \"open_duration\": \"5m\"}}" |
 			./regent circuit put "eu/shop/circuit/$name" - --create-region \
@@ -99,9 +99,9 @@ policy_check_rows() {
 	: >policy.quick
 	: >policy.endless
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_request_policy "$data/agent-1/circuits" quick \
+		tests/bench/circuits/bench_request_policy "$data/agent-1/circuits" quick \
 			'{"role": "admin"}' 5000 "$seconds" >>policy.quick &&
-			tests/bench/bench_request_policy "$data/agent-1/circuits" endless \
+			tests/bench/circuits/bench_request_policy "$data/agent-1/circuits" endless \
 				'{"number": -1}' 100 "$seconds" >>policy.endless ||
 			fail "bench_request_policy failed"
 	done

@@ -31,7 +31,7 @@ loop_library() {
 	shift
 	: >"recorded.$name"
 	for scenario in overload-retries retry-storm hangs; do
-		tests/bench/bench_closed_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
+		tests/bench/closed_loop/bench_closed_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
 			--only $scenario --seeds 1 --rule "$name" --steps >loop.steps ||
 			fail "cannot record the calls of $name"
 		"$@" >>"recorded.$name" || fail "$name failed"
@@ -47,7 +47,7 @@ loop_library() {
 
 loop_libraries() {
 	prepare_java
-	javac -cp 'java/lib/*' -d java "$top/tests/bench/java/Recorded.java" ||
+	javac -cp 'java/lib/*' -d java "$top/tests/bench/circuits/java/Recorded.java" ||
 		fail "javac failed"
 	find_go
 	(cd "$top/tests/bench/go" && "${GO[@]}" test -c \
@@ -61,7 +61,7 @@ loop_libraries() {
 # Checks that the breaker never makes an outage worse.
 loop_circuits() {
 	local fault required fails
-	tests/bench/bench_closed_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
+	tests/bench/closed_loop/bench_closed_loop "$top/policies" "$loop_scenarios/circuits.yaml" \
 		--seeds "$LOOP_SEEDS" --rule regent \
 		$(printf -- '--rule %s ' "${LOOP_PEERS[@]}") >loop.out ||
 		fail "the closed loop failed"
@@ -91,8 +91,8 @@ loop_circuits() {
 
 loop_scaling() {
 	local rise scaler
-	tests/bench/bench_closed_loop "$top/policies" "$loop_scenarios/scaling.yaml" \
-		--seeds "$LOOP_SEEDS" --data "$top/tests/bench/closed_loop_data.json" \
+	tests/bench/closed_loop/bench_closed_loop "$top/policies" "$loop_scenarios/scaling.yaml" \
+		--seeds "$LOOP_SEEDS" --data "$top/tests/bench/closed_loop/closed_loop_data.json" \
 		--scaling data.tracking --scaler regent --scaler hpa >loop.out ||
 		fail "the closed loop failed"
 	for rise in flash-crowd load-step; do
@@ -114,8 +114,8 @@ loop_scaling() {
 }
 
 decisions_loop() {
-	local loop_scenarios=$top/tests/bench/scenarios
-	prepare tests/bench/bench_closed_loop
+	local loop_scenarios=$top/tests/bench/closed_loop/scenarios
+	prepare tests/bench/closed_loop/bench_closed_loop
 	loop_circuits
 	loop_scaling
 	loop_libraries

@@ -1,5 +1,5 @@
 # Benchmark group `cluster`: how a three-member cluster with TLS handles failover
-# and load (tests/bench/bench_cluster.py). Each part starts its own cluster. KILLS
+# and load (tests/bench/cluster/bench_cluster.py). Each part starts its own cluster. KILLS
 # (default: 50) and TARGETS (19,900) set the scale.
 
 # cluster_row NAME UNIT [MAXIMUM]
@@ -13,7 +13,7 @@ group_cluster() {
 	: >cluster.out
 	for part in failover join memory handshakes viewers; do
 		log "cluster: $part"
-		builddir=$build python3 "$top/tests/bench/bench_cluster.py" "$part" \
+		builddir=$build python3 "$top/tests/bench/cluster/bench_cluster.py" "$part" \
 			>>cluster.out || fail "$part failed"
 	done
 	cluster_row failover.p50 s

@@ -8,7 +8,7 @@ prepare_rust() {
 	command -v cargo >/dev/null || install cargo
 	log "building peer regorus"
 	CARGO_TARGET_DIR=$peers/rust cargo build -q --release --locked --manifest-path \
-		"$top/tests/bench/rust/Cargo.toml" >&2 || fail "cannot build peer regorus"
+		"$top/tests/bench/engine/rust/Cargo.toml" >&2 || fail "cannot build peer regorus"
 	cp "$peers/rust/release/regent-bench" "$build/peer_regorus"
 }
 
@@ -33,7 +33,7 @@ record_usage() {
 # assert_matches_opa POLICY QUERY INPUTS [DATA]: fails unless the results equal
 # OPA's.
 assert_matches_opa() {
-	tests/bench/bench_eval --results "$@" >results.regent &&
+	tests/bench/engine/bench_eval --results "$@" >results.regent &&
 		./peer_opa --results "$@" >results.opa || fail "$1: an evaluation failed"
 	cmp results.regent results.opa >&2 || fail "$1: the results differ"
 }
@@ -60,7 +60,7 @@ engine_policy() {
 	shift
 	assert_engines_agree "$@"
 	for _ in $(seq "$rounds"); do
-		record_times "$name.regent" tests/bench/bench_eval "$@"
+		record_times "$name.regent" tests/bench/engine/bench_eval "$@"
 		record_times "$name.opa" ./peer_opa "$@"
 		record_times "$name.regorus" ./peer_regorus "$@"
 	done
@@ -75,8 +75,8 @@ times_faster() {
 
 engine_decisions() {
 	local name kind peer threshold all ratio data
-	tests/bench/bench_eval --inputs >proto.ndjson || fail "cannot generate the inputs"
-	engine_policy proto "$top/tests/bench/reference_policy.rego" data.proto.out proto.ndjson
+	tests/bench/engine/bench_eval --inputs >proto.ndjson || fail "cannot generate the inputs"
+	engine_policy proto "$top/tests/bench/engine/reference_policy.rego" data.proto.out proto.ndjson
 	for name in "${ENGINE_POLICIES[@]}"; do
 		data=()
 		[ ! -e "engine/$name.json" ] || data=("engine/$name.json")
@@ -109,7 +109,7 @@ engine_decisions() {
 # instructions POLICY QUERY INPUTS: prints the instructions of the evaluations.
 instructions() {
 	valgrind -q --tool=callgrind --toggle-collect=rego_eval_value \
-		--callgrind-out-file=callgrind.out tests/bench/bench_eval --results "$@" \
+		--callgrind-out-file=callgrind.out tests/bench/engine/bench_eval --results "$@" \
 		>/dev/null && sed -n 's/^summary: //p' callgrind.out | grep '^[1-9]' ||
 		fail "$2: cannot count the instructions"
 }
@@ -118,14 +118,14 @@ instructions() {
 # rows. Growth is judged in instructions: 1,000 rows fit into an L2 cache and 10,000 do
 # not, so the growth of the time depends on the machine's memory.
 engine_rows() {
-	local policy=$top/tests/bench/joins.rego query n opa_rows small large
+	local policy=$top/tests/bench/engine/joins.rego query n opa_rows small large
 	command -v valgrind >/dev/null || install valgrind
 	for query in joined:1000 grouped:10000; do
 		opa_rows=${query#*:} query=${query%:*}
 		assert_matches_opa "$policy" "data.rows.$query" "engine/rows-$opa_rows.ndjson"
 		for _ in $(seq "$rounds"); do
 			for n in 1000 10000; do
-				record_times "$query.$n" tests/bench/bench_eval "$policy" \
+				record_times "$query.$n" tests/bench/engine/bench_eval "$policy" \
 					"data.rows.$query" "engine/rows-$n.ndjson"
 			done
 			record_times "$query.opa" ./peer_opa "$policy" "data.rows.$query" \
@@ -152,7 +152,7 @@ engine_index() {
 		assert_matches_opa "engine/$kind-100.rego" data.rules.decision "engine/$kind-100.ndjson"
 		for _ in $(seq $((STEADY_ROUNDS * rounds))); do
 			for n in "${sizes[@]}"; do
-				record_times "$kind.$n" tests/bench/bench_eval \
+				record_times "$kind.$n" tests/bench/engine/bench_eval \
 					"engine/$kind-$n.rego" data.rules.decision \
 					"engine/$kind-$n.ndjson"
 			done
@@ -165,15 +165,15 @@ engine_index() {
 			x '<=' 1.5
 	done
 	assert_matches_opa "${multi_key[@]}"
-	record_times multi_key.regent tests/bench/bench_eval "${multi_key[@]}"
+	record_times multi_key.regent tests/bench/engine/bench_eval "${multi_key[@]}"
 	record_times multi_key.opa ./peer_opa "${multi_key[@]}"
 	row engine index.multi_key.opa "$(times_faster multi_key decoded opa)" x
 }
 
 engine_threads() {
 	for _ in $(seq "$rounds"); do
-		record_times threads tests/bench/bench_eval --threads \
-			"$top/tests/bench/reference_policy.rego" data.proto.out proto.ndjson
+		record_times threads tests/bench/engine/bench_eval --threads \
+			"$top/tests/bench/engine/reference_policy.rego" data.proto.out proto.ndjson
 	done
 	row engine threads "$(median engine.out threads.times)" x '>=' 1.9
 }
@@ -267,9 +267,9 @@ engine_tick() {
 
 # Measures JSON decoding like the evaluations: distinct inputs, and the least CPU time.
 engine_json() {
-	prepare tests/bench/bench_value_codecs
+	prepare tests/bench/engine/bench_value_codecs
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_value_codecs --texts proto.ndjson ||
+		tests/bench/engine/bench_value_codecs --texts proto.ndjson ||
 			fail "bench_value_codecs failed"
 	done >value.regent
 	row engine json_in "$(median value.regent in)" MB/s '>=' 1000
@@ -277,7 +277,7 @@ engine_json() {
 
 group_policies() {
 	local peers=${PEERS:-$build/peers}
-	prepare regent tests/bench/bench_eval
+	prepare regent tests/bench/engine/bench_eval
 	prepare_go opa
 	prepare_rust
 	mkdir -p engine && : >engine.out &&

@@ -1,15 +1,15 @@
-# Benchmark group `growth`: the cost of many agents and objects (tests/bench/bench_growth.py).
+# Benchmark group `growth`: the cost of many agents and objects (tests/bench/cluster/bench_growth.py).
 #
 # GROWTH holds options of that script, such as `--only quiet --seconds 60` or `--write-guide`.
 # OTHER_BUILD is the absolute path of another build, which is then measured in the same run. It
-# needs regent, regentd, regent-agent and tests/bench/agent_load_generator.
+# needs regent, regentd, regent-agent and tests/bench/cluster/agent_load_generator.
 
 group_growth() {
 	local name unit threshold value other
-	prepare regent regentd regent-agent tests/bench/agent_load_generator \
-		tests/bench/clock_speedup.la
+	prepare regent regentd regent-agent tests/bench/cluster/agent_load_generator \
+		tests/bench/cluster/clock_speedup.la
 	# shellcheck disable=SC2086
-	TMPDIR=/var/tmp builddir=$build python3 "$top/tests/bench/bench_growth.py" ${GROWTH:-} \
+	TMPDIR=/var/tmp builddir=$build python3 "$top/tests/bench/cluster/bench_growth.py" ${GROWTH:-} \
 		${OTHER_BUILD:+--other-build "$OTHER_BUILD"} >growth.out ||
 		fail "bench_growth.py failed; its results so far are in $build/growth.out"
 	while read -r name value; do

@@ -8,8 +8,8 @@ group_harm() {
 
 harm_circuits() {
 	local name value
-	prepare tests/bench/bench_circuit_harm
-	python3 "$top/tests/bench/harm/circuit_summary.py" tests/bench/bench_circuit_harm \
+	prepare tests/bench/harm/bench_circuit_harm
+	python3 "$top/tests/bench/harm/circuit_summary.py" tests/bench/harm/bench_circuit_harm \
 		--seed "${SEED:-3}" --dependencies "${DEPENDENCIES:-2000}" >harm.out ||
 		fail "the simulation failed"
 	while read -r name value; do
@@ -23,9 +23,9 @@ harm_circuits() {
 
 harm_services() {
 	local name unit operator threshold
-	prepare tests/bench/bench_harm
+	prepare tests/bench/harm/bench_harm
 	rm -rf harm
-	python3 "$top/tests/bench/harm/summary.py" tests/bench/bench_harm "$build/harm" \
+	python3 "$top/tests/bench/harm/summary.py" tests/bench/harm/bench_harm "$build/harm" \
 		--seed "${SEED:-4}" --services "${SERVICES:-2000}" >harm.out ||
 		fail "the simulation failed"
 	while read -r name unit operator threshold; do

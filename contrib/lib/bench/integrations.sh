@@ -10,7 +10,7 @@ cpu_ns() { cat "/proc/$1"/task/*/schedstat | awk '{ n += $1 } END { printf "%.0f
 load() {
 	local file=$1 name=$2 pid=$3 before
 	before=$(cpu_ns "$pid")
-	tests/bench/http_load_generator "${@:4}" >load.out || fail "$name: the load failed"
+	tests/bench/integrations/http_load_generator "${@:4}" >load.out || fail "$name: the load failed"
 	awk -v name="$name" -v ns=$(($(cpu_ns "$pid") - before)) '
 		$1 == "requests" { printf "%s.cpu %.2f\n", name, ns / $2 / 1000; next }
 		{ print name "." $1, $2 }' load.out >>"$file"
@@ -65,7 +65,7 @@ start_envoy() {
 	envoy=$!
 	for i in "${!BACKENDS[@]}"; do
 		until_ok 60 "Envoy and ${BACKENDS[i]}" \
-			tests/bench/http_load_generator $((first_port + i)) /pay 1 10 1
+			tests/bench/integrations/http_load_generator $((first_port + i)) /pay 1 10 1
 	done
 }
 
@@ -76,7 +76,7 @@ integrations_authz() {
 	local i name pids ports before=()
 	start_regent
 	first_port=$(free_ports) || exit 2
-	push_policy "$top/tests/bench/envoy_authz.rego" \
+	push_policy "$top/tests/bench/integrations/envoy_authz.rego" \
 		"$top"/policies/scaling/scaling.rego
 	echo '{"service": "payments"}' | ./regent circuit put \
 		eu/shop/circuit/payments - --socket "$(leader_socket)" >/dev/null ||
@@ -87,20 +87,20 @@ integrations_authz() {
 		--authz-decision envoy/authz/allow
 	pids+=("$!")
 	start "$data/opa.log" ./peer_authz "127.0.0.1:$((first_port + 7))" \
-		"$top/tests/bench/envoy_authz.rego" data.envoy.authz.allow
+		"$top/tests/bench/integrations/envoy_authz.rego" data.envoy.authz.allow
 	pids+=("$!")
-	start "$data/floor.log" tests/bench/allow_all_authz_server $((first_port + 8))
+	start "$data/floor.log" tests/bench/integrations/allow_all_authz_server $((first_port + 8))
 	pids+=("$!")
 	start_envoy
 	pids[0]=$envoy ports=$(seq -s , "$first_port" $((first_port + 4)))
 	for i in "${!BACKENDS[@]}"; do before[i]=$(cpu_ns "${pids[i]}"); done
-	tests/bench/http_load_generator "$ports" /pay 16 0 $((rounds * seconds)) >load.out ||
+	tests/bench/integrations/http_load_generator "$ports" /pay 16 0 $((rounds * seconds)) >load.out ||
 		fail "the load failed"
 	for i in "${!BACKENDS[@]}"; do
 		echo "${BACKENDS[i]}.cpu $(ratio $(($(cpu_ns "${pids[i]}") - before[i])) \
 			$((1000 * $(median load.out "$i.requests"))))"
 	done >authz.out
-	tests/bench/http_load_generator "$ports" /pay 16 200 $((rounds * seconds)) >load.out ||
+	tests/bench/integrations/http_load_generator "$ports" /pay 16 200 $((rounds * seconds)) >load.out ||
 		fail "the steady load failed"
 	for i in "${!BACKENDS[@]}"; do
 		sed -n "s/^$i\./${BACKENDS[i]}.steady./p" load.out
@@ -141,16 +141,16 @@ integrations_data() {
 	body+='"parsed_path": ["pay", "orders"]}}'
 	start_regent
 	first_port=$(free_ports) || exit 2
-	push_policy "$top/tests/bench/envoy_authz.rego" \
+	push_policy "$top/tests/bench/integrations/envoy_authz.rego" \
 		"$top"/policies/scaling/scaling.rego
 	start_agent 1
 	pids=("$!") ports=("$agent_port" "$first_port")
 	start "$data/opa.log" "$(ls -t "$peers"/opa-* | head -n 1)" run -s --disable-telemetry \
-		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/envoy_authz.rego"
+		--log-level error --addr "127.0.0.1:$first_port" "$top/tests/bench/integrations/envoy_authz.rego"
 	pids+=("$!")
 	ports+=($((first_port + 1)))
 	start "$data/server.log" ./regent run -s --addr "127.0.0.1:${ports[2]}" \
-		"$top/tests/bench/envoy_authz.rego"
+		"$top/tests/bench/integrations/envoy_authz.rego"
 	pids+=("$!")
 	: >data.out
 	for name in "${!ports[@]}"; do
@@ -198,7 +198,7 @@ sys.exit(b"true" not in response)' "$@"
 
 integrations_scale() {
 	PEERS=$peers "$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
-	PEERS=$peers builddir=$build python3 "$top/tests/bench/bench_scale_latency.py" \
+	PEERS=$peers builddir=$build python3 "$top/tests/bench/integrations/bench_scale_latency.py" \
 		100 >scale.out ||
 		fail "bench_scale_latency.py failed"
 	row integrations scale.p50 "$(median scale.out scale.p50)" ms
@@ -208,15 +208,15 @@ integrations_scale() {
 group_rest() {
 	local first_port peers=${PEERS:-$build/peers}
 	PEERS=$peers "$top/contrib/peers" opa >&2 || fail "cannot install opa"
-	prepare regent regentd regent-agent tests/bench/bench_commits tests/bench/http_load_generator
+	prepare regent regentd regent-agent tests/bench/cluster/bench_commits tests/bench/integrations/http_load_generator
 	integrations_data
 }
 
 group_integrations() {
 	local first_port envoy peers=$build/peers
 	PEERS=$peers "$top/contrib/peers" envoy opa || fail "cannot install Envoy and opa"
-	prepare regent regentd regent-agent tests/bench/bench_commits \
-		tests/bench/http_load_generator tests/bench/allow_all_authz_server
+	prepare regent regentd regent-agent tests/bench/cluster/bench_commits \
+		tests/bench/integrations/http_load_generator tests/bench/integrations/allow_all_authz_server
 	prepare_go authz
 	integrations_authz
 	integrations_data

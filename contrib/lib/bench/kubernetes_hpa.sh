@@ -1,11 +1,11 @@
 # Benchmark group `kubernetes`: reaction to load, beside the real HPA controller
-# (tests/bench/bench_kubernetes.py). It takes eight minutes.
+# (tests/bench/integrations/bench_kubernetes.py). It takes eight minutes.
 
 group_kubernetes() {
 	local name value limit
 	"$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
 	prepare regent regentd regent-agent
-	builddir=$build python3 "$top/tests/bench/bench_kubernetes.py" >kubernetes.out ||
+	builddir=$build python3 "$top/tests/bench/integrations/bench_kubernetes.py" >kubernetes.out ||
 		fail "the comparison with the HPA failed"
 	while read -r name value; do
 		case $name in

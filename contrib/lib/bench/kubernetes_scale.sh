@@ -5,7 +5,7 @@ group_kubernetes_scale() {
 	local name value count=${WORKLOADS:-2000}
 	"$top/contrib/peers" kubernetes || fail "cannot install Kubernetes"
 	prepare regent regentd regent-agent
-	builddir=$build python3 "$top/tests/bench/kubernetes_scale.py" "$count" \
+	builddir=$build python3 "$top/tests/bench/integrations/kubernetes_scale.py" "$count" \
 		>kubernetes-scale.out || fail "kubernetes_scale.py failed"
 	while read -r name value; do
 		case $name in

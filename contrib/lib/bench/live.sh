@@ -8,9 +8,9 @@ group_live() {
 # live_rows SCRIPT ARGUMENT...: runs a script of tests/bench that prints the arguments of
 # `row`.
 live_rows() {
-	local name=$1 fields
+	local name=${1##*/} fields
 	log "running $name; its log is $build/$name.log"
-	builddir=$build python3 "$top/tests/bench/$name.py" "${@:2}" \
+	builddir=$build python3 "$top/tests/bench/$1.py" "${@:2}" \
 		>"$name.out" 2>"$name.log" || fail "$name failed: $(tail -n 5 "$name.log")"
 	while read -r -a fields; do
 		row live "${fields[@]}"
@@ -24,7 +24,7 @@ group_live_breakers() {
 	prepare_go caller
 	prepare_go dependency
 	# shellcheck disable=SC2086 # BREAKER_FLAGS is a list of words.
-	live_rows bench_breakers --rounds "${ROUNDS:-5}" --no-compile --timeline 5 \
+	live_rows circuits/bench_breakers --rounds "${ROUNDS:-5}" --no-compile --timeline 5 \
 		${BREAKER_FLAGS:-}
 }
 
@@ -32,13 +32,13 @@ group_live_breakers() {
 # libraries. CLIENT_FLAGS is passed on, as in CLIENT_FLAGS='--languages go'.
 group_live_clients() {
 	local PATH=$PATH
-	prepare regent regentd regent-agent tests/clients/libregent_driver
+	prepare regent regentd regent-agent tests/integration/clients/libregent_driver
 	find_go
 	PATH=$(cd "$top/tests/bench/go" && "${GO[@]}" env GOROOT)/bin:$PATH
 	"$top/contrib/peers" envoy python_client node_client java_client ||
 		fail "cannot install the peers"
 	# shellcheck disable=SC2086 # CLIENT_FLAGS is a list of words.
-	live_rows bench_clients --rounds "${ROUNDS:-5}" ${CLIENT_FLAGS:-}
+	live_rows circuits/bench_clients --rounds "${ROUNDS:-5}" ${CLIENT_FLAGS:-}
 }
 
 group_live_scaling() {
@@ -55,11 +55,11 @@ group_live_scaling() {
 live_stock_servers() {
 	log "the timelines will be in $build/stock-servers"
 	# shellcheck disable=SC2086 # STOCK_FLAGS is a list of words.
-	live_rows bench_stock_servers --seed "${SEED:-1}" ${STOCK_FLAGS:-}
+	live_rows scaling/bench_stock_servers --seed "${SEED:-1}" ${STOCK_FLAGS:-}
 }
 
 # Autoscales real processes behind HAProxy through a load ramp
-# (tests/bench/bench_live.py). Its ROUNDS runs are concurrent, because they mostly
+# (tests/bench/scaling/bench_live.py). Its ROUNDS runs are concurrent, because they mostly
 # wait, and take about 12 minutes. LIVE_FLAGS is passed on, as in
 # LIVE_FLAGS='--bundle DIR' to measure another policy than the built-in one.
 live_ramp() {
@@ -70,7 +70,7 @@ live_ramp() {
 	trap stop_all EXIT
 	for run in $(seq "$rounds"); do
 		# shellcheck disable=SC2086 # LIVE_FLAGS is a list of words.
-		builddir=$build python3 "$top/tests/bench/bench_live.py" --vegeta "${vegeta[-1]}" \
+		builddir=$build python3 "$top/tests/bench/scaling/bench_live.py" --vegeta "${vegeta[-1]}" \
 			${LIVE_FLAGS:-} >"live.$run.out" 2>"live.$run.timeline" &
 		started+=($!)
 		sleep 3 # Each ramp starts at another time between two ticks.

@@ -33,8 +33,8 @@ group_traces() {
 	local name over_hpa violating
 	[ -d "${LOAD_TRACES:-}" ] || fail "set LOAD_TRACES to a folder of minute,load CSV files"
 	LOAD_TRACES=$(realpath "$LOAD_TRACES")
-	prepare regent tests/bench/bench_forecast
-	tests/bench/bench_forecast >forecast.out || fail "bench_forecast failed"
+	prepare regent tests/bench/scaling/bench_forecast
+	tests/bench/scaling/bench_forecast >forecast.out || fail "bench_forecast failed"
 	row traces tick_10000 "$(median forecast.out with)" ms
 	row traces tick_over_no_forecast "$(median forecast.out ratio)" x '<=' 1.5
 	traces_run 1% >traces.1

@@ -1,15 +1,15 @@
 # Benchmark group `signal`: the cost of a controller's metric windows and of metric
-# ingestion, for the fleet that tests/bench/bench_metric_windows.c describes. It measures CPU
+# ingestion, for the fleet that tests/bench/metrics/bench_metric_windows.c describes. It measures CPU
 # time, so other load on the machine does not count.
 
 decisions_signal() {
 	local name mode
-	prepare tests/bench/bench_metric_windows tests/bench/bench_metric_receivers
+	prepare tests/bench/metrics/bench_metric_windows tests/bench/metrics/bench_metric_receivers
 	: >signal.regent
 	: >signal.senders
 	for mode in read ingest memory; do
 		for _ in $(seq "$rounds"); do
-			tests/bench/bench_metric_windows $mode >>signal.regent ||
+			tests/bench/metrics/bench_metric_windows $mode >>signal.regent ||
 				fail "bench_metric_windows $mode failed"
 			[ $mode != memory ] || break # Memory use is deterministic.
 		done
@@ -31,7 +31,7 @@ decisions_signal() {
 	row signal block_write "$(median signal.regent block_write)" ms
 	row signal block_bytes "$(median signal.regent block_bytes)" MiB
 	for _ in $(seq "$rounds"); do
-		tests/bench/bench_metric_receivers >>signal.senders ||
+		tests/bench/metrics/bench_metric_receivers >>signal.senders ||
 			fail "bench_metric_receivers failed"
 	done
 	# The unit is percent of one core at 100,000 samples per second.

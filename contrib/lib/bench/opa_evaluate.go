@@ -5,8 +5,8 @@
 //	 "evals": [{"query": TEXT, "input": VALUE, "strict": BOOL}, ...]}
 //
 // Each output line is an array with one string per evaluation: the results as Rego
-// terms followed by the printed output, or the error codes. tests/rego/eval_driver.c is
-// the counterpart for Regent's engine, and tests/rego/differ.py generates the
+// terms followed by the printed output, or the error codes. tests/conformance/rego/eval_driver.c is
+// the counterpart for Regent's engine, and tests/conformance/rego/differ.py generates the
 // requests. The program is built against the OPA release that Regent is compatible
 // with.
 package main

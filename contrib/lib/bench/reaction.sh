@@ -3,7 +3,7 @@
 
 group_reaction() {
 	prepare regent regentd regent-agent
-	python3 "$top/tests/bench/bench_reaction.py" --build "$build" >reaction.out ||
+	python3 "$top/tests/bench/scaling/bench_reaction.py" --build "$build" >reaction.out ||
 		fail "bench_reaction.py failed"
 	row reaction circuit.p50 "$(median reaction.out circuit.p50)" s '<=' 0.5
 	row reaction gauge.p50 "$(median reaction.out gauge.p50)" s '<=' 3

@@ -27,17 +27,17 @@ percent() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", b ? 100 * a / b : 0 
 # Runs OPA's cases. Each runner ends with the line `N passed, M failed, ...`.
 rego_cases_rows() {
 	local passed failed
-	tests/rego/conformance "$rego_cases" >cases.log 2>&1
+	tests/conformance/rego/conformance "$rego_cases" >cases.log 2>&1
 	passed=$(tail -n 1 cases.log | awk '{ print $1 }')
 	row rego cases.passed "$passed" cases '>=' 3087
-	tests/rego/conformance --ways "$rego_cases" >ways.log 2>&1
+	tests/conformance/rego/conformance --ways "$rego_cases" >ways.log 2>&1
 	failed=$(tail -n 1 ways.log | awk '{ print $1 }')
 	row rego cases.three_ways_differ "$((passed - failed))" cases '<=' 0
-	tests/rego/format_conformance "$rego_format" >format.log 2>&1
+	tests/conformance/rego/format_conformance "$rego_format" >format.log 2>&1
 	read -r passed failed < <(tail -n 1 format.log |
 		sed 's/.*: //' | awk '{ print $1, $3 }')
 	row rego format "$(percent "$passed" $((passed + failed)))" % '>=' 100
-	tests/rego/conformance "$rego_compile" >compile.log 2>&1
+	tests/conformance/rego/conformance "$rego_compile" >compile.log 2>&1
 	read -r passed failed < <(tail -n 1 compile.log | awk '{ print $1, $3 }')
 	row rego compile "$(percent "$passed" $((passed + failed)))" % '>=' 100
 }
@@ -45,9 +45,9 @@ rego_cases_rows() {
 rego_differences() {
 	local key value
 	prepare_opa evaluate
-	python3 "$top/tests/rego/differ.py" --rows --least 500 \
+	python3 "$top/tests/conformance/rego/differ.py" --rows --least 500 \
 		--seed "$rego_seed" --count "${REGO_EVALUATIONS:-100000}" \
-		--capabilities "$rego_capabilities" tests/rego/eval_driver \
+		--capabilities "$rego_capabilities" tests/conformance/rego/eval_driver \
 		./opa_evaluate >differ.log
 	while read -r key value; do
 		case $key in
@@ -60,21 +60,21 @@ rego_differences() {
 		kept) row rego differ.kept "$value" evaluations ;;
 		esac
 	done < <(grep -E '^(evaluations|different|kept|defined|least) ' differ.log)
-	python3 "$top/tests/rego/differ.py" --rows --family leaf --seed "$rego_seed" \
+	python3 "$top/tests/conformance/rego/differ.py" --rows --family leaf --seed "$rego_seed" \
 		--count "${REGO_EVALUATIONS:-100000}" --capabilities "$rego_capabilities" \
-		tests/rego/eval_driver ./opa_evaluate >differ.log
+		tests/conformance/rego/eval_driver ./opa_evaluate >differ.log
 	row rego differ.leaf "$(median differ.log different)" evaluations '<=' 0
 }
 
 rego_mutated_modules() {
 	local codes key
 	prepare_opa errors
-	python3 "$top/tests/rego/differ_compile_errors.py" make "$rego_cases" "$rego_seed" \
+	python3 "$top/tests/conformance/rego/differ_compile_errors.py" make "$rego_cases" "$rego_seed" \
 		"${REGO_BROKEN:-20000}" >broken.requests || fail "cannot generate mutated modules"
-	tests/rego/compile_driver <broken.requests >broken.regent &&
+	tests/conformance/rego/compile_driver <broken.requests >broken.regent &&
 		./opa_errors <broken.requests >broken.opa ||
 		fail "a compiler crashed on a mutated module"
-	python3 "$top/tests/rego/differ_compile_errors.py" compare broken.requests broken.regent \
+	python3 "$top/tests/conformance/rego/differ_compile_errors.py" compare broken.requests broken.regent \
 		broken.opa >broken.log
 	codes=$(awk '/^codes differ/ { print $4 }' broken.log)
 	row rego broken.codes_differ "$codes" modules '<=' 0
@@ -89,7 +89,8 @@ rego_mutated_modules() {
 # list the intended differences.
 rego_command_lines() {
 	local passed failed
-	builddir=$build "$top/tests/cli/run" -k output_matches_opa >lines.log 2>&1
+	builddir=$build "$top/tests/lib/py" "$top/tests/conformance/cli/test_golden.py" \
+		-k output_matches_opa >lines.log 2>&1
 	passed=$(grep -oE '[0-9]+ passed' lines.log | tail -n 1 | awk '{ print $1 }')
 	failed=$(grep -oE '[0-9]+ failed' lines.log | tail -n 1 | awk '{ print $1 }')
 	row rego lines.compared "$((${passed:-0} + ${failed:-0}))" lines '>=' 300
@@ -102,7 +103,7 @@ rego_size() {
 	: >rules.10000
 	for _ in $(seq $((5 * rounds))); do # The runs are short, so there are more.
 		for n in 1000 10000; do
-			tests/bench/bench_rego_compile $n >>rules.$n ||
+			tests/bench/engine/bench_rego_compile $n >>rules.$n ||
 				fail "bench_rego_compile failed"
 		done
 	done
@@ -118,7 +119,7 @@ rego_size() {
 
 rego_hostile() {
 	local name verdict got
-	tests/rego/resource_limits >hostile.log 2>&1 # The log has a verdict per case.
+	tests/conformance/rego/resource_limits >hostile.log 2>&1 # The log has a verdict per case.
 	while read -r name verdict got; do
 		[[ $verdict == ok || $verdict == wrong ]] || continue
 		[ "$verdict" = ok ] || log "$name: $got"
@@ -129,8 +130,8 @@ rego_hostile() {
 
 group_rego() {
 	rego_paths
-	prepare regent tests/rego/conformance tests/rego/format_conformance tests/rego/eval_driver \
-		tests/rego/compile_driver tests/rego/resource_limits tests/bench/bench_rego_compile
+	prepare regent tests/conformance/rego/conformance tests/conformance/rego/format_conformance tests/conformance/rego/eval_driver \
+		tests/conformance/rego/compile_driver tests/conformance/rego/resource_limits tests/bench/engine/bench_rego_compile
 	rego_cases_rows
 	rego_command_lines
 	rego_size

@@ -35,8 +35,8 @@ decisions_replay() {
 		log "skipping the trace replay: $TRACES does not exist; set TRACES"
 		return
 	}
-	prepare tests/bench/bench_trace_replay
-	tests/bench/bench_trace_replay "$top/policies" "$top/tests/bench/trace_replay_data.json" \
+	prepare tests/bench/scaling/bench_trace_replay
+	tests/bench/scaling/bench_trace_replay "$top/policies" "$top/tests/bench/scaling/trace_replay_data.json" \
 		$(printf "$TRACES/%s.csv " "${TRACE_NAMES[@]}") >replay.out || fail "a replay failed"
 	for trace in "${TRACE_NAMES[@]}"; do
 		reversals=$(replay_result "$trace" regent reversals)

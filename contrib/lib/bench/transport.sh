@@ -1,6 +1,6 @@
 # Benchmark groups `transport` and `soak`, which exercise the agent port with mutual TLS.
 #
-# `transport` (tests/bench/bench_cluster.py) measures the latency from a commit to AGENTS
+# `transport` (tests/bench/cluster/bench_cluster.py) measures the latency from a commit to AGENTS
 # agents (default: 200), and the reconnection and memory of LOAD_AGENTS agents (1,000).
 # BASELINE is the absolute path of another build, which then runs alternately.
 
@@ -11,8 +11,8 @@ transport_row() {
 }
 
 group_transport() {
-	local part script=$top/tests/bench/bench_cluster.py
-	prepare regent regentd regent-agent libregent.la tests/bench/agent_load_generator
+	local part script=$top/tests/bench/cluster/bench_cluster.py
+	prepare regent regentd regent-agent libregent.la tests/bench/cluster/agent_load_generator
 	: >transport.out
 	: >baseline.out
 	for part in $(yes enforced | head -n "$rounds") reconnect agent_memory; do
@@ -33,7 +33,7 @@ group_transport() {
 	transport_row agent.memory.single KiB 200
 }
 
-# `soak` (tests/bench/soak_transport.py) runs for MINUTES (default: 62). One controller and
+# `soak` (tests/bench/cluster/soak_transport.py) runs for MINUTES (default: 62). One controller and
 # one agent are built with AddressSanitizer, in BUILD/asan.
 group_soak() {
 	local name
@@ -42,7 +42,7 @@ group_soak() {
 	mkdir -p asan && (cd asan && "$top/configure" -q --enable-asan CFLAGS='-O1 -g' &&
 		make -j"$(nproc)" regentd regent-agent) >asan.log 2>&1 ||
 		fail "the sanitizer build failed; see $build/asan.log"
-	builddir=$build python3 "$top/tests/bench/soak_transport.py" "${MINUTES:-62}" \
+	builddir=$build python3 "$top/tests/bench/cluster/soak_transport.py" "${MINUTES:-62}" \
 		"$build/asan" >soak.out || fail "the soak test failed"
 	for name in connections failovers rotations; do
 		row soak $name "$(median soak.out $name)" times

@@ -198,7 +198,7 @@ def run_rego_cases(build, *flags):
             continue
         log = f"{BUILD}/{build}/rego-{name}.log"
         yield from_runner(name, log, run(
-            [f"{BUILD}/{build}/tests/rego/{runner}", *arguments,
+            [f"{BUILD}/{build}/tests/conformance/rego/{runner}", *arguments,
              os.path.abspath(folder)], log, f"{BUILD}/{build}"))
 
 
@@ -371,16 +371,16 @@ def fuzz(options):
 def simulator(_options):
     """Run SIM_SEEDS histories in the deterministic Raft simulator."""
     log = f"{BUILD}/gcc/simulator.log"
-    yield from_runner("tests/sim/sim", log, run(
-        [f"{BUILD}/gcc/tests/sim/sim", "--seeds",
+    yield from_runner("tests/chaos/raft_sim/sim", log, run(
+        [f"{BUILD}/gcc/tests/chaos/raft_sim/sim", "--seeds",
          os.environ.get("SIM_SEEDS") or "20000"], log))
 
 
 def soak(_options):
     """Run all client libraries for SOAK_SECONDS, and look for leaks."""
     limit = int(os.environ.get("SOAK_SECONDS") or 3600) + 900  # As for other tests, to set up.
-    yield from make_check("gcc", ["tests/clients/test_soak.py"], 1,
-                          [f"AM_PY_LOG_FLAGS={limit} {TOP}/tests/py"], {})
+    yield from make_check("gcc", ["tests/integration/clients/test_soak.py"], 1,
+                          [f"AM_PY_LOG_FLAGS={limit} {TOP}/tests/lib/py"], {})
 
 
 def build_coverage(_options):

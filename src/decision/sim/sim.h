@@ -16,18 +16,18 @@
  * threads.
  *
  * To try a change to the breaker or its policy, run this in the build directory
- * (tests/bench/bench_closed_loop.c lists all options):
+ * (tests/bench/closed_loop/bench_closed_loop.c lists all options):
  *
- *   make tests/bench/bench_closed_loop
- *   tests/bench/bench_closed_loop ../../policies \
- *       ../../tests/bench/scenarios/circuits.yaml --rule regent --seeds 5
+ *   make tests/bench/closed_loop/bench_closed_loop
+ *   tests/bench/closed_loop/bench_closed_loop ../../policies \
+ *       ../../tests/bench/closed_loop/scenarios/circuits.yaml --rule regent --seeds 5
  *
  * --only NAME selects one scenario, --rule google adds a baseline, and
  * --seconds prints each second of the first seed. For autoscaling:
  *
- *   tests/bench/bench_closed_loop ../../policies \
- *       ../../tests/bench/scenarios/scaling.yaml --scaling data.tracking \
- *       --data ../../tests/bench/closed_loop_data.json \
+ *   tests/bench/closed_loop/bench_closed_loop ../../policies \
+ *       ../../tests/bench/closed_loop/scenarios/scaling.yaml --scaling data.tracking \
+ *       --data ../../tests/bench/closed_loop/closed_loop_data.json \
  *       --scaler regent --scaler hpa */
 #pragma once
 
@@ -81,7 +81,7 @@ MUST_CHECK enum err sim_scenario_read(struct arena *arena, struct value v, struc
 struct sim_breaker;
 struct sim_scaler;
 
-/* Regent's own. tests/bench/baselines.h has others, for comparison. */
+/* Regent's own. tests/unit/decision/sim/baselines.h has others, for comparison. */
 extern const struct sim_breaker rule_regent;
 extern const struct sim_scaler scaler_regent;
 

@@ -3,7 +3,7 @@
  * Regent's own guards correct a proposal by evaluating the policy on other inputs. The HPA
  * has no such corrections, so here the guards get no way to evaluate it. That leaves
  * stabilization, rate limits, bounds, and whatever an operator has turned on.
- * tests/peers/test_hpa_trajectories.py compares the result with the real controller. */
+ * tests/integration/peers/test_hpa_trajectories.py compares the result with the real controller. */
 #include "decision/target/internal.h"
 #include "decision/scaling/hpa_formula.h"
 

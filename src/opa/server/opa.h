@@ -6,7 +6,7 @@
  * write completely or not at all.
  *
  * Responses, errors and status codes match OPA's, including its quirks. The
- * differences are noted in tests/opa/cases. */
+ * differences are noted in tests/conformance/rest_api/cases. */
 #pragma once
 
 #include <uv.h>

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "bench/baselines.h"
+#include "unit/decision/sim/baselines.h"
 #include "bench/harm/harm.h"
 
 enum {

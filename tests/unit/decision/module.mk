@@ -45,7 +45,7 @@ decision_tests = \
 	tests/unit/decision/scaling/test_guard_invariants \
 	tests/unit/decision/scaling/test_evidence_guards \
 	tests/unit/decision/breaker/test_half_open
-sim_baselines = tests/bench/baselines.h tests/bench/baseline_breakers.c tests/bench/baseline_hpa.c
+sim_baselines = tests/unit/decision/sim/baselines.h tests/unit/decision/sim/baseline_breakers.c tests/unit/decision/sim/baseline_hpa.c
 check_PROGRAMS += $(decision_tests)
 TESTS += $(decision_tests)
 EXTRA_DIST += \
@@ -110,3 +110,12 @@ tests_unit_decision_sim_test_simulate_builtin_LDADD = $(DECISION_LIBS) $(TEST_LI
 tests_unit_decision_scaling_test_guard_invariants_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_scaling_test_evidence_guards_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
 tests_unit_decision_breaker_test_half_open_LDADD = $(DECISION_LIBS) $(TEST_LIBS)
+
+# These run fixed samples of the benchmarks `harm` and `rollouts`.
+sample_tests = \
+	tests/unit/decision/test_harm_sample.py \
+	tests/unit/decision/test_rollout_sample.py
+if DAEMONS
+TESTS += $(sample_tests)
+endif
+EXTRA_DIST += $(sample_tests)

@@ -54,3 +54,13 @@ tests_unit_rego_tool_test_result_format_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_tool_test_test_runner_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_types_test_types_LDADD = $(REGO_LIBS) $(TEST_LIBS)
 tests_unit_rego_vm_test_vm_LDADD = $(REGO_LIBS) $(TEST_LIBS)
+
+# `make bench-smoke` checks the instruction counts of small evaluations.
+check_PROGRAMS += tests/unit/rego/instruction_count
+TESTS += tests/unit/rego/instruction_count.py
+EXTRA_DIST += tests/unit/rego/instruction_count.py tests/unit/rego/instruction_count.txt
+tests_unit_rego_instruction_count_SOURCES = tests/unit/rego/instruction_count.c
+tests_unit_rego_instruction_count_LDADD = $(REGO_LIBS)
+bench-smoke: tests/unit/rego/instruction_count
+	builddir=$(builddir) $(srcdir)/tests/lib/py \
+	$(srcdir)/tests/unit/rego/instruction_count.py

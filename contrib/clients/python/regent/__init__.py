@@ -21,10 +21,10 @@ _OPTIONAL = {"CircuitAdapter": "._requests", "CircuitTransport": "._httpx",
              "AsyncCircuitTransport": "._httpx", "CircuitMiddleware": "._aiohttp"}
 
 if TYPE_CHECKING:
-    from ._aiohttp import CircuitMiddleware as CircuitMiddleware
-    from ._httpx import AsyncCircuitTransport as AsyncCircuitTransport
-    from ._httpx import CircuitTransport as CircuitTransport
-    from ._requests import CircuitAdapter as CircuitAdapter
+    from ._aiohttp import CircuitMiddleware as CircuitMiddleware  # noqa: re-export
+    from ._httpx import AsyncCircuitTransport as AsyncCircuitTransport  # noqa: re-export
+    from ._httpx import CircuitTransport as CircuitTransport  # noqa: re-export
+    from ._requests import CircuitAdapter as CircuitAdapter  # noqa: re-export
 else:
     def __getattr__(name):
         if name not in _OPTIONAL:

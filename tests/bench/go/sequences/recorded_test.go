@@ -1,4 +1,4 @@
-// Validates the gobreaker model in tests/bench/baseline_breakers.c by replaying its
+// Validates the gobreaker model in tests/unit/decision/sim/baseline_breakers.c by replaying its
 // recorded calls against the real library. If all decisions match, the library would
 // have produced the same simulation.
 package sequences

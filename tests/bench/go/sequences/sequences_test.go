@@ -1,5 +1,5 @@
 // Runs scripted failure sequences through ten clients with one gobreaker each.
-// tests/bench/bench_breaker_sequences.c describes the input and output. Time is virtual
+// tests/bench/circuits/bench_breaker_sequences.c describes the input and output. Time is virtual
 // (testing/synctest).
 package sequences
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "bench/baselines.h"
+#include "unit/decision/sim/baselines.h"
 #include "decision/sim/internal.h"
 #include "unit/harness.h"
 

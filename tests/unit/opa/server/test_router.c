@@ -1,5 +1,5 @@
 /* Tests of the OPA REST API without HTTP. They cover what the recorded OPA
- * responses in tests/opa cannot. */
+ * responses in tests/conformance/rest_api cannot. */
 #include <pthread.h>
 
 #include "opa/server/opa.h"

@@ -1,5 +1,5 @@
 /* Compares the bytecode interpreter with the IR interpreter, and tests the
- * disassembler. The differential tests in tests/rego cover many more policies. */
+ * disassembler. The differential tests in tests/conformance/rego cover many more policies. */
 #include "rego/rego.h"
 #include "unit/harness.h"
 

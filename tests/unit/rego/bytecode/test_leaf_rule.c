@@ -1,5 +1,5 @@
 /* Tests which rules compile to leaf rules, and when those bail out to the
- * bytecode. The differential tests in tests/rego check their results. */
+ * bytecode. The differential tests in tests/conformance/rego check their results. */
 #include "rego/rego.h"
 #include "unit/harness.h"
 

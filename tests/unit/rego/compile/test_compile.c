@@ -100,7 +100,7 @@ TEST(bodies_are_reordered_pass_by_pass)
 	    "p = true if { d = 1; e = d; b = d; c = b; a = b; f = a }\n", "" });
 }
 
-/* Each pass places one expression. tests/bench/instruction_count.c checks that
+/* Each pass places one expression. tests/unit/rego/instruction_count.c checks that
  * the cost is not quadratic. */
 TEST(reversed_long_body_is_reordered)
 {

@@ -1,5 +1,5 @@
 /* Tests the formatter's layout, limits and errors, and that it preserves
- * meaning. tests/rego/format_conformance runs OPA's own cases. */
+ * meaning. tests/conformance/rego/format_conformance runs OPA's own cases. */
 #include "rego/format/format.h"
 #include "rego/format/writer.h"
 #include "rego/syntax/parse.h"

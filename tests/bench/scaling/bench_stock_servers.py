@@ -1,0 +1,384 @@
+"""Autoscales stock servers with only the targets that `regent init` writes. Prints the arguments
+of `row` in contrib/bench, and writes a timeline per case.
+
+    load -> HAProxy -> replicas (stock_servers.py) <- regent-agent <- regentd
+                           `-> Prometheus <------------------------------'
+
+Each case is a server and a scenario, and all cases run at the same time. Every call of a case's
+Poisson load goes both to the autoscaled pool and to a pool that keeps the initial size. The
+properties are those of harm/properties.c, with these differences:
+
+* Harm is always measured against the fixed size, which is stricter.
+* A run is too short to show a trap, so its last minute must be served instead.
+* No HPA runs. Its cost is computed from the offered load, without noise or delay.
+* With so few cases, the limit on the 99th percentile of the cost applies to each one.
+"""
+import argparse
+import asyncio
+import collections
+import contextlib
+import json
+import math
+import os
+import random
+import resource
+import signal
+import socket
+import statistics
+import subprocess
+import sys
+import time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+
+from harness.fleet import OK, Fleet, free_port, run_regent, wait_until, write
+
+PYTHON = "/usr/bin/python3"  # Only this interpreter finds Debian's modules.
+GUNICORN = (PYTHON, "-m", "gunicorn", "--bind=127.0.0.1:{port}", "stock_servers:wsgi")
+SCRAPE_S = 15  # as in Debian's prometheus.yml
+START_S = 10  # A new replica gets calls after this time.
+WARM_S = 90  # The load runs for this long before `regent init`.
+LINE_S = 15  # of a timeline
+SERVED = 0.01  # The share of failed calls up to which the load is served.
+HARM_TOTAL, HARM_MINUTE = 0.5, 5  # percentage points
+RECOVERY_S = 300
+COST_MEDIAN, COST_MAX = 1, 2  # times the HPA's
+HPA_TARGET, HPA_STABILIZATION_S = 0.7, 300
+
+# `rate` is the base load in calls/s. It keeps about one replica busy.
+Server = collections.namedtuple("Server", "argv workers call_s timeout_s rate")
+SERVERS = {
+    "gunicorn": Server((*GUNICORN, "--workers=2"), 2, 0.25, 5, 7),
+    "asyncio": Server((PYTHON, "stock_servers.py", "{port}", "3"), 3, 0.5, 5, 5),
+    "slow": Server((*GUNICORN, "--threads=8"), 8, 8, 60, 1),
+}
+# The initial size, the load before and after the event, and the factor on a call's duration.
+Scenario = collections.namedtuple("Scenario", "replicas before after slower")
+SCENARIOS = {
+    "steady": Scenario(6, 1, 1, 1),
+    "step": Scenario(2, 1, 5, 1),
+    "release": Scenario(2, 1, 1, 3),
+    "fall": Scenario(7, 5, 1, 1),
+}
+
+HAPROXY = """global
+    nbthread 1
+    maxconn 4000
+    stats socket {home}/haproxy.sock level admin
+defaults
+    mode http
+    balance leastconn
+    timeout connect 5s
+    timeout client 2m
+frontend metrics
+    bind 127.0.0.1:{metrics_port}
+    http-request use-service prometheus-exporter
+"""
+
+Call = collections.namedtuple("Call", "time ok latency_s")
+Sample = collections.namedtuple("Sample", "time existing ready")
+Replica = collections.namedtuple("Replica", "process since")
+
+
+class Host:
+    """The directory, the clock and the child processes of a run. Time 0 is the event."""
+
+    def __init__(self, home):
+        self.home, self.processes, self.event = home, [], math.inf
+
+    def now(self):
+        return time.monotonic() - self.event
+
+    async def sleep_until(self, at):
+        await asyncio.sleep(at - self.now())
+
+    def spawn(self, name, *argv, **env):
+        with open(os.path.join(self.home, name + ".log"), "ab") as log:
+            self.processes.append(subprocess.Popen(
+                argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=HERE,
+                env=os.environ | {"PYTHONDONTWRITEBYTECODE": "1"} | env, start_new_session=True))
+        return self.processes[-1]
+
+    def set_server(self, backend, port, state):
+        with socket.socket(socket.AF_UNIX) as sock:
+            sock.connect(os.path.join(self.home, "haproxy.sock"))
+            sock.sendall(f"set server {backend}/{port} state {state}\n".encode())
+            sock.recv(1000)
+
+    def stop(self):
+        for process in self.processes:
+            kill_group(process)
+
+
+def kill_group(process):
+    """Ends a child and its workers."""
+    if process.returncode is None:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+def is_listening(port):
+    with socket.socket() as sock:
+        sock.settimeout(0.1)
+        return sock.connect_ex(("127.0.0.1", port)) == 0
+
+
+class Pool:
+    """The replicas behind one frontend of HAProxy, and the calls that they got."""
+
+    def __init__(self, host, name, server, size, ports):
+        self.host, self.name, self.server, self.size = host, name, server, size
+        self.port, self.ports = free_port(), [free_port() for _ in range(ports)]
+        self.replicas, self.draining, self.ready = {}, {}, set()
+        self.calls, self.samples = [], []
+
+    def haproxy_config(self):
+        return (f"listen {self.name}\n    bind 127.0.0.1:{self.port}\n"
+                f"    timeout server {self.server.timeout_s}s\n" +
+                "".join(f"    server {port} 127.0.0.1:{port} disabled\n" for port in self.ports))
+
+    def start_replica(self, port):
+        folder = os.path.join(self.host.home, "samples", str(len(self.host.processes)))
+        os.makedirs(folder)
+        env = {"PROMETHEUS_MULTIPROC_DIR": folder} if "gunicorn" in self.server.argv else {}
+        argv = (word.format(port=port) for word in self.server.argv)
+        self.replicas[port] = Replica(self.host.spawn(self.name, *argv, **env), time.monotonic())
+
+    def reconcile(self):
+        """Moves toward `size` replicas. A removed one runs until its calls have timed out."""
+        now = time.monotonic()
+        while len(self.replicas) > self.size:
+            port, replica = self.replicas.popitem()
+            self.host.set_server(self.name, port, "maint")
+            self.ready.discard(port)
+            self.draining[port] = Replica(replica.process, now)
+        for port, replica in list(self.draining.items()):
+            if now > replica.since + self.server.timeout_s:
+                kill_group(self.draining.pop(port).process)
+        free = [port for port in self.ports if port not in self.replicas | self.draining]
+        for port in free[:self.size - len(self.replicas)]:
+            self.start_replica(port)
+        for port, replica in self.replicas.items():
+            assert replica.process.poll() is None, f"a replica of {self.name} exited"
+            if port not in self.ready and now > replica.since + START_S and is_listening(port):
+                self.host.set_server(self.name, port, "ready")
+                self.ready.add(port)
+        self.samples.append(Sample(self.host.now(), len(self.replicas), len(self.ready)))
+        return len(self.ready) == self.size
+
+    async def call(self, work_s):
+        """Sends one call. HAProxy enforces the timeout."""
+        begin = self.host.now()
+        reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
+        writer.write(f"GET /?{work_s:.3f} HTTP/1.0\r\n\r\n".encode())
+        response = await reader.read()
+        writer.close()
+        self.calls.append(Call(begin, response[9:12] == b"200", self.host.now() - begin))
+
+    def between(self, begin, end):
+        return [call for call in self.calls if begin <= call.time < end]
+
+    def failed(self, begin, end):
+        """Returns the share of failures among the calls that started in an interval."""
+        calls = self.between(begin, end)
+        return sum(not call.ok for call in calls) / max(len(calls), 1)
+
+
+class Case:
+    """One server in one scenario."""
+
+    def __init__(self, host, name):
+        self.host, self.name = host, name
+        server, scenario = name.split("-")
+        self.server, self.scenario = SERVERS[server], SCENARIOS[scenario]
+        size = self.scenario.replicas
+        self.scaled = Pool(host, name, self.server, size, max(4 * size, 10) + 8)
+        self.fixed = Pool(host, name + "-fixed", self.server, size, size)
+
+    def load(self, at):
+        """Returns the calls per second and their mean duration."""
+        if at < 0:
+            return self.server.rate * self.scenario.before, self.server.call_s
+        return self.server.rate * self.scenario.after, self.server.call_s * self.scenario.slower
+
+    async def send_load(self, seed, end):
+        rng, at = random.Random(f"{seed} {self.name}"), self.host.now()
+        async with asyncio.TaskGroup() as calls:
+            while at < end:
+                await self.host.sleep_until(at)
+                rate, call_s = self.load(at)
+                work_s = call_s * rng.uniform(0.8, 1.2)
+                for pool in self.scaled, self.fixed:
+                    calls.create_task(pool.call(work_s))
+                at += rng.expovariate(rate)
+
+    def actuate(self):
+        """Reads the file that the agent writes, and writes the one that it reads."""
+        path = f"{self.host.home}/requested/local/shop/deployment/{self.name}.json"
+        with contextlib.suppress(FileNotFoundError), open(path, encoding="utf-8") as file:
+            self.scaled.size = json.load(file)["desired"]
+        is_ready = self.scaled.reconcile() & self.fixed.reconcile()
+        os.replace(write(self.host.home, "observed/new", json.dumps(
+            {"replicas": len(self.scaled.replicas), "ready": len(self.scaled.ready)})),
+            f"{self.host.home}/observed/{self.name}")
+        return is_ready
+
+    def timeline_line(self, explained):
+        """Describes the latest calls that have all ended, and the policy's current view."""
+        now, pool = self.host.now(), self.scaled
+        interval = now - self.server.timeout_s - LINE_S, now - self.server.timeout_s
+        given = (explained.get("now") or {}).get("input", {})
+        metrics = " ".join(f"{name}={n:.4g}" for name, n in given.get("metrics", {}).items())
+        slowest_s = max((call.latency_s for call in pool.between(*interval)), default=0)
+        return (f"{now:4.0f} s {len(pool.ready):2}/{pool.size:<2} ready, "
+                f"failed {pool.failed(*interval):4.0%} "
+                f"(fixed {self.fixed.failed(*interval):4.0%}), "
+                f"slowest {slowest_s:.1f} s | {metrics} | "
+                f"{given.get('forecast', {}).get('summary', 'no forecast')} | "
+                f"{' > '.join((explained.get('now') or {}).get('trace', []))}\n")
+
+    def overload_s(self, begin, end):
+        """Returns the longest overload. One ends with a minute in which the load is served."""
+        longest, start, last = 0, 0, -math.inf
+        for at in range(begin, end, 10):
+            if self.scaled.failed(at, at + 10) > 0 and self.scaled.failed(at, at + 60) > SERVED:
+                start, last = at if at - last > 60 else start, at
+                longest = max(longest, last + 10 - start)
+        return longest
+
+    def hpa_size(self, begin, at):
+        """Returns the size of an HPA that took over at `begin`, with the `min` of `regent init`."""
+        least = self.scenario.replicas if at < begin + HPA_STABILIZATION_S else 2
+        return max(least, *(math.ceil(math.prod(self.load(t)) / self.server.workers / HPA_TARGET)
+                            for t in (at, at - HPA_STABILIZATION_S)))
+
+    def print_rows(self, begin, end):
+        """Prints the case's results. Returns its cost, or None if it did not serve the load."""
+        def excess(*interval):
+            return 100 * (self.scaled.failed(*interval) - self.fixed.failed(*interval))
+        samples = [s for s in self.scaled.samples if begin <= s.time < end]
+        hpa = sum(self.hpa_size(begin, s.time) for s in samples)
+        cost = sum(s.existing for s in samples) / hpa
+        is_served = self.scaled.failed(begin, end) <= SERVED
+        recovery_s = RECOVERY_S + 2 * START_S + self.load(0)[1] + SCRAPE_S
+        for name, value, rest in (
+                ("failed", 100 * self.scaled.failed(begin, end), "%"),
+                ("failed_fixed", 100 * self.fixed.failed(begin, end), "%"),
+                ("harm", excess(begin, end), f"points <= {HARM_TOTAL}"),
+                ("harm_minute", max(excess(at, at + 60) for at in range(begin, end, 60)),
+                 f"points <= {HARM_MINUTE}"),
+                ("overload", self.overload_s(begin, end), f"s <= {recovery_s:.0f}"),
+                ("failed_at_end", 100 * self.scaled.failed(end - 60, end), f"% <= {100 * SERVED}"),
+                ("slowest", max(call.latency_s for call in self.scaled.between(begin, end)), "s"),
+                ("cost", cost, f"x_hpa <= {COST_MAX}" if is_served else "x_hpa"),
+                ("cost_fixed", self.scenario.replicas * len(samples) / hpa, "x_hpa"),
+                ("peak", max(s.existing for s in samples), "replicas"),
+                ("last", samples[-1].existing, "replicas")):
+            print(f"{self.name}.{name} {round(value, 2):g} {rest}")
+        return cost if is_served else None
+
+
+def start_services(host, cases, prometheus_port, scrapes_proxy):
+    metrics_port = free_port()
+    config = HAPROXY.format(home=host.home, metrics_port=metrics_port) + \
+        "".join(pool.haproxy_config() for case in cases for pool in (case.scaled, case.fixed))
+    host.spawn("haproxy", "haproxy", "-db", "-f", write(host.home, "haproxy.cfg", config))
+    jobs = {case.name: case.scaled.ports for case in cases}
+    if scrapes_proxy:
+        jobs["haproxy"] = [metrics_port]
+    config = {"global": {"scrape_interval": f"{SCRAPE_S}s"}, "scrape_configs": [
+        {"job_name": job, "static_configs": [{"targets": [f"127.0.0.1:{port}" for port in ports]}]}
+        for job, ports in jobs.items()]}
+    host.spawn("prometheus", "prometheus",
+               "--config.file=" + write(host.home, "prometheus.yml", json.dumps(config)),
+               f"--storage.tsdb.path={host.home}/prometheus",
+               f"--web.listen-address=127.0.0.1:{prometheus_port}")
+    wait_until(lambda: is_listening(metrics_port) and is_listening(prometheus_port), 60,
+               "HAProxy and Prometheus listen")
+    wait_until(lambda: time.sleep(1) or all([case.actuate() for case in cases]), 300,
+               "the replicas are ready")
+
+
+def start_regent(fleet, url, folder):
+    """Applies the targets of `regent init`, with no change but the mode."""
+    result = run_regent("init", f"{fleet.home}/shop", "--prometheus", url)
+    assert result.code == OK, result
+    with open(f"{fleet.home}/shop/targets.yaml", encoding="utf-8") as file:
+        targets = write(folder, "targets.yaml",
+                        file.read().replace("mode: observe", "mode: enforce"))
+    fleet.start()
+    fleet.agent("node-1", "local", "--scale-dir", f"{fleet.home}/requested",
+                "--observe-command", "/bin/sh", "-c",
+                'read -r line; line=${line#*/deployment/}; exec cat "$0/${line%%\\"*}"',
+                f"{fleet.home}/observed",
+                "--observe-interval", "5s",  # The default, which the test fixture changes.
+                hook=())
+    result = fleet.regent("apply", "-f", targets)
+    assert result.code == OK, result
+
+
+async def actuate(host, cases, end):
+    while host.now() < end:
+        for case in cases:
+            case.actuate()
+        await asyncio.sleep(1)
+
+
+async def control(host, fleet, cases, options, url):
+    await host.sleep_until(-options.lead)
+    await asyncio.to_thread(start_regent, fleet, url, options.timelines)
+    for case in cases:
+        write(options.timelines, case.name, "")
+    for at in range(LINE_S - options.lead, options.duration, LINE_S):
+        await host.sleep_until(at)
+        for case in cases:
+            result = await asyncio.to_thread(fleet.regent, "explain", "target",
+                                             f"local/shop/deployment/{case.name}", "--json")
+            assert result.code != 66, f"regent init wrote no target for {case.name}"
+            with open(os.path.join(options.timelines, case.name), "a", encoding="utf-8") as file:
+                file.write(case.timeline_line(result.json() if result.code == OK else {}))
+
+
+async def run(host, fleet, cases, options, url):
+    host.event = time.monotonic() + WARM_S + options.lead
+    await asyncio.gather(control(host, fleet, cases, options, url),
+                         actuate(host, cases, options.duration),
+                         *(case.send_load(options.seed, options.duration) for case in cases))
+    costs = [case.print_rows(-options.lead, options.duration) for case in cases]
+    served = [cost for cost in costs if cost is not None]
+    print(f"cost.excluded {len(costs) - len(served)} cases")
+    if served:
+        print(f"cost.median {statistics.median(served):.2f} x_hpa <= {COST_MEDIAN}")
+
+
+def main():
+    names = [f"{server}-{scenario}" for server in SERVERS for scenario in SCENARIOS]
+    parser = argparse.ArgumentParser(description=__doc__.split("\n\n", 1)[0])
+    parser.add_argument("--only", nargs="+", choices=names, default=names, metavar="CASE",
+                        help="run only these cases, such as gunicorn-step")
+    parser.add_argument("--lead", type=int, default=180, help="seconds before the event")
+    parser.add_argument("--duration", type=int, default=660, help="seconds after the event")
+    parser.add_argument("--seed", type=int, default=1, help="the seed of the load")
+    parser.add_argument("--scrape-proxy", action="store_true",
+                        help="let Prometheus scrape HAProxy too")
+    parser.add_argument("--timelines", default="stock-servers", metavar="DIR",
+                        help="the directory for the timelines")
+    options = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    port = free_port()
+    url = f"http://127.0.0.1:{port}"
+    fleet = Fleet(1, "--prometheus-url", url)
+    host = Host(fleet.home)
+    try:
+        cases = [Case(host, name) for name in options.only]
+        start_services(host, cases, port, options.scrape_proxy)
+        asyncio.run(run(host, fleet, cases, options, url))
+    finally:
+        host.stop()
+        fleet.close()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,19 @@
+# tests/integration/clients: the conformance suite of the client libraries, their own unit tests,
+# and the agent's side of their protocol.
+clients_tests = \
+	tests/integration/clients/test_conformance.py \
+	tests/integration/clients/test_frameworks_go.py \
+	tests/integration/clients/test_frameworks_java.py \
+	tests/integration/clients/test_frameworks_node.py \
+	tests/integration/clients/test_frameworks_python.py \
+	tests/integration/clients/test_load.py \
+	tests/integration/clients/test_packages.py \
+	tests/integration/clients/test_protocol.py
+TESTS += $(clients_tests)
+EXTRA_DIST += $(clients_tests) \
+	tests/integration/clients/drivers tests/integration/clients/local_breaker.txt
+# It takes an hour, so only contrib/check --long runs it.
+EXTRA_DIST += tests/integration/clients/test_soak.py
+
+check_PROGRAMS += tests/integration/clients/libregent_driver
+tests_integration_clients_libregent_driver_LDADD = $(CIRCUIT_LIBS)

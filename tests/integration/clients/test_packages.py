@@ -1,0 +1,12 @@
+"""Runs each client library's own tests, which use the real frameworks and check its package."""
+import pytest
+from harness.fleet import is_sanitized
+from harness.client_drivers import LANGUAGES, run_script
+
+
+# The tests of libregent are in tests/unit.
+@pytest.mark.parametrize("language", [name for name in LANGUAGES if name != "c"])
+def test_unit_tests_pass(language, tmp_path):
+    if is_sanitized():
+        pytest.skip("a sanitizer does not affect these tests")
+    run_script(language, "unit", str(tmp_path))

@@ -1,0 +1,20 @@
+# tests/integration/kubernetes: tests against a real control plane (control_plane.py).
+kubernetes_tests = \
+	tests/integration/kubernetes/test_chart.py \
+	tests/integration/kubernetes/test_client.py \
+	tests/integration/kubernetes/test_custom_resources.py \
+	tests/integration/kubernetes/test_end_to_end.py \
+	tests/integration/kubernetes/test_import.py \
+	tests/integration/kubernetes/test_keda_operator.py \
+	tests/integration/kubernetes/test_metrics.py \
+	tests/integration/kubernetes/test_report.py \
+	tests/integration/kubernetes/test_service_accounts.py \
+	tests/integration/kubernetes/test_workloads.py
+TESTS += $(kubernetes_tests)
+EXTRA_DIST += $(kubernetes_tests) \
+	tests/integration/kubernetes/chart_values.yaml \
+	tests/integration/kubernetes/conftest.py \
+	tests/integration/kubernetes/hpa_states.py \
+	tests/integration/kubernetes/kubelet_api.py \
+	tests/integration/kubernetes/linux_namespace.py \
+	tests/integration/kubernetes/pod_runner.py

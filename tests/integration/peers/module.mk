@@ -1,0 +1,47 @@
+# tests/integration/peers: interoperability tests with real third-party programs. contrib/peers
+# installs the programs, and peers.py locates them.
+peers_tests = \
+	tests/integration/peers/test_opa_python_client.py \
+	tests/integration/peers/test_lsp_client.py \
+	tests/integration/peers/test_envoy.py \
+	tests/integration/peers/test_envoy_runtime.py \
+	tests/integration/peers/test_opa_go_client.py \
+	tests/integration/peers/test_workers.py \
+	tests/integration/peers/test_proxies.py \
+	tests/integration/peers/test_readme_haproxy.py \
+	tests/integration/peers/test_plugin_conformance.py \
+	tests/integration/peers/test_aws.py \
+	tests/integration/peers/test_nomad.py \
+	tests/integration/peers/test_docker.py \
+	tests/integration/peers/test_hpa.py \
+	tests/integration/peers/test_opa_java_client.py \
+	tests/integration/peers/test_opa_javascript_sdk.py \
+	tests/integration/peers/test_keda.py \
+	tests/integration/peers/test_oidc.py \
+	tests/integration/peers/test_opa_bundle_download.py \
+	tests/integration/peers/test_opa_sidecar.py \
+	tests/integration/peers/test_opentelemetry.py \
+	tests/integration/peers/test_dashboard.py \
+	tests/integration/peers/test_hpa_trajectories.py
+TESTS += $(peers_tests)
+EXTRA_DIST += $(peers_tests) tests/integration/peers/conftest.py \
+	tests/integration/peers/browser.py \
+	tests/integration/peers/Client.java \
+	tests/integration/peers/client.js \
+	tests/integration/peers/oidc_provider.mjs \
+	tests/integration/peers/opa_servers.py \
+	tests/integration/peers/fake_dashboard_api.py \
+	tests/integration/peers/autoscaler_helpers.py \
+	tests/integration/peers/hpa_trajectories.txt \
+	tests/integration/peers/hpa_workloads.py \
+	tests/integration/peers/trim-keda \
+	tests/integration/peers/fake_docker.py \
+	tests/integration/peers/go/hpa/go.mod tests/integration/peers/go/hpa/go.sum \
+	tests/integration/peers/go/hpa/main.go \
+	tests/integration/peers/go/keda/go.mod tests/integration/peers/go/keda/go.sum \
+	tests/integration/peers/go/keda/main.go \
+	tests/integration/peers/go/rest/go.mod tests/integration/peers/go/rest/go.sum \
+	tests/integration/peers/go/rest/main.go
+
+check_PROGRAMS += tests/integration/peers/target_driver
+tests_integration_peers_target_driver_LDADD = $(DECISION_LIBS) $(TEST_LIBS)

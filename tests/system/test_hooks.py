@@ -1,0 +1,132 @@
+"""Tests the scale and observe hooks in contrib/integrations/hooks.
+
+curl is real, and tests/integration/kubernetes covers the kubectl hook. Docker and systemd are rarely
+available, so scripts imitate the recorded behavior of Docker 20.10, Compose 1.29 and
+systemd 252.
+"""
+import json
+import os
+import shutil
+import subprocess
+
+import pytest
+from harness.fleet import HttpServer, wait_until, write
+from harness import SOURCE
+
+KEY = "eu/shop/deployment/web"
+# A reason that imitates the other JSON fields, to catch naive parsing.
+REASON = '"desired":99, "target":"eu/shop/deployment/other"'
+
+DOCKER = """#!/bin/sh
+[ "$1" = ps ] || exit 1 # it has no plugin
+case "$*" in
+*project=shop*service=web*) cat "$0.there" ;;
+esac
+"""
+COMPOSE = """#!/bin/sh
+shift 2 # --file compose.yaml
+[ "${*% *=* web}" = "--project-name shop up --detach --no-deps --no-recreate --scale" ] ||
+	exit 1
+for word; do
+	case $word in
+	web=*) yes "Up 2 seconds" | head -n "${word#web=}" >"${0%-compose}.there" ;;
+	esac
+done
+"""
+SYSTEMCTL = """#!/bin/sh
+cd "$0.units" || exit
+case $1 in
+start) shift && touch "$@" ;;
+stop) shift && rm "$@" ;;
+list-units)
+	for unit in $5; do
+		[ ! -e "$unit" ] || echo "$unit loaded active running The shop's web"
+	done
+	;;
+esac
+"""
+
+
+def run(hook, *args, desired=0, token=9, path=None, key=KEY):
+    """Runs a hook and returns its stdout."""
+    line = {"target": key, "desired": desired, "revision": 7, "token": token,
+            "reason": REASON}
+    env = {**os.environ, "PATH": f"{path}:{os.environ['PATH']}", "STATE_DIRECTORY": f"{path}/state"}
+    return subprocess.run(
+        [os.path.join(SOURCE, "contrib", "integrations", "hooks", hook), *args], env=env,
+        input=json.dumps(line, separators=(",", ":")) + "\n", text=True,
+        stdout=subprocess.PIPE, check=True, timeout=60).stdout
+
+
+def install_fake(folder, name, text):
+    os.chmod(write(folder, name, text), 0o755)
+
+
+def assert_scales(hook, *args, **kwargs):
+    """Asserts that the hook scales out, in, to the same size, to zero and back, and
+    that it refuses an older fencing token."""
+    for size in (3, 12, 2, 2, 0, 1):
+        run(hook, "scale", *args, desired=size, **kwargs)
+        counts = json.loads(run(hook, "observe", *args, **kwargs))
+        assert counts.pop("requested", size) == size
+        assert counts == {"replicas": size, "ready": size}
+    with pytest.raises(subprocess.CalledProcessError):
+        run(hook, "scale", *args, desired=5, token=8, **kwargs)
+    assert json.loads(run(hook, "observe", *args, token=8, **kwargs))["replicas"] == 1
+    run(hook, "scale", *args, desired=1, token=10, **kwargs)
+
+
+def assert_observe_fails(hook, **kwargs):
+    """Asserts that `observe` fails instead of reporting zero replicas."""
+    with pytest.raises(subprocess.CalledProcessError):
+        run(hook, "observe", **kwargs)
+
+
+def test_compose_hook_scales_and_observes(tmp_path):
+    install_fake(tmp_path, "docker", DOCKER)
+    install_fake(tmp_path, "docker-compose", COMPOSE)
+    assert_scales("compose", "--file", "compose.yaml", path=tmp_path)
+    write(tmp_path, "docker.there", "Up 2 hours (unhealthy)\nUp 1 second "
+          "(health: starting)\nUp 3 days (Paused)\nUp 3 days (healthy)\n")
+    assert json.loads(run("compose", "observe", path=tmp_path)) == \
+        {"replicas": 4, "ready": 1}
+    for namespace in ("Shop", "sh.op"):  # Compose would take these for the project shop.
+        assert_observe_fails("compose", key=f"eu/{namespace}/deployment/web", path=tmp_path)
+    os.remove(tmp_path / "docker.there")
+    assert_observe_fails("compose", path=tmp_path)
+
+
+def test_systemd_hook_scales_and_observes(tmp_path):
+    install_fake(tmp_path, "systemctl", SYSTEMCTL)
+    write(tmp_path, "systemctl.units/shop:web@blue.service", "not managed by the hook")
+    assert_scales("systemd", path=tmp_path)
+    run("systemd", "scale", key="eu/blog/deployment/web", path=tmp_path)
+    assert sorted(os.listdir(tmp_path / "systemctl.units")) == \
+        ["shop:web@1.service", "shop:web@blue.service"]
+    shutil.rmtree(tmp_path / "systemctl.units")
+    assert_observe_fails("systemd", path=tmp_path)
+
+
+def test_http_hook_scales_and_reports_errors(dev):
+    server = HttpServer()
+    server.body = b'{"replicas": 3}'
+    hook = os.path.join(SOURCE, "contrib", "integrations", "hooks", "http")
+    try:
+        dev.agent("h1", "eu", "--scale-command", hook, server.url + "scale",
+                  "--observe-command", hook, server.url + "count", hook=())
+        dev.regent_json("target", "put", KEY, "-", stdin=json.dumps(
+            {"min": 1, "max": 9, "replicas": 3, "actuator": {"agent": "h1"}}))
+        dev.regent_json("target", "override", KEY, "--replicas", "5")
+        wait_until(lambda: any(json.loads(body)["desired"] == 5
+                               for _, body in list(server.posted)), 30,
+                   "the hook requests 5 replicas")
+        wait_until(lambda: dev.leader().metric(
+            f'regent_target_observed_replicas{{target="{KEY}"}}') == 3, 30,
+                   "3 replicas are observed")
+        server.status, server.body = 500, b"quota exceeded"
+        dev.regent_json("target", "override", KEY, "--replicas", "6")
+        wait_until(lambda: "quota exceeded" in
+                   dev.regent("explain", "target", KEY).out, 30,
+                   "explain shows the hook's error")
+    finally:
+        server.close()
